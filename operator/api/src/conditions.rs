@@ -2,13 +2,14 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
+#[expect(deprecated, reason = "released paths")]
+pub use crate::deprecated::TargetState;
 use crate::{
     limits,
     reasons::{
         ActiveReason, AnnotationsValidReason, AutomatedReason, AvailableReason, BlockedReason,
-        ContainersStartedReason, HealthyReason, HeldReason, InProgressReason, Note,
-        ProgressingReason, ReleaseReadyReason, RollbackBlockedReason, RollbackRequiredReason,
-        StalledReason, SucceededReason, TargetReadyReason,
+        ContainersStartedReason, HealthyReason, InProgressReason, ReleaseReadyReason,
+        RollbackBlockedReason, RollbackRequiredReason, SucceededReason,
     },
     values::{NamedValue, UnknownValue, named_values, parse},
 };
@@ -85,7 +86,7 @@ named_values! {
 
 named_values! {
     "condition of a ReleaseTarget";
-    /// The conditions of a ReleaseTarget, apart from its notes ([`Note`]).
+    /// The conditions of a ReleaseTarget, apart from its notes ([`Note`](crate::target::Note)).
     pub enum TargetCondition {
         /// The summary: the desired version is running. Its reason is the STATUS of the target.
         Ready = "Ready",
@@ -240,16 +241,6 @@ states! {
     }
 }
 
-states! {
-    /// Every condition of a ReleaseTarget with its reason, except the notes.
-    pub enum TargetState of TargetCondition {
-        Ready(TargetReadyReason),
-        Progressing(ProgressingReason),
-        Stalled(StalledReason),
-        Held(HeldReason),
-    }
-}
-
 /// Implements [`State`] for the reasons of a condition that is not in its object's enum.
 macro_rules! reasons_of {
     ($type:ident, $reason:ident) => {
@@ -291,37 +282,43 @@ macro_rules! reasons_of {
 reasons_of!(CONTAINERS_STARTED, ContainersStartedReason);
 reasons_of!(AVAILABLE, AvailableReason);
 
-/// A note's type and reason are the same word.
-impl State for Note {
-    fn all() -> Vec<Self> {
-        Self::ALL.to_vec()
-    }
+/// Implements [`State`] for notes, whose type and reason are the same word.
+macro_rules! note_state {
+    ($name:ident) => {
+        impl State for $name {
+            fn all() -> Vec<Self> {
+                Self::ALL.to_vec()
+            }
 
-    fn parse(condition_type: &str, reason: &str) -> Result<Self, UnknownValue> {
-        parse::<Self>(reason)?;
-        parse(condition_type)
-    }
+            fn parse(condition_type: &str, reason: &str) -> Result<Self, UnknownValue> {
+                parse::<Self>(reason)?;
+                parse(condition_type)
+            }
 
-    fn condition_type(self) -> &'static str {
-        self.as_str()
-    }
+            fn condition_type(self) -> &'static str {
+                self.as_str()
+            }
 
-    fn reason(self) -> &'static str {
-        self.as_str()
-    }
+            fn reason(self) -> &'static str {
+                self.as_str()
+            }
 
-    fn describe(self) -> &'static str {
-        NamedValue::describe(self)
-    }
+            fn describe(self) -> &'static str {
+                NamedValue::describe(self)
+            }
 
-    fn next_steps(self) -> &'static [&'static str] {
-        NamedValue::next_steps(self)
-    }
+            fn next_steps(self) -> &'static [&'static str] {
+                NamedValue::next_steps(self)
+            }
 
-    fn is_reserved(self) -> bool {
-        Self::RESERVED.contains(&self)
-    }
+            fn is_reserved(self) -> bool {
+                Self::RESERVED.contains(&self)
+            }
+        }
+    };
 }
+
+pub(crate) use {note_state, states};
 
 /// Finds the condition of a type. The API server ensures that types are unique.
 pub fn find<'a>(conditions: &'a [Condition], condition_type: &str) -> Option<&'a Condition> {
@@ -353,6 +350,7 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
+    use crate::target::{Note, TargetState};
 
     fn at(second: i64) -> Time {
         Time(Timestamp::from_second(second).unwrap())

@@ -6,7 +6,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::CustomResourceExt;
 
 use crate::{
-    annotations::{AnnotationPrefix, OwnAnnotation},
+    annotations::{AnnotationKey, AnnotationPrefix},
     policy::AutomatedRollbackPolicy,
     release::Release,
     rollback::Rollback,
@@ -25,7 +25,7 @@ pub fn all(prefix: &AnnotationPrefix) -> Vec<CustomResourceDefinition> {
     let mut crds =
         vec![Release::crd(), Rollback::crd(), AutomatedRollbackPolicy::crd(), ReleaseTarget::crd()];
     for crd in &mut crds {
-        let schema = (prefix.key(OwnAnnotation::Schema), SCHEMA_VERSION.to_string());
+        let schema = (prefix.key(AnnotationKey::Schema), SCHEMA_VERSION.to_string());
         crd.metadata.annotations.get_or_insert_default().extend(BTreeMap::from([schema]));
     }
     crds
@@ -35,7 +35,7 @@ pub fn all(prefix: &AnnotationPrefix) -> Vec<CustomResourceDefinition> {
 /// counts as older.
 pub fn schema_version(crd: &CustomResourceDefinition, prefix: &AnnotationPrefix) -> Option<u32> {
     let annotations = crd.metadata.annotations.as_ref()?;
-    annotations.get(&prefix.key(OwnAnnotation::Schema))?.parse().ok()
+    annotations.get(&prefix.key(AnnotationKey::Schema))?.parse().ok()
 }
 
 #[cfg(test)]

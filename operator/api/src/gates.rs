@@ -1,67 +1,8 @@
-//! Why a candidate is not deployed, and what a target waits for.
+//! What a target waits for, and how an activation ends.
 
-use crate::{
-    commands::{ALLOW, RESUME, ROLLBACK_TO_TAG, WATCH},
-    values::named_values,
-};
-
-named_values! {
-    "gate";
-    /// The reason why a candidate does not become the next Release. A candidate without a gate is
-    /// eligible.
-    pub enum Gate {
-        /// The release is a draft.
-        Draft = "Draft" => ["publish the release on GitHub"],
-        /// The release is a prerelease.
-        Prerelease = "Prerelease"
-            => ["set `prereleases: \"true\"` with `range` to follow those too"],
-        /// The release's tag does not match `tag-pattern`, or is of another product, variant or
-        /// numbering than the running one. Or its image is none, or far older than the running one.
-        Pattern = "Pattern" => ["correct the `tag-pattern` annotation if it should count"],
-        /// `tag-template` does not produce a valid image tag for it, or is needed and not set.
-        InvalidTag = "InvalidTag" => ["correct the `tag-template` annotation"],
-        /// The version is outside `range`, or the tag has none.
-        Range = "Range" => ["widen the `range` annotation if it should count"],
-        /// The release is younger than `min-age`.
-        Age = "Age",
-        /// The release is blocked, because it or a higher version failed or was rolled back.
-        Blocked = "Blocked" => [ALLOW, "publish a newer release"],
-        /// The target is on hold.
-        Hold = "Hold" => [RESUME],
-        /// The version is not higher than the running one.
-        Lower = "Lower" => [ROLLBACK_TO_TAG],
-        /// A better candidate passes every gate.
-        Outranked = "Outranked",
-        /// The release failed on another target of the namespace.
-        FailedElsewhere = "FailedElsewhere" => [ALLOW],
-        /// A rollout or a Rollback must finish first.
-        InFlight = "InFlight" => [WATCH],
-        /// The operator has reached `maxConcurrentRollouts`.
-        ConcurrencyLimit = "ConcurrencyLimit",
-        /// The registry does not have the image yet.
-        WaitingForImage = "WaitingForImage" => ["check that the build pushed the image"],
-        /// The registry denies access.
-        RegistryDenied = "RegistryDenied" => ["check the pull secret that the message names"],
-        /// The registry is unreachable, failing or rate-limiting requests.
-        RegistryUnavailable = "RegistryUnavailable",
-        /// The image lacks the platform of a node that the pods can run on.
-        PlatformMissing = "PlatformMissing" => ["push the image for that platform too"],
-        /// A Release of this tag exists, and the tag names another image now.
-        TagMoved = "TagMoved" => ["publish a new release instead of moving a tag"],
-    }
-}
-
-named_values! {
-    "note about selection";
-    /// Notes on a ReleaseTarget about the choice of its next image. Like a
-    /// [`Note`](crate::reasons::Note), each is a condition that is present only while true.
-    pub enum SelectionNote {
-        /// Belay keeps the form of the running image tag, which the message shows.
-        TagFormDerived = "TagFormDerived",
-        /// A release may be newer than the running one, but Belay is not sure, so it stays.
-        NextReleaseUnclear = "NextReleaseUnclear" => ["do what the message says, if you want that release"],
-    }
-}
+#[expect(deprecated, reason = "released paths")]
+pub use crate::deprecated::{Gate, SelectionNote};
+use crate::{commands::ALLOW, values::named_values};
 
 named_values! {
     "cause of waiting";

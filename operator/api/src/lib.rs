@@ -4,8 +4,8 @@
 //! Rules that the API server can enforce are part of the CRDs ([`crd::all`]): lengths, patterns,
 //! list keys, defaults and CEL. The operator enforces rules that involve several objects.
 //!
-//! Every set of values is an enum, so that a `match` needs no `_` and a new value does not compile
-//! until every reader handles it. A status may hold values from a newer operator, so status fields
+//! Every set of values is an enum. Those that grow are `#[non_exhaustive]` tables, whose rows say
+//! how programs treat each value. A status may hold values from a newer operator, so status fields
 //! use [`Open`].
 
 #![warn(missing_docs)]
@@ -14,9 +14,8 @@ pub mod annotations;
 mod commands;
 pub mod conditions;
 pub mod crd;
+mod deprecated;
 pub mod duration;
-pub mod events;
-pub mod extra;
 pub mod gates;
 pub mod limits;
 pub mod names;
@@ -29,6 +28,21 @@ mod schema;
 pub mod shell;
 pub mod target;
 pub mod values;
+
+/// Deprecated: see [`target::EventReason`].
+pub mod events {
+    #[expect(deprecated, reason = "released paths")]
+    pub use crate::deprecated::EventReason;
+}
+
+/// Deprecated: the enums of [`target`] have all of these values.
+pub mod extra {
+    #[expect(deprecated, reason = "released paths")]
+    pub use crate::deprecated::{
+        AnyEventReason, AnyGate, AnyNote, AnyStalledReason, ExtraEventReason, ExtraGate, ExtraNote,
+        ExtraProgressingReason, ExtraStalledReason,
+    };
+}
 
 pub use crate::{
     annotations::AnnotationPrefix,

@@ -1,5 +1,7 @@
 //! Condition reasons, with one enum per condition.
 
+#[expect(deprecated, reason = "released paths")]
+pub use crate::deprecated::{Note, ProgressingReason, StalledReason};
 use crate::{
     commands::{
         ALLOW, FORCE, HISTORY, OTHER_RELEASE, OWNERS, RESUME, ROLLBACK, ROLLBACK_TO_TAG, STATUS,
@@ -357,98 +359,6 @@ named_values! {
 }
 
 named_values! {
-    "reason of Progressing";
-    /// Reasons of a ReleaseTarget's `Progressing`: what Belay is doing or waiting for.
-    pub enum ProgressingReason {
-        /// False: there is nothing to do.
-        Idle = "Idle",
-        /// True: the workload is new to Belay, which waits for its current rollout to finish.
-        FirstSight = "FirstSight" => [WATCH],
-        /// True: the ScaledObject is being paused before the rollout.
-        Pausing = "Pausing" => [WATCH],
-        /// True: the required pause has not taken effect, so the rollout waits.
-        CouldNotFreeze = "CouldNotFreeze" => ["check KEDA and the ScaledObject", WHY],
-        /// True: pods with the new image are starting.
-        Rolling = "Rolling" => [WATCH],
-        /// True: the Deployment has spec.paused set, which also suspends the deadline.
-        TargetPaused = "TargetPaused" => ["kubectl rollout resume deployment WORKLOAD"],
-        /// True: an image cannot be pulled; the error may be temporary.
-        ImagePullFailed = "ImagePullFailed" => [WATCH, ROLLBACK],
-        /// True: new pods cannot be scheduled.
-        Unschedulable = "Unschedulable" => ["add capacity, or lower the requests", STATUS],
-        /// True: a quota rejects new pods.
-        QuotaExceeded = "QuotaExceeded" => ["raise the quota of the namespace"],
-        /// True: admission control rejects new pods.
-        AdmissionDenied = "AdmissionDenied" => [STATUS],
-        /// True: the pause of the ScaledObject is being dropped.
-        Resuming = "Resuming" => [WATCH],
-        /// True: the rollout succeeded, and the pods must stay available for the `bake` time.
-        Baking = "Baking" => [WATCH],
-        /// True: a Rollback is in progress.
-        RollingBack = "RollingBack" => [WATCH],
-        /// True: the workload was recreated with a lower version, and the last good one is restored.
-        Restoring = "Restoring" => [WATCH],
-        /// True: another field manager reverted the image; Belay reapplies it after a delay.
-        ImageReverted = "ImageReverted" => [OWNERS, "run Helm with --post-renderer belay"],
-    }
-}
-
-named_values! {
-    "reason of Stalled";
-    /// Reasons of a ReleaseTarget's `Stalled`, which is present only while updates have stopped.
-    pub enum StalledReason {
-        /// An annotation or the workload's configuration is invalid.
-        InvalidConfig = "InvalidConfig" => ["correct the workload's annotations, in its chart too"],
-        /// An older workload uses the same target name or ScaledObject.
-        DuplicateTarget = "DuplicateTarget"
-            => ["give this workload another `target` or `scaledobject` annotation"],
-        /// Another instance of the operator follows this target.
-        AnotherOperator = "AnotherOperator"
-            => ["stop one of the two", "set the `adopt` annotation that the message shows"],
-        /// The operator's allow-lists do not permit the repository, registry or host, or it does not exist.
-        NotAllowed = "NotAllowed"
-            => ["check the name, and the chart's allowRepos, registry.allow and allowHosts"],
-        /// The running image is not from the expected repository; Belay never changes repositories.
-        RepositoryDiffers = "RepositoryDiffers"
-            => ["set the `image` annotation to the running image's repository"],
-        /// Another GitHub repository has taken the name of the one that was followed.
-        RepositoryReplaced = "RepositoryReplaced"
-            => ["check the `repo` annotation", "kubectl release leave {t}"],
-        /// GitHub or the registry has no such repository, or the operator has no access to it.
-        RepositoryNotFound = "RepositoryNotFound"
-            => ["check the `repo` annotation, and the GitHub credential or pull secret"],
-        /// The running image's tag does not tell which release or image follows it.
-        CannotCompare = "CannotCompare"
-            => ["set the annotation that the message names, or roll out a release by hand once"],
-        /// The Release's name belongs to a Release of another repository.
-        ReleaseNameTaken = "ReleaseNameTaken"
-            => [HISTORY, "give the workload another `target` annotation"],
-        /// A rollout made no progress for the deadline and was left in place; a newer release may start.
-        Broken = "Broken" => [ROLLBACK, STATUS],
-        /// Two updates were rolled back within 24 hours, so no new one starts.
-        BreakerOpen = "BreakerOpen" => [ALLOW, HISTORY],
-        /// The Rollback failed too.
-        RollbackFailed = "RollbackFailed" => [STATUS, HISTORY, OTHER_RELEASE],
-        /// A GitOps controller owns the image; Belay does not fight it.
-        ManagedByGitOps = "ManagedByGitOps"
-            => ["take the workload out of the GitOps controller", "kubectl release leave {t}", OWNERS],
-        /// Another field manager keeps reverting the image.
-        TugOfWar = "TugOfWar" => ["run Helm with --post-renderer belay", OWNERS],
-        /// A person changed the image, and Belay leaves it alone.
-        ChangedByPerson = "ChangedByPerson"
-            => ["kubectl release resume {t} --dry-run", "kubectl release hold {t}"],
-        /// Another manager owns the image, and Belay does not force it.
-        FieldConflict = "FieldConflict" => ["kubectl release adopt {t}", OWNERS],
-        /// The API server does not permit the operator to read or write what it must.
-        [reserved] Forbidden = "Forbidden"
-            => ["compare the operator's Role with its chart", "kubectl release doctor {t}"],
-        /// The API server or an admission check rejects the change to the workload.
-        ApplyRefused = "ApplyRefused"
-            => ["make the image meet the admission policy, or ask the cluster admin; Belay retries", WHY],
-    }
-}
-
-named_values! {
     "reason of Held";
     /// Reasons of a ReleaseTarget's `Held`, which is present only while the target is on hold.
     pub enum HeldReason {
@@ -456,41 +366,5 @@ named_values! {
         OnHold = "OnHold" => [RESUME],
         /// True: the tag that is held is not the one that runs.
         Mismatch = "Mismatch" => [ROLLBACK_TO_TAG, RESUME],
-    }
-}
-
-named_values! {
-    "note";
-    /// Notes on a ReleaseTarget: warnings that do not stop updates. Each is a condition that is
-    /// present only while true, with its type as its reason.
-    pub enum Note {
-        /// Admission changed the image that Belay applied; Belay accepts the result.
-        ChangedByAdmission = "ChangedByAdmission",
-        /// The operator has no GitHub credentials, so it finds new releases later.
-        Unauthenticated = "Unauthenticated" => ["give the operator a GitHub token or App"],
-        /// The repository has more releases than Belay reads; the oldest are ignored.
-        ListTruncated = "ListTruncated" => ["remove old releases"],
-        /// The running tag now points to another image; Belay changes nothing.
-        TagMoved = "TagMoved" => ["publish a new release instead of moving a tag"],
-        /// A container of the repository is not followed, because `container` leaves it out.
-        ContainerLeftOut = "ContainerLeftOut"
-            => ["add it to the `container` annotation if it should move too"],
-        /// The rollout continues without a pause, because the pause did not take effect.
-        RolledUnpaused = "RolledUnpaused" => ["check KEDA and the ScaledObject"],
-        /// The pause was removed, but Belay could not confirm that autoscaling resumed.
-        ResumeUnproven = "ResumeUnproven" => ["check KEDA and the ScaledObject"],
-        /// A pause is past its expiry, because Belay cannot remove or renew it.
-        PauseOverdue = "PauseOverdue"
-            => ["grant the operator `patch` on ScaledObjects, as the chart does"],
-        /// The operator cannot list nodes, so the image's platforms were not checked.
-        PlatformsNotChecked = "PlatformsNotChecked" => ["set the chart's `rbac.nodes` to true"],
-        /// The operator is not allowed to watch pods, so it lists them every 10 seconds during a
-        /// rollout. The matching event is `PodsNotWatched`.
-        PodsListed = "PodsListed" => ["grant the operator `watch` on pods"],
-        /// The namespace's release limit is invalid; the default is used.
-        ReleaseLimitInvalid = "ReleaseLimitInvalid"
-            => ["correct the namespace's `release-limit` annotation"],
-        /// The workload has Belay annotations that this operator does not know.
-        UnknownAnnotation = "UnknownAnnotation" => ["correct or remove them"],
     }
 }

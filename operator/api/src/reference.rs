@@ -3,21 +3,16 @@
 use std::fmt::Write as _;
 
 use crate::{
-    annotations::{
-        ApplicationAnnotation, BackupAnnotation, DEFAULT_PREFIX, DefaultValue, GroupAnnotation,
-        MigrationAnnotation, NamespaceAnnotation, OwnAnnotation, ProgressAnnotation,
-        ReleaseAnnotation, RolloutAnnotation, TargetAnnotation,
-    },
+    annotations::{AnnotationKey, DEFAULT_PREFIX, DefaultValue, Place},
     conditions::{
         PolicyCondition, PolicyState, ReleaseCondition, ReleaseState, RollbackCondition,
-        RollbackState, State, TargetCondition, TargetState,
+        RollbackState, State, TargetCondition,
     },
-    extra::{AnyEventReason, ExtraGate, ExtraNote, ExtraProgressingReason, ExtraStalledReason},
-    gates::{ForgeBudget, Gate, SelectionNote, Verdict, WaitReason},
+    gates::{ForgeBudget, Verdict, WaitReason},
     reasons::{
-        AnalysisStartedReason, AvailableReason, ContainersStartedReason, Note, PolicyProblem,
-        Rejection,
+        AnalysisStartedReason, AvailableReason, ContainersStartedReason, PolicyProblem, Rejection,
     },
+    target::{EventReason, Gate, Note, TargetState},
     values::NamedValue,
 };
 
@@ -44,17 +39,12 @@ pub fn conditions_page() -> String {
     object::<PolicyCondition, PolicyState>(&mut page, "AutomatedRollbackPolicy", "arbp");
     values::<PolicyProblem>(&mut page, "Further reasons of a policy");
     object::<TargetCondition, TargetState>(&mut page, "ReleaseTarget", "rt");
-    values::<ExtraProgressingReason>(&mut page, "`Progressing`: migrations");
-    values::<ExtraStalledReason>(&mut page, "`Stalled`: groups, migrations and StatefulSets");
     values::<Note>(&mut page, "Notes");
-    rows::<ExtraNote>(&mut page);
     page.push_str(
         "\nNotes are warnings that do not stop updates. Each is a condition that is present only \
          while true, with its type as its reason.\n",
     );
-    values::<SelectionNote>(&mut page, "Notes about the next image");
     values::<Gate>(&mut page, "Gates: `status.candidates[].gate`");
-    rows::<ExtraGate>(&mut page);
     values::<WaitReason>(&mut page, "Causes of waiting: `status.waiting.reason`");
     page.push_str("\nThe meaning is what happens at `status.waiting.until`, if that is set.\n");
     values::<ForgeBudget>(&mut page, "Budgets: `status.forge.budget`");
@@ -70,7 +60,7 @@ pub fn annotations_page() -> String {
          ## On a workload, to have it followed\n\n\
          | annotation | default | meaning |\n| --- | --- | --- |\n"
     );
-    for annotation in TargetAnnotation::ALL {
+    for annotation in AnnotationKey::of_workloads() {
         let default = match annotation.default_value() {
             DefaultValue::Required => "required".to_owned(),
             DefaultValue::Absent => "–".to_owned(),
@@ -83,15 +73,10 @@ pub fn annotations_page() -> String {
             format_args!("| `{DEFAULT_PREFIX}/{annotation}` | {default} | {meaning} |"),
         );
     }
-    keys::<RolloutAnnotation>(&mut page, "On a workload, about failures");
-    keys::<GroupAnnotation>(&mut page, "On a workload, about its application");
-    keys::<ReleaseAnnotation>(&mut page, "On a Release");
-    keys::<ApplicationAnnotation>(&mut page, "On an Argo CD Application");
-    keys::<NamespaceAnnotation>(&mut page, "On a Namespace");
-    keys::<OwnAnnotation>(&mut page, "Written by Belay");
-    keys::<BackupAnnotation>(&mut page, "Written by Belay, for backups");
-    keys::<ProgressAnnotation>(&mut page, "Written by Belay, about work in progress");
-    keys::<MigrationAnnotation>(&mut page, "Written by Belay, about migrations");
+    keys(&mut page, Place::Release, "On a Release");
+    keys(&mut page, Place::Application, "On an Argo CD Application");
+    keys(&mut page, Place::Namespace, "On a Namespace");
+    keys(&mut page, Place::Own, "Written by Belay");
     page
 }
 
@@ -104,7 +89,7 @@ pub fn events_page() -> String {
          [status](conditions.md). A repeat within six minutes raises the first event's count.\n\n\
          | reason | type | meaning |\n| --- | --- | --- |\n"
     );
-    for reason in AnyEventReason::all() {
+    for reason in EventReason::ALL {
         let kind = if reason.is_warning() { "Warning" } else { "Normal" };
         line(&mut page, format_args!("| `{reason}` | {kind} | {} |", reason.describe()));
     }
@@ -138,21 +123,12 @@ fn object<C: NamedValue, S: State>(page: &mut String, kind: &str, short: &str) {
     }
 }
 
-/// The values that are not reserved.
-fn in_use<T: NamedValue>() -> impl Iterator<Item = T> {
-    T::ALL.iter().copied().filter(|value| !T::RESERVED.contains(value))
-}
-
 fn values<T: NamedValue>(page: &mut String, title: &str) {
     line(
         page,
         format_args!("\n### {title}\n\n| value | meaning | what to do |\n| --- | --- | --- |"),
     );
-    rows::<T>(page);
-}
-
-fn rows<T: NamedValue>(page: &mut String) {
-    for value in in_use::<T>() {
+    for value in T::ALL.iter().filter(|value| !T::RESERVED.contains(value)) {
         row(page, value.as_str(), value.describe(), value.next_steps());
     }
 }
@@ -166,9 +142,9 @@ fn row(page: &mut String, value: &str, meaning: &str, next_steps: &[&str]) {
     line(page, format_args!("| `{value}` | {meaning} | {steps} |"));
 }
 
-fn keys<T: NamedValue>(page: &mut String, title: &str) {
+fn keys(page: &mut String, place: Place, title: &str) {
     line(page, format_args!("\n## {title}\n\n| annotation | meaning |\n| --- | --- |"));
-    for value in in_use::<T>() {
+    for value in AnnotationKey::of(place) {
         line(page, format_args!("| `{DEFAULT_PREFIX}/{value}` | {} |", value.describe()));
     }
 }
@@ -208,11 +184,11 @@ mod tests {
         }
         assert!(!page.contains("`OperatorOwned`"));
         let page = annotations_page();
-        for annotation in TargetAnnotation::ALL {
+        for annotation in AnnotationKey::of_workloads() {
             assert!(page.contains(&format!("| `belay.dev/{annotation}` |")));
         }
         let page = events_page();
-        for reason in AnyEventReason::all() {
+        for reason in EventReason::ALL {
             let kind = if reason.is_warning() { "Warning" } else { "Normal" };
             assert!(page.contains(&format!("| `{reason}` | {kind} | {}", reason.describe())));
         }

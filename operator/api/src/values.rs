@@ -87,9 +87,6 @@ where
 
 /// An enum value that may be unknown, because the operator that wrote a status may be newer than
 /// the program that reads it.
-///
-/// Gates that were added later are [`Open::Unknown`] too; [`AnyGate`](crate::extra::AnyGate) reads
-/// them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Open<T> {
     /// A value that this version knows.
@@ -99,6 +96,11 @@ pub enum Open<T> {
 }
 
 impl<T: NamedValue> Open<T> {
+    pub(crate) fn parse(text: &str) -> Self {
+        let known = T::ALL.iter().find(|value| value.as_str() == text);
+        known.map_or_else(|| Self::Unknown(text.to_owned()), |value| Self::Known(*value))
+    }
+
     /// The spelling.
     pub fn as_str(&self) -> &str {
         match self {
@@ -136,8 +138,7 @@ impl<T: NamedValue> Serialize for Open<T> {
 
 impl<'de, T: NamedValue> Deserialize<'de> for Open<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let text = String::deserialize(deserializer)?;
-        Ok(parse(&text).map_or(Self::Unknown(text), Self::Known))
+        Ok(Self::parse(&String::deserialize(deserializer)?))
     }
 }
 
@@ -195,6 +196,51 @@ macro_rules! named_values {
             }
         }
 
+        $crate::values::spelled!($name);
+
+        $(
+            impl Default for $name {
+                fn default() -> Self {
+                    Self::$default
+                }
+            }
+        )?
+    };
+}
+
+/// Like [`named_values`], for an enum that grows. Each value has a row of the given type after its
+/// spelling, so that no program needs a `match` that a new value would have to join.
+macro_rules! table {
+    (
+        $noun:literal;
+        $(#[$attribute:meta])+
+        pub enum $name:ident: $row:ty {
+            $(
+                $(#[doc = $doc:literal])+ $([$mark:ident])?
+                $variant:ident = $value:literal, $cells:expr $(=> [$($next:expr),+])?,
+            )+
+        }
+    ) => {
+        $crate::values::named_values! {
+            $noun;
+            $(#[$attribute])+
+            #[non_exhaustive]
+            pub enum $name {
+                $( $(#[doc = $doc])+ $([$mark])? $variant = $value $(=> [$($next),+])?, )+
+            }
+        }
+
+        impl $name {
+            const fn row(self) -> $row {
+                match self { $(Self::$variant => $cells,)+ }
+            }
+        }
+    };
+}
+
+/// Implements the text, JSON and schema of a [`NamedValue`] by its spellings.
+macro_rules! spelled {
+    ($name:ident) => {
         impl std::fmt::Display for $name {
             fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 f.pad($crate::values::NamedValue::as_str(*self))
@@ -231,21 +277,13 @@ macro_rules! named_values {
             }
 
             fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
-                schemars::json_schema!({ "type": "string", "enum": [$($value),+] })
+                schemars::json_schema!({ "type": "string", "enum": <Self as $crate::values::NamedValue>::ALL })
             }
         }
-
-        $(
-            impl Default for $name {
-                fn default() -> Self {
-                    Self::$default
-                }
-            }
-        )?
     };
 }
 
-pub(crate) use named_values;
+pub(crate) use {named_values, spelled, table};
 
 #[cfg(test)]
 mod tests {
@@ -256,7 +294,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::{annotations, conditions, events, extra, gates, policy, reasons, rollback};
+    use crate::{annotations, conditions, gates, policy, reasons, rollback, target};
 
     fn each_value_survives<T>()
     where
@@ -300,38 +338,34 @@ mod tests {
     #[test]
     fn every_value_of_every_set_survives_its_spelling() {
         each! {
-            annotations::{
-                TargetAnnotation, ReleaseAnnotation, NamespaceAnnotation, OwnAnnotation, PauseMode,
-                OnFailure, Mode, ImageCheck, GroupAnnotation, MigrationAnnotation,
-            }
+            annotations::{AnnotationKey, PauseMode, OnFailure, Mode, ImageCheck}
             conditions::{
                 ConditionStatus, ReleaseCondition, RollbackCondition, PolicyCondition,
                 TargetCondition,
             }
-            events::{EventReason}
-            extra::{ExtraGate, ExtraStalledReason, ExtraNote, ExtraEventReason}
-            gates::{Gate, WaitReason, ForgeBudget, Verdict}
+            gates::{WaitReason, ForgeBudget, Verdict}
             policy::{TriggerStatus}
             reasons::{
                 ActiveReason, HealthyReason, RollbackRequiredReason, BlockedReason,
                 AnnotationsValidReason, ReleaseReadyReason, InProgressReason, SucceededReason,
                 Rejection, AutomatedReason, RollbackBlockedReason, TargetReadyReason,
-                ProgressingReason, StalledReason, HeldReason, Note,
+                HeldReason,
             }
             rollback::{Driver, InitiatorType}
+            target::{EventReason, Gate, Note, ProgressingReason, StalledReason, UpdateStep}
         }
     }
 
     #[test]
     fn a_word_of_a_newer_version_is_kept_as_it_is() {
-        let open: Open<gates::Gate> = serde_json::from_value(json!("Moon")).unwrap();
+        let open: Open<target::Gate> = serde_json::from_value(json!("Moon")).unwrap();
         assert_eq!(open, Open::Unknown("Moon".to_owned()));
         assert_eq!(open.known(), None);
         assert_eq!(serde_json::to_value(&open).unwrap(), json!("Moon"));
-        let open: Open<gates::Gate> = serde_json::from_value(json!("Age")).unwrap();
-        assert_eq!(open, gates::Gate::Age.into());
-        assert_eq!(open.known(), Some(gates::Gate::Age));
-        serde_json::from_value::<Open<gates::Gate>>(json!(1)).unwrap_err();
+        let open: Open<target::Gate> = serde_json::from_value(json!("Age")).unwrap();
+        assert_eq!(open, target::Gate::Age.into());
+        assert_eq!(open.known(), Some(target::Gate::Age));
+        serde_json::from_value::<Open<target::Gate>>(json!(1)).unwrap_err();
     }
 
     #[test]
@@ -348,7 +382,7 @@ mod tests {
     proptest! {
         #[test]
         fn an_open_word_survives_whatever_it_is(text in ".{0,40}") {
-            let open: Open<gates::Gate> = serde_json::from_value(json!(text)).unwrap();
+            let open: Open<target::Gate> = serde_json::from_value(json!(text)).unwrap();
             prop_assert_eq!(open.as_str(), &text);
             prop_assert_eq!(serde_json::to_value(&open).unwrap(), json!(text));
         }

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use belay_api::{
     NamedValue,
-    conditions::{PolicyState, ReleaseState, RollbackState, State, TargetState},
-    gates::Gate,
-    reasons::{Note, Rejection},
+    conditions::{PolicyState, ReleaseState, RollbackState, State},
+    reasons::Rejection,
+    target::{Gate, Note, TargetState},
 };
 
 fn reasons<S: State>(condition: &str) -> BTreeSet<&'static str> {

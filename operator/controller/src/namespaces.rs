@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use belay_api::{AnnotationPrefix, annotations::NamespaceAnnotation};
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_connect::error_chain;
 use belay_engine::observed::ReleaseLimit;
 use k8s_openapi::api::core::v1::Namespace;
@@ -48,7 +48,7 @@ impl Namespaces {
         let api: Api<Namespace> = Api::all(client.clone());
         let limit = match api.get_metadata_opt(namespace).await {
             Ok(found) => {
-                let key = prefix.key(NamespaceAnnotation::ReleaseLimit);
+                let key = prefix.key(AnnotationKey::ReleaseLimit);
                 found
                     .and_then(|found| found.metadata.annotations?.remove(&key))
                     .map_or(ReleaseLimit::Unset, ReleaseLimit::Set)

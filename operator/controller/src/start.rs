@@ -7,7 +7,7 @@ use belay_adapters::{
     cluster::{self, PauseKeys, ServerClock, WriterSettings},
     forge::{Forge, PollerSettings},
 };
-use belay_api::extra::AnyStalledReason;
+use belay_api::target::StalledReason;
 use belay_engine::settings::Settings;
 use futures::future::OptionFuture;
 use tokio::{net::TcpListener, sync::watch};
@@ -165,7 +165,7 @@ impl Handle {
             sample.pauses_overdue += u64::from(is_over);
         }
         for reason in operator.stores.stalled() {
-            if let Ok(reason) = reason.parse::<AnyStalledReason>() {
+            if let Ok(reason) = reason.parse::<StalledReason>() {
                 *sample.stalled.entry(reason).or_default() += 1;
             }
         }

@@ -3,7 +3,7 @@
 
 use belay_api::{
     AnnotationPrefix, NamedValue as _, Release,
-    annotations::OwnAnnotation,
+    annotations::AnnotationKey,
     conditions::{CONTAINERS_STARTED, find},
     gates::Verdict,
     reasons::{BlockedReason, ReleaseReadyReason},
@@ -82,7 +82,7 @@ pub fn rolled_back<'r>(
 
 fn block(release: &Release, prefix: &AnnotationPrefix) -> Option<Block> {
     let annotations = release.metadata.annotations.as_ref()?;
-    Block::parse(annotations.get(&prefix.key(OwnAnnotation::Blocked))?).ok()
+    Block::parse(annotations.get(&prefix.key(AnnotationKey::Blocked))?).ok()
 }
 
 /// A temporary block means that the cluster was at fault, not the release.

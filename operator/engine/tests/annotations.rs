@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use belay_api::{
     AnnotationPrefix, Duration, NamedValue, TargetName,
-    annotations::{ImageCheck, Mode, OnFailure, PauseMode, TargetAnnotation},
+    annotations::{AnnotationKey, ImageCheck, Mode, OnFailure, PauseMode},
 };
 use belay_engine::annotations::{
     Adopt, Hold, LiveContainer, ParsedAnnotations, Problem, Subject, Support, TargetSettings, read,
@@ -274,7 +274,7 @@ fn another_prefix_has_annotations_of_its_own() {
 #[test]
 fn a_problem_never_repeats_a_long_value() {
     let value = "x".repeat(200_000);
-    for annotation in TargetAnnotation::ALL {
+    for annotation in AnnotationKey::of_workloads() {
         let problems = problems(&[(annotation.as_str(), &value)]);
         assert!(problems[0].to_string().len() < 1_000, "{annotation}");
     }
@@ -298,13 +298,13 @@ proptest! {
 
     #[test]
     fn no_set_of_annotations_makes_the_reader_panic(
-        values in proptest::collection::vec((0..TargetAnnotation::ALL.len(), hostile()), 0..8),
+        values in proptest::collection::vec((proptest::sample::select(AnnotationKey::of_workloads().collect::<Vec<_>>()), hostile()), 0..8),
         image in hostile(),
     ) {
         let mut annotations = vec![("repo", "acme/web")];
         let named: Vec<_> = values
             .iter()
-            .map(|(index, value)| (TargetAnnotation::ALL[*index].as_str(), value.as_str()))
+            .map(|(key, value)| (key.as_str(), value.as_str()))
             .collect();
         annotations.extend(named);
         let reading = read_with(&annotations, &[("app", &image), ("side", "envoy:1")], None, ALL);

@@ -4,11 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_api::{
-    AnnotationPrefix,
-    gates::{Gate, WaitReason},
-    reasons::BlockedReason,
-};
+use belay_api::{AnnotationPrefix, gates::WaitReason, reasons::BlockedReason, target::Gate};
 use belay_engine::{
     Timestamp,
     annotations::{LiveContainer, ParsedAnnotations, Subject, Support, TargetSettings, read},

@@ -2,10 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_api::{
-    AnnotationPrefix,
-    annotations::{GroupAnnotation, OwnAnnotation, TargetAnnotation},
-};
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_engine::{
     annotations::{self, ContainerName},
     post_render::{
@@ -160,7 +157,7 @@ impl Found {
     }
 
     pub(crate) fn is_in_group(&self) -> bool {
-        self.annotations.contains_key(&self.prefix.key(GroupAnnotation::Group))
+        self.annotations.contains_key(&self.prefix.key(AnnotationKey::Group))
     }
 
     /// Its replicas beside those that the chart writes. DaemonSets and CronJobs have none.
@@ -178,12 +175,12 @@ impl Found {
     pub fn about(&self, list: ContainerList, container: &str) -> Live {
         let own = |key: String| self.annotations.get(&key).cloned();
         let followed = Followed::of(
-            own(self.prefix.key(OwnAnnotation::Release)).is_some(),
-            own(self.prefix.key(TargetAnnotation::Repo)).is_some(),
+            own(self.prefix.key(AnnotationKey::Release)).is_some(),
+            own(self.prefix.key(AnnotationKey::Repo)).is_some(),
         );
         let is_init = list == ContainerList::InitContainers;
         let name = ContainerName { is_init, name: container.to_owned() };
-        let named = own(self.prefix.key(TargetAnnotation::Container));
+        let named = own(self.prefix.key(AnnotationKey::Container));
         let live = self.containers.iter().find(|live| live.name == name);
         Live::Found(LiveObject {
             followed: match followed {
@@ -192,7 +189,7 @@ impl Found {
             },
             release_name: self.release_name().map(str::to_owned),
             release_namespace: own("meta.helm.sh/release-namespace".to_owned()),
-            image_annotation: own(self.prefix.key(TargetAnnotation::Image)),
+            image_annotation: own(self.prefix.key(AnnotationKey::Image)),
             container: live.map(|live| LiveContainer {
                 image: live.image.clone(),
                 owners: self.owners(&name),

@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-use belay_api::{NamedValue as _, annotations::GroupAnnotation};
+use belay_api::{NamedValue as _, annotations::AnnotationKey};
 use belay_connect::{error_chain, file};
 use belay_engine::post_render::{
     FetchError, Live,
@@ -34,7 +34,7 @@ pub(super) const READS_ALL: &str = "--fields all must read every object of the r
 /// request, and no permission, for their CronJobs.
 pub(super) fn is_always_read(target: &Target) -> bool {
     target.kind != WorkloadKind::CronJob
-        || target.annotations.contains_key(GroupAnnotation::Group.as_str())
+        || target.annotations.contains_key(AnnotationKey::Group.as_str())
 }
 
 /// The live objects, and the connection for reading more.

@@ -88,7 +88,7 @@ fn clip_bytes(text: &str, limit: usize) -> String {
 
 #[cfg(test)]
 mod tests {
-    use belay_api::events::EventReason;
+    use belay_api::target::EventReason;
     use rstest::rstest;
     use serde_json::json;
 

@@ -70,7 +70,7 @@ pub async fn check_crds(client: &Client, prefix: &AnnotationPrefix) -> Result<()
 
 #[cfg(test)]
 mod tests {
-    use belay_api::annotations::OwnAnnotation;
+    use belay_api::annotations::AnnotationKey;
     use rstest::rstest;
     use serde_json::json;
 
@@ -85,7 +85,7 @@ mod tests {
     fn answers(last: Option<&str>) -> Vec<Answer> {
         let mut crds = crd::all(&prefix());
         let annotations = crds.last_mut().unwrap().metadata.annotations.as_mut().unwrap();
-        let key = prefix().key(OwnAnnotation::Schema);
+        let key = prefix().key(AnnotationKey::Schema);
         match last {
             Some(version) => annotations.insert(key, version.to_owned()),
             None => annotations.remove(&key),

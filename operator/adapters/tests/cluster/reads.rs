@@ -5,7 +5,7 @@ use belay_adapters::{
     cluster::{self, Events, SchemaProblem, SecretsError, ServerClock, check_crds, keyring},
     registry::{Image, PullCredential},
 };
-use belay_api::{AnnotationPrefix, events::EventReason};
+use belay_api::{AnnotationPrefix, target::EventReason};
 use belay_engine::plan::Notice;
 use k8s_openapi::{
     ByteString,

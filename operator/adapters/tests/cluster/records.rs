@@ -4,7 +4,7 @@ use anyhow::{Result, bail, ensure};
 use belay_adapters::cluster::{Class, Done};
 use belay_api::{
     Release, Rollback,
-    annotations::OwnAnnotation,
+    annotations::AnnotationKey,
     release::{PreviousRelease, ReleaseConfig, ReleaseFields, ReleaseRef, ReleaseStatus, Revision},
     rollback::RollbackStatus,
 };
@@ -178,7 +178,7 @@ async fn a_block_is_noted_beside_other_annotations() -> Result<()> {
     let from = precondition(&noted.metadata);
     let done = bed.act(&Step::BlockRelease { name, from, value: value.clone() }).await?;
     let Done::Release(blocked) = done else { bail!("{done:?}") };
-    let key = belay_api::AnnotationPrefix::default().key(OwnAnnotation::Blocked);
+    let key = belay_api::AnnotationPrefix::default().key(AnnotationKey::Blocked);
     assert_eq!(blocked.annotations().get(&key), Some(&value));
     assert_eq!(blocked.annotations().get("note").map(String::as_str), Some("mine"));
     Ok(())

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_api::{AnnotationPrefix, NamedValue as _, annotations::TargetAnnotation};
+use belay_api::{AnnotationPrefix, NamedValue as _, annotations::AnnotationKey};
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, error::Error};
 
 /// The options' raw values, by annotation. They are parsed later, like a workload's annotations.
@@ -10,7 +10,7 @@ use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, error::Err
 pub struct AnnotationFlags(BTreeMap<&'static str, String>);
 
 impl AnnotationFlags {
-    pub fn get(&self, annotation: TargetAnnotation) -> Option<&str> {
+    pub fn get(&self, annotation: AnnotationKey) -> Option<&str> {
         self.0.get(annotation.as_str()).map(String::as_str)
     }
 
@@ -21,19 +21,20 @@ impl AnnotationFlags {
     }
 }
 
-/// Excludes `repo`, which is the command's positional argument.
-fn options() -> impl Iterator<Item = TargetAnnotation> {
-    TargetAnnotation::ALL.iter().copied().filter(|one| *one != TargetAnnotation::Repo)
+/// `repo` is the command's positional argument, and the others need a cluster.
+fn options() -> impl Iterator<Item = AnnotationKey> {
+    use AnnotationKey::{Before, FailFast, Group, Repo};
+    AnnotationKey::of_workloads().filter(|one| ![Repo, FailFast, Group, Before].contains(one))
 }
 
-fn option(annotation: TargetAnnotation) -> Arg {
+fn option(annotation: AnnotationKey) -> Arg {
     let name = annotation.as_str();
     let help = annotation.describe().trim_end_matches('.');
     let arg =
         Arg::new(name).long(name).help(help).help_heading("Annotations").action(ArgAction::Set);
     match annotation {
         // A bare `--prereleases` means `true`, and does not consume the next argument.
-        TargetAnnotation::Prereleases | TargetAnnotation::Digest => arg
+        AnnotationKey::Prereleases | AnnotationKey::Digest => arg
             .value_name("true|false")
             .num_args(0..=1)
             .require_equals(true)
@@ -60,7 +61,7 @@ impl FromArgMatches for AnnotationFlags {
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {
-        for name in options().map(TargetAnnotation::as_str) {
+        for name in options().map(AnnotationKey::as_str) {
             if let Some(value) = matches.get_one::<String>(name) {
                 self.0.insert(name, value.clone());
             }

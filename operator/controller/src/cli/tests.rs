@@ -1,6 +1,6 @@
 //! Tests of the options, their environment variables and their errors.
 
-use belay_api::annotations::TargetAnnotation as Key;
+use belay_api::annotations::AnnotationKey as Key;
 use rstest::rstest;
 
 use super::*;

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use belay_api::gates::Gate;
+use belay_api::target::Gate;
 use belay_engine::{Timestamp, annotations::TargetSettings};
 use serde::Serialize;
 

@@ -1,7 +1,7 @@
 //! Builds a fake workload for `explain`, with the running image and the annotations from the
 //! options.
 
-use belay_api::annotations::TargetAnnotation;
+use belay_api::annotations::AnnotationKey;
 use belay_engine::{
     annotations::Problem,
     observed::WorkloadFacts,
@@ -25,15 +25,15 @@ pub(super) fn workload(arguments: &cli::Explain, settings: &Settings) -> Workloa
     let prefix = &settings.prefix;
     let mut annotations = arguments.annotations.under(prefix);
     let repo = arguments.repository.to_string();
-    annotations.insert(prefix.key(TargetAnnotation::Repo), repo);
-    let image = arguments.annotations.get(TargetAnnotation::Image).unwrap_or(PLACEHOLDER_IMAGE);
+    annotations.insert(prefix.key(AnnotationKey::Repo), repo);
+    let image = arguments.annotations.get(AnnotationKey::Image).unwrap_or(PLACEHOLDER_IMAGE);
     let image = match &arguments.running {
         Some(tag) => format!("{image}:{tag}"),
         None => image.to_owned(),
     };
     let container = |name: &str| json!({ "name": name, "image": image });
     // Create every named container. The annotation parser reports invalid names.
-    let named = arguments.annotations.get(TargetAnnotation::Container).unwrap_or("app");
+    let named = arguments.annotations.get(AnnotationKey::Container).unwrap_or("app");
     let (init, ordinary): (Vec<_>, Vec<_>) =
         named.split(',').map(str::trim).partition(|name| name.starts_with("init:"));
     let init = init.iter().filter_map(|name| name.strip_prefix("init:"));
@@ -47,7 +47,7 @@ pub(super) fn workload(arguments: &cli::Explain, settings: &Settings) -> Workloa
     };
     let data = json!({ "spec": { "template": { "spec": pod } } });
     let deployment = WorkloadObject::from_parts(WorkloadKind::Deployment, metadata, &data);
-    let release = prefix.key(belay_api::annotations::OwnAnnotation::Release);
+    let release = prefix.key(AnnotationKey::Release);
     WorkloadFacts::of(&deployment, &release)
 }
 

@@ -7,7 +7,7 @@ use std::{
 };
 
 use belay_adapters::forge::{Poller, Quota, Totals};
-use belay_api::extra::AnyStalledReason;
+use belay_api::{NamedValue as _, target::StalledReason};
 use jiff::Timestamp;
 use prometheus_client::{
     collector::Collector,
@@ -24,7 +24,7 @@ pub struct Sample {
     pub leads: bool,
     pub targets: u64,
     /// Stalled targets by reason. A missing reason means zero.
-    pub stalled: BTreeMap<AnyStalledReason, u64>,
+    pub stalled: BTreeMap<StalledReason, u64>,
     /// Targets on an older image that Helm or a person put back.
     pub reverted: u64,
     /// Pauses that this operator claims.
@@ -110,12 +110,12 @@ impl Out<'_, '_> {
     }
 
     /// Emits every reason, so that an alert sees a series go from 0 to 1 instead of appearing.
-    fn stalled(&mut self, stalled: &BTreeMap<AnyStalledReason, u64>) -> fmt::Result {
+    fn stalled(&mut self, stalled: &BTreeMap<StalledReason, u64>) -> fmt::Result {
         let definition = &definitions::STALLED;
         let help = format!("{}.", definition.help);
         let name = definition.stem();
         let mut family = self.0.encode_descriptor(name, &help, None, MetricType::Gauge)?;
-        for reason in AnyStalledReason::all() {
+        for reason in StalledReason::ALL.iter().copied() {
             let value = stalled.get(&reason).copied().unwrap_or_default();
             let labels = [("reason", reason.as_str())];
             ConstGauge::new(value).encode(family.encode_family(&labels)?)?;

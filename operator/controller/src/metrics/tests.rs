@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use belay_adapters::forge::{Quota, Totals};
-use belay_api::reasons::StalledReason;
+use belay_api::target::StalledReason;
 
 use super::*;
 
@@ -29,7 +29,7 @@ fn full() -> Metrics {
     metrics.sample_with(|| Sample {
         leads: true,
         targets: 7,
-        stalled: BTreeMap::from([(StalledReason::TugOfWar.into(), 3)]),
+        stalled: BTreeMap::from([(StalledReason::TugOfWar, 3)]),
         reverted: 4,
         pauses: 2,
         pauses_overdue: 1,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use belay_adapters::cluster::{Class, Done, Place, ScaledObject, WriteError};
-use belay_api::events::EventReason;
+use belay_api::target::EventReason;
 use belay_connect::error_chain;
 use belay_engine::{
     migration::RefusedJob,
@@ -187,7 +187,7 @@ impl Operator {
             }
             Done::Deleted if matches!(step, Step::DeletePod { .. }) => {
                 let message = format!("deleted the stuck pod {}", object_name(step));
-                let notice = Notice::of(belay_api::extra::ExtraEventReason::PodDeleted, message);
+                let notice = Notice::of(EventReason::PodDeleted, message);
                 self.record_events(key, place.workload, vec![notice]).await;
                 // The pod watch queues the key. Until then a plan would delete the pod again.
                 self.queue.enqueue_after(key, FIXED_RETRY_DELAY);

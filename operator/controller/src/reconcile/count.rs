@@ -4,11 +4,11 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use belay_api::{
     NamedValue as _, Release, Rollback,
-    annotations::BackupAnnotation,
+    annotations::AnnotationKey,
     gates::Verdict,
-    reasons::{Note, ProgressingReason, SucceededReason},
+    reasons::SucceededReason,
     rollback::RollbackStatus,
-    target::TargetStatus,
+    target::{Note, ProgressingReason, TargetStatus},
 };
 use belay_engine::{
     observed::ClaimFacts,
@@ -126,7 +126,7 @@ impl Operator {
             .zip(status.completion_time.as_ref().map(|time| time.0))
             .and_then(|(start, end)| Duration::try_from(end.duration_since(start)).ok());
         // A restored end is older than its object. One that could not be restored ends now.
-        let saved = self.settings.prefix.key(BackupAnnotation::SavedStatus);
+        let saved = self.settings.prefix.key(AnnotationKey::SavedStatus);
         let is_restored = before.status.is_none()
             && before.annotations().contains_key(&saved)
             && (status.start_time.is_some() || took.is_none());

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use belay_adapters::cluster::Place;
 use belay_api::{
-    NamedValue as _, ReleaseTarget, conditions::find, events::EventReason, extra::AnyStalledReason,
-    reasons::StalledReason, target::TargetStatus,
+    NamedValue as _, ReleaseTarget,
+    conditions::find,
+    target::{EventReason, StalledReason, TargetStatus},
 };
 use belay_engine::{
     observed::WorkloadFacts,
@@ -196,7 +197,7 @@ fn transitions(old: Option<&TargetStatus>, new: &TargetStatus) -> Vec<Notice> {
     match (before, after) {
         (Some((old, _)), Some((new, _))) if old == new => Vec::new(),
         (_, Some((reason, message))) => {
-            let reason = reason.parse::<AnyStalledReason>();
+            let reason = reason.parse::<StalledReason>();
             reason.map(|reason| Notice::stalled(reason, message)).into_iter().collect()
         }
         (Some((old, _)), None) => {

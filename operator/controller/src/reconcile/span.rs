@@ -1,6 +1,6 @@
 //! The tracing span of a reconcile, by which one rollout can be followed in the log.
 
-use belay_api::{AnnotationPrefix, annotations::OwnAnnotation};
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_engine::plan::{Plan, RecordKind, Step};
 use tracing::{Span, field::Empty};
 
@@ -23,7 +23,7 @@ pub(super) fn open(key: &Key) -> Span {
 pub(super) fn record_subject(snapshot: &Snapshot, plan: &Plan, prefix: &AnnotationPrefix) {
     let workload = snapshot.workload.as_ref().map(|workload| &workload.facts);
     let step = plan.step.as_ref().or(plan.idle_step.as_ref());
-    let running = || Some(workload?.annotations.get(&prefix.key(OwnAnnotation::Release))?.as_str());
+    let running = || Some(workload?.annotations.get(&prefix.key(AnnotationKey::Release))?.as_str());
     tracing::record_all!(
         Span::current(),
         workload = snapshot.workload.as_ref().map(|workload| workload.kind_and_name()),

@@ -6,7 +6,7 @@ use std::{
 };
 
 use belay_api::{
-    AnnotationPrefix, Release, ReleaseTarget, Rollback, annotations::OwnAnnotation,
+    AnnotationPrefix, Release, ReleaseTarget, Rollback, annotations::AnnotationKey,
     conditions::find, reasons::TargetReadyReason, rollback::RollbackStatus,
 };
 use belay_engine::observed::{ClaimFacts, Peer};
@@ -139,7 +139,7 @@ impl Inner {
         let is_unsettled = || {
             let (workload, record) = (self.workloads.owner(target)?, self.targets.get(target)?);
             let (facts, status) = (&workload.facts, record.status.as_ref()?);
-            let applied = facts.annotations.get(&prefix.key(OwnAnnotation::Release));
+            let applied = facts.annotations.get(&prefix.key(AnnotationKey::Release));
             let condition = |kind| find(&status.conditions, kind);
             Some(
                 condition("Progressing").is_some_and(|one| one.status == "True")

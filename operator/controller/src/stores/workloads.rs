@@ -3,10 +3,7 @@
 use std::{collections::HashMap, sync::Arc};
 
 use belay_adapters::cluster::PodsOf;
-use belay_api::{
-    AnnotationPrefix, TargetName,
-    annotations::{GroupAnnotation, OwnAnnotation, TargetAnnotation},
-};
+use belay_api::{AnnotationPrefix, TargetName, annotations::AnnotationKey};
 use belay_engine::{
     annotations::{Source, target_name},
     observed::WorkloadFacts,
@@ -41,33 +38,33 @@ pub(crate) struct Workload {
 impl Workload {
     /// `None` for a workload that is not followed.
     pub(crate) fn of(object: &WorkloadObject, prefix: &AnnotationPrefix) -> Option<Self> {
-        let repo = prefix.key(TargetAnnotation::Repo);
+        let repo = prefix.key(AnnotationKey::Repo);
         let annotations = object.metadata.annotations.as_ref()?;
         annotations.contains_key(&repo).then(|| Self::any(object, prefix))
     }
 
     /// A workload, followed or not.
     pub(crate) fn any(object: &WorkloadObject, prefix: &AnnotationPrefix) -> Self {
-        let mut facts = WorkloadFacts::of(object, &prefix.key(OwnAnnotation::Release));
+        let mut facts = WorkloadFacts::of(object, &prefix.key(AnnotationKey::Release));
         // Other annotations may be large or secret: `last-applied-configuration` holds a whole manifest.
         facts.annotations.retain(|key, _| prefix.strip(key).is_some());
         let pod = object.spec.pod();
         let secrets = pod.and_then(|pod| pod.image_pull_secrets.as_deref()).unwrap_or_default();
         Self {
             id: WorkloadId::new(object.kind, NamespacedName::of(&object.metadata)),
-            is_followed: facts.annotations.contains_key(&prefix.key(TargetAnnotation::Repo)),
+            is_followed: facts.annotations.contains_key(&prefix.key(AnnotationKey::Repo)),
             repo: facts
                 .annotations
-                .get(&prefix.key(TargetAnnotation::Repo))
+                .get(&prefix.key(AnnotationKey::Repo))
                 .and_then(|text| text.parse().ok()),
             scaled_object: facts
                 .annotations
-                .get(&prefix.key(TargetAnnotation::ScaledObject))
+                .get(&prefix.key(AnnotationKey::ScaledObject))
                 .filter(|name| !name.is_empty())
                 .cloned(),
             group: facts
                 .annotations
-                .get(&prefix.key(GroupAnnotation::Group))
+                .get(&prefix.key(AnnotationKey::Group))
                 .filter(|name| !name.is_empty())
                 .cloned(),
             target: target_name(prefix, &facts.kind, &facts.name, &facts.annotations),

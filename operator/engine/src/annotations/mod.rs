@@ -21,7 +21,7 @@ pub use self::{
     managers::{Adopt, is_gitops, is_kubectl},
     nearest::nearest,
     problem::Problem,
-    read::{ParsedAnnotations, Subject, Support, read, target_name, user_annotations},
+    read::{ParsedAnnotations, Subject, Support, read, target_name},
     repo::{InvalidRepo, RepoSlug},
     source::{InvalidSource, Source},
 };

@@ -1,11 +1,11 @@
 //! Suggests the annotation that a misspelt one was meant to be.
 
-use belay_api::{NamedValue as _, annotations::TargetAnnotation};
+use belay_api::{NamedValue as _, annotations::AnnotationKey};
 
 /// Returns the annotation with the most similar name, if it is similar enough.
-pub fn nearest(name: &str) -> Option<TargetAnnotation> {
+pub fn nearest(name: &str) -> Option<AnnotationKey> {
     let length = name.chars().count();
-    let near = |known: &TargetAnnotation| {
+    let near = |known: &AnnotationKey| {
         let known = known.as_str();
         let distance = distance(name, known);
         // Allow one typo in a short name and two in a longer one, but never a wholly different
@@ -13,9 +13,7 @@ pub fn nearest(name: &str) -> Option<TargetAnnotation> {
         let most = if length.min(known.len()) < 5 { 1 } else { 2 };
         (distance <= most && distance < known.len()).then_some(distance)
     };
-    TargetAnnotation::ALL
-        .iter()
-        .copied()
+    AnnotationKey::of_workloads()
         .filter_map(|known| near(&known).map(|distance| (distance, known)))
         .min_by_key(|(distance, _)| *distance)
         .map(|(_, known)| known)
@@ -40,18 +38,19 @@ mod tests {
     use super::*;
 
     #[rstest]
-    #[case("rage", Some(TargetAnnotation::Range))]
-    #[case("rnage", Some(TargetAnnotation::Range))]
-    #[case("ranges", Some(TargetAnnotation::Range))]
-    #[case("Range", Some(TargetAnnotation::Range))]
-    #[case("containers", Some(TargetAnnotation::Container))]
-    #[case("minAge", Some(TargetAnnotation::MinAge))]
-    #[case("min_age", Some(TargetAnnotation::MinAge))]
-    #[case("scaled-object", Some(TargetAnnotation::ScaledObject))]
-    #[case("onfailure", Some(TargetAnnotation::OnFailure))]
-    #[case("tag-patern", Some(TargetAnnotation::TagPattern))]
-    #[case("held", Some(TargetAnnotation::Hold))]
-    #[case("holds", Some(TargetAnnotation::Hold))]
+    #[case("rage", Some(AnnotationKey::Range))]
+    #[case("rnage", Some(AnnotationKey::Range))]
+    #[case("ranges", Some(AnnotationKey::Range))]
+    #[case("Range", Some(AnnotationKey::Range))]
+    #[case("containers", Some(AnnotationKey::Container))]
+    #[case("minAge", Some(AnnotationKey::MinAge))]
+    #[case("min_age", Some(AnnotationKey::MinAge))]
+    #[case("scaled-object", Some(AnnotationKey::ScaledObject))]
+    #[case("onfailure", Some(AnnotationKey::OnFailure))]
+    #[case("tag-patern", Some(AnnotationKey::TagPattern))]
+    #[case("held", Some(AnnotationKey::Hold))]
+    #[case("holds", Some(AnnotationKey::Hold))]
+    #[case("groups", Some(AnnotationKey::Group))]
     #[case("x", None)]
     #[case("", None)]
     #[case("note", None)]
@@ -59,7 +58,7 @@ mod tests {
     #[case(&"range".repeat(1000), None)]
     fn a_slip_is_traced_to_what_was_meant(
         #[case] name: &str,
-        #[case] expected: Option<TargetAnnotation>,
+        #[case] expected: Option<AnnotationKey>,
     ) {
         assert_eq!(nearest(name), expected);
     }

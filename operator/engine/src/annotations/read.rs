@@ -4,10 +4,7 @@ use std::{collections::BTreeMap, fmt, str::FromStr};
 
 use belay_api::{
     AnnotationPrefix, Duration, NamedValue as _, TargetName,
-    annotations::{
-        Annotation, DefaultValue, GroupAnnotation, ImageCheck, OwnAnnotation, RolloutAnnotation,
-        TargetAnnotation,
-    },
+    annotations::{AnnotationKey, DefaultValue, ImageCheck},
     limits,
     names::is_dns1123_subdomain,
 };
@@ -70,7 +67,7 @@ pub fn read(
     let ours = subject.annotations.iter();
     let ours = ours.filter_map(|(key, value)| Some((prefix.strip(key)?, value.as_str())));
     let mut reader = Reader { prefix, ours: ours.collect(), problems: Vec::new() };
-    if reader.value(TargetAnnotation::Repo).is_none() {
+    if reader.value(AnnotationKey::Repo).is_none() {
         return ParsedAnnotations::NotFollowed;
     }
     let settings = reader.settings(subject, support);
@@ -82,14 +79,6 @@ pub fn read(
     }
 }
 
-/// The names of all annotations that users set on a workload, without the prefix.
-pub fn user_annotations() -> impl Iterator<Item = &'static str> {
-    let target = TargetAnnotation::ALL.iter().map(|one| one.as_str());
-    target
-        .chain(RolloutAnnotation::ALL.iter().map(|one| one.as_str()))
-        .chain(GroupAnnotation::ALL.iter().map(|one| one.as_str()))
-}
-
 /// Returns a followed workload's target name, even if its other annotations are invalid.
 pub fn target_name(
     prefix: &AnnotationPrefix,
@@ -97,8 +86,8 @@ pub fn target_name(
     name: &str,
     annotations: &BTreeMap<String, String>,
 ) -> Option<TargetName> {
-    annotations.get(&prefix.key(TargetAnnotation::Repo))?;
-    let written = annotations.get(&prefix.key(TargetAnnotation::Target));
+    annotations.get(&prefix.key(AnnotationKey::Repo))?;
+    let written = annotations.get(&prefix.key(AnnotationKey::Target));
     named(written.map(String::as_str), kind, name).ok()
 }
 
@@ -119,12 +108,12 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    fn value(&self, annotation: impl Annotation) -> Option<&'a str> {
+    fn value(&self, annotation: AnnotationKey) -> Option<&'a str> {
         let name = annotation.as_str();
         self.ours.iter().find(|(key, _)| *key == name).map(|(_, value)| *value)
     }
 
-    fn refuse(&mut self, annotation: impl Annotation, problem: impl Into<String>) {
+    fn refuse(&mut self, annotation: AnnotationKey, problem: impl Into<String>) {
         let key = self.prefix.key(annotation);
         self.problems.push(Problem::new(key, self.value(annotation), problem));
     }
@@ -132,7 +121,7 @@ impl<'a> Reader<'a> {
     /// Parses an annotation with `read` if it is present, and records any problem.
     fn with<T>(
         &mut self,
-        annotation: impl Annotation,
+        annotation: AnnotationKey,
         read: impl FnOnce(&str) -> Result<T, String>,
     ) -> Option<T> {
         match read(self.value(annotation)?) {
@@ -146,7 +135,7 @@ impl<'a> Reader<'a> {
 
     fn parsed<T>(
         &mut self,
-        annotation: TargetAnnotation,
+        annotation: AnnotationKey,
         problem: impl FnOnce(T::Err) -> String,
     ) -> Option<T>
     where
@@ -156,7 +145,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Parses an annotation whose values are an enum.
-    fn word<T>(&mut self, annotation: TargetAnnotation) -> Option<T>
+    fn word<T>(&mut self, annotation: AnnotationKey) -> Option<T>
     where
         T: belay_api::NamedValue,
     {
@@ -166,7 +155,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    fn bool(&mut self, annotation: impl Annotation) -> bool {
+    fn bool(&mut self, annotation: AnnotationKey) -> bool {
         self.with(annotation, |text| match text {
             "true" => Ok(true),
             "false" => Ok(false),
@@ -175,7 +164,7 @@ impl<'a> Reader<'a> {
         .unwrap_or_default()
     }
 
-    fn duration(&mut self, annotation: TargetAnnotation) -> Duration {
+    fn duration(&mut self, annotation: AnnotationKey) -> Duration {
         let default = match annotation.default_value() {
             DefaultValue::Value(text) => text.parse().unwrap_or_default(),
             DefaultValue::Required | DefaultValue::Absent | DefaultValue::Derived(_) => {
@@ -185,7 +174,7 @@ impl<'a> Reader<'a> {
         self.parsed(annotation, |_| duration_problem()).unwrap_or(default)
     }
 
-    fn tag(&mut self, annotation: TargetAnnotation) -> Option<String> {
+    fn tag(&mut self, annotation: AnnotationKey) -> Option<String> {
         self.with(annotation, |text| {
             let is_valid = !text.is_empty()
                 && text.chars().count() <= limits::TAG
@@ -200,7 +189,7 @@ impl<'a> Reader<'a> {
     }
 
     fn settings(&mut self, subject: Subject<'_>, support: Support) -> Option<TargetSettings> {
-        use TargetAnnotation as Key;
+        use AnnotationKey as Key;
 
         let repo = self.parsed::<Source>(Key::Repo, |error| error.to_string());
         let image = self.parsed::<Repository>(Key::Image, |error| error.problem().to_owned());
@@ -239,19 +228,19 @@ impl<'a> Reader<'a> {
         let allow = self.tag(Key::Allow);
         let take_over = self.with(Key::TakeOver, managers::take_over).unwrap_or_default();
         let adopt = self.with(Key::Adopt, managers::adopt);
-        let fail_fast = self.bool(RolloutAnnotation::FailFast);
-        let group = self.with(GroupAnnotation::Group, |text| {
+        let fail_fast = self.bool(AnnotationKey::FailFast);
+        let group = self.with(AnnotationKey::Group, |text| {
             let is_label = is_dns1123_subdomain(text) && text.len() <= 63 && !text.contains('.');
             let problem = "expected at most 63 lower-case letters, digits and '-'";
             is_label.then(|| text.to_owned()).ok_or_else(|| problem.to_owned())
         });
         if subject.kind == WorkloadKind::CronJob.as_str()
-            && self.value(GroupAnnotation::Group).is_none()
+            && self.value(AnnotationKey::Group).is_none()
         {
             let problem = "a CronJob needs it, because only the other members can test a release";
-            self.refuse(GroupAnnotation::Group, problem);
+            self.refuse(AnnotationKey::Group, problem);
         }
-        let before = self.with(GroupAnnotation::Before, |text| {
+        let before = self.with(AnnotationKey::Before, |text| {
             let problem = "expected the name of a CronJob in the same namespace";
             is_dns1123_subdomain(text).then(|| text.to_owned()).ok_or_else(|| problem.to_owned())
         });
@@ -287,28 +276,28 @@ impl<'a> Reader<'a> {
     }
 
     fn containers(&mut self, live: &[LiveContainer]) -> Option<Followed> {
-        match containers::follow(self.value(TargetAnnotation::Container), live) {
+        match containers::follow(self.value(AnnotationKey::Container), live) {
             Ok(followed) => Some(followed),
             Err(problem) => {
-                self.refuse(TargetAnnotation::Container, problem);
+                self.refuse(AnnotationKey::Container, problem);
                 None
             }
         }
     }
 
     fn target(&mut self, subject: Subject<'_>) -> Option<TargetName> {
-        let written = self.value(TargetAnnotation::Target);
+        let written = self.value(AnnotationKey::Target);
         match named(written, subject.kind, subject.name) {
             Ok(name) => Some(name),
             Err(problem) => {
-                self.refuse(TargetAnnotation::Target, problem);
+                self.refuse(AnnotationKey::Target, problem);
                 None
             }
         }
     }
 
     fn scaled_object(&mut self, support: Support) -> Option<String> {
-        self.with(TargetAnnotation::ScaledObject, |text| {
+        self.with(AnnotationKey::ScaledObject, |text| {
             if !is_dns1123_subdomain(text) {
                 return Err("expected the name of a ScaledObject".to_owned());
             }
@@ -321,7 +310,7 @@ impl<'a> Reader<'a> {
     }
 
     fn check_for_registry(&mut self, template: Option<&TagTemplate>, min_age: Duration) {
-        use TargetAnnotation as Key;
+        use AnnotationKey as Key;
 
         if self.value(Key::Range).or(self.value(Key::TagPattern)).is_none() {
             let problem = format!(
@@ -343,13 +332,13 @@ impl<'a> Reader<'a> {
     }
 
     fn image_check(&mut self, support: Support, digest: bool) -> ImageCheck {
-        let check = self.word(TargetAnnotation::ImageCheck).unwrap_or_default();
+        let check = self.word(AnnotationKey::ImageCheck).unwrap_or_default();
         if check == ImageCheck::Skip && !support.image_check_skip {
             let problem = "this operator is not configured to permit skip";
-            self.refuse(TargetAnnotation::ImageCheck, problem);
+            self.refuse(AnnotationKey::ImageCheck, problem);
         } else if check == ImageCheck::Skip && digest {
             self.refuse(
-                TargetAnnotation::Digest,
+                AnnotationKey::Digest,
                 "the digest comes from the registry, but image-check is skip",
             );
         }
@@ -357,12 +346,11 @@ impl<'a> Reader<'a> {
     }
 
     fn deadline(&mut self, progress_deadline: Option<i32>) -> Duration {
-        let deadline =
-            self.with(TargetAnnotation::Deadline, |text| match text.parse::<Duration>() {
-                Ok(deadline) if deadline.as_secs() > 0 => Ok(deadline),
-                Ok(_) => Err("it must be at least 1s".to_owned()),
-                Err(_) => Err(duration_problem()),
-            });
+        let deadline = self.with(AnnotationKey::Deadline, |text| match text.parse::<Duration>() {
+            Ok(deadline) if deadline.as_secs() > 0 => Ok(deadline),
+            Ok(_) => Err("it must be at least 1s".to_owned()),
+            Err(_) => Err(duration_problem()),
+        });
         // Kubernetes treats `i32::MAX` as "no deadline".
         let own = progress_deadline
             .filter(|seconds| *seconds < i32::MAX)
@@ -372,8 +360,9 @@ impl<'a> Reader<'a> {
 
     fn unknown(&self) -> Vec<String> {
         let is_known = |name: &str| {
-            user_annotations().any(|one| one == name)
-                || OwnAnnotation::ALL.iter().any(|one| one.as_str() == name)
+            AnnotationKey::of_workloads()
+                .chain([AnnotationKey::Release])
+                .any(|key| key.as_str() == name)
         };
         self.ours
             .iter()

@@ -7,7 +7,7 @@ mod rollback;
 
 use std::cmp::Ordering;
 
-use belay_api::{Release, Rollback, TargetName, annotations::Annotation, release::ReleaseRef};
+use belay_api::{Release, Rollback, TargetName, annotations::AnnotationKey, release::ReleaseRef};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
@@ -47,7 +47,7 @@ impl<'a> History<'a> {
     pub(crate) fn annotation<'r>(
         &self,
         release: &'r Release,
-        key: impl Annotation,
+        key: AnnotationKey,
     ) -> Option<&'r str> {
         let value = release.metadata.annotations.as_ref()?.get(&self.settings.prefix.key(key))?;
         Some(value.trim()).filter(|value| !value.is_empty())

@@ -13,8 +13,9 @@ mod stuck;
 
 use belay_api::{
     Duration,
-    reasons::{ContainersStartedReason, HealthyReason, ProgressingReason},
+    reasons::{ContainersStartedReason, HealthyReason},
     release::Progress,
+    target::ProgressingReason,
 };
 use jiff::Timestamp;
 

@@ -1,7 +1,7 @@
 //! What is read about a migration. Of its template only the images are kept, because environment
 //! variables can hold secrets and observations are written to bug reports.
 
-use belay_api::{AnnotationPrefix, annotations::TargetAnnotation};
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use jiff::Timestamp;
 use k8s_openapi::{
     api::{batch::v1 as batch, core::v1::Pod, events::v1::Event},
@@ -154,7 +154,7 @@ impl Template {
 }
 
 fn named<'m>(metadata: &'m ObjectMeta, prefix: &AnnotationPrefix) -> Option<&'m str> {
-    Some(metadata.annotations.as_ref()?.get(&prefix.key(TargetAnnotation::Container))?)
+    Some(metadata.annotations.as_ref()?.get(&prefix.key(AnnotationKey::Container))?)
 }
 
 impl Job {

@@ -11,11 +11,7 @@ mod record;
 mod tests;
 mod trouble;
 
-use belay_api::{
-    Release, Signature,
-    annotations::{GroupAnnotation, TargetAnnotation},
-    names::is_dns1123_subdomain,
-};
+use belay_api::{Release, Signature, annotations::AnnotationKey, names::is_dns1123_subdomain};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -217,7 +213,7 @@ impl Migration<'_> {
 
     fn decide(&self, query: Query, next: impl FnOnce(&str, &Found) -> Next) -> Decision {
         if !self.settings.migrations {
-            let key = self.settings.prefix.key(GroupAnnotation::Before);
+            let key = self.settings.prefix.key(AnnotationKey::Before);
             let message = format!(
                 "{key} needs a Job, which this operator may not run; ask the cluster admin to set \
                  the chart's migrations.enabled"
@@ -253,7 +249,7 @@ impl Migration<'_> {
             return self
                 .unsuitable(&template.name, "is not suspended; set its spec.suspend to true");
         }
-        let key = self.settings.prefix.key(TargetAnnotation::Container);
+        let key = self.settings.prefix.key(AnnotationKey::Container);
         let images = match images::of_release(template, tags, &key) {
             Ok(images) => images,
             Err(problem) => return self.unsuitable(&template.name, &problem),

@@ -1,7 +1,7 @@
 //! The annotation `migration` of a Release. This is a stored format.
 
 use belay_api::{
-    AnnotationPrefix, Release, annotations::MigrationAnnotation, names::is_dns1123_subdomain,
+    AnnotationPrefix, Release, annotations::AnnotationKey, names::is_dns1123_subdomain,
 };
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -39,7 +39,7 @@ impl Record {
     /// `None` if the migration never began. A damaged annotation is an error, because the migration
     /// may have run.
     pub fn of(release: &Release, prefix: &AnnotationPrefix) -> Option<Result<Self, String>> {
-        let key = prefix.key(MigrationAnnotation::Migration);
+        let key = prefix.key(AnnotationKey::Migration);
         let text = release.metadata.annotations.as_ref()?.get(&key)?;
         let record = Some(text)
             .filter(|text| text.len() <= MAX_LENGTH)

@@ -4,7 +4,7 @@
 
 use belay_api::{
     AnnotationPrefix, AutomatedRollbackPolicy, NamedValue, Release, Rollback,
-    annotations::{BackupAnnotation, ReleaseAnnotation},
+    annotations::AnnotationKey,
     conditions::{AVAILABLE, find},
     limits,
     reasons::{
@@ -216,7 +216,7 @@ impl Subject<'_> {
 
     /// The end is read from the status: its annotation is already there before the write that copies it.
     fn is_deploying(&self, release: &Release) -> bool {
-        let start = self.prefix.key(ReleaseAnnotation::DeploymentStartTime);
+        let start = self.prefix.key(AnnotationKey::DeploymentStartTime);
         let progress = release.status.as_ref().and_then(|status| status.progress.as_ref());
         has_annotation(&release.metadata, &start)
             && progress.is_none_or(|progress| progress.succeeded_time.is_none())
@@ -249,7 +249,7 @@ impl Subject<'_> {
 
     /// The first status of such an object is restored from a backup, and so is old news.
     fn has_backup(&self, metadata: &ObjectMeta) -> bool {
-        has_annotation(metadata, &self.prefix.key(BackupAnnotation::SavedStatus))
+        has_annotation(metadata, &self.prefix.key(AnnotationKey::SavedStatus))
     }
 }
 

@@ -1,9 +1,7 @@
 //! Another member of a target's group.
 
 use belay_api::{
-    AnnotationPrefix, Release, Rollback,
-    annotations::{MigrationAnnotation, OwnAnnotation},
-    reasons::ActiveReason,
+    AnnotationPrefix, Release, Rollback, annotations::AnnotationKey, reasons::ActiveReason,
     target::TargetStatus,
 };
 use serde::{Deserialize, Serialize};
@@ -33,8 +31,8 @@ impl Peer {
         let annotations = release.metadata.annotations.as_ref();
         let has = |key: String| annotations.is_some_and(|all| all.contains_key(&key));
         open_activation(release).is_some()
-            || has(prefix.key(OwnAnnotation::Blocked))
-            || (has(prefix.key(MigrationAnnotation::Migration))
+            || has(prefix.key(AnnotationKey::Blocked))
+            || (has(prefix.key(AnnotationKey::Migration))
                 && reason(release, "Active") != Some(ActiveReason::Superseded))
     }
 

@@ -2,7 +2,10 @@
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
-use belay_api::{annotations::TargetAnnotation, events::EventReason, reasons::StalledReason};
+use belay_api::{
+    annotations::AnnotationKey,
+    target::{EventReason, StalledReason},
+};
 use jiff::Timestamp;
 
 use super::{
@@ -89,7 +92,7 @@ fn claim(target: &Target<'_>) -> ControlFlow<Plan> {
     let is_adopted =
         |other: &str| matches!(&config.adopt, Some(Adopt::Instance { lease }) if lease == other);
     if let Some(other) = other_operator(instance, neighbours, settings).filter(|o| !is_adopted(o)) {
-        let key = settings.prefix.key(TargetAnnotation::Adopt);
+        let key = settings.prefix.key(AnnotationKey::Adopt);
         let message = format!(
             "the operator {other} follows the target {name}; to take it over: {key}: \
              instance={other}"
@@ -97,7 +100,7 @@ fn claim(target: &Target<'_>) -> ControlFlow<Plan> {
         return Break(event_only(StalledReason::AnotherOperator, message));
     }
     if let Some(older) = &neighbours.duplicate_of {
-        let key = settings.prefix.key(TargetAnnotation::Target);
+        let key = settings.prefix.key(AnnotationKey::Target);
         let message = format!(
             "{older} has the target {name} and is older; to follow this one too: another {key}"
         );
@@ -135,7 +138,7 @@ fn other_operator<'a>(
 pub(super) fn shared_scaled_object(target: &Target<'_>) -> Option<String> {
     let older = target.neighbours.scaled_object_of.as_ref()?;
     let name = target.config.scaled_object.as_ref()?;
-    let key = target.settings.prefix.key(TargetAnnotation::ScaledObject);
+    let key = target.settings.prefix.key(AnnotationKey::ScaledObject);
     Some(format!(
         "{older} has the ScaledObject {name} and is older; to follow this one too: another {key}"
     ))

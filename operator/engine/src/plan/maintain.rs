@@ -1,6 +1,6 @@
 //! Work that can wait, and so runs only while no move is being prepared.
 
-use belay_api::{Release, limits::clip, reasons::Note};
+use belay_api::{Release, limits::clip, target::Note};
 
 use super::{
     Outcome, Step,

@@ -1,8 +1,8 @@
 //! The plan that the engine hands to the controller.
 
 use belay_api::{
-    extra::{AnyEventReason, AnyStalledReason},
-    target::TargetStatus,
+    NamedValue as _,
+    target::{EventReason, StalledReason, TargetStatus},
 };
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -86,21 +86,19 @@ pub enum Lookup {
 #[non_exhaustive]
 pub struct Notice {
     pub is_warning: bool,
-    /// An [`AnyEventReason`] or an [`AnyStalledReason`].
+    /// An [`EventReason`] or an [`StalledReason`].
     pub reason: String,
     /// The same cause gives the same text, so that Kubernetes can merge repeats.
     pub message: String,
 }
 
 impl Notice {
-    pub fn of(reason: impl Into<AnyEventReason>, message: impl Into<String>) -> Self {
-        let reason = reason.into();
+    pub fn of(reason: EventReason, message: impl Into<String>) -> Self {
         let is_warning = reason.is_warning();
         Self { is_warning, reason: reason.as_str().to_owned(), message: message.into() }
     }
 
-    pub fn stalled(reason: impl Into<AnyStalledReason>, message: impl Into<String>) -> Self {
-        let reason = reason.into();
+    pub fn stalled(reason: StalledReason, message: impl Into<String>) -> Self {
         Self { is_warning: true, reason: reason.as_str().to_owned(), message: message.into() }
     }
 }

@@ -1,6 +1,6 @@
 //! Reports a source that cannot be read, so that no target looks up to date without a recent list.
 
-use belay_api::{NamedValue as _, conditions::find, extra::ExtraNote, gates::WaitReason};
+use belay_api::{NamedValue as _, conditions::find, gates::WaitReason, target::Note};
 use jiff::Timestamp;
 
 use super::{
@@ -21,7 +21,7 @@ struct Failure {
 /// between would otherwise end an outage and announce it again.
 pub(super) fn report(target: &Target<'_>, findings: &mut Findings) {
     let Some(Failure { message, stall, lasting_at }) = failure(target) else { return };
-    findings.note(ExtraNote::SourceUnread, &message);
+    findings.note(Note::SourceUnread, &message);
     match stall {
         Some(stall) => findings.stall(stall, message),
         None => findings.wake(lasting_at),
@@ -62,7 +62,7 @@ fn failure(target: &Target<'_>) -> Option<Failure> {
         }
         Err(why) => (why.to_owned(), false),
     };
-    let note = target.stored.and_then(|it| find(&it.conditions, ExtraNote::SourceUnread.as_str()));
+    let note = target.stored.and_then(|it| find(&it.conditions, Note::SourceUnread.as_str()));
     let since = note.map_or(target.now, |note| note.last_transition_time.0);
     let lasting_at = time::after(since, target.settings.windows.source);
     // After a restart, only the status knows when the source was last read.

@@ -1,6 +1,6 @@
 //! What only a StatefulSet needs: a supported update strategy, and help past a stuck pod.
 
-use belay_api::extra::ExtraStalledReason;
+use belay_api::target::StalledReason;
 
 use super::{
     Step,
@@ -65,7 +65,7 @@ pub(super) fn check(
 /// The pods are unknown for a moment after each restart.
 fn keep_stall(target: &Target<'_>, findings: &mut Findings) {
     let stored = target.stored_stall();
-    let is_stuck = |reason: &str| reason.parse() == Ok(ExtraStalledReason::StuckPod);
+    let is_stuck = |reason: &str| reason.parse() == Ok(StalledReason::StuckPod);
     if let Some(stalled) = stored.filter(|one| is_stuck(&one.reason)) {
         findings.stall(Stall::StuckPod, &stalled.message);
     }

@@ -2,7 +2,7 @@
 
 use belay_api::{
     Release, Rollback,
-    annotations::{PauseMode, ProgressAnnotation},
+    annotations::{AnnotationKey, PauseMode},
     policy::PolicyStatus,
     release::ReleaseStatus,
     rollback::RollbackStatus,
@@ -43,7 +43,7 @@ pub enum Step {
         kind: RecordKind,
         name: String,
         from: Precondition,
-        key: ProgressAnnotation,
+        key: AnnotationKey,
         value: String,
     },
     /// Set or remove the annotation `active` of a Release from a pipeline.

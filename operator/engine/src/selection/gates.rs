@@ -3,11 +3,8 @@
 use std::cmp::Ordering;
 
 use belay_api::{
-    annotations::TargetAnnotation,
-    gates::{Gate, WaitReason},
-    limits,
-    reasons::BlockedReason,
-    shell::quote,
+    annotations::AnnotationKey, gates::WaitReason, limits, reasons::BlockedReason, shell::quote,
+    target::Gate,
 };
 use jiff::{SignedDuration, Timestamp};
 
@@ -117,7 +114,7 @@ impl Gates<'_> {
             .or_else(|| gated(Gate::WaitingForImage, self.image_overdue(one)))
     }
 
-    pub(super) fn key(&self, annotation: TargetAnnotation) -> String {
+    pub(super) fn key(&self, annotation: AnnotationKey) -> String {
         self.context.prefix.key(annotation)
     }
 
@@ -230,7 +227,7 @@ impl Gates<'_> {
             let message = format!(
                 "it is not the latest release, and is older than {}, which runs; to follow it, set {}",
                 self.running_tag(),
-                self.key(TargetAnnotation::Range)
+                self.key(AnnotationKey::Range)
             );
             Refusal::new(Gate::Range, message).with(Some(Concern::MayBeNewer))
         })
@@ -256,7 +253,7 @@ impl Gates<'_> {
 
     fn ambiguity(&self, ambiguity: &Ambiguity) -> String {
         let image_tag = self.context.running.image_tag.unwrap_or_default();
-        let key = self.key(TargetAnnotation::TagTemplate);
+        let key = self.key(AnnotationKey::TagTemplate);
         match ambiguity {
             Ambiguity::Unknown => format!(
                 "the running tag {image_tag} fits no release and may name a variant; set {key}, \
@@ -268,7 +265,7 @@ impl Gates<'_> {
             ),
             Ambiguity::Product(one, other) => format!(
                 "the running tag {image_tag} fits both {one} and {other}; set {} to choose a prefix",
-                self.key(TargetAnnotation::TagPattern)
+                self.key(AnnotationKey::TagPattern)
             ),
         }
     }

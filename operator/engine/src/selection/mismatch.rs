@@ -1,6 +1,6 @@
 //! Explains why a tag cannot follow the running one, and whether it may be an update all the same.
 
-use belay_api::{annotations::TargetAnnotation, gates::Gate};
+use belay_api::{annotations::AnnotationKey, target::Gate};
 
 use super::{
     gates::{Concern, Gates, Ranked, Refusal},
@@ -11,7 +11,7 @@ use crate::version::Rank;
 
 impl Gates<'_> {
     pub(super) fn mismatch(&self, one: &Ranked<'_>) -> Option<Refusal> {
-        let (running, key) = (self.running_tag(), self.key(TargetAnnotation::TagPattern));
+        let (running, key) = (self.running_tag(), self.key(AnnotationKey::TagPattern));
         let (message, concern) = match one.mismatch? {
             Mismatch::Pattern => {
                 (format!("the tag does not match {}", self.settings.tag_pattern), None)
@@ -39,13 +39,13 @@ impl Gates<'_> {
     }
 
     fn describe(&self, one: &Ranked<'_>, difference: Difference) -> String {
-        let (running, key) = (self.running_tag(), self.key(TargetAnnotation::TagPattern));
+        let (running, key) = (self.running_tag(), self.key(AnnotationKey::TagPattern));
         let versions = one.rank.versions(&self.running.rank);
         if difference == Difference::Scheme {
             format!(
                 "it is numbered in another way than {running}, which runs: a date follows only a \
                  date; exclude it with {}, or to follow it: {}",
-                self.key(TargetAnnotation::Range),
+                self.key(AnnotationKey::Range),
                 self.allow_command(one)
             )
         } else if versions.is_some_and(|(own, running)| own.may_be_build_of(running)) {

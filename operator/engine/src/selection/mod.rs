@@ -10,7 +10,7 @@ mod select;
 mod shape;
 mod shortlist;
 
-use belay_api::gates::{Gate, WaitReason};
+use belay_api::{gates::WaitReason, target::Gate};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 

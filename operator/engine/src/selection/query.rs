@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use belay_api::{Release, annotations::OwnAnnotation, release::Activation};
+use belay_api::{Release, annotations::AnnotationKey, release::Activation};
 use jiff::Timestamp;
 
 use super::{ListedVersion, Running, RunningVersion, TagFilter, Versions, scope::Scope};
@@ -119,7 +119,7 @@ impl Query {
             let wants = Wants { list: true, commits, ..Wants::default() };
             return Some(Self::Releases(ReleaseQuery { repo, wants }));
         }
-        let annotated = workload.annotations.get(&settings.prefix.key(OwnAnnotation::Release));
+        let annotated = workload.annotations.get(&settings.prefix.key(AnnotationKey::Release));
         let (tags, release_tag) = recorded_tags(releases, live, annotated, &target);
         let mut wants = Wants { latest: true, backport: true, commits, tags, ..Wants::default() };
         let image = live.parse::<ImageRef>().ok();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_api::{AnnotationPrefix, annotations::TargetAnnotation, gates::Gate, limits};
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey, limits, target::Gate};
 use jiff::Timestamp;
 
 use super::{
@@ -108,7 +108,7 @@ pub fn select(settings: &TargetSettings, context: &Context<'_>) -> Selection {
     (selection.unclear, selection.no_images) = (some_of(&unclear), some_of(&no_images));
     if running.shape.is_some() && all.iter().all(|one| one.mismatch.is_some()) {
         let tag = limits::clip(context.running.image_tag.unwrap_or_default(), 128);
-        let key = context.prefix.key(TargetAnnotation::TagPattern);
+        let key = context.prefix.key(AnnotationKey::TagPattern);
         selection.unclear.get_or_insert_with(|| {
             format!("the repository has no tag that can follow {tag}; check its name and {key}")
         });

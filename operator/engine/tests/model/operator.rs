@@ -1,7 +1,7 @@
 //! Models the operator: it observes the world and executes the plan under the API server's rules. A
 //! reconcile executes one step or, if there is none, writes the status.
 
-use belay_api::{NamedValue as _, Release, Rollback, gates::Gate};
+use belay_api::{NamedValue as _, Release, Rollback, target::Gate};
 use belay_engine::{
     Timestamp,
     observed::{DryRun, Fact, ImageAnswer, Observed, Refusal, Refused, Shared, TargetRecord},
@@ -100,7 +100,9 @@ impl World {
         for condition in &status.conditions {
             self.cover(&format!("{} {}", condition.type_, condition.reason));
         }
-        for gate in status.candidates.iter().filter_map(|one| one.gate.as_ref()?.known()) {
+        for gate in
+            status.candidates.iter().filter_map(belay_api::target::CandidateStatus::known_gate)
+        {
             self.cover(gate_name(gate));
         }
         for block in &status.blocked {

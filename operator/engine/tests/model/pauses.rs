@@ -1,8 +1,8 @@
 //! Changes to pauses by the operator and by users, and the invariants of pauses.
 
 use belay_api::{
-    conditions::find, gates::Verdict, reasons::Note, release::ReleaseStatus,
-    rollback::RollbackStatus,
+    conditions::find, gates::Verdict, release::ReleaseStatus, rollback::RollbackStatus,
+    target::Note,
 };
 use belay_engine::{
     observed::{PauseKey, PauseKind, PauseRefused, Refusal, Scaler, ScalerFacts},

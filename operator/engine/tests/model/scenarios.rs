@@ -2,7 +2,8 @@
 
 use belay_api::{
     conditions::{find, status as status_of},
-    gates::{Gate, Verdict},
+    gates::Verdict,
+    target::Gate,
 };
 use belay_engine::{
     observed::Fact,
@@ -66,7 +67,7 @@ pub(crate) fn ready(world: &World) -> String {
 
 fn gate(world: &World, tag: &str) -> Option<Gate> {
     let candidates = &world.target().unwrap().status.candidates;
-    candidates.iter().find(|one| one.tag == tag)?.gate.as_ref()?.known()
+    candidates.iter().find(|one| one.tag == tag)?.known_gate()
 }
 
 pub(crate) fn verdict(world: &World, tag: &str) -> Option<Verdict> {

@@ -1,7 +1,7 @@
 //! Analysis: which runs the operator creates, and what their results mean.
 
 use belay_api::{
-    annotations::TargetAnnotation,
+    annotations::AnnotationKey,
     rollback::{Driver, InitiatorType},
 };
 use belay_engine::{analysis::RunResult, plan::Step};
@@ -140,7 +140,7 @@ fn only_a_failure_overrides_the_verdict_of_a_rollout(
     #[case] ready: &str,
 ) {
     let mut case = with(Case::moved(DAY, Some(DAY)), &[template]);
-    case.annotate(TargetAnnotation::OnFailure, on_failure);
+    case.annotate(AnnotationKey::OnFailure, on_failure);
     end(&mut case, &[phase]);
     assert_eq!((case.live(), case.reason("Ready").unwrap()), (image(live), ready.to_owned()));
     assert_eq!(case.work(DAY), []);

@@ -1,7 +1,7 @@
 //! Another workload takes over a target. Either the workload is recreated, as by `helm uninstall`
 //! and `helm install`, or the older of two workloads is deleted.
 
-use belay_api::{annotations::TargetAnnotation, gates::Verdict, release::ActivationWorkload};
+use belay_api::{annotations::AnnotationKey, gates::Verdict, release::ActivationWorkload};
 use belay_engine::observed::Fact;
 use rstest::rstest;
 
@@ -62,7 +62,7 @@ fn a_workload_that_came_back_no_lower_is_left(#[case] version: &str) {
 }
 
 #[rstest]
-#[case::held(|case: &mut Case| case.annotate(TargetAnnotation::Hold, "true"))]
+#[case::held(|case: &mut Case| case.annotate(AnnotationKey::Hold, "true"))]
 #[case::paused(|case: &mut Case| case.workload().rollout.paused = true)]
 #[case::owned_by_gitops(|case: &mut Case| {
     let now = case.now;
@@ -129,7 +129,7 @@ fn the_image_of_another_workload_is_no_move_back(#[case] manager: &str) {
     let mut case = twin("1.0.0");
     let now = case.now;
     case.workload().containers[0].held_by = vec![held_by(manager, false, now - HOUR)];
-    case.annotate(TargetAnnotation::TakeOver, "helm");
+    case.annotate(AnnotationKey::TakeOver, "helm");
     recorded(&mut case);
     case.work(30);
     assert_eq!(case.block("v1.1.0"), None);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use belay_api::{annotations::TargetAnnotation, gates::Verdict};
+use belay_api::{annotations::AnnotationKey, gates::Verdict};
 use belay_engine::selection::{Query, ReleaseQuery};
 use rstest::rstest;
 
@@ -58,7 +58,7 @@ fn recent_releases_are_listed_only_if_the_latest_does_not_settle_it(
     #[case] expected: bool,
 ) {
     let mut case = Case::moved(HOUR, Some(60));
-    case.annotate(TargetAnnotation::MinAge, min_age);
+    case.annotate(AnnotationKey::MinAge, min_age);
     case.publish(latest);
     let wants = ask(&mut case).unwrap().wants;
     assert_eq!((wants.recent, wants.list, wants.commits), (expected, false, false));
@@ -67,10 +67,10 @@ fn recent_releases_are_listed_only_if_the_latest_does_not_settle_it(
 #[test]
 fn what_is_not_followed_or_cannot_be_followed_asks_nothing() {
     let mut case = Case::new();
-    case.annotate(TargetAnnotation::Bake, "soon");
+    case.annotate(AnnotationKey::Bake, "soon");
     assert_eq!(ask(&mut case), None);
-    case.strip(TargetAnnotation::Bake);
-    case.strip(TargetAnnotation::Repo);
+    case.strip(AnnotationKey::Bake);
+    case.strip(AnnotationKey::Repo);
     assert_eq!(ask(&mut case), None);
 }
 

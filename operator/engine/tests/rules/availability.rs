@@ -1,6 +1,6 @@
 //! A workload that loses its availability after the bake.
 
-use belay_api::{annotations::TargetAnnotation, conditions::find};
+use belay_api::{annotations::AnnotationKey, conditions::find};
 use belay_engine::{judge::Availability, observed::WorkloadFacts};
 use rstest::rstest;
 use serde_json::{from_value, json};
@@ -74,7 +74,7 @@ fn after_a_minute_the_target_is_not_ready_until_it_recovers(
 ) {
     let mut case = baked();
     if held {
-        case.annotate(TargetAnnotation::Hold, "true");
+        case.annotate(AnnotationKey::Hold, "true");
     }
     case.set_available(false);
     assert_eq!(case.work(59), []);

@@ -2,7 +2,7 @@
 
 use std::mem::take;
 
-use belay_api::{Release, ReleaseTarget, gates::Gate, rollback::InitiatorType};
+use belay_api::{Release, ReleaseTarget, rollback::InitiatorType, target::Gate};
 use belay_engine::{
     Timestamp,
     observed::{Fact, SourceAnswer, TargetRecord, WorkloadFacts},

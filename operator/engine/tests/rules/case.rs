@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use belay_api::{
     AnnotationPrefix, Duration, NamedValue as _, Release, Rollback, Signature, TargetName,
-    annotations::TargetAnnotation,
+    annotations::AnnotationKey,
     gates::Verdict,
     names::release_name,
     reasons::ActiveReason,
@@ -269,13 +269,13 @@ impl Case {
         self.registry.insert(image(version), answer);
     }
 
-    pub(crate) fn annotate(&mut self, annotation: TargetAnnotation, value: &str) {
+    pub(crate) fn annotate(&mut self, annotation: AnnotationKey, value: &str) {
         let key = AnnotationPrefix::default().key(annotation);
         self.workload().annotations.insert(key, value.to_owned());
         self.changed();
     }
 
-    pub(crate) fn strip(&mut self, annotation: TargetAnnotation) {
+    pub(crate) fn strip(&mut self, annotation: AnnotationKey) {
         let key = AnnotationPrefix::default().key(annotation);
         self.workload().annotations.remove(&key);
         self.changed();
@@ -317,7 +317,7 @@ impl Case {
         let mut second = workload.containers[0].clone();
         second.live.name = "worker".parse().unwrap();
         workload.containers.push(second);
-        self.annotate(TargetAnnotation::Container, "app, worker");
+        self.annotate(AnnotationKey::Container, "app, worker");
         self.reconcile_until_idle();
     }
 

@@ -112,7 +112,7 @@ fn the_active_one_and_the_newest_healthy_one_are_never_culled() {
         let status = case.release_mut(&tag(number)).status.as_mut().unwrap();
         status.activations.last_mut().unwrap().verdict = Some(Verdict::Failed.into());
     }
-    case.annotate(belay_api::annotations::TargetAnnotation::OnFailure, "stop");
+    case.annotate(belay_api::annotations::AnnotationKey::OnFailure, "stop");
     case.work(100);
     assert!(case.has_release(&tag(4)) && case.has_release(&tag(2)));
     assert_eq!(case.releases().len(), 2);
@@ -125,7 +125,7 @@ fn what_was_healthy_once_and_failed_since_is_not_the_newest_healthy_one() {
     case.has_run(&tag(1), -3 * HOUR, Some(-2 * HOUR), Some(Verdict::Failed));
     let status = case.release_mut(&tag(3)).status.as_mut().unwrap();
     status.activations.last_mut().unwrap().verdict = Some(Verdict::Failed.into());
-    case.annotate(belay_api::annotations::TargetAnnotation::OnFailure, "stop");
+    case.annotate(belay_api::annotations::AnnotationKey::OnFailure, "stop");
     case.work(100);
     assert!(case.has_release(&tag(2)) && !case.has_release(&tag(1)));
 }
@@ -197,7 +197,7 @@ fn those_that_the_breaker_counts_are_kept_for_a_day() {
     }
     // A new release replaces the one that the Rollbacks went to.
     case.publish("v2.9.0");
-    case.annotate(belay_api::annotations::TargetAnnotation::Allow, "v2.9.0");
+    case.annotate(belay_api::annotations::AnnotationKey::Allow, "v2.9.0");
     case.work(200);
     rejected(&mut case, 13);
     assert!(case.rollbacks().iter().any(|one| one.metadata.name.as_deref() == Some("s0")));

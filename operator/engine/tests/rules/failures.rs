@@ -1,9 +1,10 @@
 //! What follows a failed rollout: Blocks, Rollbacks, breakers, fixing forward, zero replicas.
 
 use belay_api::{
-    annotations::TargetAnnotation,
-    gates::{Gate, Verdict, WaitReason},
+    annotations::AnnotationKey,
+    gates::{Verdict, WaitReason},
     reasons::BlockedReason,
+    target::Gate,
 };
 use belay_engine::{
     block::{Block, Mark},
@@ -85,7 +86,7 @@ fn a_failure_is_blocked_then_rolled_back_once() {
 #[test]
 fn on_failure_stop_leaves_it_in_place_and_blocks_it_alone() {
     let mut case = Case::new();
-    case.annotate(TargetAnnotation::OnFailure, "stop");
+    case.annotate(AnnotationKey::OnFailure, "stop");
     fail(&mut case, "v1.1.0");
     assert!(case.rollbacks().is_empty());
     assert_eq!((case.live(), case.stalled().as_deref()), (image("1.1.0"), Some("Broken")));
@@ -116,7 +117,7 @@ fn without_a_release_to_go_to_it_stays() {
 #[test]
 fn all_between_is_refused_and_above_is_free() {
     let mut case = Case::new();
-    case.annotate(TargetAnnotation::Range, "^1");
+    case.annotate(AnnotationKey::Range, "^1");
     fail(&mut case, "v1.5.0");
     assert_eq!(case.live(), image("1.0.0"));
     for tag in ["v1.3.0", "v1.4.9", "v1.5.0-rc.1"] {
@@ -183,7 +184,7 @@ fn with_fail_fast_a_missing_image_blocks_for_good_whatever_ends_the_rollout(
 ) {
     let mut case = Case::new();
     case.workload().annotations.insert("belay.dev/fail-fast".to_owned(), "true".to_owned());
-    case.annotate(TargetAnnotation::Deadline, "10s");
+    case.annotate(AnnotationKey::Deadline, "10s");
     case.fate = Fate::Hangs;
     case.publish("v1.1.0");
     case.work(5);
@@ -200,7 +201,7 @@ fn with_fail_fast_a_missing_image_blocks_for_good_whatever_ends_the_rollout(
 #[test]
 fn what_one_pod_could_pull_is_blocked_for_a_while_only() {
     let mut case = Case::new();
-    case.annotate(TargetAnnotation::Deadline, "60s");
+    case.annotate(AnnotationKey::Deadline, "60s");
     case.fate = Fate::Hangs;
     case.publish("v1.1.0");
     case.work(5);
@@ -389,7 +390,7 @@ fn a_person_can_pass_the_breaker_with_one_release_once() {
     let mut case = Case::new();
     fail(&mut case, "v1.1.0");
     fail(&mut case, "v1.2.0");
-    case.annotate(TargetAnnotation::Allow, "v1.3.0");
+    case.annotate(AnnotationKey::Allow, "v1.3.0");
     fail(&mut case, "v1.3.0");
     // The release was deployed, failed and was rolled back: the breaker never refuses a Rollback.
     assert_eq!((case.live(), case.verdict("v1.3.0")), (image("1.0.0"), Some(Verdict::Failed)));
@@ -425,7 +426,7 @@ fn what_failed_on_another_target_is_not_started(
     let mut case = Case::new();
     case.neighbours().failed_elsewhere = failed.iter().map(|one| (*one).to_owned()).collect();
     if !allow.is_empty() {
-        case.annotate(TargetAnnotation::Allow, allow);
+        case.annotate(AnnotationKey::Allow, allow);
     }
     case.publish("v1.1.0");
     let steps = case.work(30);

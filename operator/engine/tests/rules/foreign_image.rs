@@ -1,7 +1,7 @@
 //! When someone else changes the image.
 
 use belay_api::{
-    annotations::TargetAnnotation, gates::Gate, reasons::BlockedReason, rollback::InitiatorType,
+    annotations::AnnotationKey, reasons::BlockedReason, rollback::InitiatorType, target::Gate,
 };
 use belay_engine::observed::{Fact, Refusal};
 use rstest::rstest;
@@ -62,7 +62,7 @@ const TOOLS: [(&str, bool, &str); 5] = [
 
 fn with_tool(mut case: Case, reason: &str, manager: &str) -> Case {
     match reason {
-        "take-over" => case.annotate(TargetAnnotation::TakeOver, &format!("other, {manager}")),
+        "take-over" => case.annotate(AnnotationKey::TakeOver, &format!("other, {manager}")),
         "migrate-from" => case.settings.migrate_from = Some(manager.to_owned()),
         _ => {}
     }
@@ -178,7 +178,7 @@ fn each_answer_waits_twice_as_long_and_the_fourth_is_none(
 #[case::hold_what_was_lost("v1.1.0", false)]
 fn a_hold_that_is_not_met_stops_answers_too(#[case] hold: &str, #[case] answers: bool) {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
-    case.annotate(TargetAnnotation::Hold, hold);
+    case.annotate(AnnotationKey::Hold, hold);
     case.reconcile_until_idle();
     case.write("helm", false, &image(OTHER));
     assert_eq!(writes_workload(&case.work(HOUR)), answers);
@@ -222,12 +222,12 @@ fn a_person_is_respected(
 
     // After adoption, the next apply is forced against this manager only.
     let adopt = format!("{}={}", manager.0, image(version));
-    case.annotate(TargetAnnotation::Adopt, &adopt);
+    case.annotate(AnnotationKey::Adopt, &adopt);
     let mut steps = case.work(100);
     if version == "main" {
         // The versions cannot be compared, which is reported with its own reason.
         assert_eq!((steps.len(), case.stalled().as_deref()), (0, Some("CannotCompare")));
-        case.annotate(TargetAnnotation::Range, ">=4.0.0");
+        case.annotate(AnnotationKey::Range, ">=4.0.0");
         steps = case.work(100);
     }
     assert_eq!(applies(&steps), [(image("4.0.0"), false), (image("4.0.0"), true)]);
@@ -245,7 +245,7 @@ fn leave_to_adopt_counts_for_that_manager_and_value_only(
     case.write("kubectl-edit", false, &image(OTHER));
     case.publish("v4.0.0");
     let adopt = format!("{manager}={}", image(version));
-    case.annotate(TargetAnnotation::Adopt, &adopt);
+    case.annotate(AnnotationKey::Adopt, &adopt);
     assert!(!writes_workload(&case.work(DAY)));
     assert_eq!(case.stalled().as_deref(), Some("ChangedByPerson"));
 }
@@ -255,7 +255,7 @@ fn leave_to_adopt_is_used_once() {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
     case.write("kubectl-edit", false, &image(OTHER));
     let adopt = format!("kubectl-edit={}", image(OTHER));
-    case.annotate(TargetAnnotation::Adopt, &adopt);
+    case.annotate(AnnotationKey::Adopt, &adopt);
     case.publish("v1.2.0");
     case.work(100);
     assert_eq!(case.live(), image("1.2.0"));
@@ -278,7 +278,7 @@ fn a_person_who_changes_one_of_two_containers_can_be_adopted_from() {
     assert!(!writes_workload(&case.work(HOUR)));
     let adopt = format!("kubectl-edit={}", image(OTHER));
     assert!(case.message("Stalled").contains(&adopt), "{}", case.message("Stalled"));
-    case.annotate(TargetAnnotation::Adopt, &adopt);
+    case.annotate(AnnotationKey::Adopt, &adopt);
     assert_eq!(applies(&case.work(100)).last(), Some(&(image("1.2.0"), true)));
 }
 
@@ -457,7 +457,7 @@ fn a_change_in_mid_rollout_ends_it_at_once_without_a_rollback() {
 fn what_failed_is_refused_even_if_its_image_is_changed_before_that_is_written() {
     let mut case = Case::moved(700, None);
     // The operator records the verdict and crashes. Meanwhile Helm writes its own image.
-    case.annotate(TargetAnnotation::OnFailure, "stop");
+    case.annotate(AnnotationKey::OnFailure, "stop");
     case.wait(600);
     while case.verdict("v1.1.0").is_none() {
         case.reconcile();

@@ -1,6 +1,6 @@
 //! Belay waits for a rollout that someone else started by changing anything but the image.
 
-use belay_api::gates::Gate;
+use belay_api::target::Gate;
 use belay_engine::judge::ProgressingFacts;
 use rstest::rstest;
 

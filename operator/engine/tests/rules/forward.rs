@@ -1,9 +1,6 @@
 //! Updates to newer releases.
 
-use belay_api::{
-    annotations::TargetAnnotation,
-    gates::{Gate, WaitReason},
-};
+use belay_api::{annotations::AnnotationKey, gates::WaitReason, target::Gate};
 use belay_engine::{
     observed::{Fact, Refusal, SourceAnswer},
     plan::Step,
@@ -64,7 +61,7 @@ fn all_containers_move_in_one_apply() {
 #[test]
 fn with_digest_the_digest_is_written() {
     let mut case = Case::new();
-    case.annotate(TargetAnnotation::Digest, "true");
+    case.annotate(AnnotationKey::Digest, "true");
     case.publish("v1.1.0");
     let asked = format!("{}@{}", image("1.1.0"), digest('a'));
     assert_eq!(applies(&case.work(100)), [(asked, false)]);
@@ -136,7 +133,7 @@ fn no_more_rollouts_at_once_than_permitted(#[case] elsewhere: u32, #[case] moves
 #[test]
 fn the_status_says_until_when_a_release_is_too_young() {
     let mut case = Case::new();
-    case.annotate(TargetAnnotation::MinAge, "3h");
+    case.annotate(AnnotationKey::MinAge, "3h");
     case.publish("v1.1.0");
     let published = case.github().items.last().unwrap().published.unwrap().as_second();
     assert!(!writes_workload(&case.work(60)));
@@ -144,10 +141,10 @@ fn the_status_says_until_when_a_release_is_too_young() {
     assert_eq!(waiting.reason.known(), Some(WaitReason::MinAge));
     assert_eq!(waiting.until.unwrap().0, at(published + 3 * HOUR));
     // With a hold, the target waits for the user instead of for a time.
-    case.annotate(TargetAnnotation::Hold, "true");
+    case.annotate(AnnotationKey::Hold, "true");
     case.work(60);
     assert_eq!(case.status().waiting, None);
-    case.strip(TargetAnnotation::Hold);
+    case.strip(AnnotationKey::Hold);
     assert!(writes_workload(&case.work(3 * HOUR)));
 }
 
@@ -163,7 +160,7 @@ fn an_image_without_version_is_left_only_for_a_version_in_range(
     let mut case = Case::bare("edge");
     case.work(100);
     if !range.is_empty() {
-        case.annotate(TargetAnnotation::Range, range);
+        case.annotate(AnnotationKey::Range, range);
     }
     assert_eq!(writes_workload(&case.work(100)), moves);
     if !moves {
@@ -178,10 +175,10 @@ fn an_image_without_version_is_left_only_for_a_version_in_range(
 fn what_runs_is_compared_by_its_release_and_not_by_its_tag() {
     // The template maps all releases of a channel to one image tag.
     let mut case = Case::new();
-    case.annotate(TargetAnnotation::TagTemplate, "stable");
+    case.annotate(AnnotationKey::TagTemplate, "stable");
     case.reconcile_until_idle();
     assert_eq!(case.stalled().as_deref(), Some("InvalidConfig"));
-    case.annotate(TargetAnnotation::TagTemplate, "{version}-alpine");
+    case.annotate(AnnotationKey::TagTemplate, "{version}-alpine");
     case.serve("1.1.0-alpine", 'a');
     case.publish("v1.1.0");
     assert_eq!(applies(&case.work(100)), [(image("1.1.0-alpine"), false)]);

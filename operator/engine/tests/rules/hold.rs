@@ -1,7 +1,7 @@
 //! Hold and allow.
 
 use belay_api::{
-    annotations::TargetAnnotation, gates::Gate, gates::Verdict, rollback::InitiatorType,
+    annotations::AnnotationKey, gates::Verdict, rollback::InitiatorType, target::Gate,
 };
 use rstest::rstest;
 
@@ -17,7 +17,7 @@ use crate::{
 #[case::elsewhere("v1.1.0", "Mismatch")]
 fn a_held_target_does_not_move_forward(#[case] hold: &str, #[case] reason: &str) {
     let mut case = Case::new();
-    case.annotate(TargetAnnotation::Hold, hold);
+    case.annotate(AnnotationKey::Hold, hold);
     case.publish("v1.1.0");
     assert!(!writes_workload(&case.work(DAY)));
     assert_eq!(case.gate("v1.1.0"), Some(Gate::Hold));
@@ -29,7 +29,7 @@ fn a_held_target_does_not_move_forward(#[case] hold: &str, #[case] reason: &str)
         assert!(case.message("Held").contains(&command));
     }
     // A release that was published during the hold is applied when the hold is removed.
-    case.strip(TargetAnnotation::Hold);
+    case.strip(AnnotationKey::Hold);
     assert!(writes_workload(&case.work(100)));
     assert_eq!(case.reason("Held"), None);
 }
@@ -37,7 +37,7 @@ fn a_held_target_does_not_move_forward(#[case] hold: &str, #[case] reason: &str)
 #[test]
 fn false_holds_nothing() {
     let mut case = Case::new();
-    case.annotate(TargetAnnotation::Hold, "false");
+    case.annotate(AnnotationKey::Hold, "false");
     case.publish("v1.1.0");
     assert!(writes_workload(&case.work(100)));
 }
@@ -47,7 +47,7 @@ fn work_in_flight_is_finished_under_a_hold() {
     let mut case = Case::new();
     case.publish("v1.1.0");
     case.work(30);
-    case.annotate(TargetAnnotation::Hold, "true");
+    case.annotate(AnnotationKey::Hold, "true");
     case.work(100);
     assert_eq!(case.verdict("v1.1.0"), Some(Verdict::Healthy));
 }
@@ -58,7 +58,7 @@ fn work_in_flight_is_rolled_back_under_a_hold() {
     case.fate = Fate::Hangs;
     case.publish("v1.1.0");
     case.work(30);
-    case.annotate(TargetAnnotation::Hold, "v1.1.0");
+    case.annotate(AnnotationKey::Hold, "v1.1.0");
     case.fate = Fate::Succeeds;
     case.work(HOUR);
     assert_eq!((case.live(), case.verdict("v1.1.0")), (image("1.0.0"), Some(Verdict::Failed)));
@@ -70,7 +70,7 @@ fn work_in_flight_is_rolled_back_under_a_hold() {
 #[test]
 fn a_persons_rollback_works_under_a_hold() {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
-    case.annotate(TargetAnnotation::Hold, "true");
+    case.annotate(AnnotationKey::Hold, "true");
     case.request_rollback("by-hand", "", InitiatorType::User);
     case.work(100);
     assert_eq!(case.live(), image("1.0.0"));
@@ -98,7 +98,7 @@ fn rolled_back() -> Case {
 #[case::another("v1.1.1", false)]
 fn allow_frees_a_blocked_release(#[case] allow: &str, #[case] moves: bool) {
     let mut case = rolled_back();
-    case.annotate(TargetAnnotation::Allow, allow);
+    case.annotate(AnnotationKey::Allow, allow);
     assert_eq!(writes_workload(&case.work(HOUR)), moves);
     if moves {
         assert_eq!((case.live(), case.verdict("v1.1.0")), (image("1.1.0"), Some(Verdict::Healthy)));
@@ -109,7 +109,7 @@ fn allow_frees_a_blocked_release(#[case] allow: &str, #[case] moves: bool) {
 fn allow_is_used_up_by_one_activation() {
     let mut case = rolled_back();
     case.fate = Fate::Hangs;
-    case.annotate(TargetAnnotation::Allow, "v1.1.0");
+    case.annotate(AnnotationKey::Allow, "v1.1.0");
     case.work(599);
     case.fate = Fate::Succeeds;
     case.work(HOUR);
@@ -120,17 +120,17 @@ fn allow_is_used_up_by_one_activation() {
     assert!(!writes_workload(&case.work(3 * DAY)));
 
     // The value takes effect again after it is removed and set again.
-    case.strip(TargetAnnotation::Allow);
+    case.strip(AnnotationKey::Allow);
     case.reconcile_until_idle();
     assert_eq!(case.block("v1.1.0").unwrap().allowed, None);
-    case.annotate(TargetAnnotation::Allow, "v1.1.0");
+    case.annotate(AnnotationKey::Allow, "v1.1.0");
     assert_eq!(applies(&case.work(100)), [(image("1.1.0"), false)]);
 }
 
 #[test]
 fn a_crash_between_the_note_and_the_move_does_not_cost_the_permission() {
     let mut case = rolled_back();
-    case.annotate(TargetAnnotation::Allow, "v1.1.0");
+    case.annotate(AnnotationKey::Allow, "v1.1.0");
     while case.block("v1.1.0").unwrap().allowed.is_none() {
         case.reconcile();
     }

@@ -1,7 +1,7 @@
 //! `plan` is total: for any observed state it returns a plan that the API server accepts.
 
 use belay_api::{
-    annotations::TargetAnnotation,
+    annotations::AnnotationKey,
     limits,
     rollback::InitiatorType::{System, User},
     target::TargetStatus,
@@ -29,8 +29,8 @@ fn situations() -> Vec<Observed> {
     keep(&|case| case.publish("v1.2.0"));
     keep(&|case| {
         case.publish("v1.2.0");
-        case.annotate(TargetAnnotation::Range, "^1");
-        case.annotate(TargetAnnotation::MinAge, "9h");
+        case.annotate(AnnotationKey::Range, "^1");
+        case.annotate(AnnotationKey::MinAge, "9h");
         case.follow_two();
     });
     keep(&|case| {
@@ -48,7 +48,7 @@ fn situations() -> Vec<Observed> {
         case.work(599);
         case.fate = Fate::Succeeds;
         case.work(200);
-        case.annotate(TargetAnnotation::Allow, "v1.2.0");
+        case.annotate(AnnotationKey::Allow, "v1.2.0");
     });
     keep(&|case| case.write("helm", false, &image("0.9.0")));
     keep(&|case| {
@@ -57,7 +57,7 @@ fn situations() -> Vec<Observed> {
     });
     keep(&|case| {
         case.write("kubectl-edit", false, &image("0.9.0"));
-        case.annotate(TargetAnnotation::Adopt, "kubectl-edit=ghcr.io/acme/web:0.9.0");
+        case.annotate(AnnotationKey::Adopt, "kubectl-edit=ghcr.io/acme/web:0.9.0");
         case.publish("v1.2.0");
     });
     keep(&|case| case.undo("v1.0.0"));
@@ -77,7 +77,7 @@ fn situations() -> Vec<Observed> {
     keep(&|case| {
         case.limit_releases("1");
         case.neighbours().failed_elsewhere = vec!["v1.2.0".to_owned()];
-        case.annotate(TargetAnnotation::Hold, "v1.0.0");
+        case.annotate(AnnotationKey::Hold, "v1.0.0");
         case.publish("v1.2.0");
     });
     all.push(Case::bare("1.0.0").observed);
@@ -276,8 +276,7 @@ proptest! {
         let mut case = Case::new();
         case.publish("v1.1.0");
         for (annotation, value) in &written {
-            use belay_api::NamedValue as _;
-            case.annotate(*annotation.get(TargetAnnotation::ALL), value);
+            case.annotate(*annotation.get(&AnnotationKey::of_workloads().collect::<Vec<_>>()), value);
         }
         if !image.is_empty() {
             case.workload().containers[0].live.image = image;

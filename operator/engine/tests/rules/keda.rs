@@ -1,7 +1,7 @@
 //! A coarse model of ScaledObjects, KEDA and the HPA controller. Whenever the operator reads a
 //! ScaledObject, KEDA has either finished all its work or done none.
 
-use belay_api::annotations::{PauseMode, TargetAnnotation};
+use belay_api::annotations::{AnnotationKey, PauseMode};
 use belay_engine::{
     observed::{
         ClaimFacts, Fact, HpaFacts, PauseKey, PauseKind, PauseRefused, Refusal, Scaler, ScalerFacts,
@@ -62,7 +62,7 @@ impl Case {
     pub(crate) fn scale(&mut self) {
         self.settings.scaled_objects = true;
         self.keda.objects.push(scaled_object("web"));
-        self.annotate(TargetAnnotation::ScaledObject, "web");
+        self.annotate(AnnotationKey::ScaledObject, "web");
         self.reconcile_until_idle();
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_api::{annotations::TargetAnnotation, gates::Gate, rollback::InitiatorType};
+use belay_api::{annotations::AnnotationKey, rollback::InitiatorType, target::Gate};
 use belay_engine::{
     annotations::LiveContainer,
     migration::{
@@ -109,7 +109,7 @@ fn a_release_moves_after_its_migration_and_neither_a_rollback_nor_allow_repeats_
     case.work(200);
     assert_eq!(case.live(), image("1.0.0"));
     assert!(case.message("NewerSchema").starts_with("v1.0.0 runs on the newer schema of v1.1.0"));
-    case.annotate(TargetAnnotation::Allow, "v1.1.0");
+    case.annotate(AnnotationKey::Allow, "v1.1.0");
     case.work(200);
     assert_eq!((case.live(), case.jobs.starts), (image("1.1.0"), 1));
     assert_eq!(case.plan().lookups, []);
@@ -127,9 +127,9 @@ fn a_failure_blocks_the_release_and_each_allow_gives_one_more_try() {
         assert_eq!(case.stalled().as_deref(), Some("MigrationFailed"));
         let message = case.status().candidates[0].message.clone().unwrap();
         assert!(message.contains("Job web-migrate-") && message.contains("Backoff"), "{message}");
-        case.strip(TargetAnnotation::Allow);
+        case.strip(AnnotationKey::Allow);
         case.reconcile_until_idle();
-        case.annotate(TargetAnnotation::Allow, "v1.1.0");
+        case.annotate(AnnotationKey::Allow, "v1.1.0");
         case.work(10);
     }
     case.end_job(JobState::Succeeded);
@@ -204,10 +204,10 @@ fn no_job_exists_while_the_update_would_be_refused(
 fn a_job_that_was_created_for_a_release_that_can_no_longer_follow_never_starts() {
     let mut case = Case::with_migration();
     assert!((0..20).any(|_| matches!(case.reconcile().0.step, Some(Step::RecordMigration { .. }))));
-    case.annotate(TargetAnnotation::Hold, "true");
+    case.annotate(AnnotationKey::Hold, "true");
     case.work(DAY);
     assert_eq!((case.jobs.starts, case.stalled()), (0, None));
-    case.strip(TargetAnnotation::Hold);
+    case.strip(AnnotationKey::Hold);
     case.work(10);
     assert_eq!((case.jobs.starts, case.jobs.all.len()), (1, 1));
 }
@@ -259,7 +259,7 @@ fn a_job_without_a_pod_says_why_and_the_last_cause_outlives_the_pod() {
 
 #[rstest]
 #[case::nothing(|_: &mut Case| {}, true)]
-#[case::hold(|case: &mut Case| case.annotate(TargetAnnotation::Hold, "true"), false)]
+#[case::hold(|case: &mut Case| case.annotate(AnnotationKey::Hold, "true"), false)]
 #[case::newer(|case: &mut Case| case.publish("v1.2.0"), false)]
 fn a_failure_stalls_until_a_newer_release_or_a_person_answers_it(
     #[case] answer: fn(&mut Case),

@@ -1,7 +1,7 @@
 //! Which notifications the planner's writes trigger.
 
 use belay_api::{
-    annotations::TargetAnnotation,
+    annotations::AnnotationKey,
     rollback::{Driver, InitiatorType::User},
 };
 use belay_engine::{
@@ -106,14 +106,14 @@ fn a_failure_is_told_with_its_block_and_its_rollback() {
     assert!(events[2].cause.as_ref().unwrap().starts_with("v1.1.0 failed: "));
     assert_eq!(events[1].cause, events[0].cause);
     assert_eq!(events[1].next, "kubectl release history web -n shop");
-    case.annotate(TargetAnnotation::Allow, "v1.1.0");
+    case.annotate(AnnotationKey::Allow, "v1.1.0");
     assert_eq!(brief(&news(&mut case, DAY)), ["Succeeded v1.0.0 v1.1.0"]);
 }
 
 #[test]
 fn a_failure_that_stays_in_place_stalls() {
     let mut case = Case::new();
-    case.annotate(TargetAnnotation::OnFailure, "stop");
+    case.annotate(AnnotationKey::OnFailure, "stop");
     let events = fail(&mut case, "v1.1.0");
     let kinds: Vec<_> = events.iter().map(|event| event.kind).collect();
     assert_eq!(kinds, [Kind::Failed, Kind::Blocked, Kind::Stalled]);
@@ -200,9 +200,9 @@ fn each_failure_of_a_migration_is_told_with_its_error() {
         let events = news(&mut case, HOUR);
         assert_eq!(brief(&events), ["Blocked v1.0.0 v1.1.0", "Stalled 1.0.0 1.0.0"]);
         assert!(events.iter().all(|one| one.cause.as_ref().unwrap().contains(error)), "{events:?}");
-        case.strip(TargetAnnotation::Allow);
+        case.strip(AnnotationKey::Allow);
         assert_eq!(news(&mut case, 10), []);
-        case.annotate(TargetAnnotation::Allow, "v1.1.0");
+        case.annotate(AnnotationKey::Allow, "v1.1.0");
     }
 }
 
@@ -232,7 +232,7 @@ fn a_stall_is_told_without_its_advice_and_so_is_its_end() {
         events[0].cause.as_deref(),
         Some("kubectl-edit changed the image to ghcr.io/acme/web:1.0.1")
     );
-    case.annotate(TargetAnnotation::Adopt, "kubectl-edit=ghcr.io/acme/web:1.0.1");
+    case.annotate(AnnotationKey::Adopt, "kubectl-edit=ghcr.io/acme/web:1.0.1");
     let [end] = &news(&mut case, HOUR)[..] else { panic!("not one event") };
     assert_eq!((end.kind, &*end.reason, &end.cause), (Kind::Resumed, "ChangedByPerson", &None));
 }

@@ -1,7 +1,7 @@
 //! How the operator reports that it is working without something it normally uses.
 
 use belay_api::{
-    annotations::TargetAnnotation,
+    annotations::AnnotationKey,
     gates::ForgeBudget::{self, Exhausted, Low},
 };
 use belay_engine::observed::{Fact, SourceAnswer};
@@ -31,7 +31,7 @@ fn platforms_that_nobody_checks_are_noted_where_images_are_checked(
 ) {
     let mut case = Case::new();
     case.settings.image_check_skip = true;
-    case.annotate(TargetAnnotation::ImageCheck, check);
+    case.annotate(AnnotationKey::ImageCheck, check);
     case.reconcile_until_idle();
     assert_eq!(case.condition("PlatformsNotChecked"), None);
     case.observed.limitations.no_platforms = true;

@@ -1,10 +1,7 @@
 //! Helpers that read the results of a test.
 
 use belay_api::{
-    Release, Rollback,
-    conditions::find,
-    gates::{Gate, Verdict},
-    release::Activation,
+    Release, Rollback, conditions::find, gates::Verdict, release::Activation, target::Gate,
 };
 use belay_engine::block::Block;
 
@@ -68,10 +65,7 @@ impl Case {
     pub(crate) fn gate(&mut self, tag: &str) -> Option<Gate> {
         let candidates = &self.status().candidates;
         let one = candidates.iter().find(|one| one.tag == tag);
-        one.unwrap_or_else(|| panic!("{tag} is no candidate: {candidates:?}"))
-            .gate
-            .as_ref()?
-            .known()
+        one.unwrap_or_else(|| panic!("{tag} is no candidate: {candidates:?}")).known_gate()
     }
 
     pub(crate) fn rollback(&mut self, name: &str) -> Rollback {

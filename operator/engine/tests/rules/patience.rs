@@ -1,6 +1,6 @@
 //! Transient failures.
 
-use belay_api::{annotations::TargetAnnotation, gates::Verdict};
+use belay_api::{annotations::AnnotationKey, gates::Verdict};
 use belay_engine::{neighbours, observed::Fact};
 use rstest::rstest;
 use serde_json::{from_value, json};
@@ -63,7 +63,7 @@ fn a_fault_of_the_environment_gets_three_tries_and_holds_no_other_target_back(
 #[test]
 fn a_workload_that_recovers_is_no_longer_broken() {
     let mut case = Case::new();
-    case.annotate(TargetAnnotation::OnFailure, "stop");
+    case.annotate(AnnotationKey::OnFailure, "stop");
     case.publish("v1.1.0");
     fail_with(&mut case, "CrashLoopBackOff");
     case.work(HOUR);

@@ -1,7 +1,7 @@
 //! AutomatedRollbackPolicies.
 
 use belay_api::{
-    annotations::TargetAnnotation,
+    annotations::AnnotationKey,
     conditions::find,
     policy::TemplateSpec,
     rollback::{Driver, InitiatorType},
@@ -137,7 +137,7 @@ fn a_failed_rollout_is_rolled_back_once_whatever_on_failure_says(
     #[values("rollback", "stop")] on_failure: &str,
 ) {
     let mut case = Case::moved(60, None).with_policy("RollbackRequired", "True");
-    case.annotate(TargetAnnotation::OnFailure, on_failure);
+    case.annotate(AnnotationKey::OnFailure, on_failure);
     case.fate = Fate::Succeeds;
     assert_eq!(case.policies("Automated"), [LATCHED]);
     assert_eq!((case.rollbacks().len(), case.live()), (1, image("1.0.0")));

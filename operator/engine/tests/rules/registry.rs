@@ -1,9 +1,6 @@
 //! How the registry's response for a candidate's image is handled.
 
-use belay_api::{
-    annotations::TargetAnnotation,
-    gates::{Gate, WaitReason},
-};
+use belay_api::{annotations::AnnotationKey, gates::WaitReason, target::Gate};
 use belay_engine::{
     observed::{Fact, ImageAnswer},
     plan::Lookup,
@@ -152,7 +149,7 @@ fn an_old_answer_is_not_good_enough() {
 #[test]
 fn only_the_one_candidate_is_asked_for() {
     let mut case = Case::new();
-    case.annotate(TargetAnnotation::Range, "^1");
+    case.annotate(AnnotationKey::Range, "^1");
     for tag in ["v1.1.0", "v1.2.0", "v1.3.0"] {
         case.publish(tag);
     }
@@ -166,7 +163,7 @@ fn only_the_one_candidate_is_asked_for() {
 #[test]
 fn with_a_range_a_missing_image_yields_after_an_hour_and_is_looked_at_again() {
     let mut case = Case::new();
-    case.annotate(TargetAnnotation::Range, "^1");
+    case.annotate(AnnotationKey::Range, "^1");
     case.publish("v1.1.0");
     case.publish("v1.2.0");
     case.registry.remove(&image("1.2.0"));
@@ -182,7 +179,7 @@ fn with_a_range_a_missing_image_yields_after_an_hour_and_is_looked_at_again() {
 #[test]
 fn what_yields_is_above_what_runs_or_nothing_moves() {
     let mut case = Case::new();
-    case.annotate(TargetAnnotation::Range, "^1");
+    case.annotate(AnnotationKey::Range, "^1");
     case.publish("v0.9.0");
     case.publish("v1.2.0");
     case.registry.remove(&image("1.2.0"));
@@ -206,7 +203,7 @@ fn a_tag_that_names_another_image_than_before_is_not_applied() {
     case.undo("v1.0.0");
     case.work(100);
     case.serve("1.1.0", 'b');
-    case.annotate(TargetAnnotation::Allow, "v1.1.0");
+    case.annotate(AnnotationKey::Allow, "v1.1.0");
     assert!(!writes_workload(&case.work(HOUR)));
     assert_eq!(case.gate("v1.1.0"), Some(Gate::TagMoved));
     assert!(case.message("TagMoved").contains(&digest('b')));
@@ -216,7 +213,7 @@ fn a_tag_that_names_another_image_than_before_is_not_applied() {
 fn where_it_may_be_skipped_the_registry_is_not_asked() {
     let mut case = Case::new();
     case.settings.image_check_skip = true;
-    case.annotate(TargetAnnotation::ImageCheck, "skip");
+    case.annotate(AnnotationKey::ImageCheck, "skip");
     case.publish("v1.1.0");
     case.registry.clear();
     assert_eq!(applies(&case.work(100)), [(image("1.1.0"), false)]);
@@ -226,7 +223,7 @@ fn where_it_may_be_skipped_the_registry_is_not_asked() {
 #[test]
 fn without_a_digest_none_is_written() {
     let mut case = Case::new();
-    case.annotate(TargetAnnotation::Digest, "true");
+    case.annotate(AnnotationKey::Digest, "true");
     case.publish("v1.1.0");
     let answer = ImageAnswer::Present { digest: None, missing_platforms: Vec::new(), built: None };
     case.registry.insert(image("1.1.0"), answer);

@@ -1,6 +1,6 @@
 //! Followed containers with different image repositories.
 
-use belay_api::{annotations::TargetAnnotation, gates::Gate};
+use belay_api::{annotations::AnnotationKey, target::Gate};
 use belay_engine::observed::ImageAnswer;
 use rstest::rstest;
 use serde_json::json;
@@ -27,7 +27,7 @@ impl Case {
         image.clone_into(&mut second.live.image);
         second.held_by = vec![held_by("helm", false, 0)];
         case.workload().containers.push(second);
-        case.annotate(TargetAnnotation::Container, "app,assets");
+        case.annotate(AnnotationKey::Container, "app,assets");
         case.serve_image(image, 'b');
         case.reconcile_until_idle();
         case.publish("v1.1.0");
@@ -63,7 +63,7 @@ fn all_move_together_once_all_images_exist(
 ) {
     let mut case = Case::with_assets(old);
     if let Some(repository) = annotation {
-        case.annotate(TargetAnnotation::Image, repository);
+        case.annotate(AnnotationKey::Image, repository);
     }
     assert_eq!(applies(&case.work(100)), []);
     assert_eq!(case.gate("v1.1.0"), Some(Gate::WaitingForImage));
@@ -77,7 +77,7 @@ fn all_move_together_once_all_images_exist(
 #[test]
 fn each_is_pinned_to_its_own_digest_and_both_go_back() {
     let mut case = Case::with_assets("1.0.0");
-    case.annotate(TargetAnnotation::Digest, "true");
+    case.annotate(AnnotationKey::Digest, "true");
     case.serve_assets("1.1.0", 'c');
     case.fate = Fate::Hangs;
     case.work(100);
@@ -105,7 +105,7 @@ fn images_that_a_person_set_in_both_can_be_adopted() {
     (second.live.image, second.held_by) = (assets("1.0.1"), vec![held_by("kubectl-set", false, 0)]);
     case.serve_assets("1.1.0", 'c');
     assert_eq!(applies(&case.work(100)), []);
-    case.annotate(TargetAnnotation::Adopt, &format!("kubectl-set={}", image("1.0.1")));
+    case.annotate(AnnotationKey::Adopt, &format!("kubectl-set={}", image("1.0.1")));
     case.work(200);
     assert_eq!(case.both(), [image("1.1.0"), assets("1.1.0")]);
 }
@@ -120,7 +120,7 @@ fn containers_of_one_repository_keep_their_variants(
 ) {
     let mut case = Case::with_second(&image("1.0.0-nginx"));
     if let Some(template) = template {
-        case.annotate(TargetAnnotation::TagTemplate, template);
+        case.annotate(AnnotationKey::TagTemplate, template);
     }
     case.serve("1.1.0-nginx", 'c');
     case.work(600);
@@ -140,9 +140,9 @@ fn a_target_that_an_earlier_version_refused_moves_only_after_hold_and_resume() {
     case.status().conditions.push(serde_json::from_value(stalled).unwrap());
     assert_eq!(applies(&case.work(600)), []);
     assert!(case.message("Stalled").contains("kubectl release hold web -n shop, then"));
-    case.annotate(TargetAnnotation::Hold, "true");
+    case.annotate(AnnotationKey::Hold, "true");
     assert_eq!(applies(&case.work(600)), []);
-    case.strip(TargetAnnotation::Hold);
+    case.strip(AnnotationKey::Hold);
     case.work(600);
     assert_eq!(case.both(), [image("1.1.0"), assets("1.1.0")]);
 }

@@ -1,13 +1,14 @@
 //! Rollbacks: their destination, their order, and retries.
 
 use belay_api::{
-    annotations::TargetAnnotation,
-    gates::{Gate, Verdict},
+    annotations::AnnotationKey,
+    gates::Verdict,
     reasons::{BlockedReason, Rejection},
     rollback::{
         Driver,
         InitiatorType::{System, User},
     },
+    target::Gate,
 };
 use belay_engine::{
     observed::{Refusal, Registries},
@@ -115,7 +116,7 @@ fn a_release_of_another_repository_is_not_gone_to_even_by_force() {
 #[rstest]
 #[case::another_host(|_: &mut Case| {}, true)]
 #[case::asked_for_by_annotation(
-    |case: &mut Case| case.annotate(TargetAnnotation::Image, "evil.example/acme/web"),
+    |case: &mut Case| case.annotate(AnnotationKey::Image, "evil.example/acme/web"),
     false
 )]
 #[case::stored_elsewhere_by_admission(

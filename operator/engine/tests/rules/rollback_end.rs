@@ -1,9 +1,6 @@
 //! How Rollbacks end.
 
-use belay_api::{
-    gates::{Gate, Verdict},
-    rollback::InitiatorType::User,
-};
+use belay_api::{gates::Verdict, rollback::InitiatorType::User, target::Gate};
 use rstest::rstest;
 
 use crate::{

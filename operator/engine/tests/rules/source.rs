@@ -1,6 +1,6 @@
 //! A source that cannot be read.
 
-use belay_api::{annotations::TargetAnnotation, rollback::InitiatorType};
+use belay_api::{annotations::AnnotationKey, rollback::InitiatorType};
 use belay_engine::observed::{Fact, SourceAnswer};
 use rstest::rstest;
 
@@ -31,8 +31,8 @@ fn a_failure_is_shown_at_once_and_stalls_if_it_lasts(
     #[values("acme/web", "oci://ghcr.io/acme/web")] repo: &str,
 ) {
     let mut case = Case::new();
-    case.annotate(TargetAnnotation::Repo, repo);
-    case.annotate(TargetAnnotation::Range, "^1");
+    case.annotate(AnnotationKey::Repo, repo);
+    case.annotate(AnnotationKey::Range, "^1");
     let good = fail(&mut case, answer);
     case.work(299);
     let message = case.message("Ready");

@@ -5,7 +5,7 @@ mod schemes;
 mod tags;
 
 use belay_api::{
-    annotations::TargetAnnotation, conditions::find, gates::Gate, rollback::InitiatorType,
+    annotations::AnnotationKey, conditions::find, rollback::InitiatorType, target::Gate,
 };
 use rstest::rstest;
 
@@ -43,7 +43,7 @@ fn a_rollback_to_an_image_without_a_version_stays(
 ) {
     let (mut case, first) = (Case::bare("any"), format!("ghcr.io/acme/web{suffix}"));
     case.workload().containers[0].live.image.clone_from(&first);
-    case.annotate(TargetAnnotation::Range, "^1");
+    case.annotate(AnnotationKey::Range, "^1");
     case.publish("v1.1.0");
     case.work(300);
     let pin = if suffix.contains('@') { format!("@{}", digest('a')) } else { String::new() };
@@ -77,7 +77,7 @@ fn the_status_names_the_template_that_finds_the_image(
     case.work(100);
     let message = case.status().candidates[0].message.clone().unwrap();
     assert!(message.contains("belay.dev/tag-template"), "{message}");
-    case.annotate(TargetAnnotation::TagTemplate, template);
+    case.annotate(AnnotationKey::TagTemplate, template);
     case.work(100);
     assert_eq!(case.live(), image(pushed));
 }
@@ -121,7 +121,7 @@ fn only_the_plain_form_has_no_note(#[case] running: &str, #[case] expected: Opti
 fn a_pinned_variant_stays_one(#[case] annotation: Option<&str>, #[case] is_pinned: bool) {
     let mut case = Case::bare(&format!("1.0.0-slim@{}", digest('c')));
     if let Some(value) = annotation {
-        case.annotate(TargetAnnotation::Digest, value);
+        case.annotate(AnnotationKey::Digest, value);
     }
     case.publish("v1.1.0");
     case.serve("1.1.0-slim", 'b');

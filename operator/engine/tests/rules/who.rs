@@ -1,6 +1,6 @@
 //! Which operator may act, recording the baseline, restoring, and leaving a target.
 
-use belay_api::annotations::TargetAnnotation;
+use belay_api::annotations::AnnotationKey;
 use belay_engine::{
     observed::{Fact, SourceAnswer},
     plan::{Plan, Step},
@@ -38,7 +38,7 @@ fn a_target_of_another_living_operator_is_left_alone_but_for_an_event() {
 #[test]
 fn not_even_bad_configuration_is_said_in_anothers_record() {
     let mut case = of_another(true);
-    case.annotate(TargetAnnotation::Bake, "soon");
+    case.annotate(AnnotationKey::Bake, "soon");
     let Plan { step, status, notices, .. } = case.plan();
     assert_eq!((step, status), (None, None));
     assert_eq!(notices[0].reason, "InvalidConfig");
@@ -51,7 +51,7 @@ fn not_even_bad_configuration_is_said_in_anothers_record() {
 fn a_target_is_taken_over_and_that_is_written_first(#[case] held: bool, #[case] third: &str) {
     let mut case = of_another(held);
     if held {
-        case.annotate(TargetAnnotation::Adopt, &format!("instance={OTHER}"));
+        case.annotate(AnnotationKey::Adopt, &format!("instance={OTHER}"));
     }
     if !third.is_empty() {
         case.neighbours().held_leases = vec![third.to_owned()];
@@ -67,7 +67,7 @@ fn a_target_is_taken_over_and_that_is_written_first(#[case] held: bool, #[case] 
 #[test]
 fn leave_to_adopt_an_instance_names_it() {
     let mut case = of_another(true);
-    case.annotate(TargetAnnotation::Adopt, "instance=other/third");
+    case.annotate(AnnotationKey::Adopt, "instance=other/third");
     assert_eq!((case.plan().step, case.plan().status), (None, None));
 }
 
@@ -81,7 +81,7 @@ fn a_second_workload_of_a_target_says_so_by_an_event() {
     assert_eq!((step, status), (None, None));
     assert_eq!(notices[0].reason, "DuplicateTarget");
     assert!(notices[0].message.contains("Deployment/older"));
-    case.annotate(TargetAnnotation::Range, "1.2.3");
+    case.annotate(AnnotationKey::Range, "1.2.3");
     assert_eq!((case.plan().step, case.plan().status), (None, None));
 }
 
@@ -98,7 +98,7 @@ fn nothing_is_done_before_it_is_written_whose_target_it_is() {
 #[test]
 fn observing_writes_the_status_alone() {
     let mut case = Case::new();
-    case.annotate(TargetAnnotation::Mode, "observe");
+    case.annotate(AnnotationKey::Mode, "observe");
     case.publish("v1.1.0");
     case.request_rollback("by-hand", "", belay_api::rollback::InitiatorType::User);
     assert_eq!(case.work(DAY), []);
@@ -252,7 +252,7 @@ fn without_github_there_is_no_baseline_yet() {
 #[test]
 fn a_mirror_is_taken_for_the_repository_and_that_is_told() {
     let mut case = Case::bare("1.0.0");
-    case.annotate(TargetAnnotation::Image, "ghcr.io/acme/web");
+    case.annotate(AnnotationKey::Image, "ghcr.io/acme/web");
     let live = "mirror.local/acme/web:1.0.0".to_owned();
     case.workload().containers[0].live.image = live;
     case.work(100);
@@ -264,7 +264,7 @@ fn a_mirror_is_taken_for_the_repository_and_that_is_told() {
 #[test]
 fn another_path_is_another_repository() {
     let mut case = Case::new();
-    case.annotate(TargetAnnotation::Image, "ghcr.io/acme/other");
+    case.annotate(AnnotationKey::Image, "ghcr.io/acme/other");
     case.publish("v1.1.0");
     assert!(!writes_workload(&case.work(HOUR)));
     assert_eq!(case.stalled().as_deref(), Some("RepositoryDiffers"));
@@ -276,7 +276,7 @@ fn another_path_is_another_repository() {
 #[test]
 fn a_workload_that_is_no_longer_followed_loses_its_record_and_nothing_else() {
     let mut case = Case::new();
-    case.strip(TargetAnnotation::Repo);
+    case.strip(AnnotationKey::Repo);
     let steps = case.work(DAY);
     assert_eq!(steps, [Step::DeleteTarget { uid: "uid-record".to_owned() }]);
     assert!(case.has_release("v1.0.0"));
@@ -285,7 +285,7 @@ fn a_workload_that_is_no_longer_followed_loses_its_record_and_nothing_else() {
 #[test]
 fn the_record_of_another_workload_stays() {
     let mut case = Case::new();
-    case.strip(TargetAnnotation::Repo);
+    case.strip(AnnotationKey::Repo);
     case.status().workload.as_mut().unwrap().uid = "uid-of-another".to_owned();
     assert_eq!(case.plan(), Plan::default());
 }

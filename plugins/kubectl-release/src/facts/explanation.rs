@@ -1,13 +1,6 @@
 //! Formats a reason's description and next steps, which `belay-api` defines.
 
-use belay_api::{
-    NamedValue,
-    extra::{AnyNote, ExtraStalledReason},
-    reasons::StalledReason,
-    shell::quote,
-    target::TargetStatus,
-    values::parse,
-};
+use belay_api::{NamedValue, shell::quote, target::TargetStatus, values::parse};
 
 use super::{chain::selected, obstacle::TroubledPod};
 use crate::read::MigrationJob;
@@ -24,16 +17,7 @@ pub fn explain<T: NamedValue>(reason: &str) -> Option<Explanation> {
     parse::<T>(reason).ok().map(Explanation::of)
 }
 
-/// Like [`explain`], for both sets of reasons of `Stalled`.
-pub fn explain_stall(reason: &str) -> Option<Explanation> {
-    explain::<StalledReason>(reason).or_else(|| explain::<ExtraStalledReason>(reason))
-}
-
 impl Explanation {
-    pub fn of_note(note: AnyNote) -> Self {
-        Self { sentence: note.describe(), next_steps: note.next_steps() }
-    }
-
     pub fn of(reason: impl NamedValue) -> Self {
         Self { sentence: reason.describe(), next_steps: reason.next_steps() }
     }
@@ -136,6 +120,8 @@ mod tests {
     use clap::Parser as _;
     use serde_json::json;
 
+    use belay_api::target::StalledReason;
+
     use super::*;
     use crate::facts::pods::PodLine;
 
@@ -182,7 +168,7 @@ mod tests {
             }
         }
         let without_pod = MigrationJob { has_pod: false, ..job.clone() };
-        let failed = Explanation::of(ExtraStalledReason::MigrationFailed);
+        let failed = Explanation::of(StalledReason::MigrationFailed);
         let commands = failed.commands_for(&Names { job: Some(&without_pod), ..few });
         assert_eq!(commands[0], "kubectl describe job api-migrate-1 -n pay");
         assert!(StalledReason::ALL.iter().all(|reason| !reason.next_steps().is_empty()));

@@ -4,11 +4,10 @@
 use belay_api::{
     Release, Rollback,
     conditions::{CONTAINERS_STARTED, ConditionStatus, ReleaseCondition, find, status},
-    extra::ExtraNote,
     gates::Verdict,
     reasons::{ContainersStartedReason, HealthyReason, ReleaseReadyReason, RollbackRequiredReason},
     release::Activation,
-    target::TargetStatus,
+    target::{Note, TargetStatus},
     values::{NamedValue as _, parse},
 };
 use belay_engine::{
@@ -91,7 +90,7 @@ pub fn entries(releases: &[&Release], rollbacks: &[&Rollback]) -> Vec<Entry> {
 
 /// Says that the running version is on the schema of a higher one.
 pub fn newer_schema(status: &TargetStatus) -> Option<&str> {
-    Some(&find(&status.conditions, ExtraNote::NewerSchema.as_str())?.message)
+    Some(&find(&status.conditions, Note::NewerSchema.as_str())?.message)
 }
 
 /// Adds what the target's status says about migrations. Only the member of a group that runs one has

@@ -2,10 +2,7 @@
 
 use std::{collections::HashMap, fmt};
 
-use belay_api::{
-    AnnotationPrefix, Release,
-    annotations::{GroupAnnotation, TargetAnnotation},
-};
+use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey};
 use belay_engine::{
     annotations::target_name,
     history::{images, last_activation},
@@ -50,14 +47,14 @@ impl Neighbour {
         }
         let (name, annotations) = (object.name_any(), object.annotations());
         let value = |key: String| annotations.get(&key).cloned();
-        let repo = value(prefix.key(TargetAnnotation::Repo));
+        let repo = value(prefix.key(AnnotationKey::Repo));
         let target = target_name(prefix, kind.as_str(), &name, annotations);
         Some(Self {
             name: format!("{}/{name}", kind.as_str().to_lowercase()),
             target: target.filter(|_| repo.is_some()).map(|target| target.to_string()),
             repo,
-            range: value(prefix.key(TargetAnnotation::Range)),
-            group: value(prefix.key(GroupAnnotation::Group)),
+            range: value(prefix.key(AnnotationKey::Range)),
+            group: value(prefix.key(AnnotationKey::Group)),
             images: (WorkloadObject::from_parts(kind, object.metadata, &object.data).containers())
                 .into_iter()
                 .filter_map(|container| container.image.parse().ok())
@@ -146,14 +143,14 @@ fn advice(target: &Neighbour, other: &Neighbour, prefix: &AnnotationPrefix) -> S
     let group = target.group.as_ref().or(other.group.as_ref()).map_or("app", String::as_str);
     let mut text = format!(
         "to keep them on one version, give both {}: {group}",
-        prefix.key(GroupAnnotation::Group)
+        prefix.key(AnnotationKey::Group)
     );
     if let (None, Some(repo)) = (&other.repo, &target.repo) {
         let range = target.range.as_ref().map(|_| " and the same range").unwrap_or_default();
         text = format!(
             "{text}, and {} {}: {repo}{range}",
             other.name,
-            prefix.key(TargetAnnotation::Repo)
+            prefix.key(AnnotationKey::Repo)
         );
     }
     text

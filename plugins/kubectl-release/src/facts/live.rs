@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use belay_api::{
     AnnotationPrefix,
-    annotations::{Mode, OwnAnnotation, TargetAnnotation},
+    annotations::{AnnotationKey, Mode},
     names::IMAGE_FIELD_MANAGER,
 };
 use belay_engine::{
@@ -95,17 +95,13 @@ impl Live {
         }
     }
 
-    pub fn annotation(
-        &self,
-        prefix: &AnnotationPrefix,
-        annotation: TargetAnnotation,
-    ) -> Option<&str> {
+    pub fn annotation(&self, prefix: &AnnotationPrefix, annotation: AnnotationKey) -> Option<&str> {
         self.annotations.get(&prefix.key(annotation)).map(String::as_str)
     }
 
     /// Whether it is in `observe` mode.
     pub fn is_observed(&self, prefix: &AnnotationPrefix) -> bool {
-        let mode = self.annotation(prefix, TargetAnnotation::Mode);
+        let mode = self.annotation(prefix, AnnotationKey::Mode);
         mode.is_some_and(|mode| mode.trim().parse() == Ok(Mode::Observe))
     }
 
@@ -118,7 +114,7 @@ impl Live {
         };
         let names = if names.is_empty() {
             let all: Vec<_> = self.containers.iter().map(plain).collect();
-            followed_containers(self.annotation(prefix, TargetAnnotation::Container), &all)
+            followed_containers(self.annotation(prefix, AnnotationKey::Container), &all)
                 .unwrap_or_default()
         } else {
             names.iter().filter_map(|name| name.parse().ok()).collect()
@@ -191,7 +187,7 @@ pub fn owner(identity: &Identity) -> String {
 
 /// Returns the manager that applied the `release` annotation, which only the operator does.
 fn operator(ownership: &Ownership, prefix: &AnnotationPrefix) -> String {
-    let key = prefix.key(OwnAnnotation::Release);
+    let key = prefix.key(AnnotationKey::Release);
     let answer = ownership.at(&FieldPath::of_fields(["metadata", "annotations", key.as_str()]));
     answer
         .owners

@@ -3,10 +3,8 @@
 use belay_api::{
     NamedValue as _,
     conditions::find,
-    extra::ExtraGate,
-    gates::{Gate, SelectionNote},
-    reasons::{BlockedReason, HealthyReason, ProgressingReason},
-    target::TargetStatus,
+    reasons::{BlockedReason, HealthyReason},
+    target::{Attention, Gate, Note, ProgressingReason, TargetStatus},
 };
 use belay_engine::{judge::PodFacts, reverted::reverted};
 use k8s_openapi::api::{apps::v1::ReplicaSet, core::v1::Pod};
@@ -33,33 +31,18 @@ impl Stuck {
     /// not count.
     pub fn of(status: &TargetStatus) -> Option<Self> {
         Self::at_gate(status).or_else(|| {
-            let line = selection_note(status, SelectionNote::NextReleaseUnclear)?.to_owned();
+            let line = selection_note(status, Note::NextReleaseUnclear)?.to_owned();
             Some(Self { line, gated: None })
         })
     }
 
     fn at_gate(status: &TargetStatus) -> Option<Self> {
         for candidate in &status.candidates {
-            let gate = candidate.gate.as_ref()?.known()?;
-            match gate {
-                Gate::Blocked
-                | Gate::FailedElsewhere
-                | Gate::WaitingForImage
-                | Gate::RegistryDenied
-                | Gate::RegistryUnavailable
-                | Gate::PlatformMissing
-                | Gate::TagMoved => {}
-                Gate::Draft
-                | Gate::Prerelease
-                | Gate::Pattern
-                | Gate::InvalidTag
-                | Gate::Range
-                | Gate::Age => continue,
-                Gate::Hold
-                | Gate::Lower
-                | Gate::Outranked
-                | Gate::InFlight
-                | Gate::ConcurrencyLimit => return None,
+            let gate = candidate.known_gate()?;
+            match gate.attention() {
+                Attention::Needed => {}
+                Attention::Ignored => continue,
+                _ => return None,
             }
             let (tag, message) = (&candidate.tag, candidate.message.as_deref().unwrap_or_default());
             let line = format!("{tag} {gate}: {message}");
@@ -84,14 +67,19 @@ impl Stuck {
 /// The candidate that waits for its group or its migration, in one line.
 pub fn waiting(status: &TargetStatus) -> Option<String> {
     status.candidates.iter().find_map(|candidate| {
-        let gate: ExtraGate = candidate.gate.as_ref()?.as_str().parse().ok()?;
+        let gate = candidate.known_gate().filter(|gate| gate.attention() == Attention::Shown)?;
         let message = candidate.message.as_deref().unwrap_or_default();
         Some(format!("{} {gate}: {message}", candidate.tag))
     })
 }
 
+/// Whether a note belongs in a list of notes. These two appear beside the next release instead.
+pub fn is_listed(note: Note) -> bool {
+    ![Note::TagFormDerived, Note::NextReleaseUnclear].contains(&note)
+}
+
 /// Returns the message of a note about the next image.
-pub fn selection_note(status: &TargetStatus, note: SelectionNote) -> Option<&str> {
+pub fn selection_note(status: &TargetStatus, note: Note) -> Option<&str> {
     Some(&find(&status.conditions, note.as_str())?.message)
 }
 
@@ -180,13 +168,7 @@ pub fn trouble<'s>(
         | ProgressingReason::ImageReverted) => Explanation::of(reason),
         // A crash or a missing Secret has no reason of its own, so the pod has to tell.
         ProgressingReason::Rolling => pod?.explanation()?,
-        ProgressingReason::Idle
-        | ProgressingReason::FirstSight
-        | ProgressingReason::Pausing
-        | ProgressingReason::Resuming
-        | ProgressingReason::Baking
-        | ProgressingReason::RollingBack
-        | ProgressingReason::Restoring => return None,
+        _ => return None,
     };
     Some((cause, explanation))
 }

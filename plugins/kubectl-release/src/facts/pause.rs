@@ -4,8 +4,7 @@ use belay_api::{
     NamedValue,
     annotations::PauseMode,
     conditions::find,
-    reasons::Note,
-    target::{PauseStatus, TargetStatus},
+    target::{Note, PauseStatus, TargetStatus},
 };
 use jiff::Timestamp;
 

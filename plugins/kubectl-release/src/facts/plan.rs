@@ -218,7 +218,7 @@ fn observe(
         Fact::Known(None) => return Err("the workload is gone".to_owned()),
         Fact::Unknown(why) => return Err(why.describe().to_owned()),
     };
-    let key = prefix.key(belay_api::annotations::OwnAnnotation::Release);
+    let key = prefix.key(belay_api::annotations::AnnotationKey::Release);
     let facts = WorkloadFacts::of(&super::live::workload(workload), &key);
     let record = snapshot.target().map(|target| TargetRecord {
         uid: target.metadata.uid.clone().unwrap_or_default(),
@@ -340,10 +340,10 @@ fn next(
         let held = image_tag(to);
         return format!("held at {held}: nothing moves until `kubectl release resume`");
     }
-    if let Some(held) = live.annotation(prefix, belay_api::annotations::TargetAnnotation::Hold) {
+    if let Some(held) = live.annotation(prefix, belay_api::annotations::AnnotationKey::Hold) {
         return format!("held ({held}): nothing moves until `kubectl release resume`");
     }
-    let reading = live.annotation(prefix, belay_api::annotations::TargetAnnotation::TagPattern);
+    let reading = live.annotation(prefix, belay_api::annotations::AnnotationKey::TagPattern);
     let pattern: TagPattern = reading.and_then(|text| text.parse().ok()).unwrap_or_default();
     let rank = |tag: &str| Rank::of(tag, &pattern, None);
     if rank(to_tag).is_back_from(&rank(from_tag)) {

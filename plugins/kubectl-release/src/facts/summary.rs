@@ -3,9 +3,8 @@
 use belay_api::{
     NamedValue as _,
     conditions::{TargetCondition, find},
-    extra::ExtraProgressingReason,
-    reasons::{ProgressingReason, StalledReason, TargetReadyReason},
-    target::TargetStatus,
+    reasons::TargetReadyReason,
+    target::{ProgressingReason, StalledReason, TargetStatus},
     values::parse,
 };
 use jiff::Timestamp;
@@ -107,8 +106,7 @@ impl Summary {
 
     /// The condition `Progressing`, while a migration is under way.
     pub fn migrating(&self) -> Option<&Cause<ProgressingReason>> {
-        let is_migrating = |word: &str| word.parse() == Ok(ExtraProgressingReason::Migrating);
-        self.progressing.as_ref().filter(|cause| is_migrating(&cause.word))
+        self.progressing.as_ref().filter(|cause| cause.reason == Some(ProgressingReason::Migrating))
     }
 
     /// Whether every replica runs the desired image. The bake may still be in progress.

@@ -1,6 +1,6 @@
 //! Reads the members of a target's group.
 
-use belay_api::annotations::GroupAnnotation;
+use belay_api::annotations::AnnotationKey;
 use kube::ResourceExt as _;
 
 use super::{
@@ -21,7 +21,7 @@ impl Cluster {
     /// `None` if the snapshot's workload is in no group.
     pub(super) async fn group_of(&self, snapshot: &Snapshot) -> Option<Group> {
         let prefix = snapshot.prefix(None);
-        let key = prefix.key(GroupAnnotation::Group);
+        let key = prefix.key(AnnotationKey::Group);
         let name = snapshot.workload()?.annotations().get(&key)?.clone();
         let fleet = self.fleet(Some(&snapshot.namespace), None, Depth::Workload, None).await;
         let mut members = Fact::from(fleet).map(|fleet| fleet.members);

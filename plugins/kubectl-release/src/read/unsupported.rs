@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use belay_api::{AnnotationPrefix, ReleaseTarget, annotations::TargetAnnotation};
+use belay_api::{AnnotationPrefix, ReleaseTarget, annotations::AnnotationKey};
 use belay_engine::workload::WorkloadKind;
 use futures::future::join_all;
 use kube::{
@@ -39,7 +39,7 @@ struct Annotated {
 impl Annotated {
     fn unsupported(self, prefix: &AnnotationPrefix) -> Unsupported {
         let Self { kind, namespace, name, .. } = self;
-        let (key, word) = (prefix.key(TargetAnnotation::Repo), &kind.kind);
+        let (key, word) = (prefix.key(AnnotationKey::Repo), &kind.kind);
         let (why, fix) = if word.parse().is_ok_and(|one| WorkloadKind::FOLLOWABLE.contains(&one)) {
             (
                 format!("Belay follows {word}s only if its chart's value `kinds` lists {word}"),
@@ -86,7 +86,7 @@ impl Cluster {
             let (attempt, api) = (format!("list {}", resource(kind)), self.api(kind, namespace));
             self.within(&attempt, api.list_metadata(&params)).await
         });
-        let key = prefix.key(TargetAnnotation::Repo);
+        let key = prefix.key(AnnotationKey::Repo);
         let (mut found, mut errors) = (Vec::new(), Vec::new());
         for (kind, listed) in kinds.iter().zip(join_all(lists).await) {
             match listed {

@@ -1,6 +1,6 @@
 //! `adopt`: lets the operator take the image over, once, from its current field manager.
 
-use belay_api::{ReleaseTarget, annotations::TargetAnnotation};
+use belay_api::{ReleaseTarget, annotations::AnnotationKey};
 use belay_engine::{annotations::is_gitops, post_render::is_helm};
 use clap::Args;
 use kube::runtime::wait::await_condition;
@@ -47,10 +47,7 @@ pub async fn run(args: &AdoptArgs, session: &mut Session<'_>) -> Result<Exit, Er
         return Ok(Exit::Done);
     }
     let object = target
-        .annotate(
-            &[(TargetAnnotation::Adopt, Some(adoption.value().as_str()))],
-            args.change.dry_run,
-        )
+        .annotate(&[(AnnotationKey::Adopt, Some(adoption.value().as_str()))], args.change.dry_run)
         .await?;
     if args.change.dry_run == DryRun::None {
         await_operator(&target).await?;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use belay_api::{AnnotationPrefix, annotations::Annotation};
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use kube::api::{DynamicObject, Patch, PatchParams};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -77,15 +77,15 @@ impl Target {
         self.snapshot.group.as_ref()?.others(&self.snapshot.name)
     }
 
-    pub(super) fn annotation(&self, annotation: impl Annotation) -> Option<&str> {
+    pub(super) fn annotation(&self, annotation: AnnotationKey) -> Option<&str> {
         self.live.annotations.get(&self.prefix.key(annotation)).map(String::as_str)
     }
 
     /// Sets annotations on the workload, or removes those that are `None`. The pod template does
     /// not change.
-    pub(super) async fn annotate<A: Annotation>(
+    pub(super) async fn annotate(
         &self,
-        changes: &[(A, Option<&str>)],
+        changes: &[(AnnotationKey, Option<&str>)],
         dry_run: DryRun,
     ) -> Result<DynamicObject, Error> {
         let annotations: Value =

@@ -1,6 +1,6 @@
 //! `hold`: stops updates of a target.
 
-use belay_api::{annotations::TargetAnnotation, shell::quote};
+use belay_api::{annotations::AnnotationKey, shell::quote};
 use clap::Args;
 
 use super::change::{Target, print_result};
@@ -27,13 +27,13 @@ pub async fn run(args: &HoldArgs, session: &mut Session<'_>) -> Result<Exit, Err
     let target =
         Target::read(&args.name, None, Parts { group: true, ..Parts::default() }, session).await?;
     let said = target.subject().command_args();
-    if target.annotation(TargetAnnotation::Hold) == Some(value) {
+    if target.annotation(AnnotationKey::Hold) == Some(value) {
         let words = if value == NO_TAG { "held".to_owned() } else { format!("held at {value}") };
         session.out.note(format!("unchanged: {} is {words}", args.name))?;
         return print_result(&target.workload, "unchanged", &args.change, session);
     }
     let object =
-        target.annotate(&[(TargetAnnotation::Hold, Some(value))], args.change.dry_run).await?;
+        target.annotate(&[(AnnotationKey::Hold, Some(value))], args.change.dry_run).await?;
     let exit = print_result(&object, "held", &args.change, session)?;
     if let Some(others) = target.others() {
         session.out.note(format!("note: this also stops updates of {others}"))?;

@@ -5,11 +5,8 @@
 //! upgrade takes it without a conflict. Applying the image under Helm's manager name instead would
 //! drop every other field that Helm owns.
 
-use belay_api::{
-    AnnotationPrefix, ReleaseTarget,
-    annotations::{OwnAnnotation, TargetAnnotation},
-};
-use belay_engine::{annotations::user_annotations, history::has_ended, post_render::is_helm};
+use belay_api::{AnnotationPrefix, ReleaseTarget, annotations::AnnotationKey};
+use belay_engine::{history::has_ended, post_render::is_helm};
 use belay_ownership::{FieldPath, Ownership};
 use clap::Args;
 use json_patch::{PatchOperation, RemoveOperation, TestOperation, jsonptr::PointerBuf};
@@ -111,8 +108,8 @@ async fn read(name: &str, namespace: &str, session: &mut Session<'_>) -> Result<
 
 /// Returns the keys of Belay's annotations on a workload.
 fn keys(live: &Live, prefix: &AnnotationPrefix) -> Vec<String> {
-    let written = user_annotations().map(|name| format!("{prefix}/{name}"));
-    let all = written.chain([prefix.key(OwnAnnotation::Release)]);
+    let written = AnnotationKey::of_workloads().map(|key| prefix.key(key));
+    let all = written.chain([prefix.key(AnnotationKey::Release)]);
     all.filter(|key| live.annotations.contains_key(key)).collect()
 }
 
@@ -129,7 +126,7 @@ fn plan(target: &Target) -> Vec<Line> {
     lines.push(row("removes", format!("{}; the ReleaseTarget is deleted", keys.join(", "))));
     lines.push(row("", format!("the entry of {} in managedFields", target.live.operator)));
     let ownership = Ownership::decode(target.workload.managed_fields());
-    let repo = target.prefix.key(TargetAnnotation::Repo);
+    let repo = target.prefix.key(AnnotationKey::Repo);
     let owners = ownership.at(&FieldPath::of_fields(["metadata", "annotations", &repo])).owners;
     if owners.iter().any(|owner| is_helm(owner.entry.manager())) {
         let words = format!(

@@ -3,7 +3,7 @@
 
 use belay_api::{
     Release, ReleaseTarget, TargetName,
-    annotations::{ReleaseAnnotation, TargetAnnotation},
+    annotations::AnnotationKey,
     conditions::{ANALYSIS_STARTED, ConditionStatus::True, status},
     names::{release_name, target_label},
     release::{ReleaseConfig, Revision},
@@ -164,7 +164,7 @@ fn revisions(args: &RecordArgs) -> Result<Vec<Revision>, Error> {
 
 /// Builds the Release, and the merge patch to use if it already exists.
 fn release(args: &RecordArgs, session: &Session<'_>) -> Result<(DynamicObject, Value), Error> {
-    use ReleaseAnnotation::{
+    use AnnotationKey::{
         Active, AnalysisSelector, DeploymentEndTime, DeploymentStartTime, NoGlobalAnalysis,
     };
     let revisions = revisions(args)?;
@@ -174,7 +174,7 @@ fn release(args: &RecordArgs, session: &Session<'_>) -> Result<(DynamicObject, V
     let mut release =
         DynamicObject::new(&name, &kind_of::<Release>()).data(json!({ "config": config }));
     let prefix = session.global.annotation_prefix.clone().unwrap_or_default();
-    release.labels_mut().insert(prefix.key(TargetAnnotation::Target), target_label(&args.name));
+    release.labels_mut().insert(prefix.key(AnnotationKey::Target), target_label(&args.name));
     release.labels_mut().insert(pipeline_label(&prefix), "true".to_owned());
     for (key, value) in &args.label {
         let label = release.labels_mut().entry(key.clone()).or_insert_with(|| value.clone());

@@ -4,11 +4,9 @@ use std::pin::pin;
 
 use belay_api::{
     Release,
-    annotations::{OwnAnnotation, TargetAnnotation},
-    gates::Gate,
-    reasons::StalledReason,
+    annotations::AnnotationKey,
     shell::quote,
-    target::CandidateStatus,
+    target::{CandidateStatus, Gate, StalledReason},
 };
 use belay_engine::block::Block;
 use clap::Args;
@@ -55,7 +53,7 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
         Some(StalledReason::ChangedByPerson) => adoption(&target)?,
         _ => None,
     };
-    let is_held = target.annotation(TargetAnnotation::Hold).is_some();
+    let is_held = target.annotation(AnnotationKey::Hold).is_some();
     if !is_held && args.allow.is_none() && taken.is_none() {
         session.out.note(format!("unchanged: {} is not held", args.name))?;
         if let Some(cause) = &summary.stalled {
@@ -67,7 +65,7 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
         return print_result(&target.workload, "unchanged", &args.change, session);
     }
     let mut lines = vec![target.subject().heading("Resume"), Line::new()];
-    if let Some(held) = target.annotation(TargetAnnotation::Hold) {
+    if let Some(held) = target.annotation(AnnotationKey::Hold) {
         lines.push(row("hold", format!("{held} is removed")));
     }
     if let Some(taken) = &taken {
@@ -89,12 +87,12 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
         reset_allow(&target, tag, args.change.dry_run, session).await?;
     }
     let adopt = taken.as_ref().map(super::adopt::Adoption::value);
-    let mut changes = vec![(TargetAnnotation::Hold, None)];
+    let mut changes = vec![(AnnotationKey::Hold, None)];
     if let Some(tag) = &args.allow {
-        changes.push((TargetAnnotation::Allow, Some(tag.as_str())));
+        changes.push((AnnotationKey::Allow, Some(tag.as_str())));
     }
     if let Some(adopt) = &adopt {
-        changes.push((TargetAnnotation::Adopt, Some(adopt.as_str())));
+        changes.push((AnnotationKey::Adopt, Some(adopt.as_str())));
     }
     let object = target.annotate(&changes, args.change.dry_run).await?;
     let exit = print_result(&object, "resumed", &args.change, session)?;
@@ -110,7 +108,7 @@ fn next(target: &Target, allow: Option<&str>) -> String {
     let candidates = status.map(|status| status.candidates.as_slice()).unwrap_or_default();
     let runs = status.and_then(|status| status.current.as_ref()?.tag.clone());
     let is_allowed = |tag| allow.is_some_and(|allow| is_same(allow, tag));
-    let free = candidates.iter().find(|one| match one.gate.as_ref().map(belay_api::Open::known) {
+    let free = candidates.iter().find(|one| match one.gate().map(|gate| gate.known()) {
         None | Some(Some(Gate::Hold)) => true,
         Some(Some(Gate::Blocked | Gate::FailedElsewhere)) => is_allowed(&one.tag),
         // The operator offers `--allow` for the tags that only it doubts.
@@ -119,10 +117,8 @@ fn next(target: &Target, allow: Option<&str>) -> String {
         }
         Some(_) => false,
     });
-    let is_passed = |one: &&CandidateStatus| {
-        let gate = one.gate.as_ref().and_then(belay_api::Open::known);
-        matches!(gate, Some(Gate::Lower | Gate::Outranked))
-    };
+    let is_passed =
+        |one: &&CandidateStatus| one.known_gate().is_some_and(|gate| gate.step().is_none());
     match (free, candidates.iter().find(|one| !is_passed(one))) {
         (Some(free), _) => format!("{} will be applied", free.tag),
         (None, Some(best)) => {
@@ -146,7 +142,7 @@ async fn reset_allow(
     dry_run: DryRun,
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
-    let key = target.prefix.key(OwnAnnotation::Blocked);
+    let key = target.prefix.key(AnnotationKey::Blocked);
     let uses = |release: &Release| {
         let text = release.metadata.annotations.as_ref().and_then(|all| all.get(&key));
         text.and_then(|text| Block::parse(text).ok()?.allowed).is_some_and(|used| used.value == tag)
@@ -159,7 +155,7 @@ async fn reset_allow(
     session.out.note(format!(
         "{tag} was allowed and used up before; asking the operator to forget that"
     ))?;
-    target.annotate(&[(TargetAnnotation::Allow, None)], dry_run).await?;
+    target.annotate(&[(AnnotationKey::Allow, None)], dry_run).await?;
     let api = target.cluster.namespaced::<Release>(&target.snapshot.namespace);
     let forgotten = async {
         for name in &used {

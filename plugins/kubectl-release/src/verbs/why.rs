@@ -1,6 +1,9 @@
 //! `why`: shows each step of a target's update, and the first one at which it stops.
 
-use belay_api::{annotations::TargetAnnotation, gates::SelectionNote, target::TargetStatus};
+use belay_api::{
+    annotations::AnnotationKey,
+    target::{Note, TargetStatus},
+};
 use belay_engine::{
     annotations,
     history::{last_activation, tag},
@@ -72,8 +75,7 @@ pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Erro
     let name = |row: &Row| {
         if row.label == "Policy" { "trigger".to_owned() } else { row.label.to_lowercase() }
     };
-    let links =
-        chain.links.iter().map(|link| (link.step.name().to_owned(), link.icon, &*link.text));
+    let links = chain.links.iter().map(|link| (link.step.to_string(), link.icon, &*link.text));
     let links: Vec<_> =
         links.chain(rows.iter().map(|row| (name(row), row.icon, &*row.text))).collect();
     match args.output.machine_format() {
@@ -103,7 +105,7 @@ fn of(snapshot: &Snapshot, session: &Session<'_>) -> Chain {
     let tried: Vec<_> = tried.map(tag).collect();
     let is_observed = live.as_ref().is_some_and(|live| live.is_observed(&prefix));
     let end_observing = status.workload.as_ref().filter(|_| is_observed).map(|workload| {
-        let key = prefix.key(TargetAnnotation::Mode);
+        let key = prefix.key(AnnotationKey::Mode);
         let kind = workload.kind.to_lowercase();
         format!("kubectl annotate -n {} {kind}/{} {key}-", snapshot.namespace, workload.name)
     });
@@ -144,18 +146,16 @@ fn source(
 ) -> String {
     let Some(live) = live else { return "the workload could not be read".to_owned() };
     let value_of = |annotation| live.annotation(prefix, annotation);
-    let mut text = match value_of(TargetAnnotation::Repo) {
+    let mut text = match value_of(AnnotationKey::Repo) {
         Some(repo) => annotations::Source::describe(repo),
         None => "not followed any more".to_owned(),
     };
-    if let Some(range) = value_of(TargetAnnotation::Range) {
+    if let Some(range) = value_of(AnnotationKey::Range) {
         text = format!("{text}, range {range}");
     }
     // The operator notes every other derived form. Candidates show that it has read the source.
-    let has_note = selection_note(status, SelectionNote::TagFormDerived).is_some();
-    if !has_note
-        && !status.candidates.is_empty()
-        && value_of(TargetAnnotation::TagTemplate).is_none()
+    let has_note = selection_note(status, Note::TagFormDerived).is_some();
+    if !has_note && !status.candidates.is_empty() && value_of(AnnotationKey::TagTemplate).is_none()
     {
         text.push_str(", image tag {version}");
     }

@@ -4,14 +4,12 @@ use anyhow::{Context as _, Result, ensure};
 use belay_api::{
     NamedValue as _, Release, Rollback,
     conditions::{ConditionStatus, find},
-    gates::Gate,
-    reasons::StalledReason,
     release::Activation,
     rollback::{
         DEFAULT_TIMEOUT, Driver, Initiator, InitiatorType, RollbackSpec, RollbackStatus,
         ToReleaseRef,
     },
-    target::{CandidateStatus, TargetStatus},
+    target::{CandidateStatus, Gate, StalledReason, TargetStatus},
 };
 use belay_components::Binary;
 use belay_engine::settings::Settings;
@@ -182,7 +180,7 @@ pub async fn gated(
     let what = gate.map_or("free", |gate| gate.as_str());
     wait_for_target(bed, name, &format!("the candidate {tag} is {what}"), |status| {
         let found = status.candidates.iter().find(|one| one.tag == tag)?;
-        (found.gate.as_ref().and_then(belay_api::Open::known) == gate).then(|| found.clone())
+        (found.known_gate() == gate).then(|| found.clone())
     })
     .await
 }

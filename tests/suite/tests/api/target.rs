@@ -3,9 +3,10 @@
 use anyhow::{Context as _, Result, ensure};
 use belay_api::{
     NamedValue as _,
-    conditions::{State as _, TargetState},
-    gates::{Gate, WaitReason},
-    reasons::{BlockedReason, Note},
+    conditions::State as _,
+    gates::WaitReason,
+    reasons::BlockedReason,
+    target::{Gate, Note, TargetState},
 };
 use rstest::rstest;
 use serde_json::{Value, json};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result, ensure};
-use belay_api::reasons::StalledReason;
+use belay_api::target::StalledReason;
 use belay_components::Binary;
 use belay_operator::metrics::ALL;
 use rstest::rstest;

@@ -4,7 +4,7 @@
 use std::net::TcpListener;
 
 use anyhow::{Result, ensure};
-use belay_api::{gates::Gate, reasons::StalledReason};
+use belay_api::target::{Gate, StalledReason};
 use belay_suite::operator::{
     Bed,
     support::{REPO, ask_for, ended, gated, release_name, rollback, stalled},

@@ -3,7 +3,13 @@
 use std::fs;
 
 use anyhow::{Context as _, Result, ensure};
-use belay_api::{AnnotationPrefix, events::EventReason, gates::*, reasons::*, values::NamedValue};
+use belay_api::{
+    AnnotationPrefix,
+    gates::*,
+    reasons::*,
+    target::{EventReason, Gate, Note, ProgressingReason, StalledReason},
+    values::NamedValue,
+};
 use belay_components::{Component, Components};
 use belay_engine::plan::pipeline_label;
 

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use anyhow::{Context as _, Result, ensure};
 use belay_api::{
     Duration, Release, Rollback, Signature, TargetName,
-    gates::Gate,
     names::release_name,
     release::{ReleaseConfig, ReleaseFields, Revision},
     rollback::{
         DEFAULT_TIMEOUT, Driver, Initiator, InitiatorType, RollbackSpec, RollbackStatus,
         ToReleaseRef,
     },
+    target::Gate,
 };
 use belay_operator::config::Allow;
 use belay_suite::operator::{Bed, Running, Wiring, condition};
@@ -132,7 +132,7 @@ async fn a_release_that_somebody_else_has_made_is_taken_for_what_it_is() -> Resu
     bed.wait("v1.1.0 of blocked to be refused", || async {
         let status = targets.of("blocked").unwrap_or_default().status;
         let candidate = status.candidates.iter().find(|one| one.tag == "v1.1.0");
-        let gate = candidate.and_then(|one| one.gate.as_ref()?.known());
+        let gate = candidate.and_then(belay_api::target::CandidateStatus::known_gate);
         ensure!(gate == Some(Gate::Blocked), "{status:?}");
         Ok(())
     })

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use anyhow::{Result, ensure};
-use belay_api::gates::Gate;
+use belay_api::target::Gate;
 use belay_suite::operator::{Bed, Running, Wiring};
 use belay_testkit::{github::NewRelease, objects::Workload, wait};
 use jiff::{SignedDuration, Timestamp};
@@ -142,7 +142,7 @@ async fn kept_back(targets: &Targets, name: &str, words: &str) -> Result<()> {
         let status = targets.of(name).unwrap_or_default().status;
         let candidate = status.candidates.iter().find(|one| one.tag == "v1.1.0");
         let is_it = candidate.is_some_and(|one| {
-            let at = one.gate.as_ref().and_then(belay_api::Open::known);
+            let at = one.known_gate();
             at == Some(gate) && one.message.as_ref().is_some_and(|text| text.contains(words))
         });
         std::future::ready(if is_it { Ok(()) } else { Err(format!("{candidate:?}")) })

@@ -3,7 +3,7 @@
 use anyhow::{Context as _, Result, ensure};
 use belay_api::{
     NamedValue as _,
-    reasons::{Note, StalledReason},
+    target::{Note, StalledReason},
 };
 use belay_suite::operator::{Bed, condition};
 use belay_testkit::{

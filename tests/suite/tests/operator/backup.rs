@@ -1,7 +1,7 @@
 //! A restore from backup on the real API server.
 
 use anyhow::{Result, ensure};
-use belay_api::gates::Gate;
+use belay_api::target::Gate;
 use belay_components::Binary;
 use belay_suite::operator::{Bed, Wiring};
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! The columns of `kubectl get rt,rel,rb`, with the real kubectl.
 
 use anyhow::{Context as _, Result};
-use belay_api::reasons::StalledReason;
+use belay_api::target::StalledReason;
 use belay_suite::operator::{Bed, Wiring};
 use serde_json::json;
 

@@ -1,7 +1,7 @@
 //! Which containers and which workloads make a target.
 
 use anyhow::{Context as _, Result};
-use belay_api::reasons::{Note, StalledReason};
+use belay_api::target::{Note, StalledReason};
 use belay_ownership::{Identity, Operation, Ownership};
 use belay_suite::operator::{Bed, Wiring, condition};
 use belay_testkit::objects::Workload;

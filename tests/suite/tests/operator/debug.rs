@@ -1,7 +1,7 @@
 //! A target's debug page serves as a bug report: it alone reproduces the plan.
 
 use anyhow::{Context as _, Result, ensure};
-use belay_api::{gates::Gate, reasons::StalledReason};
+use belay_api::target::{Gate, StalledReason};
 use belay_operator::{
     admin::Inspect as _,
     replay::{Agreement, DebugFile, replay},

@@ -4,10 +4,7 @@
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use anyhow::{Result, ensure};
-use belay_api::{
-    Release,
-    gates::{Gate, WaitReason},
-};
+use belay_api::{Release, gates::WaitReason, target::Gate};
 use belay_suite::operator::{Bed, Running, active, reason};
 use kube::api::ListParams;
 use serde_json::json;

@@ -2,8 +2,8 @@
 
 use anyhow::Result;
 use belay_api::{
-    gates::{ForgeBudget, Gate, WaitReason},
-    reasons::StalledReason,
+    gates::{ForgeBudget, WaitReason},
+    target::{Gate, StalledReason},
 };
 use belay_suite::operator::{Bed, Wiring, condition};
 use belay_testkit::github::{LimitSettings, Matching, Reply, Rights, Times};

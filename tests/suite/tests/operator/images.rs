@@ -7,8 +7,8 @@ use std::sync::{
 
 use anyhow::Result;
 use belay_api::{
-    gates::{Gate, WaitReason},
-    reasons::StalledReason,
+    gates::WaitReason,
+    target::{Gate, StalledReason},
 };
 use belay_suite::operator::{Bed, Running, Wiring};
 use belay_testkit::objects::Workload;

@@ -202,7 +202,7 @@ mod exhaustive {
         set(strategy).await?;
         ensure!(stalled(&bed, DB, "UnsupportedStrategy").await?.contains(words));
         bed.release("v1.1.0").await?;
-        gated(&bed, DB, "v1.1.0", belay_api::gates::Gate::InFlight).await?;
+        gated(&bed, DB, "v1.1.0", belay_api::target::Gate::InFlight).await?;
         assert_eq!(image(&bed, "sts/db").await?, bed.image("1.0.0"));
         set(json!({})).await?;
         bed.wait_for_healthy(DB, "v1.1.0").await?;

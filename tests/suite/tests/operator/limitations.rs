@@ -1,7 +1,7 @@
 //! How the operator works without a permission, and how it reports that.
 
 use anyhow::Result;
-use belay_api::{NamedValue as _, reasons::Note};
+use belay_api::{NamedValue as _, target::Note};
 use belay_suite::operator::{Bed, condition};
 use belay_testkit::fault::{Answer, Calls, Fault, FaultPlan, Nth, Verb};
 use http::StatusCode;

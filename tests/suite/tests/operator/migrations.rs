@@ -2,7 +2,7 @@
 //! fails it if one of its images has a bad fate.
 
 use anyhow::{Result, ensure};
-use belay_api::gates::Gate;
+use belay_api::target::Gate;
 use belay_suite::operator::{Bed, Running};
 use belay_testkit::objects::Workload;
 use k8s_openapi::api::batch::v1::{CronJob, Job};

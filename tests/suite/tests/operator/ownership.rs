@@ -1,7 +1,7 @@
 //! When Helm, a GitOps controller or nobody in particular owns the image.
 
 use anyhow::{Context as _, Result, ensure};
-use belay_api::reasons::StalledReason;
+use belay_api::target::StalledReason;
 use belay_engine::settings::Settings;
 use belay_ownership::{Identity, Operation, Ownership};
 use belay_suite::operator::Bed;
@@ -104,7 +104,7 @@ async fn a_helm_rollback_of_a_fresh_release_is_respected(
     let again = wait_for_activation(&bed, "web", "v1.0.0", 2).await?;
     assert_eq!(again.initiator.as_deref(), Some("helm"));
     wait_for_release(&bed, "web", "v1.0.0", ("Healthy", "True", "Baked")).await?;
-    gated(&bed, "web", "v1.1.0", belay_api::gates::Gate::Blocked).await?;
+    gated(&bed, "web", "v1.1.0", belay_api::target::Gate::Blocked).await?;
     polls(&bed, 4).await?;
     assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
     assert_eq!(target(&bed, "web").await?.reverts, []);

@@ -1,7 +1,7 @@
 //! When a person changes the image with kubectl.
 
 use anyhow::Result;
-use belay_api::{gates::Gate, reasons::StalledReason};
+use belay_api::target::{Gate, StalledReason};
 use belay_suite::operator::Bed;
 use serde_json::json;
 

@@ -2,8 +2,8 @@
 
 use anyhow::{Result, ensure};
 use belay_api::{
-    gates::Gate,
-    reasons::{HeldReason, StalledReason},
+    reasons::HeldReason,
+    target::{Gate, StalledReason},
 };
 use belay_suite::operator::{Bed, Running, condition};
 use belay_testkit::{

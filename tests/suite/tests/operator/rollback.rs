@@ -1,7 +1,7 @@
 //! Manual Rollbacks: their destinations, and why they are refused.
 
 use anyhow::{Context as _, Result};
-use belay_api::gates::Gate;
+use belay_api::target::Gate;
 use belay_suite::operator::{Bed, condition};
 use serde_json::json;
 

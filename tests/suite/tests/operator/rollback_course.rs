@@ -1,7 +1,7 @@
 //! The course of a Rollback: waiting, pre-empting, retrying, and coming too late.
 
 use anyhow::{Context as _, Result};
-use belay_api::reasons::StalledReason;
+use belay_api::target::StalledReason;
 use belay_suite::operator::Bed;
 use belay_testkit::fault::{Answer, Calls, Fault, FaultPlan, Nth, PatchKind, Verb};
 use http::StatusCode;

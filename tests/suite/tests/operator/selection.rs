@@ -1,7 +1,7 @@
 //! Which release is followed.
 
 use anyhow::Result;
-use belay_api::gates::{Gate, WaitReason};
+use belay_api::{gates::WaitReason, target::Gate};
 use belay_suite::operator::{Bed, Wiring};
 use belay_testkit::github::{MakeLatest, NewRelease};
 use serde_json::json;

@@ -1,7 +1,7 @@
 //! Targets that follow the tags of a real registry.
 
 use anyhow::Result;
-use belay_api::gates::Gate;
+use belay_api::target::Gate;
 use belay_suite::operator::{Bed, Running, Wiring};
 use belay_testkit::objects::Workload;
 
@@ -46,7 +46,7 @@ async fn a_deployment_follows_tags_without_github_and_a_rollback_is_announced() 
 }
 
 mod exhaustive {
-    use belay_api::reasons::StalledReason;
+    use belay_api::target::StalledReason;
     use belay_operator::config::Allow;
     use belay_suite::operator::condition;
     use k8s_openapi::api::core::v1::Secret;

@@ -1,7 +1,7 @@
 //! KEDA is down at each step, or is installed and removed.
 
 use anyhow::{Result, ensure};
-use belay_api::reasons::{Note, ProgressingReason};
+use belay_api::target::{Note, ProgressingReason};
 use belay_suite::{
     keda::{FULL, SCALE_IN, is_frozen},
     operator::{

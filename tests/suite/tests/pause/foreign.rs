@@ -1,7 +1,7 @@
 //! Pauses and annotations that another manager set on the ScaledObject.
 
 use anyhow::{Result, ensure};
-use belay_api::reasons::Note;
+use belay_api::target::Note;
 use belay_suite::{
     keda::{FULL, SCALE_IN},
     operator::support::{events, roll, wait_for_event},

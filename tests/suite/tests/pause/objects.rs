@@ -1,7 +1,7 @@
 //! ScaledObjects that are deleted, replaced, shared or unsuitable.
 
 use anyhow::{Result, ensure};
-use belay_api::reasons::{ProgressingReason, StalledReason};
+use belay_api::target::{ProgressingReason, StalledReason};
 use belay_suite::{
     keda::MANAGER,
     operator::{

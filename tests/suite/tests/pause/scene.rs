@@ -6,8 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 use belay_api::{
     NamedValue as _,
     conditions::find,
-    reasons::{Note, ProgressingReason},
-    target::TargetStatus,
+    target::{Note, ProgressingReason, TargetStatus},
 };
 use belay_suite::{
     keda::{Change, Kind, MANAGER, Scaling},

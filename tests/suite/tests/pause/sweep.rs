@@ -1,7 +1,7 @@
 //! Orphaned pauses, which the operator finds at start-up and through its watch.
 
 use anyhow::{Result, ensure};
-use belay_api::reasons::Note;
+use belay_api::target::Note;
 use belay_suite::{
     keda::{FULL, MANAGER, SCALE_IN},
     operator::{

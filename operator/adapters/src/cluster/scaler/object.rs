@@ -4,7 +4,7 @@ use std::{borrow::Cow, collections::BTreeMap};
 
 use belay_api::{
     NamedValue as _,
-    annotations::{OwnAnnotation, PauseMode},
+    annotations::{AnnotationKey, PauseMode},
 };
 use belay_engine::{
     observed::{ClaimFacts, PauseKey, PauseKind},
@@ -80,8 +80,8 @@ pub struct PauseKeys {
 impl PauseKeys {
     pub fn of(settings: &Settings) -> Self {
         Self {
-            owner: settings.prefix.key(OwnAnnotation::PauseOwner),
-            expires: settings.prefix.key(OwnAnnotation::PauseExpires),
+            owner: settings.prefix.key(AnnotationKey::PauseOwner),
+            expires: settings.prefix.key(AnnotationKey::PauseExpires),
             manager: settings.pause_field_manager.clone(),
             marks: settings.pause_marks.clone(),
         }
@@ -165,7 +165,7 @@ impl PauseKeys {
         };
         let annotations = metadata.annotations.as_ref();
         let is_owner = |key: &&String| {
-            key.strip_suffix(OwnAnnotation::PauseOwner.as_str())
+            key.strip_suffix(AnnotationKey::PauseOwner.as_str())
                 .is_some_and(|prefix| prefix.ends_with('/'))
         };
         let owners = annotations.into_iter().flatten().map(|(key, _)| key).filter(is_owner);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use belay_api::{annotations::OwnAnnotation, limits};
+use belay_api::{annotations::AnnotationKey, limits};
 use belay_connect::error_chain;
 use belay_engine::{
     observed::{Refusal, WorkloadFacts},
@@ -54,7 +54,7 @@ impl Writer {
         let attempt = format!("{what} to {} {}/{}", workload.kind, place.namespace, workload.name);
         let kind: WorkloadKind =
             workload.kind.parse().map_err(|error| WriteError::unsendable(&attempt, error))?;
-        let key = self.settings.prefix.key(OwnAnnotation::Release);
+        let key = self.settings.prefix.key(AnnotationKey::Release);
         let body = body_of(place.namespace, kind, workload, intent, &key);
         let params = PatchParams::apply(&self.settings.field_manager).validation_strict();
         let params = PatchParams { force: intent.force, dry_run, ..params };

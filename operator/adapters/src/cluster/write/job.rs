@@ -1,9 +1,6 @@
 //! Creates and starts the Job of a migration.
 
-use belay_api::{
-    AnnotationPrefix, Release,
-    annotations::{MigrationAnnotation, TargetAnnotation},
-};
+use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey};
 use belay_engine::{annotations::LiveContainer, migration::JobWrite};
 use k8s_openapi::api::batch::v1::{CronJob, Job};
 use kube::{Resource as _, api::GetParams};
@@ -59,10 +56,10 @@ fn job_from(
     let template = &cron_job["spec"]["jobTemplate"];
     let map = |value: &Value| value.as_object().cloned().unwrap_or_default();
     let mut labels = map(&template["metadata"]["labels"]);
-    labels.insert(prefix.key(MigrationAnnotation::Migration), "true".into());
+    labels.insert(prefix.key(AnnotationKey::Migration), "true".into());
     let mut annotations = map(&template["metadata"]["annotations"]);
     let names: Vec<_> = images.iter().map(|one| one.name.to_string()).collect();
-    annotations.insert(prefix.key(TargetAnnotation::Container), names.join(",").into());
+    annotations.insert(prefix.key(AnnotationKey::Container), names.join(",").into());
     let mut spec = map(&template["spec"]);
     // A Job that deletes itself before Belay has seen its result would count as failed.
     spec.remove("ttlSecondsAfterFinished");

@@ -14,9 +14,7 @@ use std::time::Duration;
 
 use belay_api::{
     AnnotationPrefix, AutomatedRollbackPolicy, Release, Rollback,
-    annotations::{
-        BackupAnnotation::SavedStatus, MigrationAnnotation, OwnAnnotation, ReleaseAnnotation,
-    },
+    annotations::AnnotationKey::{self, SavedStatus},
     names,
 };
 use belay_engine::{
@@ -126,7 +124,7 @@ impl Writer {
                 self.write_status(place, name, from, status).await.map(Done::Rollback)
             }
             Step::BlockRelease { name, from, value } => self
-                .annotate(place, name, from, OwnAnnotation::Blocked, Some(value))
+                .annotate(place, name, from, AnnotationKey::Blocked, Some(value))
                 .await
                 .map(Done::Release),
             Step::SaveStatus { kind: RecordKind::Release, name, from, value } => {
@@ -142,7 +140,7 @@ impl Writer {
                 self.annotate(place, name, from, *key, Some(value)).await.map(Done::Rollback)
             }
             Step::MarkActive { name, from, active } => self
-                .annotate(place, name, from, ReleaseAnnotation::Active, active.then_some("true"))
+                .annotate(place, name, from, AnnotationKey::Active, active.then_some("true"))
                 .await
                 .map(Done::Release),
             Step::PolicyStatus { name, from, status } => {
@@ -154,7 +152,7 @@ impl Writer {
             }
             Step::WriteJob(write) => self.write_job(place, write).await,
             Step::RecordMigration { name, from, value } => self
-                .annotate(place, name, from, MigrationAnnotation::Migration, Some(value))
+                .annotate(place, name, from, AnnotationKey::Migration, Some(value))
                 .await
                 .map(Done::Release),
             Step::Apply(intent) => self.apply(place, intent, false).await,

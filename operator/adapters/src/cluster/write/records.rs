@@ -1,6 +1,6 @@
 //! Writes to Belay's own kinds.
 
-use belay_api::{annotations::Annotation, names::STATUS_FIELD_MANAGER};
+use belay_api::{annotations::AnnotationKey, names::STATUS_FIELD_MANAGER};
 use belay_engine::plan::Precondition;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
 use serde::{Serialize, de::IgnoredAny};
@@ -89,7 +89,7 @@ impl Writer {
         place: Place<'_>,
         name: &str,
         from: &Precondition,
-        key: impl Annotation,
+        key: AnnotationKey,
         value: Option<&str>,
     ) -> Result<Box<K>, WriteError> {
         let key = self.settings.prefix.key(key);

@@ -3,7 +3,7 @@
 mod sources;
 mod syncs;
 
-use belay_api::{annotations::ApplicationAnnotation, limits::clip, names::is_dns1123_subdomain};
+use belay_api::{annotations::AnnotationKey, limits::clip, names::is_dns1123_subdomain};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -90,7 +90,7 @@ impl Deployment {
             revisions: revisions.collect(),
             chosen: chosen.map(|one| one.id.clone()),
             consent: (
-                resolved.prefix.key(ApplicationAnnotation::MovedBy),
+                resolved.prefix.key(AnnotationKey::MovedBy),
                 format!("{}/{target}", resolved.namespace),
             ),
         })

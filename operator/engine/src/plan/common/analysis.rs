@@ -4,7 +4,7 @@ mod results;
 
 use belay_api::{
     NamedValue, Release,
-    annotations::{ProgressAnnotation, ReleaseAnnotation, TargetAnnotation},
+    annotations::AnnotationKey,
     conditions::{ANALYSIS_PASSED, ANALYSIS_STARTED, ConditionStatus, find},
     limits, names,
     reasons::{AnalysisStartedReason, HealthyReason},
@@ -37,13 +37,13 @@ pub(crate) fn analysis_started(release: &Release) -> bool {
 impl History<'_> {
     /// The label by which a template selects this target.
     pub(crate) fn target_label(&self) -> (String, String) {
-        (self.settings.prefix.key(TargetAnnotation::Target), names::target_label(&self.target))
+        (self.settings.prefix.key(AnnotationKey::Target), names::target_label(&self.target))
     }
 
     /// The stored checks of a Release's last activation.
     fn checks(&self, release: &Release) -> Option<Checks> {
         let checks: Checks =
-            serde_json::from_str(self.annotation(release, ProgressAnnotation::Checks)?).ok()?;
+            serde_json::from_str(self.annotation(release, AnnotationKey::Checks)?).ok()?;
         (checks.ordinal == last_activation(release)?.ordinal).then_some(checks)
     }
 
@@ -180,7 +180,7 @@ impl History<'_> {
             kind: RecordKind::Release,
             name: name(release).to_owned(),
             from: Precondition::of(&release.metadata),
-            key: ProgressAnnotation::Checks,
+            key: AnnotationKey::Checks,
             value: json!(checks).to_string(),
         })
     }
@@ -189,12 +189,9 @@ impl History<'_> {
         let labels: Vec<_> =
             subject.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
         let annotation = |key| self.annotation(subject.release, key).unwrap_or_default();
-        let chosen = annotation(ReleaseAnnotation::AnalysisSelector);
-        let global = if annotation(ReleaseAnnotation::NoGlobalAnalysis) == "true" {
-            ""
-        } else {
-            "global=true"
-        };
+        let chosen = annotation(AnnotationKey::AnalysisSelector);
+        let global =
+            if annotation(AnnotationKey::NoGlobalAnalysis) == "true" { "" } else { "global=true" };
         [(false, &*labels.join(",")), (false, chosen), (true, chosen), (true, global)]
             .into_iter()
             // An empty selector would match everything.

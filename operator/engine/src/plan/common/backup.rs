@@ -2,7 +2,7 @@
 
 use belay_api::{
     AnnotationPrefix, Release, Rollback,
-    annotations::BackupAnnotation::SavedStatus,
+    annotations::AnnotationKey::SavedStatus,
     reasons::ReleaseReadyReason::{Baking, Pausing, Rolling},
     release::ReleaseStatus,
     rollback::RollbackStatus,

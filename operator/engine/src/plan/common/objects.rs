@@ -3,12 +3,12 @@
 use belay_api::{
     Release,
     conditions::{ConditionStatus, ReleaseState, State, find},
-    events::EventReason,
     limits,
     reasons::{HealthyReason, ReleaseReadyReason},
     release::{
         ReleaseConfig, ReleaseFields, ReleaseStatus, Revision, RevisionMetadata, WorkloadRef,
     },
+    target::EventReason,
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use belay_api::{
     Duration, Release, Rollback,
     conditions::{ConditionStatus, RollbackState},
-    events::EventReason,
     limits,
     reasons::{InProgressReason, Rejection, SucceededReason},
     rollback::{
         DEFAULT_TIMEOUT, Driver, Initiator, InitiatorType, RollbackSpec, RollbackStatus,
         ToReleaseRef,
     },
+    target::EventReason,
 };
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};

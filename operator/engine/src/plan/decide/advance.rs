@@ -1,11 +1,6 @@
 //! Decides whether the best candidate may start now.
 
-use belay_api::{
-    annotations::TargetAnnotation,
-    extra::{AnyGate, ExtraGate},
-    gates::{Gate, WaitReason},
-    shell::quote,
-};
+use belay_api::{annotations::AnnotationKey, gates::WaitReason, shell::quote, target::Gate};
 
 use super::{breaker, failure::failed_rollback, foreign_rollout, select};
 use crate::{
@@ -42,7 +37,7 @@ pub(super) fn choose(
     {
         findings.stall(Stall::ApplyRefused, message);
     }
-    let gate = in_flight.map(|message| (Gate::InFlight.into(), message.to_owned()));
+    let gate = in_flight.map(|message| (Gate::InFlight, message.to_owned()));
     if let Some((gate, message)) = gate.or_else(|| gate_of(target, candidate, findings)) {
         findings.gate(gate, message);
         return None;
@@ -70,16 +65,13 @@ fn gate_of(
     target: &Target<'_>,
     candidate: &Candidate,
     findings: &mut Findings,
-) -> Option<(AnyGate, String)> {
+) -> Option<(Gate, String)> {
     // The restore may still bring the block of a release from before the backup.
     if let Some(until) = target.restore_ends()
         && candidate.rank.published.is_none_or(|published| published <= target.workload.created)
     {
         findings.wake(until);
-        return Some((
-            Gate::InFlight.into(),
-            format!("a restore from backup may go on until {until}"),
-        ));
+        return Some((Gate::InFlight, format!("a restore from backup may go on until {until}")));
     }
     let is_allowed =
         target.allowed().is_some_and(|tag| tag == candidate.tag || tag == candidate.image_tag);
@@ -87,22 +79,22 @@ fn gate_of(
         findings.wait_until(WaitReason::BreakerOpen, until);
         let message = "two updates were rolled back within 24 hours".to_owned();
         let (resume, tag) = (target.command("resume"), &candidate.tag);
-        let key = target.settings.prefix.key(TargetAnnotation::Allow);
+        let key = target.settings.prefix.key(AnnotationKey::Allow);
         let advice = format!(
             "{message}; to try {tag} anyway: {resume} --allow {} (it writes \
              {key}: {tag})",
             quote(tag)
         );
         findings.stall(Stall::BreakerOpen, advice);
-        return Some((Gate::Blocked.into(), message));
+        return Some((Gate::Blocked, message));
     }
     if !is_allowed && target.neighbours.failed_elsewhere.contains(&candidate.tag) {
         let message = "it failed on another target of the namespace".to_owned();
-        return Some((Gate::FailedElsewhere.into(), message));
+        return Some((Gate::FailedElsewhere, message));
     }
     if target.config.group.is_some() {
         // A member meets the limit in `prepare`, after its image check has shown it ready.
-        return Some((ExtraGate::WaitingForGroup.into(), group::obstacle(target, candidate)?));
+        return Some((Gate::WaitingForGroup, group::obstacle(target, candidate)?));
     }
     concurrency_gate(target, findings)
 }
@@ -110,11 +102,11 @@ fn gate_of(
 pub(crate) fn concurrency_gate(
     target: &Target<'_>,
     findings: &mut Findings,
-) -> Option<(AnyGate, String)> {
+) -> Option<(Gate, String)> {
     let running = target.neighbours.rollouts_elsewhere;
     (running >= target.settings.max_concurrent_rollouts).then(|| {
         findings.waiting(WaitReason::ConcurrencyLimit, None);
-        (Gate::ConcurrencyLimit.into(), format!("{running} rollouts are under way"))
+        (Gate::ConcurrencyLimit, format!("{running} rollouts are under way"))
     })
 }
 
@@ -123,7 +115,7 @@ fn how_to_order(target: &Target<'_>, candidate: &Candidate) -> String {
     let (live, workload) = (target.live_image(), target.kubectl_args());
     let version = candidate.rank.version.as_ref().filter(|one| one.product().is_empty());
     let advice = if let Some(version) = version {
-        let key = target.settings.prefix.key(TargetAnnotation::Range);
+        let key = target.settings.prefix.key(AnnotationKey::Range);
         format!("to follow versions: kubectl annotate {workload} {key}='>={}'", version.semantic())
     } else if let Some(container) = target.config.containers.first()
         && let Ok(image) = live.parse::<ImageRef>()

@@ -5,8 +5,9 @@ use std::ops::ControlFlow::{Break, Continue};
 use belay_api::{
     Release,
     gates::Verdict,
-    reasons::{ActiveReason, ProgressingReason},
+    reasons::ActiveReason,
     release::{ContainerImage, Progress},
+    target::ProgressingReason,
 };
 use jiff::Timestamp;
 

@@ -4,10 +4,10 @@ use std::ops::ControlFlow::{Break, Continue};
 
 use belay_api::{
     Duration,
-    annotations::TargetAnnotation,
-    events::EventReason,
+    annotations::AnnotationKey,
     gates::WaitReason,
-    reasons::{BlockedReason, ProgressingReason},
+    reasons::BlockedReason,
+    target::{EventReason, ProgressingReason},
 };
 use jiff::SignedDuration;
 
@@ -178,7 +178,7 @@ fn by_person<'a>(
         "{manager} changed the image to {image}; to follow again: {} (it \
          writes {}: {manager}={image})",
         target.command("resume"),
-        target.settings.prefix.key(TargetAnnotation::Adopt),
+        target.settings.prefix.key(AnnotationKey::Adopt),
     );
     findings.stall(Stall::ChangedByPerson, message);
     Continue(ImageChange::Contested)

@@ -5,8 +5,9 @@ use std::ops::ControlFlow::{Break, Continue};
 use belay_api::{
     Release, Rollback,
     gates::{Verdict, WaitReason},
-    reasons::{BlockedReason, InProgressReason, ProgressingReason, Rejection},
+    reasons::{BlockedReason, InProgressReason, Rejection},
     rollback::{DEFAULT_TIMEOUT, Driver},
+    target::ProgressingReason,
 };
 use jiff::Timestamp;
 

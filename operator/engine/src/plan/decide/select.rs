@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_api::{Open, gates::Gate, reasons::Note};
+use belay_api::target::{Gate, Note};
 
 use crate::{
     history::last_activation,
@@ -121,7 +121,7 @@ fn missing_images(target: &Target<'_>) -> BTreeMap<String, Missing> {
     };
     let candidates = target.stored.into_iter().flat_map(|stored| &stored.candidates);
     candidates
-        .filter(|one| one.gate.as_ref().and_then(Open::known) == Some(Gate::WaitingForImage))
+        .filter(|one| one.known_gate() == Some(Gate::WaitingForImage))
         .filter(|one| !has_arrived(&one.tag))
         .filter_map(|one| Some((one.tag.clone(), Missing { since: one.since.as_ref()?.0 })))
         .collect()

@@ -3,11 +3,10 @@
 use belay_api::{
     Release, Signature,
     conditions::find,
-    extra::{AnyGate, ExtraGate},
-    gates::{Gate, WaitReason},
+    gates::WaitReason,
     names::release_name,
     reasons::ReleaseReadyReason,
-    target::CandidateStatus,
+    target::{CandidateStatus, Gate},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -128,9 +127,7 @@ impl<'a> Member<'a> {
 
     pub(crate) fn waits_for_migration(&self) -> bool {
         let mut candidates = self.peer.status.iter().flat_map(|status| &status.candidates);
-        candidates.any(|one| {
-            one.gate.as_ref().and_then(AnyGate::of) == Some(ExtraGate::WaitingForMigration.into())
-        })
+        candidates.any(|one| one.known_gate() == Some(Gate::WaitingForMigration))
     }
 
     pub(super) fn is_rolling_back(&self) -> bool {
@@ -162,17 +159,13 @@ impl<'a> Member<'a> {
     /// migration or a slot.
     pub(super) fn is_ready_for(&self, tag: &str) -> bool {
         let Some(candidate) = self.candidate(tag).filter(|_| self.wants(tag)) else { return false };
-        match candidate.gate.as_ref().map(AnyGate::of) {
+        match candidate.gate() {
             // A failed migration of an earlier release does not keep it from this one.
             None => {
                 self.stall().is_none_or(|one| Stall::MigrationFailed.is_reason(&one.reason))
                     && self.failed_write().is_none()
             }
-            Some(gate) => gate.is_some_and(|gate| {
-                gate == ExtraGate::WaitingForGroup
-                    || gate == ExtraGate::WaitingForMigration
-                    || gate == Gate::ConcurrencyLimit
-            }),
+            Some(gate) => gate.known().is_some_and(|gate| !gate.holds_group()),
         }
     }
 
@@ -180,8 +173,8 @@ impl<'a> Member<'a> {
     /// because members would otherwise quote each other without end.
     pub(super) fn cause(&self, tag: &str) -> Option<&'a str> {
         let own_gate = self.candidate(tag).filter(|candidate| {
-            let gate = candidate.gate.as_ref().and_then(AnyGate::of);
-            gate.is_some_and(|gate| gate != ExtraGate::WaitingForGroup && gate != Gate::Lower)
+            let gate = candidate.known_gate();
+            gate.is_some_and(|gate| gate != Gate::WaitingForGroup && gate != Gate::Lower)
         });
         let condition = || Some(&*self.failed_write().or(self.stall())?.message);
         own_gate.and_then(|one| one.message.as_deref()).or_else(condition)

@@ -9,9 +9,8 @@ mod migration;
 mod retreat;
 
 use belay_api::{
-    annotations::{GroupAnnotation, TargetAnnotation},
-    extra::ExtraNote,
-    reasons::ProgressingReason,
+    annotations::AnnotationKey,
+    target::{Note, ProgressingReason},
 };
 
 pub(super) use self::{
@@ -41,17 +40,17 @@ fn mismatch(target: &Target<'_>) -> Option<String> {
     for (peer, other) in peers() {
         // These annotations decide which version a member chooses.
         let agreement = [
-            (TargetAnnotation::Repo, other.repo == config.repo),
-            (TargetAnnotation::Range, other.range == config.range),
-            (TargetAnnotation::Prereleases, other.prereleases == config.prereleases),
-            (TargetAnnotation::TagPattern, other.tag_pattern == config.tag_pattern),
-            (TargetAnnotation::MinAge, other.min_age == config.min_age),
+            (AnnotationKey::Repo, other.repo == config.repo),
+            (AnnotationKey::Range, other.range == config.range),
+            (AnnotationKey::Prereleases, other.prereleases == config.prereleases),
+            (AnnotationKey::TagPattern, other.tag_pattern == config.tag_pattern),
+            (AnnotationKey::MinAge, other.min_age == config.min_age),
         ];
         if let Some((key, _)) = agreement.into_iter().find(|(_, is_same)| !is_same) {
             return Some(disagree(name, &peer.name, prefix.key(key)));
         }
     }
-    let before = prefix.key(GroupAnnotation::Before);
+    let before = prefix.key(AnnotationKey::Before);
     let migrations = migration::annotations(target);
     let first = migrations.first()?;
     if let Some(other) = migrations.iter().find(|other| other.template != first.template) {
@@ -78,9 +77,9 @@ pub(super) fn report(target: &Target<'_>, findings: &mut Findings) {
             let message = format!(
                 "{other} follows the same repository and was rolled back from {running}; if they \
                  must run one version, give both the same {}",
-                target.settings.prefix.key(GroupAnnotation::Group)
+                target.settings.prefix.key(AnnotationKey::Group)
             );
-            findings.note(ExtraNote::NeighbourRolledBack, message);
+            findings.note(Note::NeighbourRolledBack, message);
         }
         return;
     };

@@ -5,11 +5,9 @@ mod report;
 use std::ops::ControlFlow::{self, Break, Continue};
 
 use belay_api::{
-    Release,
-    extra::{ExtraEventReason, ExtraGate},
-    gates::Gate,
-    limits,
+    Release, limits,
     shell::quote,
+    target::{EventReason, Gate},
 };
 
 pub(super) use self::report::report;
@@ -49,7 +47,7 @@ pub(super) fn gate(
         return Continue(());
     };
     if let Some(Err(message)) = own {
-        findings.gate(ExtraGate::WaitingForMigration, message.clone());
+        findings.gate(Gate::WaitingForMigration, message.clone());
         findings.stall(Stall::MigrationCannotStart, message);
         return Break(Outcome::Idle);
     }
@@ -143,7 +141,7 @@ fn wait(
             format!("waiting for the migration's Job {}", decision.query.job)
         }
     };
-    findings.gate(ExtraGate::WaitingForMigration, message);
+    findings.gate(Gate::WaitingForMigration, message);
     act(target, release, decision, findings)
 }
 
@@ -165,7 +163,7 @@ fn act(
         Next::Write(write) => {
             if let JobWrite::Start { job, .. } = &write {
                 let message = format!("started the Job {job} for {}", tag(release));
-                findings.notice(Notice::of(ExtraEventReason::Migrating, message));
+                findings.notice(Notice::of(EventReason::Migrating, message));
             }
             return Outcome::Write(Step::WriteJob(Box::new(write)));
         }
@@ -182,14 +180,14 @@ fn store(target: &Target<'_>, release: &Release, record: &Record, findings: &mut
         JobOutcome::Postponed | JobOutcome::Running => {}
         JobOutcome::Succeeded => {
             let message = format!("the Job {} for {tag} succeeded", record.job);
-            findings.notice(Notice::of(ExtraEventReason::Migrated, message));
+            findings.notice(Notice::of(EventReason::Migrated, message));
         }
         JobOutcome::Failed(error) => {
             if let Some(step) = target.block_failed_migration(release, record.attempt) {
                 return step;
             }
             let message = format!("{tag} is blocked: {error}");
-            findings.notice(Notice::of(ExtraEventReason::MigrationFailed, message));
+            findings.notice(Notice::of(EventReason::MigrationFailed, message));
         }
     }
     write(release, record)

@@ -2,7 +2,7 @@
 
 use belay_api::{
     Release,
-    extra::{ExtraNote, ExtraProgressingReason},
+    target::{Note, ProgressingReason},
 };
 
 use crate::{
@@ -51,7 +51,7 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
     let succeeded = runs.iter().filter(|run| run.record.outcome == Outcome::Succeeded);
     let highest = succeeded.max_by(|one, other| by_version(one, other));
     if let Some(run) = highest.filter(|run| target.rank(run.release).is_above(&rank)) {
-        findings.note(ExtraNote::NewerSchema, newer_schema(&version, tag(run.release)));
+        findings.note(Note::NewerSchema, newer_schema(&version, tag(run.release)));
     }
     let latest = runs.iter().max_by(|one, other| {
         let by_time = one.record.since.cmp(&other.record.since);
@@ -80,7 +80,7 @@ fn repeat(peer: &Member<'_>, findings: &mut Findings) {
     }
     let progress = peer.progress();
     if let Some(progress) =
-        progress.filter(|one| one.reason.parse() == Ok(ExtraProgressingReason::Migrating))
+        progress.filter(|one| one.reason.parse() == Ok(ProgressingReason::Migrating))
     {
         findings.migrating(progress.message.clone());
     }

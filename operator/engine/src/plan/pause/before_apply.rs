@@ -1,10 +1,9 @@
 //! Claims the pause before an apply, and waits until the HPA confirms it.
 
 use belay_api::{
-    annotations::TargetAnnotation,
-    events::EventReason,
+    annotations::AnnotationKey,
     gates::WaitReason,
-    reasons::{Note, ProgressingReason},
+    target::{EventReason, Note, ProgressingReason},
 };
 use jiff::{SignedDuration, Timestamp};
 
@@ -175,7 +174,7 @@ fn wait_for_user(
     read: Timestamp,
     findings: &mut Findings,
 ) -> Outcome {
-    let key = target.settings.prefix.key(TargetAnnotation::Pause);
+    let key = target.settings.prefix.key(AnnotationKey::Pause);
     let message = format!(
         "{cause}; the rollout waits, because {key} is set; to go on without a pause: kubectl \
          annotate {} {key}-",

@@ -12,7 +12,10 @@ mod resume;
 mod status;
 mod sync;
 
-use belay_api::{annotations::PauseMode, events::EventReason, reasons::Note};
+use belay_api::{
+    annotations::PauseMode,
+    target::{EventReason, Note},
+};
 use jiff::SignedDuration;
 
 pub use self::claim::end_unfollowed_claim;

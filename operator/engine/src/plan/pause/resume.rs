@@ -2,9 +2,8 @@
 
 use belay_api::{
     Duration,
-    events::EventReason,
     gates::WaitReason,
-    reasons::{Note, ProgressingReason},
+    target::{EventReason, Note, ProgressingReason},
 };
 use jiff::Timestamp;
 

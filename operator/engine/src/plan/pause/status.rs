@@ -1,6 +1,6 @@
 //! Shows pauses in the ReleaseTarget's status.
 
-use belay_api::{events::EventReason, reasons::Note, target::PauseStatus};
+use belay_api::target::{EventReason, Note, PauseStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{

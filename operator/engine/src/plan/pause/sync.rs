@@ -2,9 +2,9 @@
 
 use belay_api::{
     annotations::{Mode, OnFailure},
-    events::EventReason,
-    reasons::{ActiveReason, Note},
+    reasons::ActiveReason,
     rollback::Driver,
+    target::{EventReason, Note},
 };
 use jiff::SignedDuration;
 

@@ -5,8 +5,8 @@
 //! something may have changed: it then ends only with a known outcome, or after a withdrawal.
 
 use belay_api::{
-    Release, Rollback, annotations::ProgressAnnotation, limits, reasons::Rejection,
-    release::ReleaseRef, rollback::Driver,
+    Release, Rollback, annotations::AnnotationKey, limits, reasons::Rejection, release::ReleaseRef,
+    rollback::Driver,
 };
 use jiff::Timestamp;
 use serde_json::json;
@@ -105,7 +105,7 @@ impl Pipeline<'_> {
     }
 
     fn journal(&self, rollback: &Rollback) -> Option<Journal> {
-        let key = self.history.settings.prefix.key(ProgressAnnotation::Journal);
+        let key = self.history.settings.prefix.key(AnnotationKey::Journal);
         let text = rollback.metadata.annotations.as_ref().and_then(|all| all.get(&key));
         let uid = rollback.metadata.uid.clone().unwrap_or_default();
         let stored = text.and_then(|text| serde_json::from_str::<Journal>(text).ok());
@@ -253,7 +253,7 @@ fn store(rollback: &Rollback, journal: &Journal) -> Step {
         kind: RecordKind::Rollback,
         name: rollback_name(rollback).to_owned(),
         from: Precondition::of(&rollback.metadata),
-        key: ProgressAnnotation::Journal,
+        key: AnnotationKey::Journal,
         value: json!(journal).to_string(),
     }
 }

@@ -5,14 +5,13 @@
 
 use belay_api::{
     Release,
-    annotations::ReleaseAnnotation::{
+    annotations::AnnotationKey::{
         self, Active, DeploymentEndTime, DeploymentStartTime, PreviousRelease,
     },
     conditions::{
         ConditionStatus::{False, True, Unknown},
         ReleaseState, find,
     },
-    events::EventReason,
     gates::Verdict,
     limits::clip,
     reasons::{
@@ -20,6 +19,7 @@ use belay_api::{
         RollbackRequiredReason,
     },
     release::{Progress, ReleaseStatus},
+    target::EventReason,
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -92,7 +92,7 @@ impl Pipeline<'_> {
     pub(super) fn time(
         &self,
         release: &Release,
-        key: ReleaseAnnotation,
+        key: AnnotationKey,
     ) -> Result<Option<Timestamp>, String> {
         let Some(text) = self.history.annotation(release, key) else { return Ok(None) };
         let time = text.parse().ok().filter(|time: &Timestamp| time.as_second() >= 5);

@@ -8,7 +8,7 @@ use std::cmp::Ordering;
 
 use belay_api::{
     AnnotationPrefix, NamedValue as _, Release, TargetName,
-    annotations::ReleaseAnnotation::{self, DeploymentStartTime},
+    annotations::AnnotationKey::{self, DeploymentStartTime},
     conditions::{self, ConditionStatus},
     names::ShortHash,
     reasons::{ActiveReason, HealthyReason, Rejection},
@@ -36,7 +36,7 @@ pub fn pipeline_label(prefix: &AnnotationPrefix) -> String {
 /// Whether a pipeline records this Release. One that a deleted workload left behind keeps its status,
 /// and so does one of an operator with another prefix.
 pub fn is_from_pipeline(release: &Release, prefix: &AnnotationPrefix) -> bool {
-    use ReleaseAnnotation::{Active, DeploymentEndTime, PreviousRelease};
+    use AnnotationKey::{Active, DeploymentEndTime, PreviousRelease};
     let has = |key| {
         release.metadata.annotations.as_ref().is_some_and(|all| all.contains_key(&prefix.key(key)))
     };

@@ -3,9 +3,9 @@
 use std::ops::ControlFlow::{Break, Continue};
 
 use belay_api::{
-    Open,
-    annotations::{ImageCheck, TargetAnnotation},
-    gates::{Gate, WaitReason},
+    annotations::{AnnotationKey, ImageCheck},
+    gates::WaitReason,
+    target::Gate,
 };
 use jiff::Timestamp;
 
@@ -51,7 +51,7 @@ pub(super) fn check(
             Continue(Checked { container, image: format!("{image}@{pin}"), digest })
         }
         (None, true) => {
-            let key = target.settings.prefix.key(TargetAnnotation::Digest);
+            let key = target.settings.prefix.key(AnnotationKey::Digest);
             let message = format!(
                 "the image is to be pinned, but the registry was not asked or gives no digest; to \
                  do without, set {key} to \"false\""
@@ -145,7 +145,7 @@ fn check_age(
 /// Since when the registry has held a candidate back, by the stored status.
 fn gated_since(target: &Target<'_>, tag: &str) -> Option<Timestamp> {
     let candidate = target.stored?.candidates.iter().find(|one| one.tag == tag)?;
-    match candidate.gate.as_ref().and_then(Open::known)? {
+    match candidate.known_gate()? {
         Gate::WaitingForImage
         | Gate::RegistryUnavailable
         | Gate::RegistryDenied
@@ -179,7 +179,7 @@ fn template_hint(target: &Target<'_>, candidate: &Candidate) -> String {
     if target.config.repo.is_registry() {
         return String::new();
     }
-    let key = target.settings.prefix.key(TargetAnnotation::TagTemplate);
+    let key = target.settings.prefix.key(AnnotationKey::TagTemplate);
     if candidate.tag.contains('+') && candidate.image_tag.contains('_') {
         return format!(
             "; if the image's tag has '-' for '+' or ends before it, set {key} to {{dashed}} or \

@@ -8,7 +8,7 @@ mod rollback;
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
-use belay_api::{Release, Rollback, events::EventReason};
+use belay_api::{Release, Rollback, target::EventReason};
 
 use self::ownership::Obstacle;
 use super::{

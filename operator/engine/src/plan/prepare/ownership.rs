@@ -1,6 +1,6 @@
 //! Decides whether an apply may be sent or forced, from the API server's last answer.
 
-use belay_api::{Duration, gates::WaitReason, reasons::ProgressingReason};
+use belay_api::{Duration, gates::WaitReason, target::ProgressingReason};
 use jiff::{SignedDuration, Timestamp};
 
 use super::{Move, dry_run};

@@ -5,11 +5,9 @@ use std::ops::ControlFlow::{Break, Continue};
 use belay_api::{
     Release,
     conditions::{ConditionStatus, ReleaseState},
-    events::EventReason,
-    extra::ExtraGate,
-    gates::Gate,
-    reasons::{Note, ReleaseReadyReason},
+    reasons::ReleaseReadyReason,
     release::ContainerImage,
+    target::{EventReason, Gate, Note},
 };
 
 use super::{
@@ -93,7 +91,7 @@ pub(super) fn for_candidate<'a>(
     let change = Move { force_against, event, ..Move::to(target, release) };
     dry_run::check(target, &change, findings)?;
     let unready = group::unready_member(target, &candidate.tag);
-    let unready = unready.map(|message| (ExtraGate::WaitingForGroup.into(), message));
+    let unready = unready.map(|message| (Gate::WaitingForGroup, message));
     if let Some((gate, message)) = unready.or_else(|| concurrency_gate(target, findings)) {
         findings.gate(gate, message);
         return Break(Outcome::Idle);

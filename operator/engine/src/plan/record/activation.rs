@@ -7,13 +7,13 @@ use belay_api::{
         ConditionStatus::{False, True, Unknown},
         ReleaseState,
     },
-    events::EventReason,
     gates::Verdict,
     limits,
     reasons::{ActiveReason, HealthyReason, ReleaseReadyReason, RollbackRequiredReason},
     release::{
         Activation, ActivationWorkload, ContainerImage, PreviousRelease, ReleaseRef, ReleaseStatus,
     },
+    target::EventReason,
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

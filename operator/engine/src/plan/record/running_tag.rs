@@ -1,6 +1,6 @@
 //! Notices when the running tag points to another image than at its rollout.
 
-use belay_api::{annotations::ImageCheck, reasons::Note};
+use belay_api::{annotations::ImageCheck, target::Note};
 
 use crate::{
     history::{images, is_healthy},

@@ -7,14 +7,11 @@ use belay_api::{
         ConditionStatus::{False, True, Unknown},
         ReleaseState,
     },
-    events::EventReason,
     gates::{Verdict, WaitReason},
     limits,
-    reasons::{
-        AvailableReason, HealthyReason, ProgressingReason, ReleaseReadyReason,
-        RollbackRequiredReason,
-    },
+    reasons::{AvailableReason, HealthyReason, ReleaseReadyReason, RollbackRequiredReason},
     release::{Progress, ReleaseStatus},
+    target::{EventReason, ProgressingReason},
 };
 use jiff::Timestamp;
 

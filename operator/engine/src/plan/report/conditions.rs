@@ -4,12 +4,11 @@ use belay_api::{
     Release,
     conditions::{
         ConditionStatus::{self, False, True, Unknown},
-        State as _, TargetState, carry_transition_times,
+        State as _, carry_transition_times,
     },
-    extra::ExtraProgressingReason,
-    reasons::{HeldReason, ProgressingReason, TargetReadyReason},
+    reasons::{HeldReason, TargetReadyReason},
     shell::quote,
-    target::TargetStatus,
+    target::{ProgressingReason, TargetState, TargetStatus},
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -55,16 +54,14 @@ pub(super) fn build(
         condition(reason.into(), status, &message),
         match (&findings.progress, &findings.migrating) {
             (Some((reason, message)), _) => condition((*reason).into(), True, message),
-            (None, Some(message)) => {
-                ExtraProgressingReason::Migrating.condition(message, Time(now))
-            }
+            (None, Some(message)) => condition(ProgressingReason::Migrating.into(), True, message),
             (None, None) => condition(ProgressingReason::Idle.into(), False, ""),
         },
     ];
-    all.extend(stall.map(|(stall, message)| stall.reason().condition(message, Time(now))));
+    all.extend(stall.map(|(stall, message)| condition(stall.reason().into(), True, message)));
     all.extend(held.flatten().map(|(reason, message)| condition(reason.into(), True, &message)));
     let notes = findings.notes.values();
-    all.extend(notes.map(|(note, message)| note.condition(message, Time(now))));
+    all.extend(notes.map(|(note, message)| note.condition(True, message, None, Time(now))));
     if let Some(stored) = stored {
         carry_transition_times(&mut all, &stored.conditions);
     }

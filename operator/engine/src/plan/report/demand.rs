@@ -1,6 +1,6 @@
 //! What the target needs from the controller: a pod watch, and a slot among the rollouts.
 
-use belay_api::{gates::Gate, reasons::ProgressingReason};
+use belay_api::target::{Gate, ProgressingReason};
 
 use super::Findings;
 use crate::{

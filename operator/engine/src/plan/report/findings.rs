@@ -6,11 +6,10 @@
 use std::collections::BTreeMap;
 
 use belay_api::{
-    Release,
-    extra::{AnyEventReason, AnyGate, AnyNote},
+    NamedValue as _, Release,
     gates::WaitReason,
     limits,
-    reasons::ProgressingReason,
+    target::{EventReason, Gate, Note, ProgressingReason},
 };
 use jiff::{SignedDuration, Timestamp};
 
@@ -35,11 +34,11 @@ pub(crate) struct Findings {
     /// What the migration does. The status shows it unless the workload itself is changing.
     pub(super) migrating: Option<String>,
     pub(super) waiting: Option<(WaitReason, Option<Timestamp>)>,
-    pub(super) notes: BTreeMap<&'static str, (AnyNote, String)>,
+    pub(super) notes: BTreeMap<&'static str, (Note, String)>,
     pub(super) unknown: Option<String>,
     pub(super) selection: Selection,
     /// Why the candidate that selection chose does not start.
-    pub(super) gate: Option<(AnyGate, String)>,
+    pub(super) gate: Option<(Gate, String)>,
     /// An image and the name of its Release.
     pub(super) wanted: Option<(String, Option<String>)>,
     /// A manager and the image that it put back.
@@ -76,7 +75,7 @@ impl Findings {
         self.notices.push(notice);
     }
 
-    pub(crate) fn event(&mut self, reason: impl Into<AnyEventReason>, message: impl Into<String>) {
+    pub(crate) fn event(&mut self, reason: EventReason, message: impl Into<String>) {
         self.notice(Notice::of(reason, message));
     }
 
@@ -139,8 +138,7 @@ impl Findings {
         self.wake(until);
     }
 
-    pub(crate) fn note(&mut self, note: impl Into<AnyNote>, message: impl Into<String>) {
-        let note = note.into();
+    pub(crate) fn note(&mut self, note: Note, message: impl Into<String>) {
         self.notes.insert(note.as_str(), (note, message.into()));
     }
 
@@ -153,8 +151,8 @@ impl Findings {
         self.selection = selection;
     }
 
-    pub(crate) fn gate(&mut self, gate: impl Into<AnyGate>, message: String) {
-        self.gate = Some((gate.into(), text::clipped(message, limits::ITEM_MESSAGE)));
+    pub(crate) fn gate(&mut self, gate: Gate, message: String) {
+        self.gate = Some((gate, text::clipped(message, limits::ITEM_MESSAGE)));
     }
 
     pub(crate) fn want(&mut self, image: String, release: Option<String>) {

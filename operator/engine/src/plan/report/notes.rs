@@ -3,11 +3,8 @@
 use belay_api::{
     NamedValue as _,
     annotations::ImageCheck,
-    conditions::{ConditionStatus, carry_transition_times, find},
-    extra::ExtraNote,
-    gates::SelectionNote,
-    limits,
-    reasons::Note,
+    conditions::{ConditionStatus, State as _, carry_transition_times, find},
+    target::Note,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
@@ -58,23 +55,15 @@ fn unknown_annotations(target: &Target<'_>) -> String {
 /// The notes about selection. They stay as stored while the source has not answered.
 pub(super) fn about_selection(target: &Target<'_>, findings: &Findings) -> Vec<Condition> {
     let stored = target.stored.map(|stored| stored.conditions.as_slice()).unwrap_or_default();
-    let note = |note: &str, message: Option<String>| {
+    let note = |note: Note, message: Option<String>| {
         if target.versions().is_none() {
-            return find(stored, note).cloned();
+            return find(stored, note.as_str()).cloned();
         }
-        Some(Condition {
-            type_: note.to_owned(),
-            status: ConditionStatus::True.to_string(),
-            reason: note.to_owned(),
-            message: limits::clip(&message?, limits::CONDITION_MESSAGE),
-            observed_generation: None,
-            last_transition_time: Time(target.now),
-        })
+        Some(note.condition(ConditionStatus::True, &message?, None, Time(target.now)))
     };
-    let derived = note(SelectionNote::TagFormDerived.as_str(), derived_form(target));
-    let unclear =
-        note(SelectionNote::NextReleaseUnclear.as_str(), findings.selection.unclear.clone());
-    let no_images = note(ExtraNote::TagIsNoImage.as_str(), findings.selection.no_images.clone());
+    let derived = note(Note::TagFormDerived, derived_form(target));
+    let unclear = note(Note::NextReleaseUnclear, findings.selection.unclear.clone());
+    let no_images = note(Note::TagIsNoImage, findings.selection.no_images.clone());
     let mut notes: Vec<_> = derived.into_iter().chain(unclear).chain(no_images).collect();
     carry_transition_times(&mut notes, stored);
     notes

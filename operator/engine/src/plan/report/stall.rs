@@ -1,9 +1,6 @@
 //! Why a target is stalled, and which cause it shows.
 
-use belay_api::{
-    extra::{AnyStalledReason, ExtraStalledReason},
-    reasons::StalledReason,
-};
+use belay_api::target::StalledReason;
 
 /// The causes of a stall, in order of precedence: the status shows the first one that applies.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -61,36 +58,33 @@ impl Stall {
         reason.parse().ok() == Some(self.reason())
     }
 
-    pub(super) fn reason(self) -> AnyStalledReason {
-        use AnyStalledReason::{Base, Extra};
+    pub(super) fn reason(self) -> StalledReason {
         match self {
-            Self::InvalidConfig => Base(StalledReason::InvalidConfig),
-            Self::ScaledObjectShared => Base(StalledReason::DuplicateTarget),
-            Self::UnsupportedStrategy => ExtraStalledReason::UnsupportedStrategy.into(),
-            Self::StuckPod => ExtraStalledReason::StuckPod.into(),
-            Self::GitOpsPreventsMove | Self::GitOpsOwnsImage => {
-                Base(StalledReason::ManagedByGitOps)
-            }
-            Self::ApplyRefused => Base(StalledReason::ApplyRefused),
-            Self::FieldConflict => Base(StalledReason::FieldConflict),
-            Self::RepositoryDiffers => Base(StalledReason::RepositoryDiffers),
-            Self::ReleaseNameTaken => Base(StalledReason::ReleaseNameTaken),
-            Self::TugOfWar => Base(StalledReason::TugOfWar),
-            Self::ChangedByPerson => Base(StalledReason::ChangedByPerson),
+            Self::InvalidConfig => StalledReason::InvalidConfig,
+            Self::ScaledObjectShared => StalledReason::DuplicateTarget,
+            Self::UnsupportedStrategy => StalledReason::UnsupportedStrategy,
+            Self::StuckPod => StalledReason::StuckPod,
+            Self::GitOpsPreventsMove | Self::GitOpsOwnsImage => StalledReason::ManagedByGitOps,
+            Self::ApplyRefused => StalledReason::ApplyRefused,
+            Self::FieldConflict => StalledReason::FieldConflict,
+            Self::RepositoryDiffers => StalledReason::RepositoryDiffers,
+            Self::ReleaseNameTaken => StalledReason::ReleaseNameTaken,
+            Self::TugOfWar => StalledReason::TugOfWar,
+            Self::ChangedByPerson => StalledReason::ChangedByPerson,
             Self::FirstRolloutStuck | Self::RolloutFailed | Self::ForeignRolloutStuck => {
-                Base(StalledReason::Broken)
+                StalledReason::Broken
             }
-            Self::RollbackFailed => Base(StalledReason::RollbackFailed),
-            Self::GroupMismatch => Extra(ExtraStalledReason::GroupMismatch),
-            Self::MigrationCannotStart => Extra(ExtraStalledReason::MigrationCannotStart),
-            Self::MigrationOverdue => Extra(ExtraStalledReason::MigrationOverdue),
-            Self::MigrationFailed => Extra(ExtraStalledReason::MigrationFailed),
-            Self::RepositoryReplaced => Base(StalledReason::RepositoryReplaced),
-            Self::RepositoryNotFound => Base(StalledReason::RepositoryNotFound),
-            Self::SourceUnavailable => Extra(ExtraStalledReason::SourceUnavailable),
-            Self::CannotCompare => Base(StalledReason::CannotCompare),
-            Self::BreakerOpen => Base(StalledReason::BreakerOpen),
-            Self::NotAllowed => Base(StalledReason::NotAllowed),
+            Self::RollbackFailed => StalledReason::RollbackFailed,
+            Self::GroupMismatch => StalledReason::GroupMismatch,
+            Self::MigrationCannotStart => StalledReason::MigrationCannotStart,
+            Self::MigrationOverdue => StalledReason::MigrationOverdue,
+            Self::MigrationFailed => StalledReason::MigrationFailed,
+            Self::RepositoryReplaced => StalledReason::RepositoryReplaced,
+            Self::RepositoryNotFound => StalledReason::RepositoryNotFound,
+            Self::SourceUnavailable => StalledReason::SourceUnavailable,
+            Self::CannotCompare => StalledReason::CannotCompare,
+            Self::BreakerOpen => StalledReason::BreakerOpen,
+            Self::NotAllowed => StalledReason::NotAllowed,
         }
     }
 }

@@ -1,7 +1,6 @@
 //! The fields of the ReleaseTarget's status.
 
 use belay_api::{
-    extra::AnyGate,
     gates::ForgeBudget,
     limits,
     target::{
@@ -113,15 +112,14 @@ fn candidates(target: &Target<'_>, outcome: &Outcome, findings: &Findings) -> Ve
             Some((gate, message)) if findings.selection.choice == Some(index) => {
                 (Some(*gate), message)
             }
-            _ => (candidate.gate.map(AnyGate::from), &candidate.message),
+            _ => (candidate.gate, &candidate.message),
         };
-        let gate = gate.map(AnyGate::to_status);
-        let stored = stored.iter().find(|one| one.tag == candidate.tag && one.gate == gate);
+        let new = CandidateStatus::new(&candidate.tag, gate);
+        let stored = stored.iter().find(|one| one.tag == new.tag && one.gate == new.gate);
         all.push(CandidateStatus {
-            tag: candidate.tag.clone(),
-            gate,
             message: Some(message.clone()).filter(|text| !text.is_empty()),
             since: stored.and_then(|stored| stored.since.clone()).or(Some(Time(target.now))),
+            ..new
         });
     }
     all

@@ -1,6 +1,6 @@
 //! The blocks on a target's Releases, and the annotation `allow` that overrides them once.
 
-use belay_api::{Release, annotations::OwnAnnotation, reasons::BlockedReason};
+use belay_api::{Release, annotations::AnnotationKey, reasons::BlockedReason};
 
 use super::Target;
 use crate::{
@@ -15,7 +15,7 @@ use crate::{
 
 impl<'a> Target<'a> {
     pub(crate) fn parse_block(&self, release: &Release) -> Option<Block> {
-        let key = self.settings.prefix.key(OwnAnnotation::Blocked);
+        let key = self.settings.prefix.key(AnnotationKey::Blocked);
         let text = release.metadata.annotations.as_ref()?.get(&key)?;
         // An unreadable annotation still blocks its own Release.
         let block = Block::parse(text).unwrap_or_else(|_| Block {

@@ -1,6 +1,6 @@
 //! The live images, and the repositories that new images must come from.
 
-use belay_api::{Release, annotations::TargetAnnotation, release::ContainerImage};
+use belay_api::{Release, annotations::AnnotationKey, release::ContainerImage};
 
 use super::Target;
 use crate::{
@@ -120,7 +120,7 @@ impl<'a> Target<'a> {
                     .filter(|new| !self.is_other_variant(container, &repository.with_tag(new)))
             };
             let image_tag = image_tag.ok_or_else(|| {
-                let key = self.settings.prefix.key(TargetAnnotation::Container);
+                let key = self.settings.prefix.key(AnnotationKey::Container);
                 let message = format!(
                     "{container} runs {}, from which Belay cannot derive a tag of {}; set it to the \
                      running version once, or remove it from {key}",

@@ -9,10 +9,9 @@ mod versions;
 
 use belay_api::{
     NamedValue as _, Release,
-    annotations::OwnAnnotation,
+    annotations::AnnotationKey,
     conditions::{TargetCondition, find},
-    reasons::Note,
-    target::TargetStatus,
+    target::{Note, TargetStatus},
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -123,7 +122,7 @@ impl<'a> Target<'a> {
 
     /// The value of the workload's `release` annotation.
     pub(super) fn annotated(&self) -> Option<&'a str> {
-        let key = self.settings.prefix.key(OwnAnnotation::Release);
+        let key = self.settings.prefix.key(AnnotationKey::Release);
         self.workload.annotations.get(&key).map(String::as_str)
     }
 

@@ -1,7 +1,7 @@
 //! Which ScaledObjects are paused, and when: before any apply that replaces pods.
 
 use belay_api::{
-    annotations::{PauseMode, TargetAnnotation},
+    annotations::{AnnotationKey, PauseMode},
     conditions::find,
     gates::WaitReason,
 };
@@ -24,7 +24,7 @@ fn a_rollout_is_paused_and_the_pause_dropped_after_it(
 ) {
     let mut case = Case::scaled();
     if let Some(mode) = written {
-        case.annotate(TargetAnnotation::Pause, mode);
+        case.annotate(AnnotationKey::Pause, mode);
     }
     case.publish("v1.1.0");
     let start = case.now;
@@ -56,8 +56,8 @@ fn every_way_of_applying_an_image_is_paused(
 }
 
 #[rstest]
-#[case::without_the_annotation(|case: &mut Case| case.strip(TargetAnnotation::ScaledObject))]
-#[case::with_mode_none(|case: &mut Case| case.annotate(TargetAnnotation::Pause, "none"))]
+#[case::without_the_annotation(|case: &mut Case| case.strip(AnnotationKey::ScaledObject))]
+#[case::with_mode_none(|case: &mut Case| case.annotate(AnnotationKey::Pause, "none"))]
 #[case::without_replicas(|case: &mut Case| {
     case.workload().rollout.wanted = 0;
     case.complete();
@@ -73,8 +73,8 @@ fn nothing_is_paused(#[case] change: fn(&mut Case)) {
 }
 
 #[rstest]
-#[case::in_mode_observe(|case: &mut Case| case.annotate(TargetAnnotation::Mode, "observe"))]
-#[case::when_held(|case: &mut Case| case.annotate(TargetAnnotation::Hold, "true"))]
+#[case::in_mode_observe(|case: &mut Case| case.annotate(AnnotationKey::Mode, "observe"))]
+#[case::when_held(|case: &mut Case| case.annotate(AnnotationKey::Hold, "true"))]
 #[case::when_the_workload_is_paused(|case: &mut Case| case.workload().rollout.paused = true)]
 #[case::when_the_registry_lacks_the_image(|case: &mut Case| case.registry.clear())]
 fn what_is_not_applied_is_not_paused(#[case] change: fn(&mut Case)) {
@@ -147,7 +147,7 @@ fn somebody_elses_pause_serves_and_stays(
     #[values("scale-in", "full")] mode: &str,
 ) {
     let mut case = Case::scaled();
-    case.annotate(TargetAnnotation::Pause, mode);
+    case.annotate(AnnotationKey::Pause, mode);
     case.set_foreign_pause(kind, value);
     case.publish("v1.1.0");
     assert_eq!(brief(&case.work(1_000)), ["apply 1.1.0"]);
@@ -230,7 +230,7 @@ fn another_mode_is_another_claim_with_its_own_proof() {
     case.publish("v1.1.0");
     case.reconcile_until_idle();
     case.wait(20);
-    case.annotate(TargetAnnotation::Pause, "full");
+    case.annotate(AnnotationKey::Pause, "full");
     let steps = case.reconcile_until_idle();
     assert_eq!(claims(&steps), [("full".to_owned(), name_of("v1.1.0"), case.now)]);
     assert_eq!(case.pauses(), [(PauseKind::Paused, true, false)]);
@@ -261,8 +261,8 @@ fn one_that_is_taken_away_meanwhile_is_claimed_again() {
 #[test]
 fn a_claim_that_waits_long_is_renewed() {
     let mut case = Case::scaled();
-    case.annotate(TargetAnnotation::Pause, "scale-in");
-    case.annotate(TargetAnnotation::Deadline, "100s");
+    case.annotate(AnnotationKey::Pause, "scale-in");
+    case.annotate(AnnotationKey::Deadline, "100s");
     case.keda.is_down = true;
     case.publish("v1.1.0");
     let start = case.now;

@@ -1,6 +1,6 @@
 //! How long a claim is kept, what happens if someone removes it, and what ends it.
 
-use belay_api::{annotations::TargetAnnotation, gates::Verdict, rollback::InitiatorType};
+use belay_api::{annotations::AnnotationKey, gates::Verdict, rollback::InitiatorType};
 use belay_engine::{
     observed::{Fact, PauseKind, Refusal, SourceAnswer},
     plan::{Lookup, Step},
@@ -18,7 +18,7 @@ const OURS: [(PauseKind, bool, bool); 1] = [(PauseKind::ScaleIn, true, false)];
 #[test]
 fn it_is_renewed_at_half() {
     let mut case = rolling();
-    case.annotate(TargetAnnotation::Deadline, "2h");
+    case.annotate(AnnotationKey::Deadline, "2h");
     let start = case.now;
     case.reconcile_until_idle();
     // The claim was made for a deadline of 600 s, so a deadline of two hours renews it immediately.
@@ -103,7 +103,7 @@ fn somebody_elses_pause_in_mid_rollout_serves() {
 fn the_mode_may_be_changed_in_mid_rollout() {
     let mut case = rolling();
     case.wait(60);
-    case.annotate(TargetAnnotation::Pause, "full");
+    case.annotate(AnnotationKey::Pause, "full");
     assert_eq!(brief(&case.reconcile_until_idle()), ["claim full"]);
     assert_eq!(case.pauses(), [(PauseKind::Paused, true, false)]);
     assert!(!case.event_reasons.contains("PauseLost"));
@@ -111,11 +111,11 @@ fn the_mode_may_be_changed_in_mid_rollout() {
 
 /// After each of these changes in mid-rollout, the next mutation drops the pause.
 #[rstest]
-#[case::observe(|case: &mut Case| case.annotate(TargetAnnotation::Mode, "observe"))]
-#[case::mode_none(|case: &mut Case| case.annotate(TargetAnnotation::Pause, "none"))]
-#[case::unnamed(|case: &mut Case| case.strip(TargetAnnotation::ScaledObject))]
-#[case::named_otherwise(|case: &mut Case| case.annotate(TargetAnnotation::ScaledObject, "other"))]
-#[case::bad_configuration(|case: &mut Case| case.annotate(TargetAnnotation::Bake, "soon"))]
+#[case::observe(|case: &mut Case| case.annotate(AnnotationKey::Mode, "observe"))]
+#[case::mode_none(|case: &mut Case| case.annotate(AnnotationKey::Pause, "none"))]
+#[case::unnamed(|case: &mut Case| case.strip(AnnotationKey::ScaledObject))]
+#[case::named_otherwise(|case: &mut Case| case.annotate(AnnotationKey::ScaledObject, "other"))]
+#[case::bad_configuration(|case: &mut Case| case.annotate(AnnotationKey::Bake, "soon"))]
 #[case::paused(|case: &mut Case| {
     case.workload().rollout.paused = true;
     case.changed();
@@ -211,7 +211,7 @@ fn a_rollback_that_fails_drops_it_too() {
 }
 
 #[rstest]
-#[case::as_asked(|case: &mut Case| case.annotate(TargetAnnotation::OnFailure, "stop"))]
+#[case::as_asked(|case: &mut Case| case.annotate(AnnotationKey::OnFailure, "stop"))]
 #[case::with_nowhere_to_go(|case: &mut Case| case.releases().retain(|one|
     one.metadata.name != Some(name_of("v1.0.0"))))]
 fn a_failure_that_stays_in_place_drops_it(#[case] change: fn(&mut Case)) {
@@ -251,7 +251,7 @@ fn a_rollback_of_a_paused_workload_waits_without_a_pause() {
 
 /// Changes that block the candidate while it waits for its pause.
 #[rstest]
-#[case::a_hold(|case: &mut Case| case.annotate(TargetAnnotation::Hold, "true"))]
+#[case::a_hold(|case: &mut Case| case.annotate(AnnotationKey::Hold, "true"))]
 #[case::the_limit_of_rollouts(|case: &mut Case| case.neighbours().rollouts_elsewhere = 10)]
 #[case::its_end(|case: &mut Case| {
     case.github().items.retain(|one| one.tag == "v1.0.0");
@@ -338,6 +338,6 @@ fn two_targets_with_one_scaled_object_do_not_share_it() {
     assert_eq!(case.message("Stalled"), message);
     // The target keeps its own status, which still reports the active Release.
     assert_eq!(case.status().active, Some(name_of("v1.0.0")));
-    case.strip(TargetAnnotation::ScaledObject);
+    case.strip(AnnotationKey::ScaledObject);
     assert_eq!(brief(&case.work(300)), ["apply 1.1.0"]);
 }

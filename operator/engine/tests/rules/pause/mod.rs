@@ -10,7 +10,7 @@ mod resume;
 mod unpaused;
 
 use belay_api::{
-    annotations::TargetAnnotation::{self, OnFailure},
+    annotations::AnnotationKey::{self, OnFailure},
     rollback::InitiatorType,
 };
 use belay_engine::plan::Step;
@@ -51,11 +51,11 @@ impl Way {
             Self::Rollback => _ = case.request_rollback("by-hand", "", InitiatorType::User),
             Self::SystemRollback => {
                 // The operator started the rollout without a pause.
-                case.annotate(TargetAnnotation::Pause, "none");
+                case.annotate(AnnotationKey::Pause, "none");
                 case.annotate(OnFailure, "stop");
                 case.work(700);
                 case.strip(OnFailure);
-                case.strip(TargetAnnotation::Pause);
+                case.strip(AnnotationKey::Pause);
             }
         }
         case

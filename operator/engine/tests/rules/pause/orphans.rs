@@ -1,7 +1,7 @@
 //! Orphaned claims: those of crashed operators and of other operators, and pauses of an earlier
 //! operator.
 
-use belay_api::{Duration, annotations::TargetAnnotation};
+use belay_api::{Duration, annotations::AnnotationKey};
 use belay_engine::{
     observed::{ClaimFacts, Observed},
     pause::Claim,
@@ -54,7 +54,7 @@ fn one_that_nobody_can_read_is_dropped_if_our_manager_wrote_it() {
 fn one_on_another_scaled_object_is_dropped_even_in_mid_rollout() {
     let mut case = super::rolling();
     case.keda.objects.push(scaled_object("other"));
-    case.annotate(TargetAnnotation::ScaledObject, "other");
+    case.annotate(AnnotationKey::ScaledObject, "other");
     assert_eq!(brief(&case.reconcile_until_idle()), ["drop", "claim scale-in"]);
     let claimed: Vec<_> = case.observed.claims.iter().map(|one| &one.scaled_object).collect();
     assert_eq!(claimed, ["other"]);
@@ -116,7 +116,7 @@ fn marks_stay_while_a_claim_of_ours_is_live_and_while_we_only_observe() {
     assert_eq!(brief(&case.work(60)), [] as [&str; 0]);
 
     let mut case = Case::scaled();
-    case.annotate(TargetAnnotation::Mode, "observe");
+    case.annotate(AnnotationKey::Mode, "observe");
     marked(&mut case, &["x"]);
     assert_eq!(brief(&case.work(60)), [] as [&str; 0]);
 }

@@ -63,7 +63,7 @@ fn nothing_is_told(#[case] mut case: Case, #[case] seconds: i64) {
 #[test]
 fn a_renewal_that_is_refused_is_told_when_the_time_is_over() {
     let mut case = rolling();
-    case.annotate(belay_api::annotations::TargetAnnotation::Deadline, "2h");
+    case.annotate(belay_api::annotations::AnnotationKey::Deadline, "2h");
     case.keda.refusals = vec![Refusal::Denied { message: "no".to_owned() }; 100];
     let steps = brief(&case.work(CLAIM_SECONDS));
     assert!(steps.iter().all(|step| step == "claim scale-in"), "{steps:?}");

@@ -1,6 +1,6 @@
 //! The evidence that scale-in is paused.
 
-use belay_api::annotations::TargetAnnotation;
+use belay_api::annotations::AnnotationKey;
 use belay_engine::observed::{HpaFacts, PauseKind, ScalerFacts};
 use rstest::rstest;
 
@@ -58,7 +58,7 @@ fn in_full(#[case] hpa: Option<HpaFacts>, #[case] is_paused: bool, #[case] is_pr
 /// Whether the image is applied immediately, given the KEDA state that `change` sets up.
 fn is_applied(mode: &str, later: i64, change: impl FnOnce(&mut ScalerFacts)) -> bool {
     let mut case = Case::scaled();
-    case.annotate(TargetAnnotation::Pause, mode);
+    case.annotate(AnnotationKey::Pause, mode);
     case.keda.is_down = true;
     case.fate = Fate::Hangs;
     case.publish("v1.1.0");

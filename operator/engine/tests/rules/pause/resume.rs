@@ -2,7 +2,7 @@
 //! the bake, or reports that it could not.
 
 use belay_api::{
-    annotations::TargetAnnotation,
+    annotations::AnnotationKey,
     gates::{Verdict, WaitReason},
 };
 use belay_engine::{
@@ -127,8 +127,8 @@ fn what_proves_it(
 #[case::the_scaled_object_is_gone(|case: &mut Case| case.keda.objects.clear())]
 #[case::it_is_being_deleted(|case: &mut Case| case.object().deleting = true)]
 #[case::it_scales_something_else(|case: &mut Case| case.object().scales_name = "api".to_owned())]
-#[case::it_is_not_named_any_more(|case: &mut Case| case.strip(TargetAnnotation::ScaledObject))]
-#[case::nothing_is_to_be_paused(|case: &mut Case| case.annotate(TargetAnnotation::Pause, "none"))]
+#[case::it_is_not_named_any_more(|case: &mut Case| case.strip(AnnotationKey::ScaledObject))]
+#[case::nothing_is_to_be_paused(|case: &mut Case| case.annotate(AnnotationKey::Pause, "none"))]
 fn there_is_nothing_to_prove(#[case] change: fn(&mut Case)) {
     let mut case = dropped();
     change(&mut case);
@@ -201,8 +201,8 @@ fn a_restart_forgets_nothing_of_it() {
 #[test]
 fn the_wait_is_no_unstable_bake() {
     let mut case = rolling();
-    case.annotate(TargetAnnotation::Bake, "5s");
-    case.annotate(TargetAnnotation::Deadline, "1s");
+    case.annotate(AnnotationKey::Bake, "5s");
+    case.annotate(AnnotationKey::Deadline, "1s");
     case.keda.is_down = true;
     case.complete();
     case.changed();

@@ -1,6 +1,6 @@
 //! If scale-in cannot be paused, a rollout waits or continues, and a Rollback always continues.
 
-use belay_api::annotations::TargetAnnotation;
+use belay_api::annotations::AnnotationKey;
 use belay_engine::{
     observed::{PauseKind, Refusal},
     plan::Lookup,
@@ -61,7 +61,7 @@ fn what_hinders_a_pause(
 ) {
     let mut case = way.begin();
     if is_written {
-        case.annotate(TargetAnnotation::Pause, "scale-in");
+        case.annotate(AnnotationKey::Pause, "scale-in");
     }
     hinder(&mut case);
     case.fate = Fate::Hangs;
@@ -106,7 +106,7 @@ fn what_waits_goes_on_when_the_pause_is_proven(
     #[case] mend: fn(&mut Case),
 ) {
     let mut case = Case::scaled();
-    case.annotate(TargetAnnotation::Pause, "scale-in");
+    case.annotate(AnnotationKey::Pause, "scale-in");
     hinder(&mut case);
     case.publish("v1.1.0");
     case.work(3_600);
@@ -122,12 +122,12 @@ fn what_waits_goes_on_when_the_pause_is_proven(
 #[test]
 fn what_waits_goes_on_when_the_annotation_is_removed() {
     let mut case = Case::scaled();
-    case.annotate(TargetAnnotation::Pause, "scale-in");
+    case.annotate(AnnotationKey::Pause, "scale-in");
     case.keda.is_absent = true;
     case.publish("v1.1.0");
     case.work(3_600);
     case.fate = Fate::Hangs;
-    case.strip(TargetAnnotation::Pause);
+    case.strip(AnnotationKey::Pause);
     assert_eq!(brief(&case.reconcile_until_idle()), ["apply 1.1.0"]);
 }
 
@@ -203,7 +203,7 @@ fn what_is_missing_in_mid_rollout_is_looked_at_now_and_then() {
 fn a_refused_claim_is_tried_again_later(#[case] refusal: Refusal, #[case] after: i64) {
     let mut case = Case::scaled();
     case.fate = Fate::Hangs;
-    case.annotate(TargetAnnotation::Pause, "scale-in");
+    case.annotate(AnnotationKey::Pause, "scale-in");
     case.keda.refusals = vec![refusal];
     case.publish("v1.1.0");
     let start = case.now;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use belay_api::{annotations::TargetAnnotation, conditions::find};
+use belay_api::{annotations::AnnotationKey, conditions::find};
 use belay_engine::selection::{ListedVersion, Versions, is_backport};
 
 use crate::{
@@ -110,7 +110,7 @@ fn every_scheme_gets_its_own_images_and_no_other() {
                 assert_eq!(case.live(), image(images[0]), "{row:?}");
                 let stalled = find(&case.status().conditions, "Stalled").unwrap();
                 assert!(stalled.message.contains("belay.dev/tag-template"), "{stalled:?}");
-                case.annotate(TargetAnnotation::TagTemplate, template);
+                case.annotate(AnnotationKey::TagTemplate, template);
                 publish(&mut case, &mut source, "");
             }
             assert_eq!(case.live(), image(images[1]), "{row:?} {:#?}", case.status());

@@ -1,6 +1,6 @@
 //! Targets that follow a registry's tags.
 
-use belay_api::{annotations::TargetAnnotation, conditions::find, rollback::InitiatorType};
+use belay_api::{annotations::AnnotationKey, conditions::find, rollback::InitiatorType};
 use belay_engine::{
     observed::{Fact, ImageAnswer, SourceAnswer},
     selection::{Query, Shortlist},
@@ -18,7 +18,7 @@ const STRAY: &str = "latest main 9999 20260101 2026-01-01 2026.01.01 2026.1 4815
 
 pub(super) fn following(running: &str, annotations: &[(&str, &str)]) -> Case {
     let mut case = Case::bare(running);
-    case.annotate(TargetAnnotation::Repo, "oci://ghcr.io/acme/web");
+    case.annotate(AnnotationKey::Repo, "oci://ghcr.io/acme/web");
     for (name, value) in annotations {
         case.annotate(name.parse().unwrap(), value);
     }
@@ -223,7 +223,7 @@ fn an_image_that_is_far_older_than_the_running_one_is_passed_over(
         assert!(note.ends_with("kubectl release resume web -n shop --allow 1.8.1259"), "{note}");
         let asked = case.observed.images.clone();
         assert_eq!((case.work(30 * DAY), &case.observed.images), (Vec::new(), &asked));
-        case.annotate(TargetAnnotation::Allow, "1.8.1259");
+        case.annotate(AnnotationKey::Allow, "1.8.1259");
         case.work(HOUR);
     }
     assert_eq!(case.live(), image("1.8.1259"));
@@ -237,7 +237,7 @@ fn an_old_image_waits_while_the_running_ones_date_cannot_be_read() {
     case.registry.insert(image("1.2.2"), ImageAnswer::Throttled { until });
     list(&mut case, "1.2.2 1.8.0");
     assert_eq!(case.live(), image("1.2.2"));
-    assert_eq!(case.gate("1.8.0"), Some(belay_api::gates::Gate::RegistryUnavailable));
+    assert_eq!(case.gate("1.8.0"), Some(belay_api::target::Gate::RegistryUnavailable));
 }
 
 #[rstest]
@@ -263,8 +263,8 @@ fn charts_hold_nothing_back(#[values(1, 40)] count: usize) {
 #[test]
 fn a_target_that_changes_from_github_to_tags_keeps_its_history() {
     let mut case = Case::moved(HOUR, Some(60));
-    case.annotate(TargetAnnotation::Repo, "oci://ghcr.io/acme/web");
-    case.annotate(TargetAnnotation::Range, "^1");
+    case.annotate(AnnotationKey::Repo, "oci://ghcr.io/acme/web");
+    case.annotate(AnnotationKey::Range, "^1");
     list(&mut case, "1.0.0 1.1.0");
     assert_eq!((case.live(), case.releases().len()), (image("1.1.0"), 2));
     list(&mut case, "1.0.0 1.1.0 1.2.0");

@@ -1,61 +1,27 @@
 //! The chain that `why` prints: each step of an update from policy to health, and the first step at
 //! which it stops.
 
-mod links;
-
 use belay_api::{
-    NamedValue as _, Open, Release,
+    NamedValue as _, Release,
     annotations::Mode,
     conditions::{AVAILABLE, find},
-    extra::{ExtraGate, ExtraNote, ExtraProgressingReason},
-    gates::{Gate, SelectionNote, WaitReason},
-    reasons::{HealthyReason, HeldReason, ProgressingReason, TargetReadyReason},
-    target::{CandidateStatus, TargetStatus},
+    gates::WaitReason,
+    reasons::{HealthyReason, HeldReason, TargetReadyReason},
+    target::{
+        Attention, CandidateStatus, Gate, Note, ProgressingReason, StalledReason, TargetStatus,
+        UpdateStep as Step,
+    },
 };
 use belay_engine::history::condition;
 use jiff::Timestamp;
 
-use self::links::{of_gate, of_progressing, of_stalled};
 use super::{
-    explanation::{Explanation, Names, explain, explain_stall},
+    explanation::{Explanation, Names, explain},
     live::{Live, LiveContainer},
     obstacle::{Stuck, TroubledPod, selection_note, trouble},
     summary::Summary,
 };
 use crate::{print::Icon, read::MigrationJob};
-
-/// A step of an update, in order.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Step {
-    /// Whether the target's settings are valid, and which release they select.
-    Policy,
-    /// Whether that release may become the next Release now.
-    Release,
-    /// Whether its image exists.
-    Image,
-    /// Whether the image may be applied.
-    Apply,
-    /// Whether its pods start.
-    Rollout,
-    /// Whether its pods stay healthy.
-    Health,
-}
-
-impl Step {
-    pub const ALL: [Self; 6] =
-        [Self::Policy, Self::Release, Self::Image, Self::Apply, Self::Rollout, Self::Health];
-
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Policy => "policy",
-            Self::Release => "release",
-            Self::Image => "image",
-            Self::Apply => "apply",
-            Self::Rollout => "rollout",
-            Self::Health => "health",
-        }
-    }
-}
 
 /// The state of one step.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -116,8 +82,8 @@ struct Break {
 /// Returns the best candidate that the policy does not exclude.
 pub(super) fn selected(status: &TargetStatus) -> Option<&CandidateStatus> {
     status.candidates.iter().find(|one| {
-        let gate = one.gate.as_ref().and_then(Open::known);
-        gate.is_none_or(|gate| of_gate(gate).is_some_and(|step| step > Step::Policy))
+        let gate = one.known_gate();
+        gate.is_none_or(|gate| gate.step().is_some_and(|step| step > Step::Policy))
     })
 }
 
@@ -129,7 +95,8 @@ pub fn chain(inputs: &ChainInputs<'_>, namespace: Option<&str>) -> Chain {
     let intended = status.wanted.as_ref().and_then(|wanted| wanted.tag.as_deref());
     // A rollout or a rollback goes to its own version, whichever release waits behind it.
     let is_moving = (summary.progressing.as_ref())
-        .is_some_and(|cause| cause.reason.is_some_and(|one| one != ProgressingReason::FirstSight));
+        .and_then(|cause| cause.reason?.step())
+        .is_some_and(|step| step > Step::Release);
     let is_next = |tag: &&str| !is_moving || intended.is_none_or(|intended| is_same(tag, intended));
     let wanted = selected.filter(is_next).or(intended);
     let broken = first_break(inputs, &summary);
@@ -140,10 +107,11 @@ pub fn chain(inputs: &ChainInputs<'_>, namespace: Option<&str>) -> Chain {
     let inputs = &ChainInputs { trouble: pod.filter(|_| !is_pods), ..*inputs };
     let end_observing = inputs.end_observing.filter(|_| broken.is_none());
     let broken = broken.or_else(|| end_observing.map(|_| observing()));
-    let unread = find(&status.conditions, ExtraNote::SourceUnread.as_str())
+    let unread = find(&status.conditions, Note::SourceUnread.as_str())
         .map(|note| format!("{}: {}", note.type_, note.message));
     let links = Step::ALL
-        .into_iter()
+        .iter()
+        .copied()
         .map(|step| match &broken {
             Some(broken) if broken.step == step => Link {
                 step,
@@ -225,36 +193,27 @@ fn pod_suffix(inputs: &ChainInputs<'_>, message: &str) -> String {
 }
 
 fn waits_for_another_cause(inputs: &ChainInputs<'_>) -> bool {
-    let Some(CandidateStatus { tag, gate: Some(gate), .. }) = selected(inputs.status) else {
+    let Some(candidate) = selected(inputs.status).filter(|one| one.gate.is_some()) else {
         return false;
     };
-    let is_untried = !inputs.tried.is_empty() && !inputs.tried.contains(&tag.as_str());
-    is_untried || gate.as_str().parse::<ExtraGate>().is_ok()
+    let is_untried = !inputs.tried.is_empty() && !inputs.tried.contains(&candidate.tag.as_str());
+    is_untried || candidate.known_gate().map(Gate::attention) == Some(Attention::Shown)
 }
 
 fn first_break(inputs: &ChainInputs<'_>, summary: &Summary) -> Option<Break> {
     let status = inputs.status;
     if let Some(cause) = &summary.stalled {
-        let step = cause.word.parse().map_or(Step::Apply, of_stalled);
+        let step = cause.word.parse().map_or(Step::Apply, StalledReason::step);
         return Some(Break {
             step,
             icon: Icon::Bad,
             word: cause.word.clone(),
             message: cause.message.clone(),
-            explanation: explain_stall(&cause.word),
-        });
-    }
-    if let Some(cause) = summary.migrating() {
-        return Some(Break {
-            step: Step::Release,
-            icon: Icon::Busy,
-            word: cause.word.clone(),
-            message: cause.message.clone(),
-            explanation: Some(Explanation::of(ExtraProgressingReason::Migrating)),
+            explanation: explain::<StalledReason>(&cause.word),
         });
     }
     if let Some(cause) = &summary.progressing
-        && let Some(step) = cause.reason.and_then(of_progressing)
+        && let Some(step) = cause.reason.and_then(ProgressingReason::step)
     {
         let trouble = trouble(summary, inputs.trouble).map(|(_, explanation)| explanation);
         return Some(Break {
@@ -304,7 +263,7 @@ fn first_break(inputs: &ChainInputs<'_>, summary: &Summary) -> Option<Break> {
         _ => {}
     }
     let Some(candidate) = selected(status) else {
-        let note = SelectionNote::NextReleaseUnclear;
+        let note = Note::NextReleaseUnclear;
         return Some(Break {
             step: Step::Policy,
             icon: Icon::Warn,
@@ -313,18 +272,14 @@ fn first_break(inputs: &ChainInputs<'_>, summary: &Summary) -> Option<Break> {
             explanation: Some(Explanation::of(note)),
         });
     };
-    let gate = candidate.gate.as_ref()?;
-    let step = gate.known().map_or(Some(Step::Release), of_gate)?;
+    let gate = candidate.gate()?;
+    let step = gate.known().map_or(Some(Step::Release), Gate::step)?;
     Some(Break {
         step,
-        icon: if gate.as_str().parse() == Ok(ExtraGate::WaitingForMigration) {
-            Icon::Busy
-        } else {
-            Icon::Bad
-        },
+        icon: if gate.known() == Some(Gate::WaitingForMigration) { Icon::Busy } else { Icon::Bad },
         word: gate.as_str().to_owned(),
         message: candidate.message.clone().unwrap_or_default(),
-        explanation: explain::<Gate>(gate.as_str()).or_else(|| explain::<ExtraGate>(gate.as_str())),
+        explanation: gate.known().map(Explanation::of),
     })
 }
 
@@ -388,8 +343,8 @@ fn good(step: Step, inputs: &ChainInputs<'_>, selected: Option<&str>) -> String 
                 .candidates
                 .iter()
                 .filter_map(|one| {
-                    let gate = one.gate.as_ref()?.known()?;
-                    let is_policy = of_gate(gate) == Some(Step::Policy);
+                    let gate = one.known_gate()?;
+                    let is_policy = gate.step() == Some(Step::Policy);
                     // This gate has many causes. The advice after the first clause is left out.
                     let cause = one.message.as_deref().filter(|_| gate == Gate::Pattern);
                     let cause = cause.and_then(|message| message.split("; ").next());
@@ -403,7 +358,7 @@ fn good(step: Step, inputs: &ChainInputs<'_>, selected: Option<&str>) -> String 
             } else {
                 format!("; {}", ignored.join(", "))
             };
-            let form = selection_note(status, SelectionNote::TagFormDerived);
+            let form = selection_note(status, Note::TagFormDerived);
             let form = form.map(|form| format!(", image tag {form}")).unwrap_or_default();
             match selected {
                 Some(tag) => format!("selected {tag} ({}{form}{ignored})", inputs.source),

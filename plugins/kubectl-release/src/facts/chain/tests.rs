@@ -1,8 +1,9 @@
 use belay_api::{
-    conditions::{ConditionStatus, State as _, TargetState},
-    gates::Gate,
-    reasons::{HeldReason, ProgressingReason, StalledReason, TargetReadyReason},
-    target::{CandidateStatus, Current, TargetStatus},
+    conditions::{ConditionStatus, State as _},
+    reasons::{HeldReason, TargetReadyReason},
+    target::{
+        CandidateStatus, Current, Gate, ProgressingReason, StalledReason, TargetState, TargetStatus,
+    },
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -24,15 +25,7 @@ fn status(conditions: Vec<Condition>, candidates: &[(&str, Option<Gate>)]) -> Ta
     TargetStatus {
         conditions,
         current: Some(Current { tag: Some("0.4.0".to_owned()), ..Current::default() }),
-        candidates: candidates
-            .iter()
-            .map(|(tag, gate)| CandidateStatus {
-                tag: (*tag).to_owned(),
-                gate: gate.map(Into::into),
-                message: None,
-                since: None,
-            })
-            .collect(),
+        candidates: candidates.iter().map(|(tag, gate)| CandidateStatus::new(tag, *gate)).collect(),
         ..TargetStatus::default()
     }
 }
@@ -131,8 +124,11 @@ fn without_a_list_nothing_is_up_to_date(
     #[case] progress: Option<ProgressingReason>,
 ) {
     let message = "timeout; acme/cart was last read at 2026-02-03T04:05:06Z";
-    let note = belay_api::extra::AnyNote::from(ExtraNote::SourceUnread);
-    let mut conditions = vec![condition(ready, message), note.condition(message, Time(at(0)))];
+    let note = Note::SourceUnread;
+    let mut conditions = vec![
+        condition(ready, message),
+        note.condition(ConditionStatus::True, message, None, Time(at(0))),
+    ];
     conditions.extend(progress.map(|reason| condition(reason, "")));
     let chain = of(&status(conditions, &[("v0.4.0", Some(Gate::Lower))]));
     assert_eq!(broken(&chain), Some((Step::Policy, Icon::Warn)));
@@ -257,12 +253,9 @@ fn a_rollout_of_helm_shows_the_error_of_its_pod(
 }
 
 #[rstest]
-#[case(SelectionNote::TagFormDerived, true)]
-#[case(SelectionNote::NextReleaseUnclear, false)]
-fn notes_about_the_next_image_are_at_the_policy(
-    #[case] note: SelectionNote,
-    #[case] is_well: bool,
-) {
+#[case(Note::TagFormDerived, true)]
+#[case(Note::NextReleaseUnclear, false)]
+fn notes_about_the_next_image_are_at_the_policy(#[case] note: Note, #[case] is_well: bool) {
     let ready = condition(TargetReadyReason::Ready, "");
     let note = Condition { type_: note.to_string(), message: "words".to_owned(), ..ready.clone() };
     let chain = of(&status(vec![ready, note], &[("v0.4.0", Some(Gate::Lower))]));

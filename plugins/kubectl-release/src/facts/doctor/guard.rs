@@ -1,9 +1,6 @@
 //! Whether the chart's `helmGuard` protects an image from Helm.
 
-use belay_api::{
-    AnnotationPrefix,
-    annotations::{OwnAnnotation, TargetAnnotation},
-};
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use kube::{ResourceExt as _, api::DynamicObject};
 use serde_json::Value;
 
@@ -68,7 +65,7 @@ impl Guards {
         container: &LiveContainer,
         prefix: &AnnotationPrefix,
     ) -> Guard {
-        if live.annotation(prefix, TargetAnnotation::Repo).is_none() {
+        if live.annotation(prefix, AnnotationKey::Repo).is_none() {
             return Guard::Off;
         }
         let (policies, bindings) = match (self.policies.get(), self.bindings.get()) {
@@ -76,7 +73,7 @@ impl Guards {
             (Err(Why::NotServed(_)), _) => return Guard::Off,
             _ => return Guard::Unknown,
         };
-        let key = format!("'{}'", prefix.key(TargetAnnotation::Repo));
+        let key = format!("'{}'", prefix.key(AnnotationKey::Repo));
         let resource = format!("\"{}s\"", live.kind.to_lowercase());
         let is_guard = |policy: &&DynamicObject| {
             policy.name_any().ends_with(".helm-guard")
@@ -93,7 +90,7 @@ impl Guards {
         let actions: Vec<_> =
             specs.filter_map(|spec| spec["validationActions"].as_array()).flatten().collect();
         let has = |action: &str| actions.iter().any(|one| *one == action);
-        let is_updated = live.annotations.contains_key(&prefix.key(OwnAnnotation::Release))
+        let is_updated = live.annotations.contains_key(&prefix.key(AnnotationKey::Release))
             || container.is_owned_by(&live.operator);
         match (has("Deny"), has("Warn")) {
             (true, _) if is_updated => Guard::Deny,
@@ -111,7 +108,7 @@ impl Guards {
         prefix: &AnnotationPrefix,
     ) {
         let live = Live::of(workload, prefix);
-        if live.annotation(prefix, TargetAnnotation::Repo).is_none() {
+        if live.annotation(prefix, AnnotationKey::Repo).is_none() {
             return;
         }
         for container in live.followed(&[], prefix) {

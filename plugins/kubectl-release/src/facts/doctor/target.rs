@@ -1,12 +1,11 @@
 //! The checks of one target.
 
 use belay_api::{
-    AnnotationPrefix,
-    annotations::TargetAnnotation,
+    AnnotationPrefix, NamedValue as _,
+    annotations::AnnotationKey,
     conditions::find,
-    extra::AnyNote,
-    reasons::{Note, TargetReadyReason},
-    target::TargetStatus,
+    reasons::TargetReadyReason,
+    target::{Note, TargetStatus},
 };
 use belay_engine::{annotations::is_gitops, post_render::is_helm};
 use belay_ownership::{BEFORE_FIRST_APPLY, FieldPath, Operation, Ownership};
@@ -19,7 +18,7 @@ use crate::{
         explanation::Explanation,
         helm::{Forecast, Outcome, SkippedHook, Source},
         live::{Live, LiveContainer, owner},
-        obstacle::{Stuck, TroubledPod, trouble},
+        obstacle::{Stuck, TroubledPod, is_listed, trouble},
         plan::followed,
         summary::Summary,
     },
@@ -127,10 +126,10 @@ fn summary(target: &TargetInputs<'_>, status: &TargetStatus) -> Finding {
 }
 
 fn notes(target: &TargetInputs<'_>, status: &TargetStatus) -> Vec<Finding> {
-    let about = |note: AnyNote| {
+    let about = |note: Note| {
         let condition =
             find(&status.conditions, note.as_str()).filter(|one| one.status == "True")?;
-        let explanation = Explanation::of_note(note);
+        let explanation = Explanation::of(note);
         let message = match condition.message.as_str() {
             "" => &explanation.why(),
             message => message,
@@ -143,7 +142,7 @@ fn notes(target: &TargetInputs<'_>, status: &TargetStatus) -> Vec<Finding> {
             None => finding,
         })
     };
-    AnyNote::all().filter_map(about).collect()
+    Note::ALL.iter().copied().filter(|note| is_listed(*note)).filter_map(about).collect()
 }
 
 fn pause(target: &TargetInputs<'_>, status: &TargetStatus, now: Timestamp) -> Option<Finding> {
@@ -180,7 +179,7 @@ fn owners(target: &TargetInputs<'_>, live: &Live, container: &LiveContainer) -> 
             target.finding(Check::GitOps, Level::Error, message).fix(target.command("why", "")),
         );
     }
-    let take_over = live.annotation(target.prefix, TargetAnnotation::TakeOver).unwrap_or_default();
+    let take_over = live.annotation(target.prefix, AnnotationKey::TakeOver).unwrap_or_default();
     let is_taken = |manager: &str, operation| {
         is_helm(manager)
             || (manager == "kubectl-client-side-apply" && operation == Operation::Update)
@@ -296,9 +295,8 @@ fn helm(
 mod tests {
     use belay_api::{
         ReleaseTarget,
-        conditions::{ConditionStatus, State as _, TargetState},
-        reasons::StalledReason,
-        target::PauseStatus,
+        conditions::{ConditionStatus, State as _},
+        target::{PauseStatus, StalledReason, TargetState},
     };
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
     use rstest::rstest;

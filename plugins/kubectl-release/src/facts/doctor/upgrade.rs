@@ -3,11 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use belay_api::{
-    AnnotationPrefix,
-    annotations::{OwnAnnotation, TargetAnnotation},
-    shell::quote,
-};
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote};
 use belay_engine::post_render::{
     Apply, Settings,
     forecast::Drift,
@@ -160,8 +156,8 @@ impl<'a> Upgrade<'a> {
 
     /// The containers whose image `belay` keeps.
     fn kept<'l>(&self, live: &'l Live) -> Vec<&'l LiveContainer> {
-        let has_release = live.annotations.contains_key(&self.prefix.key(OwnAnnotation::Release));
-        match (has_release, live.annotation(self.prefix, TargetAnnotation::Repo)) {
+        let has_release = live.annotations.contains_key(&self.prefix.key(AnnotationKey::Release));
+        match (has_release, live.annotation(self.prefix, AnnotationKey::Repo)) {
             (true, Some(_)) => live.followed(&[], self.prefix),
             (true, None) => Vec::new(),
             _ => live.containers.iter().filter(|one| one.is_owned_by(&live.operator)).collect(),

@@ -1,9 +1,6 @@
 //! Forecasts a target's next `helm upgrade` under Helm 3 and 4, with and without the post-renderer.
 
-use belay_api::{
-    AnnotationPrefix,
-    annotations::{OwnAnnotation, TargetAnnotation},
-};
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_engine::post_render::hooks::runs_first;
 use belay_ownership::Identity;
 use k8s_openapi::api::core::v1::Secret;
@@ -94,11 +91,11 @@ impl Forecast {
                 (
                     Ok(ChartImage::of(record, wanted)),
                     Some(record.method),
-                    annotation(record, wanted, &prefix.key(TargetAnnotation::Image)),
+                    annotation(record, wanted, &prefix.key(AnnotationKey::Image)),
                 )
             }
         };
-        let release = prefix.key(OwnAnnotation::Release);
+        let release = prefix.key(AnnotationKey::Release);
         let mut hooks = match source {
             Source::Release(record) => record.upgrade_hooks.iter(),
             _ => [].iter(),
@@ -110,10 +107,10 @@ impl Forecast {
             live: image,
             owners,
             operator: &live.operator,
-            has_repo: live.annotation(prefix, TargetAnnotation::Repo).is_some(),
+            has_repo: live.annotation(prefix, AnnotationKey::Repo).is_some(),
             has_release: live.annotations.contains_key(&release),
             chart_annotation: annotation.as_deref(),
-            image_annotation: live.annotation(prefix, TargetAnnotation::Image),
+            image_annotation: live.annotation(prefix, AnnotationKey::Image),
         };
         let ask = |major, renderer| predict(&question, major, renderer);
         Some(Self {

@@ -1,6 +1,6 @@
 //! Hooks that `helm upgrade` runs with a followed image, and that Belay's updates skip.
 
-use belay_api::{AnnotationPrefix, annotations::GroupAnnotation};
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_engine::{image::ImageRef, post_render::jobs};
 use serde_json::Value;
 
@@ -24,7 +24,7 @@ impl SkippedHook {
     ) -> Option<Self> {
         let Source::Release(record) = source else { return None };
         let [before, group] =
-            [GroupAnnotation::Before, GroupAnnotation::Group].map(|key| prefix.key(key));
+            [AnnotationKey::Before, AnnotationKey::Group].map(|key| prefix.key(key));
         let followed: Vec<ImageRef> =
             followed.iter().filter_map(|container| container.image.parse().ok()).collect();
         let is_followed = |image: &jobs::Image<'_>| {

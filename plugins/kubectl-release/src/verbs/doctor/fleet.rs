@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use belay_api::{AnnotationPrefix, ReleaseTarget, annotations::TargetAnnotation};
+use belay_api::{AnnotationPrefix, ReleaseTarget, annotations::AnnotationKey};
 use belay_engine::annotations::target_name;
 use futures::{StreamExt as _, stream};
 use jiff::Timestamp;
@@ -133,12 +133,12 @@ async fn unfollowed(
         let space = one.namespace().unwrap_or_default();
         let name = one.name_any();
         let target = target_name(prefix, "Deployment", &name, one.annotations());
-        let has_repo = one.annotations().contains_key(&prefix.key(TargetAnnotation::Repo));
+        let has_repo = one.annotations().contains_key(&prefix.key(AnnotationKey::Repo));
         let is_known = target
             .as_ref()
             .is_some_and(|target| known.contains(&(space.as_str(), target.as_str())));
         if has_repo && !is_known {
-            let key = prefix.key(TargetAnnotation::Repo);
+            let key = prefix.key(AnnotationKey::Repo);
             let message = format!("has {key}, but no ReleaseTarget");
             findings.push(
                 Finding::new(Check::Unfollowed, Level::Error, format!("{space}/{name}"), message)

@@ -1,9 +1,6 @@
 //! Shows the owners of the fields that a path matches.
 
-use belay_api::{
-    annotations::{OwnAnnotation, TargetAnnotation},
-    names::IMAGE_FIELD_MANAGER,
-};
+use belay_api::{annotations::AnnotationKey, names::IMAGE_FIELD_MANAGER};
 use belay_engine::{annotations::is_gitops, post_render::is_helm};
 use belay_ownership::{
     Answer, Element, Entry, Expectation, ExpectedOwner, Operation, Owner, Query, State, Via,
@@ -56,7 +53,7 @@ fn expand(subject: &Subject, path: &str) -> Result<Vec<String>, Error> {
         return Err(Error::usage(format!("{} has no containers", subject.name()))
             .hint("name the field with its whole path"));
     };
-    let Some(named) = subject.annotation(TargetAnnotation::Container) else {
+    let Some(named) = subject.annotation(AnnotationKey::Container) else {
         return Ok(vec![format!("{spec}.containers[*].image")]);
     };
     let one = |name: &str| match name.split_once(':') {
@@ -164,8 +161,8 @@ fn note(subject: &Subject, answer: &Answer<'_>, owner: &Owner<'_>) -> String {
     let entry = owner.entry;
     let co = if answer.owners.len() > 1 { "co-owner: " } else { "" };
     let is_image = answer.path.elements().last() == Some(&Element::field("image"));
-    let is_followed = subject.annotation(TargetAnnotation::Repo).is_some();
-    let has_release = subject.annotation(OwnAnnotation::Release).is_some();
+    let is_followed = subject.annotation(AnnotationKey::Repo).is_some();
+    let has_release = subject.annotation(AnnotationKey::Release).is_some();
     match (entry.manager(), entry.operation()) {
         (IMAGE_FIELD_MANAGER, Operation::Apply) if is_followed => "expected".to_owned(),
         (IMAGE_FIELD_MANAGER, _) if has_release && !is_followed => {

@@ -6,10 +6,7 @@ mod follow;
 mod who;
 
 use belay_api::{
-    NamedValue as _, ReleaseTarget,
-    annotations::{GroupAnnotation, TargetAnnotation},
-    rollback::Driver,
-    shell::quote,
+    NamedValue as _, ReleaseTarget, annotations::AnnotationKey, rollback::Driver, shell::quote,
 };
 use kube::api::ListParams;
 use serde_json::Value;
@@ -264,7 +261,7 @@ fn lines(target: &Target, plan: &Plan) -> Vec<Line> {
         let tag = &plan.from_tag;
         lines.push(row("also", format!("  rolls back {others}, if they run {tag}")));
     }
-    if target.annotation(GroupAnnotation::Before).is_some() {
+    if target.annotation(AnnotationKey::Before).is_some() {
         lines.push(row("migration", "  is neither run nor undone"));
     }
     lines.push(row("only image", "  chart values and configuration stay as they are"));
@@ -299,7 +296,7 @@ async fn hold(
     args: &RollbackArgs,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
-    target.annotate(&[(TargetAnnotation::Hold, Some(tag))], args.change.dry_run).await?;
+    target.annotate(&[(AnnotationKey::Hold, Some(tag))], args.change.dry_run).await?;
     let line = format!("{} held at {tag}{}", target.live.resource, suffix(args.change.dry_run));
     print_line(line, args, session)
 }

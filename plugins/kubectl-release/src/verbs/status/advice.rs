@@ -1,15 +1,15 @@
 //! The lines of `status` that give a problem's cause, its fix, and notes.
 
 use belay_api::{
-    extra::{ExtraProgressingReason, ExtraStalledReason},
     reasons::TargetReadyReason,
+    target::{ProgressingReason, StalledReason},
 };
 
 use super::view::{Options, TargetView, unknown};
 use crate::{
     facts::{
-        explanation::{Explanation, Names, explain_stall},
-        obstacle::{Stuck, TroubledPod, trouble, waiting},
+        explanation::{Explanation, Names},
+        obstacle::{Stuck, TroubledPod, is_listed, trouble, waiting},
     },
     print::{Line, Paint},
 };
@@ -30,7 +30,7 @@ impl TargetView<'_> {
         let explanation = match (&summary.stalled, summary.reason) {
             (Some(cause), _) => {
                 say("Cause", &cause.message);
-                let explanation = explain_stall(&cause.word);
+                let explanation = cause.reason.map(Explanation::of);
                 if let Some(explanation) = explanation {
                     say("", &sentence(&explanation.why()));
                 }
@@ -52,7 +52,7 @@ impl TargetView<'_> {
             }
             (None, Some(TargetReadyReason::Progressing)) if summary.migrating().is_some() => {
                 say("Migration", &summary.message);
-                Some(Explanation::of(ExtraProgressingReason::Migrating))
+                Some(Explanation::of(ProgressingReason::Migrating))
             }
             (None, Some(TargetReadyReason::Progressing)) => {
                 let trouble = trouble(summary, pods.first());
@@ -81,7 +81,7 @@ impl TargetView<'_> {
             commands = vec![remedy.to_owned()];
         }
         let migration_failed = (summary.stalled.as_ref())
-            .is_some_and(|cause| cause.word.parse() == Ok(ExtraStalledReason::MigrationFailed));
+            .is_some_and(|cause| cause.word.parse() == Ok(StalledReason::MigrationFailed));
         let is_news = summary.stalled.is_none();
         if let Some(stuck) = Stuck::of(&self.status).filter(|_| is_news || migration_failed) {
             if is_news {
@@ -121,7 +121,9 @@ impl TargetView<'_> {
     pub(super) fn notes(&self, options: &Options) -> Vec<Line> {
         let mut notes = Vec::new();
         for condition in self.status.conditions.iter().filter(|one| one.status == "True") {
-            let Ok(explanation) = condition.type_.parse().map(Explanation::of_note) else {
+            let Some(explanation) =
+                condition.type_.parse().ok().filter(|note| is_listed(*note)).map(Explanation::of)
+            else {
                 continue;
             };
             // The cause has said it.

@@ -1,6 +1,6 @@
 //! Prints a watch as one line per change, for logs.
 
-use belay_api::reasons::ProgressingReason;
+use belay_api::target::ProgressingReason;
 
 use super::{
     tree,

@@ -3,10 +3,10 @@
 
 use belay_api::{
     AnnotationPrefix, Duration, Release,
-    annotations::TargetAnnotation,
+    annotations::AnnotationKey,
     gates::WaitReason,
-    reasons::{ProgressingReason, TargetReadyReason},
-    target::TargetStatus,
+    reasons::TargetReadyReason,
+    target::{ProgressingReason, TargetStatus},
 };
 use belay_engine::annotations::Source;
 use jiff::{SignedDuration, Timestamp};
@@ -218,7 +218,7 @@ impl<'s> TargetView<'s> {
     fn deadline(&self) -> SignedDuration {
         let live = self.live.as_ref();
         let annotated = live
-            .and_then(|live| live.annotation(&self.prefix, TargetAnnotation::Deadline))
+            .and_then(|live| live.annotation(&self.prefix, AnnotationKey::Deadline))
             .and_then(|text| text.parse::<Duration>().ok())
             .and_then(|duration| i64::try_from(duration.as_secs()).ok());
         let own = live.and_then(|live| live.progress_deadline).filter(|own| *own < i32::MAX.into());
@@ -355,8 +355,8 @@ impl<'s> TargetView<'s> {
 
     pub(super) fn source(&self, options: &Options) -> Option<Line> {
         let live = self.live.as_ref()?;
-        let repo = live.annotation(&self.prefix, TargetAnnotation::Repo);
-        let text = match (repo, live.annotation(&self.prefix, TargetAnnotation::Range)) {
+        let repo = live.annotation(&self.prefix, AnnotationKey::Repo);
+        let text = match (repo, live.annotation(&self.prefix, AnnotationKey::Range)) {
             (Some(repo), Some(range)) => format!("{}, range {range}", Source::describe(repo)),
             (Some(repo), None) if repo.starts_with("oci://") => Source::describe(repo),
             (Some(repo), None) => format!("GitHub {repo}, latest release"),

@@ -3,8 +3,8 @@
 use belay_api::{
     Release,
     conditions::{ANALYSIS_PASSED, ANALYSIS_STARTED, ConditionStatus, ReleaseState},
-    events::EventReason,
     reasons::{HealthyReason, ReleaseReadyReason, RollbackRequiredReason},
+    target::EventReason,
 };
 
 use super::{Deployer, analysis_started};

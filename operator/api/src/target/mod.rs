@@ -1,20 +1,28 @@
 //! ReleaseTarget: the status of one workload that Belay follows. The workload owns it, and only the
 //! operator writes it.
 
+mod events;
+mod gate;
+mod reasons;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::CustomResource;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+pub use self::{
+    events::EventReason,
+    gate::{Attention, Gate},
+    reasons::{Note, ProgressingReason, StalledReason, TargetState, UpdateStep},
+};
 use crate::{
     annotations::PauseMode,
-    extra::AnyGate,
-    gates::{ForgeBudget, Gate, WaitReason},
+    gates::{ForgeBudget, WaitReason},
     limits,
     reasons::BlockedReason,
     schema::{self, rule, rule_at},
-    values::Open,
+    values::{NamedValue as _, Open},
 };
 
 /// The top-level fields of a ReleaseTarget. It has none but `metadata` and `status`.
@@ -282,7 +290,7 @@ pub struct CandidateStatus {
     /// Why the candidate is not deployed. Absent if it is eligible.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "gates")]
-    pub gate: Option<Open<Gate>>,
+    pub gate: Option<Open<ReleasedGate>>,
 
     /// A human-readable reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -294,9 +302,29 @@ pub struct CandidateStatus {
     pub since: Option<Time>,
 }
 
-fn gates(_: &mut SchemaGenerator) -> Schema {
-    let gates: Vec<_> = AnyGate::all().map(AnyGate::as_str).collect();
-    schemars::json_schema!({ "type": "string", "enum": gates })
+#[expect(deprecated, reason = "the type of a released field")]
+type ReleasedGate = crate::deprecated::Gate;
+
+impl CandidateStatus {
+    /// A candidate without a message or a time.
+    pub fn new(tag: &str, gate: Option<Gate>) -> Self {
+        let gate = gate.map(|gate| Open::parse(gate.as_str()));
+        Self { tag: tag.to_owned(), gate, message: None, since: None }
+    }
+
+    /// Its gate. The field of this name knows only those of the first release.
+    pub fn gate(&self) -> Option<Open<Gate>> {
+        self.gate.as_ref().map(|gate| Open::parse(gate.as_str()))
+    }
+
+    /// Its gate, unless it has none or one of a newer operator.
+    pub fn known_gate(&self) -> Option<Gate> {
+        self.gate()?.known()
+    }
+}
+
+fn gates(generator: &mut SchemaGenerator) -> Schema {
+    Gate::json_schema(generator)
 }
 
 /// A range of blocked versions: those above `to`, up to and including `from`.

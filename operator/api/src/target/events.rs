@@ -1,87 +1,77 @@
 //! The events that the operator records on a workload. Events can be lost, so anything that needs
 //! action also appears in a status.
-//!
-//! The doc comments of the variants appear in the reference.
 
-use crate::values::named_values;
+use self::Type::{Normal, Warning};
+use crate::values::table;
 
-named_values! {
+enum Type {
+    Normal,
+    Warning,
+}
+
+table! {
     "reason of an event";
     /// Event reasons, roughly in the order in which they occur during an update. A stalled target's
-    /// event uses the reason of its [`Stalled`](crate::reasons::StalledReason) condition instead.
-    pub enum EventReason {
+    /// event uses its [`StalledReason`](super::StalledReason) instead.
+    pub enum EventReason: Type {
         /// This operator took the target over from the one named in the message.
-        TakenOver = "TakenOver",
+        TakenOver = "TakenOver", Normal,
         /// The running image is on a different host, which Belay treats as a mirror.
-        MirrorHost = "MirrorHost",
+        MirrorHost = "MirrorHost", Normal,
         /// Belay pauses the ScaledObject before it updates the image.
-        Pausing = "Pausing",
+        Pausing = "Pausing", Normal,
         /// The pause was removed during the rollout; Belay sets it again.
-        PauseLost = "PauseLost",
+        PauseLost = "PauseLost", Warning,
         /// The rollout goes on without a pause of the ScaledObject; the message says why.
-        RolledUnpaused = "RolledUnpaused",
+        RolledUnpaused = "RolledUnpaused", Warning,
         /// The image of a new release was applied.
-        Applying = "Applying",
+        Applying = "Applying", Normal,
         /// The workload was recreated with a lower version, and the image of the last good Release was
         /// applied.
-        Restored = "Restored",
+        Restored = "Restored", Normal,
         /// After an apply, the operator owns different fields than it applied.
-        UnexpectedOwnership = "UnexpectedOwnership",
+        UnexpectedOwnership = "UnexpectedOwnership", Warning,
         /// A Release became active; the message says by whom.
-        Active = "Active",
+        Active = "Active", Normal,
         /// The operator is not allowed to watch pods, so it lists them every 10 seconds during a
         /// rollout. The target has the note `PodsListed`.
-        PodsNotWatched = "PodsNotWatched",
+        PodsNotWatched = "PodsNotWatched", Warning,
         /// The pause of the ScaledObject was dropped.
-        Resuming = "Resuming",
+        Resuming = "Resuming", Normal,
         /// Belay could not confirm that autoscaling resumed after the pause.
-        ResumeUnproven = "ResumeUnproven",
+        ResumeUnproven = "ResumeUnproven", Warning,
         /// A pause is past its expiry, because Belay cannot remove or renew it; see the message.
-        PauseOverdue = "PauseOverdue",
+        PauseOverdue = "PauseOverdue", Warning,
         /// The active Release was judged healthy.
-        Healthy = "Healthy",
+        Healthy = "Healthy", Normal,
         /// The active Release failed; the message says why.
-        Failed = "Failed",
+        Failed = "Failed", Warning,
         /// A Rollback started; the message names both Releases.
-        RollingBack = "RollingBack",
+        RollingBack = "RollingBack", Warning,
         /// A Rollback reached its Release.
-        RolledBack = "RolledBack",
+        RolledBack = "RolledBack", Normal,
         /// A Rollback ended without reaching its Release.
-        RollbackFailed = "RollbackFailed",
+        RollbackFailed = "RollbackFailed", Warning,
         /// Another manager changed the image away from the active Release.
-        ImageChanged = "ImageChanged",
+        ImageChanged = "ImageChanged", Warning,
         /// Another field manager reverted the image; Belay reapplies it after a delay.
-        ImageReverted = "ImageReverted",
+        ImageReverted = "ImageReverted", Warning,
         /// The target is not stalled any more.
-        Resumed = "Resumed",
+        Resumed = "Resumed", Normal,
+        /// The Job of a release's migration was started.
+        Migrating = "Migrating", Normal,
+        /// The migration succeeded.
+        Migrated = "Migrated", Normal,
+        /// The migration failed, so the release is blocked.
+        MigrationFailed = "MigrationFailed", Warning,
+        /// Belay deleted the broken pod of a StatefulSet after it put the template back.
+        PodDeleted = "PodDeleted", Normal,
     }
 }
 
 impl EventReason {
     /// Whether the event's type is Warning rather than Normal.
     pub const fn is_warning(self) -> bool {
-        match self {
-            Self::TakenOver
-            | Self::MirrorHost
-            | Self::Pausing
-            | Self::Applying
-            | Self::Restored
-            | Self::Active
-            | Self::Resuming
-            | Self::Healthy
-            | Self::RolledBack
-            | Self::Resumed => false,
-            Self::PauseLost
-            | Self::RolledUnpaused
-            | Self::UnexpectedOwnership
-            | Self::PodsNotWatched
-            | Self::ResumeUnproven
-            | Self::PauseOverdue
-            | Self::Failed
-            | Self::RollingBack
-            | Self::RollbackFailed
-            | Self::ImageChanged
-            | Self::ImageReverted => true,
-        }
+        matches!(self.row(), Warning)
     }
 }

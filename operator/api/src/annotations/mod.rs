@@ -1,0 +1,262 @@
+//! Annotation keys under a configurable prefix, and the enumerated values of some annotations. The
+//! engine parses the values.
+
+mod key;
+
+use std::{fmt, str::FromStr};
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+pub(crate) use self::key::Place;
+pub use self::key::{AnnotationKey, DefaultValue};
+#[expect(deprecated, reason = "released paths")]
+pub use crate::deprecated::{
+    ApplicationAnnotation, BackupAnnotation, GroupAnnotation, MigrationAnnotation,
+    NamespaceAnnotation, OwnAnnotation, ProgressAnnotation, ReleaseAnnotation, RolloutAnnotation,
+    TargetAnnotation,
+};
+use crate::{
+    limits,
+    names::is_dns1123_subdomain,
+    values::{NamedValue, named_values},
+};
+
+/// The default annotation prefix.
+pub const DEFAULT_PREFIX: &str = "belay.dev";
+
+/// Domains that are reserved for Kubernetes.
+const RESERVED_DOMAINS: [&str; 2] = ["kubernetes.io", "k8s.io"];
+
+/// The prefix of all annotation keys: a DNS-1123 subdomain, such as `belay.dev`, without the slash.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct AnnotationPrefix(String);
+
+/// An invalid annotation prefix.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("use {text:?} as annotation prefix: {problem}")]
+pub struct InvalidPrefix {
+    text: String,
+    problem: &'static str,
+}
+
+impl AnnotationPrefix {
+    /// The prefix as text.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    /// Returns an annotation's full key, such as `belay.dev/repo`.
+    pub fn key(&self, annotation: impl Annotation) -> String {
+        format!("{}/{annotation}", self.0)
+    }
+
+    /// Returns the name in `key`, or `None` if the key has another prefix. A name that is no
+    /// [`AnnotationKey`] is a typo, or comes from a newer version.
+    pub fn strip<'a>(&self, key: &'a str) -> Option<&'a str> {
+        key.strip_prefix(self.0.as_str())?.strip_prefix('/')
+    }
+}
+
+impl Default for AnnotationPrefix {
+    fn default() -> Self {
+        Self(DEFAULT_PREFIX.to_owned())
+    }
+}
+
+impl FromStr for AnnotationPrefix {
+    type Err = InvalidPrefix;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let invalid = |problem| Err(InvalidPrefix { text: limits::clip(text, 100), problem });
+        if !is_dns1123_subdomain(text) {
+            return invalid("it must be a DNS subdomain such as belay.dev, without a slash");
+        }
+        let within = |domain: &str| {
+            text.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
+        };
+        if RESERVED_DOMAINS.into_iter().any(within) {
+            return invalid("kubernetes.io and k8s.io belong to Kubernetes itself");
+        }
+        Ok(Self(text.to_owned()))
+    }
+}
+
+impl fmt::Display for AnnotationPrefix {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&self.0)
+    }
+}
+
+impl Serialize for AnnotationPrefix {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&self.0)
+    }
+}
+
+impl<'de> Deserialize<'de> for AnnotationPrefix {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        crate::values::deserialize_str(deserializer)
+    }
+}
+
+/// An annotation's name: a [`AnnotationKey`], or a value of a deprecated enum.
+pub trait Annotation: NamedValue {}
+
+impl Annotation for AnnotationKey {}
+
+named_values! {
+    "pause mode";
+    /// How a ScaledObject is paused.
+    pub enum PauseMode [default ScaleIn] {
+        /// Scaling in is paused; scaling out still works.
+        ScaleIn = "scale-in",
+        /// Scaling is paused in both directions.
+        Full = "full",
+        /// Nothing is paused.
+        None = "none",
+    }
+}
+
+named_values! {
+    "answer to failure";
+    /// What to do after a failed rollout.
+    pub enum OnFailure [default Rollback] {
+        /// Roll back to the last healthy Release.
+        Rollback = "rollback",
+        /// Leave the failed rollout in place.
+        Stop = "stop",
+    }
+}
+
+named_values! {
+    "mode";
+    /// Whether Belay changes the workload.
+    pub enum Mode [default Apply] {
+        /// Select a release, report it and apply it.
+        Apply = "apply",
+        /// Select a release and report it, but do not change the workload.
+        Observe = "observe",
+    }
+}
+
+named_values! {
+    "image check";
+    /// Whether Belay checks the registry before it applies an image.
+    pub enum ImageCheck [default Required] {
+        /// The registry must have the image.
+        Required = "required",
+        /// The registry is not checked.
+        Skip = "skip",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    #[rstest]
+    #[case("belay.dev")]
+    #[case("release.example.com")]
+    #[case("x")]
+    #[case("mykubernetes.io")]
+    #[case("k8s.io.example.com")]
+    #[case(&"a".repeat(253))]
+    fn a_dns_subdomain_is_a_prefix(#[case] text: &str) {
+        let prefix: AnnotationPrefix = text.parse().unwrap();
+        assert_eq!(prefix.key(AnnotationKey::Repo), format!("{text}/repo"));
+    }
+
+    #[rstest]
+    #[case("")]
+    #[case("belay.dev/")]
+    #[case("/")]
+    #[case("Belay.dev")]
+    #[case("belay..dev")]
+    #[case(".belay.dev")]
+    #[case("belay.dev.")]
+    #[case("-belay.dev")]
+    #[case("belay dev")]
+    #[case("belay.dev\n")]
+    #[case("belay.dev/x: y")]
+    #[case("../../etc")]
+    #[case("{{ .Values.x }}")]
+    #[case("bélay.dev")]
+    #[case("kubernetes.io")]
+    #[case("app.kubernetes.io")]
+    #[case("k8s.io")]
+    #[case("x-k8s.k8s.io")]
+    #[case(&"a".repeat(254))]
+    fn anything_else_is_no_prefix(#[case] text: &str) {
+        text.parse::<AnnotationPrefix>().unwrap_err();
+    }
+
+    #[test]
+    fn a_long_hostile_prefix_does_not_fill_the_error() {
+        let error = "/".repeat(1_000_000).parse::<AnnotationPrefix>().unwrap_err();
+        assert!(error.to_string().len() < 300);
+    }
+
+    #[rstest]
+    #[case("belay.dev/repo", Some("repo"))]
+    #[case("belay.dev/no-such", Some("no-such"))]
+    #[case("belay.dev", None)]
+    #[case("belay.device/repo", None)]
+    #[case("x.belay.dev/repo", None)]
+    fn only_keys_under_the_prefix_are_ours(#[case] key: &str, #[case] name: Option<&str>) {
+        assert_eq!(AnnotationPrefix::default().strip(key), name);
+    }
+
+    #[test]
+    fn every_key_is_valid() {
+        for name in AnnotationKey::ALL.iter().map(|key| key.as_str()) {
+            assert!(name.len() <= 63 && is_dns1123_subdomain(name), "{name}");
+        }
+    }
+
+    #[test]
+    fn the_four_annotations_of_the_older_operator_keep_their_names() {
+        let prefix: AnnotationPrefix = "release.example.com".parse().unwrap();
+        let keys = [
+            AnnotationKey::Repo,
+            AnnotationKey::Image,
+            AnnotationKey::Container,
+            AnnotationKey::ScaledObject,
+        ]
+        .map(|annotation| prefix.key(annotation));
+        assert_eq!(
+            keys,
+            [
+                "release.example.com/repo",
+                "release.example.com/image",
+                "release.example.com/container",
+                "release.example.com/scaledobject"
+            ]
+        );
+    }
+
+    #[test]
+    fn defaults_of_closed_sets_are_the_documented_ones() {
+        let value = |annotation: AnnotationKey| annotation.default_value();
+        assert_eq!(
+            value(AnnotationKey::OnFailure),
+            DefaultValue::Value(OnFailure::default().as_str())
+        );
+        assert_eq!(value(AnnotationKey::Mode), DefaultValue::Value(Mode::default().as_str()));
+        assert_eq!(
+            value(AnnotationKey::ImageCheck),
+            DefaultValue::Value(ImageCheck::default().as_str())
+        );
+    }
+
+    #[test]
+    fn default_durations_are_durations() {
+        for annotation in [AnnotationKey::MinAge, AnnotationKey::Bake] {
+            let DefaultValue::Value(text) = annotation.default_value() else {
+                panic!("{annotation} has no default value");
+            };
+            text.parse::<crate::Duration>().unwrap();
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! The table of gates.
+
+use self::{
+    Attention::{Ignored, Needed, Quiet, Shown},
+    Group::{GoesOn, Waits},
+};
+use super::UpdateStep::{self, Image, Policy, Release};
+use crate::{
+    commands::{ALLOW, DESCRIBE_JOB, JOB_LOGS, RESUME, ROLLBACK_TO_TAG, STATUS, WATCH},
+    values::table,
+};
+
+/// What `kubectl release status` says about the best candidate at a gate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Attention {
+    /// Nothing, and the next lower candidate counts as the best.
+    Ignored,
+    /// Nothing: the wait is routine, or the status shows it elsewhere.
+    Quiet,
+    /// It names the wait, which is no problem.
+    Shown,
+    /// It warns, because the candidate may never deploy unless somebody acts.
+    Needed,
+}
+
+/// What the other members of a group do while one is at a gate.
+#[derive(PartialEq, Eq)]
+enum Group {
+    Waits,
+    GoesOn,
+}
+
+table! {
+    "gate";
+    /// The reason why a candidate does not become the next Release. A candidate without a gate is
+    /// eligible. A candidate meets the gates in this order.
+    pub enum Gate: (Option<UpdateStep>, Attention, Group) {
+        /// The release is a draft.
+        Draft = "Draft", (Some(Policy), Ignored, Waits) => ["publish the release on GitHub"],
+        /// The release's tag does not match `tag-pattern`, or is of another product, variant or
+        /// numbering than the running one. Or its image is none, or far older than the running one.
+        Pattern = "Pattern", (Some(Policy), Ignored, Waits)
+            => ["correct the `tag-pattern` annotation if it should count"],
+        /// The release is a prerelease.
+        Prerelease = "Prerelease", (Some(Policy), Ignored, Waits)
+            => ["set `prereleases: \"true\"` with `range` to follow those too"],
+        /// The version is outside `range`, or the tag has none.
+        Range = "Range", (Some(Policy), Ignored, Waits)
+            => ["widen the `range` annotation if it should count"],
+        /// The version is not higher than the running one.
+        Lower = "Lower", (None, Quiet, Waits) => [ROLLBACK_TO_TAG],
+        /// `tag-template` does not produce a valid image tag for it, or is needed and not set.
+        InvalidTag = "InvalidTag", (Some(Policy), Ignored, Waits)
+            => ["correct the `tag-template` annotation"],
+        /// The release is blocked, because it or a higher version failed or was rolled back.
+        Blocked = "Blocked", (Some(Release), Needed, Waits) => [ALLOW, "publish a newer release"],
+        /// The release is younger than `min-age`.
+        Age = "Age", (Some(Release), Ignored, Waits),
+        /// The target is on hold.
+        Hold = "Hold", (Some(Release), Quiet, Waits) => [RESUME],
+        /// A better candidate passes every gate.
+        Outranked = "Outranked", (None, Quiet, Waits),
+        /// A rollout or a Rollback must finish first.
+        InFlight = "InFlight", (Some(Release), Quiet, Waits) => [WATCH],
+        /// The release failed on another target of the namespace.
+        FailedElsewhere = "FailedElsewhere", (Some(Release), Needed, Waits) => [ALLOW],
+        /// The registry does not have the image yet.
+        WaitingForImage = "WaitingForImage", (Some(Image), Needed, Waits)
+            => ["check that the build pushed the image"],
+        /// The registry denies access.
+        RegistryDenied = "RegistryDenied", (Some(Image), Needed, Waits)
+            => ["check the pull secret that the message names"],
+        /// The registry is unreachable, failing or rate-limiting requests.
+        RegistryUnavailable = "RegistryUnavailable", (Some(Image), Needed, Waits),
+        /// The image lacks the platform of a node that the pods can run on.
+        PlatformMissing = "PlatformMissing", (Some(Image), Needed, Waits)
+            => ["push the image for that platform too"],
+        /// A Release of this tag exists, and the tag names another image now.
+        TagMoved = "TagMoved", (Some(Image), Needed, Waits)
+            => ["publish a new release instead of moving a tag"],
+        /// This target could take the release, but another member of its group cannot yet.
+        WaitingForGroup = "WaitingForGroup", (Some(Release), Shown, GoesOn) => [STATUS],
+        /// The operator has reached `maxConcurrentRollouts`.
+        ConcurrencyLimit = "ConcurrencyLimit", (Some(Release), Quiet, GoesOn),
+        /// The migration that `before` names has not succeeded for this release yet.
+        WaitingForMigration = "WaitingForMigration", (Some(Release), Shown, GoesOn)
+            => [DESCRIBE_JOB, JOB_LOGS],
+    }
+}
+
+impl Gate {
+    /// The step at which it stops a candidate; `None` if the candidate is no update.
+    pub fn step(self) -> Option<UpdateStep> {
+        self.row().0
+    }
+
+    /// Whether a person should look at it.
+    pub fn attention(self) -> Attention {
+        self.row().1
+    }
+
+    /// Whether the other members of a group wait for a member that is at this gate.
+    pub fn holds_group(self) -> bool {
+        self.row().2 == Waits
+    }
+}

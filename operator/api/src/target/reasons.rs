@@ -1,0 +1,233 @@
+//! The reasons of a ReleaseTarget's `Progressing` and `Stalled`, and its notes.
+
+use self::UpdateStep::{Apply, Health, Image, Policy, Release, Rollout};
+use crate::{
+    commands::{
+        ALLOW, DESCRIBE_JOB, HISTORY, JOB_LOGS, OTHER_RELEASE, OWNERS, ROLLBACK, STATUS, WATCH, WHY,
+    },
+    conditions::{State, TargetCondition, note_state, states},
+    reasons::{HeldReason, TargetReadyReason},
+    values::{NamedValue, UnknownValue, named_values, parse, table},
+};
+
+named_values! {
+    "step of an update";
+    /// The steps of an update, in the order in which `kubectl release why` shows them.
+    pub enum UpdateStep {
+        /// Whether the target's settings are valid, and which release they select.
+        Policy = "policy",
+        /// Whether that release may become the next Release now.
+        Release = "release",
+        /// Whether its image exists.
+        Image = "image",
+        /// Whether the image may be applied.
+        Apply = "apply",
+        /// Whether its pods start.
+        Rollout = "rollout",
+        /// Whether its pods stay healthy.
+        Health = "health",
+    }
+}
+
+table! {
+    "reason of Progressing";
+    /// Reasons of a ReleaseTarget's `Progressing`: what Belay is doing or waiting for.
+    pub enum ProgressingReason: Option<UpdateStep> {
+        /// False: there is nothing to do.
+        Idle = "Idle", None,
+        /// True: the workload is new to Belay, which waits for its current rollout to finish.
+        FirstSight = "FirstSight", Some(Policy) => [WATCH],
+        /// True: the ScaledObject is being paused before the rollout.
+        Pausing = "Pausing", Some(Apply) => [WATCH],
+        /// True: the required pause has not taken effect, so the rollout waits.
+        CouldNotFreeze = "CouldNotFreeze", Some(Apply) => ["check KEDA and the ScaledObject", WHY],
+        /// True: pods with the new image are starting.
+        Rolling = "Rolling", Some(Rollout) => [WATCH],
+        /// True: the Deployment has spec.paused set, which also suspends the deadline.
+        TargetPaused = "TargetPaused", Some(Rollout)
+            => ["kubectl rollout resume deployment WORKLOAD"],
+        /// True: an image cannot be pulled; the error may be temporary.
+        ImagePullFailed = "ImagePullFailed", Some(Rollout) => [WATCH, ROLLBACK],
+        /// True: new pods cannot be scheduled.
+        Unschedulable = "Unschedulable", Some(Rollout)
+            => ["add capacity, or lower the requests", STATUS],
+        /// True: a quota rejects new pods.
+        QuotaExceeded = "QuotaExceeded", Some(Rollout) => ["raise the quota of the namespace"],
+        /// True: admission control rejects new pods.
+        AdmissionDenied = "AdmissionDenied", Some(Rollout) => [STATUS],
+        /// True: the pause of the ScaledObject is being dropped.
+        Resuming = "Resuming", Some(Health) => [WATCH],
+        /// True: the rollout succeeded, and the pods must stay available for the `bake` time.
+        Baking = "Baking", Some(Health) => [WATCH],
+        /// True: a Rollback is in progress.
+        RollingBack = "RollingBack", Some(Rollout) => [WATCH],
+        /// True: the workload was recreated with a lower version, and the last good one is restored.
+        Restoring = "Restoring", Some(Rollout) => [WATCH],
+        /// True: another field manager reverted the image; Belay reapplies it after a delay.
+        ImageReverted = "ImageReverted", Some(Apply)
+            => [OWNERS, "run Helm with --post-renderer belay"],
+        /// True: the migration of the next release is under way, and no member moves before it ends.
+        Migrating = "Migrating", Some(Release) => [DESCRIBE_JOB, JOB_LOGS],
+    }
+}
+
+impl ProgressingReason {
+    /// The step in progress; `None` if the target is idle.
+    pub fn step(self) -> Option<UpdateStep> {
+        self.row()
+    }
+}
+
+table! {
+    "reason of Stalled";
+    /// Reasons of a ReleaseTarget's `Stalled`, which is present only while updates have stopped.
+    pub enum StalledReason: UpdateStep {
+        /// An annotation or the workload's configuration is invalid.
+        InvalidConfig = "InvalidConfig", Policy
+            => ["correct the workload's annotations, in its chart too"],
+        /// An older workload uses the same target name or ScaledObject.
+        DuplicateTarget = "DuplicateTarget", Policy
+            => ["give this workload another `target` or `scaledobject` annotation"],
+        /// Another instance of the operator follows this target.
+        AnotherOperator = "AnotherOperator", Policy
+            => ["stop one of the two", "set the `adopt` annotation that the message shows"],
+        /// The operator's allow-lists do not permit the repository, registry or host, or it does not exist.
+        NotAllowed = "NotAllowed", Policy
+            => ["check the name, and the chart's allowRepos, registry.allow and allowHosts"],
+        /// The running image is not from the expected repository; Belay never changes repositories.
+        RepositoryDiffers = "RepositoryDiffers", Image
+            => ["set the `image` annotation to the running image's repository"],
+        /// Another GitHub repository has taken the name of the one that was followed.
+        RepositoryReplaced = "RepositoryReplaced", Policy
+            => ["check the `repo` annotation", "kubectl release leave {t}"],
+        /// GitHub or the registry has no such repository, or the operator has no access to it.
+        RepositoryNotFound = "RepositoryNotFound", Policy
+            => ["check the `repo` annotation, and the GitHub credential or pull secret"],
+        /// The running image's tag does not tell which release or image follows it.
+        CannotCompare = "CannotCompare", Policy
+            => ["set the annotation that the message names, or roll out a release by hand once"],
+        /// The Release's name belongs to a Release of another repository.
+        ReleaseNameTaken = "ReleaseNameTaken", Release
+            => [HISTORY, "give the workload another `target` annotation"],
+        /// A rollout made no progress for the deadline and was left in place; a newer release may start.
+        Broken = "Broken", Rollout => [ROLLBACK, STATUS],
+        /// Two updates were rolled back within 24 hours, so no new one starts.
+        BreakerOpen = "BreakerOpen", Release => [ALLOW, HISTORY],
+        /// The Rollback failed too.
+        RollbackFailed = "RollbackFailed", Health => [STATUS, HISTORY, OTHER_RELEASE],
+        /// A GitOps controller owns the image; Belay does not fight it.
+        ManagedByGitOps = "ManagedByGitOps", Apply
+            => ["take the workload out of the GitOps controller", "kubectl release leave {t}", OWNERS],
+        /// Another field manager keeps reverting the image.
+        TugOfWar = "TugOfWar", Apply => ["run Helm with --post-renderer belay", OWNERS],
+        /// A person changed the image, and Belay leaves it alone.
+        ChangedByPerson = "ChangedByPerson", Apply
+            => ["kubectl release resume {t} --dry-run", "kubectl release hold {t}"],
+        /// Another manager owns the image, and Belay does not force it.
+        FieldConflict = "FieldConflict", Apply => ["kubectl release adopt {t}", OWNERS],
+        /// The API server does not permit the operator to read or write what it must.
+        [reserved] Forbidden = "Forbidden", Apply
+            => ["compare the operator's Role with its chart", "kubectl release doctor {t}"],
+        /// The API server or an admission check rejects the change to the workload.
+        ApplyRefused = "ApplyRefused", Apply
+            => ["make the image meet the admission policy, or ask the cluster admin; Belay retries", WHY],
+        /// GitHub or the registry has been failing or rate-limiting for five poll intervals, so newer
+        /// versions go unnoticed. Belay keeps asking, and continues once it gets a list.
+        SourceUnavailable = "SourceUnavailable", Policy
+            => [
+            "check that the service is up and that the operator can reach it",
+            "against rate limits, use a credential or a longer `pollInterval`"
+        ],
+        /// Members of the group disagree on the repository, the range or the migration.
+        GroupMismatch = "GroupMismatch", Policy
+            => ["give every member the same value of the annotation that the message names"],
+        /// The migration cannot start: migrations are disabled, its CronJob is missing, not suspended
+        /// or unsuitable, or the API server refuses its Job or the Job's pod.
+        MigrationCannotStart = "MigrationCannotStart", Release
+            => ["correct the CronJob that `before` names, or what refuses its Job", DESCRIBE_JOB],
+        /// The migration has run for longer than the `deadline`. Belay does not stop it, and continues
+        /// once it succeeds.
+        MigrationOverdue = "MigrationOverdue", Release
+            => [DESCRIBE_JOB, JOB_LOGS, "to give up and block the release, delete the Job"],
+        /// The StatefulSet uses `OnDelete` or a partition, so a new image would not reach every pod.
+        UnsupportedStrategy = "UnsupportedStrategy", Policy
+            => ["use `RollingUpdate` without a partition"],
+        /// The StatefulSet's template has changed, but Kubernetes waits for an unready old pod.
+        StuckPod = "StuckPod", Rollout => ["delete the pod with the command in the message", WHY],
+        /// The migration failed, so its release is blocked and the schema may be half changed. A newer
+        /// release may start.
+        MigrationFailed = "MigrationFailed", Release
+            => [JOB_LOGS, DESCRIBE_JOB, "publish a newer release, or correct the cause and retry"],
+    }
+}
+
+impl StalledReason {
+    /// The step at which updates have stopped.
+    pub fn step(self) -> UpdateStep {
+        self.row()
+    }
+}
+
+named_values! {
+    "note";
+    /// Notes on a ReleaseTarget: warnings that do not stop updates. Each is a condition that is
+    /// present only while true, with its type as its reason.
+    #[non_exhaustive]
+    pub enum Note {
+        /// Admission changed the image that Belay applied; Belay accepts the result.
+        ChangedByAdmission = "ChangedByAdmission",
+        /// The operator has no GitHub credentials, so it finds new releases later.
+        Unauthenticated = "Unauthenticated" => ["give the operator a GitHub token or App"],
+        /// The repository has more releases than Belay reads; the oldest are ignored.
+        ListTruncated = "ListTruncated" => ["remove old releases"],
+        /// The running tag now points to another image; Belay changes nothing.
+        TagMoved = "TagMoved" => ["publish a new release instead of moving a tag"],
+        /// A container of the repository is not followed, because `container` leaves it out.
+        ContainerLeftOut = "ContainerLeftOut"
+            => ["add it to the `container` annotation if it should move too"],
+        /// The rollout continues without a pause, because the pause did not take effect.
+        RolledUnpaused = "RolledUnpaused" => ["check KEDA and the ScaledObject"],
+        /// The pause was removed, but Belay could not confirm that autoscaling resumed.
+        ResumeUnproven = "ResumeUnproven" => ["check KEDA and the ScaledObject"],
+        /// A pause is past its expiry, because Belay cannot remove or renew it.
+        PauseOverdue = "PauseOverdue"
+            => ["grant the operator `patch` on ScaledObjects, as the chart does"],
+        /// The operator cannot list nodes, so the image's platforms were not checked.
+        PlatformsNotChecked = "PlatformsNotChecked" => ["set the chart's `rbac.nodes` to true"],
+        /// The operator is not allowed to watch pods, so it lists them every 10 seconds during a
+        /// rollout. The matching event is `PodsNotWatched`.
+        PodsListed = "PodsListed" => ["grant the operator `watch` on pods"],
+        /// The namespace's release limit is invalid; the default is used.
+        ReleaseLimitInvalid = "ReleaseLimitInvalid"
+            => ["correct the namespace's `release-limit` annotation"],
+        /// The workload has Belay annotations that this operator does not know.
+        UnknownAnnotation = "UnknownAnnotation" => ["correct or remove them"],
+        /// The last poll of GitHub or the registry gave no complete list, so a newer version may exist.
+        SourceUnread = "SourceUnread",
+        /// A higher tag names a Helm chart or another artifact, so Belay passes it over.
+        TagIsNoImage = "TagIsNoImage",
+        /// Another target of the namespace follows the same repository and was rolled back from the
+        /// version that runs here.
+        NeighbourRolledBack = "NeighbourRolledBack"
+            => ["give both the same `group` annotation if they must run one version"],
+        /// The migration of a higher version has succeeded, and this version runs on its schema.
+        NewerSchema = "NewerSchema" => [HISTORY],
+        /// Belay keeps the form of the running image tag, which the message shows.
+        TagFormDerived = "TagFormDerived",
+        /// A release may be newer than the running one, but Belay is not sure, so it stays.
+        NextReleaseUnclear = "NextReleaseUnclear"
+            => ["do what the message says, if you want that release"],
+    }
+}
+
+note_state!(Note);
+
+states! {
+    /// Every condition of a ReleaseTarget with its reason, except the notes.
+    pub enum TargetState of TargetCondition {
+        Ready(TargetReadyReason),
+        Progressing(ProgressingReason),
+        Stalled(StalledReason),
+        Held(HeldReason),
+    }
+}
