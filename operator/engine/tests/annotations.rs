@@ -162,51 +162,156 @@ fn the_deadline_is_that_of_the_workload_unless_written(
 }
 
 #[rstest]
-#[case("repo", "")]
-#[case("repo", "acme")]
-#[case("repo", "https://github.com/acme/web")]
-#[case("image", "")]
-#[case("image", "ghcr.io/acme/web:1.0")]
-#[case("image", "https://ghcr.io/acme/web")]
-#[case("container", "")]
-#[case("container", "app,app")]
-#[case("container", "other")]
-#[case("target", "")]
-#[case("target", "Web")]
-#[case("group", "")]
-#[case("group", "Shop")]
-#[case("group", "a.b")]
-#[case("before", "")]
-#[case("before", "other/migrate")]
-#[case("scaledobject", "")]
-#[case("scaledobject", "a/b")]
-#[case("tag-pattern", "v*")]
-#[case("tag-template", "latest")]
-#[case("range", "1.2.3")]
-#[case("range", "")]
-#[case("prereleases", "yes")]
-#[case("prereleases", "True")]
-#[case("min-age", "1d")]
-#[case("min-age", "-1h")]
-#[case("digest", "sha256")]
-#[case("image-check", "off")]
-#[case("pause", "half")]
-#[case("deadline", "0s")]
-#[case("deadline", "10")]
-#[case("bake", "1 minute")]
-#[case("on-failure", "restart")]
-#[case("mode", "dry-run")]
-#[case("hold", "")]
-#[case("hold", "a b")]
-#[case("allow", "a\nb")]
-#[case("take-over", "kubectl-edit")]
-#[case("adopt", "true")]
-fn a_wrong_value_names_its_key_and_nothing_else(#[case] name: &str, #[case] value: &str) {
-    let problems = problems(&[(name, value)]);
-    let keys: Vec<_> = problems.iter().map(|problem| problem.key.as_str()).collect();
-    assert_eq!(keys, [format!("belay.dev/{name}")]);
-    assert_eq!(problems[0].value.as_deref(), Some(value));
-    assert!(!problems[0].problem.is_empty());
+#[case::repo("repo", &["Acme/Sets", "a/b", "a-name-of-thirty-nine-letters-and-hyphens/.x_1-y"])]
+#[case::image("image", &[
+    "nginx", "acme/web", "registry.example:5000/a/b_c/d-e.f", "localhost:5000/web", "10.0.0.1:5000/web",
+])]
+#[case::target("target", &["web.shop.example", &"a".repeat(245)])]
+#[case::tag_pattern("tag-pattern", &[
+    "v?{version}", "{version}", "web/v?{version}", "release-{version}", "{version}-final", "é{version}",
+])]
+#[case::tag_template("tag-template", &["{version}", "{tag}", "v{version}", "build.{version}", "{version}_{tag}"])]
+#[case::range("range", &[
+    "~1.2.3", ">=1.0", "<2.0.0", ">0.1", "<=3", "=1.2.3", "1.x", "1.2.*", "*", ">=2.0.0-rc.1", "^0.3",
+    ">=1.0 <2.0", ">1.2.3, <=1.9.9", "^1.2 >=1.2.3 <1.9||*", "1.x || ^0.3 || >=1.0, <2.0",
+])]
+#[case::min_age("min-age", &["0s", "0h0m0s", "007s", "1h90m", "9999999h9999999m9999999s"])]
+#[case::bake("bake", &["0h0m0s", "007s", "9999999h9999999m9999999s"])]
+#[case::deadline("deadline", &["1s", "9999999h", "0h1s"])]
+#[case::prereleases("prereleases", &["false"])]
+#[case::digest("digest", &["false"])]
+#[case::pause("pause", &["scale-in", "none"])]
+#[case::on_failure("on-failure", &["rollback"])]
+#[case::mode("mode", &["apply"])]
+#[case::hold("hold", &["v1.0.0", "web/v1.2.3-rc.1+b4", "nightly", &"1".repeat(128)])]
+#[case::allow("allow", &["1.0.0", "web/v1.2.3-rc.1+b4", "nightly", &"1".repeat(128)])]
+#[case::take_over("take-over", &["helm", "spinnaker,jenkins", "spinnaker, jenkins", "Go-http-client"])]
+#[case::adopt("adopt", &[
+    "kubectl-client-side-apply=nginx", "spinnaker=a=b", "instance=ops/belay", "instance=ops/belay.west",
+])]
+fn an_unusual_value_is_accepted(#[case] name: &str, #[case] values: &[&str]) {
+    for value in values {
+        settings(&[(name, value)]);
+    }
+}
+
+/// Known to break other programs, and wrong for each annotation that is not a name or a tag.
+const JUNK: &[&str] = &[
+    "",
+    " ",
+    "\u{0}",
+    "\u{1b}[31m",
+    "\u{feff}true",
+    "ｔｒｕｅ",
+    "../../etc/passwd",
+    "{{ .Values.x }}",
+    "$(id)",
+    "%00",
+    "a\nb",
+    "((((a+)+)+)+)$",
+];
+
+#[rstest]
+#[case::repo(&["repo"], JUNK, &[
+    "acme", "acme/", "/web", "/", "acme/web/x", "acme//web", "https://github.com/acme/web", "git@github.com:acme/web.git",
+    "acme/..", "../web", "acme/we b", "acme/web?x=1", "acme/web#x", "acme/web\n", " acme/web", "acme/%2e%2e", "acme\\web",
+    "-acme/web", "acme/aäb", &format!("acme/{}", "web".repeat(700)),
+])]
+#[case::image(&["image"], JUNK, &[
+    "/", "ghcr.io/acme/web:1.0", "https://ghcr.io/acme/web", "ghcr.io/acme/Web", "ghcr.io/", "/web", "ghcr.io//web",
+    "ghcr.io/acme/web/", " nginx", "nginx\n", "ghcr.io/../web", "ghcr.io/acme/-web", "host:70000/web", "host:port/web",
+    "[::g]/web", "ghcr.io/acme/web?x=y", "user@ghcr.io/acme/web", "a b", "ghcr.io/aäb",
+    &format!("ghcr.io/acme/web@sha256:{}", "e".repeat(64)),
+])]
+#[case::container(&["container"], JUNK, &[
+    ",", "app,", ",app", "app,app", "app;app", "init:init:app", "app,other", "other", "init:app", "init:", "APP", "*",
+])]
+#[case::target(&["target"], JUNK, &[
+    "Web", "a_b", "a/b", "-a", "a-", ".a", "a.", "a..b", "a b", "a\n", "web:1", "*", &"a".repeat(246),
+])]
+#[case::group(&["group"], JUNK, &["Shop", "a.b"])]
+#[case::names(&["before", "scaledobject"], JUNK, &["other/migrate"])]
+#[case::tag_pattern(&["tag-pattern"], JUNK, &[
+    "v", "v*", "{version}{version}", "{version}-{version}", "?{version}", "v??{version}", "{}", "{Version}", "v{tag}{version}",
+    "{{version}}", "v*{version}", "v {version}", "^v{version}$", "[0-9]{version}", "v\\d{version}", "v\u{0}{version}",
+    "{version}\n", &format!("{}{{version}}", "a".repeat(2_000)),
+])]
+#[case::tag_template(&["tag-template"], JUNK, &[
+    "latest", "{Version}", "{}", "{version", "version}", "{version} ", "{version}/x", "{version}:x", "{version}@sha256",
+    ".{version}", "-{version}", "{{version}}", "é{version}", "{version}\u{0}", "{version}{other}", "{version}\n",
+    &"{version}".repeat(300),
+])]
+#[case::range(&["range"], JUNK, &[
+    "||", "^1 ||", "|| ^1", "1.2.3", "1.2", "1.2.3 || ^2", "latest", "=latest", ">=", "1.2 - 1.4", "!=1.2.3", "^", "^v1.2",
+    "^1.2.3.4", "^01.2", "(1.0,2.0]", "^1 && ^2", "^99999999999999999999", ">=1.0\u{0}", ">>1", "=>1", "^-1", "^1.2.3-",
+    "^1;^2", "[1,2)",
+])]
+#[case::booleans(&["prereleases", "digest"], JUNK, &[
+    "yes", "True", "FALSE", "1", "on", "t", "true ", " true", "true,false", "sha256",
+])]
+#[case::durations(&["min-age", "bake", "deadline"], JUNK, &[
+    "30", "-1m", "+1m", "-9223372036854775808s", "18446744073709551616s", "99999999999999999999999999h", "1.5h", "1d", "1w",
+    "1ms", "1s1m", "1m1m", " 1m", "1m ", "1 m", "1e400h", "１m", "m", "P1D", "PT5M", "5 minutes", "inf",
+])]
+#[case::no_time(&["deadline"], &[], &["0s", "0m", "0h0m0s"])]
+#[case::image_check(&["image-check"], JUNK, &["off", "none", "Skip", "skip ", "optional", "false"])]
+#[case::pause(&["pause"], JUNK, &["off", "half", "scale-out", "Full", "full ", "scale-in,full"])]
+#[case::on_failure(&["on-failure"], JUNK, &["restart", "Stop", "stop ", "rollback,stop", "none", "true"])]
+#[case::mode(&["mode"], JUNK, &["dry-run", "Apply", "observe ", "apply,observe", "off", "0"])]
+#[case::tags(&["hold", "allow"], &[], &["", " ", "a b", "v1 ", "a\nb", "\t", "\u{0}", "v\u{1b}[31m1"])]
+#[case::take_over(&["take-over"], &[], &[
+    "", ",", "a,,b", "helm,", "*", "spinn*", "two words", "a\u{7}", &"a".repeat(129), "kubectl", "kubectl-edit",
+    "kubectl-client-side-apply", "kubectl-rollout", "helm,kubectl-edit", "argocd-controller",
+    "argocd-application-controller", "kustomize-controller", "helm-controller", "helm, argocd-controller",
+])]
+#[case::adopt(&["adopt"], JUNK, &[
+    "true", "=x", "spinnaker=", "instance=", "instance=ops", "instance=ops/", "instance=/belay", "instance=ops/a/b",
+    "instance=Ops/belay", "two words=x", "a\u{0}=x", &format!("{}=nginx:1", "a".repeat(129)),
+    &format!("spinnaker={}", "a".repeat(2_000)),
+])]
+fn a_wrong_value_names_its_key_and_nothing_else(
+    #[case] names: &[&str],
+    #[case] junk: &[&str],
+    #[case] values: &[&str],
+) {
+    for name in names {
+        for value in junk.iter().chain(values) {
+            let problems = problems(&[(name, value)]);
+            let keys: Vec<_> = problems.iter().map(|problem| problem.key.as_str()).collect();
+            assert_eq!(keys, [format!("belay.dev/{name}")], "{value:?}");
+            // A long value is cut.
+            let shown = problems[0].value.as_deref().unwrap();
+            assert!(shown == *value || value.starts_with(shown.strip_suffix('…').unwrap()));
+            assert!(!problems[0].problem.is_empty());
+        }
+    }
+}
+
+#[rstest]
+#[case(Some("app, worker"), true)]
+#[case(Some("proxy"), true)]
+#[case(Some("app,init:migrate"), true)]
+#[case(Some("init:setup"), true)]
+#[case(Some("proxy,app"), true)]
+#[case(None, false)]
+#[case(Some("app,worker,app"), false)]
+#[case(Some("app worker"), false)]
+#[case(Some("migrate"), false)]
+#[case(Some("init:migrate,init:migrate"), false)]
+fn of_several_containers_some_must_be_named_and_each_once(
+    #[case] value: Option<&str>,
+    #[case] is_valid: bool,
+) {
+    let own = ["app", "worker", "init:migrate"].map(|name| (name, "web:1"));
+    let pod = [&own[..], &[("proxy", "envoy:1"), ("init:setup", "envoy:1")]].concat();
+    let mut annotations = vec![("repo", "acme/web")];
+    annotations.extend(value.map(|value| ("container", value)));
+    match read_with(&annotations, &pod, None, ALL) {
+        ParsedAnnotations::Problems(problems) => {
+            assert!(!is_valid && problems.iter().all(|one| one.key == "belay.dev/container"));
+        }
+        reading => assert!(is_valid, "{reading}"),
+    }
 }
 
 #[test]

@@ -1,135 +1,122 @@
-//! Generated annotation sets on the real API server. The operator reports every bad set as invalid
-//! and names the wrong keys, never reports a good one, and keeps rolling ten neighbours meanwhile.
-
-use std::{sync::Arc, time::Duration};
+//! Hostile annotations on the real API server. The operator names the wrong keys of each bad set,
+//! never calls a good one invalid, and rolls a neighbour meanwhile. The engine's tests have the values.
 
 use anyhow::{Context as _, Result, ensure};
-use belay_operator::{admin::Inspect as _, metrics::Metrics};
-use belay_suite::operator::{Bed, Running, Wiring, World};
-use belay_testkit::github::NewRelease;
-use tokio::sync::watch;
+use belay_operator::admin::Inspect as _;
+use belay_suite::operator::{Bed, Running, Wiring};
+use belay_testkit::objects::Workload;
+use kube::api::{DeleteParams, ListParams};
+use serde_json::json;
 
-use crate::{
-    batch::{Batch, SIZE},
-    generator::Terms,
-    neighbours::Neighbours,
-    panics,
-    pods::Repositories,
-    targets::Targets,
-};
+use crate::{neighbours::Neighbours, panics, targets::Targets};
 
-/// Batches in each namespace.
-const BATCHES: usize = 3;
-/// Concurrent reconciles, as in the binary.
-const CONCURRENCY: usize = 16;
-/// A set needs about four reconciles: its own, and those triggered by writes of its ReleaseTarget
-/// and by the Deployment controller. An operator that reconciles in a loop needs more.
+/// The API server's limit on the total size of an object's annotations, keys included.
+const MAX_ANNOTATION_BYTES: usize = 256 * 1024;
+/// A set needs about four reconciles. An operator that reconciles in a loop needs more.
 const RECONCILES_PER_SET: usize = 12;
-const NEIGHBOURS: usize = 10;
-/// The GitHub poll interval.
-const INTERVAL: Duration = Duration::from_secs(1);
+/// The API server accepts all of these. `HOST` stands for the test bed's registry.
+const ODD_IMAGES: [&str; 10] = [
+    "HOST/UPPER/Case:1",
+    "no such thing",
+    "{{ .Values.image }}",
+    "HOST/web:",
+    "HOST/web@sha256:zz",
+    "🐳",
+    "HOST/../../etc/passwd",
+    "HOST/web:\u{0}1",
+    "HOST/-:-",
+    "https://HOST/web:1",
+];
 
-/// A namespace, and what watches it.
-struct Field {
-    bed: Bed,
-    targets: Targets,
-    terms: Terms,
-    /// Whether all batches are done.
-    is_over: watch::Sender<bool>,
+/// Each set's target, its workload, and the keys that the operator must name.
+fn sets(bed: &Bed) -> Vec<(String, Workload, Vec<&'static str>)> {
+    let own = bed.image("1.0.0");
+    let set_with = |image: &str, name: &str, annotations: &[(&str, &str)]| {
+        let workload = Workload::deployment(name).replicas(0).image("app", image);
+        let all = [("repo", "acme/web")].iter().chain(annotations);
+        all.fold(workload, |workload, (key, value)| {
+            workload.annotation(&format!("belay.dev/{key}"), value)
+        })
+    };
+    let set = |name: &str, annotations: &[(&str, &str)], bad: &[&'static str]| {
+        (name.to_owned(), set_with(&own, name, annotations), bad.to_vec())
+    };
+    let (junk, long) = ("\u{0}\u{1b}[31m\u{202e}💥\r\n{{ x }}", "9".repeat(200_000));
+    let many = ["repo", "image", "container", "range", "bake", "mode", "hold", "group", "before"];
+    let mut sets = vec![
+        set("misspelt", &[("tag-patern", junk), ("Repo", junk), ("blocked", junk)], &[]),
+        set("extreme", &[("bake", "9999999h"), ("min-age", "9999999h9999999m9999999s")], &[]),
+        set("absent", &[("repo", "acme/nothing-here"), ("hold", &long[..128])], &[]),
+        set("long", &[("deadline", &long)], &["deadline"]),
+        set("many", &many.map(|key| (key, junk)), &many),
+        set("nameless", &[("target", junk)], &["target"]),
+        set("unpermitted", &[("image-check", "skip")], &["image-check"]),
+    ];
+    let longest = format!("t{}", "-a".repeat(122));
+    sets.push((longest.clone(), set_with(&own, "renamed", &[("target", &longest)]), Vec::new()));
+    // Not even Kubernetes' own annotations fit.
+    let (name, full, bad) = set("full", &[], &[]);
+    let fill = "x".repeat(MAX_ANNOTATION_BYTES - "belay.dev/repoacme/webfill".len());
+    sets.push((name, full.annotation("fill", &fill), bad));
+    for (number, image) in
+        ODD_IMAGES.into_iter().chain([&*format!("HOST/{}", &long[..2_000])]).enumerate()
+    {
+        let image = &image.replace("HOST", bed.world.registry.host());
+        let name = format!("odd-{number}");
+        let workload = set_with(image, &name, &[]).spec("paused", json!(true));
+        sets.push((name, workload, Vec::new()));
+    }
+    sets
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_bad_set_of_annotations_is_named_and_no_good_one() -> Result<()> {
+#[tokio::test]
+async fn exhaustive_every_bad_set_of_annotations_is_named_and_no_good_one() -> Result<()> {
     panics::watch();
-    // So many workloads keep the controllers busy for longer than the deadlines of other tests.
-    let world = World::apart().await?;
-    for permits_skip in [false, true] {
-        play(world, permits_skip).await?;
-    }
-    panics::none()
-}
-
-/// Runs the batches of one namespace.
-async fn play(world: &'static World, permits_skip: bool) -> Result<()> {
-    let (field, neighbours) = Field::new(world, permits_skip).await?;
-    let field = Arc::new(field);
-    let mut wiring = Wiring { concurrency: CONCURRENCY, interval: INTERVAL, ..Wiring::default() };
-    wiring.settings.image_check_skip = permits_skip;
+    let bed = Bed::new("sets").await?;
+    bed.release("v1.0.0").await?;
+    let (targets, sets) = (Targets::watch(&bed), sets(&bed));
+    let mut neighbours = Neighbours::new(&bed, 1).await?;
+    let wiring = Wiring::default();
     let metrics = wiring.metrics.clone();
-    let operator = Running::start(&field.bed, wiring)?;
-    operator.ready().await?;
-    neighbours.ready(&field.targets).await?;
-    let rolling = tokio::spawn(keep_rolling(neighbours, field.clone()));
-    let mut shown = Vec::new();
-    for batch in 0..BATCHES {
-        shown.push(
-            Batch::show(
-                &field.bed,
-                &field.targets,
-                &field.terms,
-                usize::from(permits_skip) * BATCHES + batch,
-            )
-            .await?,
-        );
+    let operator = Running::start(&bed, wiring)?;
+    neighbours.ready(&targets).await?;
+    let unfollowed = Workload::deployment("unfollowed").replicas(0).image("app", "web:1");
+    bed.create(&unfollowed.annotation("belay.dev/bake", "soon"), "helm").await?;
+    for (_, workload, _) in &sets {
+        bed.create(workload, "helm").await?;
     }
-    field.is_over.send_replace(true);
-    ensure!(rolling.await?? > 0, "no neighbour was rolled");
-    // The reports have not changed, and the operator forgets deleted workloads.
-    shown.iter().try_for_each(|batch| batch.check(&field.targets))?;
-    if permits_skip {
-        let last = shown.last().context("no batch")?;
-        last.delete(&field.bed, &field.targets).await?;
-        for set in &last.sets {
-            let known = operator.handle.debug(&field.bed.namespace, &set.name);
-            ensure!(known.is_none(), "{} is remembered: {known:?}", set.name);
-        }
+    neighbours.roll(&bed, &targets).await?;
+    for (name, _, bad) in &sets {
+        let has_spoken = || targets.of(name).filter(|told| !told.status.conditions.is_empty());
+        let told = bed.wait(name, || async { has_spoken().context("nothing is said") }).await?;
+        let message = format!("; {}", told.invalid.clone().unwrap_or_default());
+        let named = message.split("; belay.dev/").skip(1).filter_map(|rest| rest.split_once(": "));
+        let named: Vec<_> = named.map(|(key, _)| key).collect();
+        let is_right = named.len() == bad.len() && bad.iter().all(|key| named.contains(key));
+        ensure!(is_right && told.invalid.is_none() == bad.is_empty(), "{name}: {told:?}");
     }
-    let (passes, sets) = (passes(&metrics)?, BATCHES * SIZE);
-    ensure!(passes >= sets / 2, "{passes} passes over {sets} sets are not all that there were");
-    ensure!(passes <= sets * RECONCILES_PER_SET, "{passes} passes over {sets} sets");
-    operator.handle.ready().map_err(anyhow::Error::msg)?;
-    operator.stop().await
-}
+    ensure!(targets.of("unfollowed").is_none(), "a workload without a repository is followed");
 
-/// Publishes a release for each neighbour, and the next once all are healthy, until the batches are
-/// done. Returns the number of rounds.
-async fn keep_rolling(mut neighbours: Neighbours, field: Arc<Field>) -> Result<usize> {
-    let is_over = field.is_over.subscribe();
-    let mut rolls = 0;
-    while !*is_over.borrow() {
-        neighbours.roll(&field.bed, &field.targets).await?;
-        rolls += NEIGHBOURS;
+    bed.deployments()
+        .delete_collection(&DeleteParams::background(), &ListParams::default())
+        .await?;
+    for (name, ..) in &sets {
+        bed.wait(&format!("{name} to be forgotten"), || async {
+            let known = (targets.of(name), operator.handle.debug(&bed.namespace, name));
+            ensure!(matches!(known, (None, None)), "{known:?}");
+            Ok(())
+        })
+        .await?;
     }
-    Ok(rolls)
-}
-
-impl Field {
-    async fn new(world: &'static World, permits_skip: bool) -> Result<(Self, Neighbours)> {
-        let bed = Bed::in_world(world, "sets").await?;
-        bed.github.create_repository("acme/sets")?;
-        bed.github.create_repository("acme/empty")?;
-        bed.github.publish("acme/sets", NewRelease::new("v1.0.0"))?;
-        let repository = format!("{}/sets", bed.namespace);
-        for tag in ["0.9.0", "1.0.0"] {
-            bed.world.registry.push(&repository, tag).await?;
-        }
-        let host = bed.world.registry.host();
-        let repositories = Repositories {
-            own: format!("{host}/{repository}"),
-            foreign: format!("{host}/{}/proxy", bed.namespace),
-        };
-        let targets = Targets::watch(&bed);
-        let neighbours = Neighbours::new(&bed, NEIGHBOURS).await?;
-        let terms = Terms { repositories, permits_skip };
-        let is_over = watch::Sender::new(false);
-        Ok((Self { bed, targets, terms, is_over }, neighbours))
-    }
-}
-
-/// The number of finished reconciles.
-fn passes(metrics: &Metrics) -> Result<usize> {
     let text = metrics.text();
     let counts = text.lines().filter(|line| line.starts_with("belay_reconcile_total{"));
-    let counts = counts.filter_map(|line| line.rsplit(' ').next());
-    counts.map(|count| count.parse::<usize>().context("a count")).sum()
+    let passes: usize =
+        counts.filter_map(|line| line.rsplit(' ').next()?.parse::<usize>().ok()).sum();
+    ensure!(
+        (sets.len()..=sets.len() * RECONCILES_PER_SET).contains(&passes),
+        "{passes} reconciles"
+    );
+    operator.handle.ready().map_err(anyhow::Error::msg)?;
+    operator.stop().await?;
+    panics::none()
 }

@@ -57,11 +57,6 @@ impl Targets {
         lock(&self.all).get(name).cloned()
     }
 
-    /// Whether a target's status satisfies the predicate.
-    pub(crate) fn says(&self, name: &str, is_it: impl FnOnce(&Reported) -> bool) -> bool {
-        lock(&self.all).get(name).is_some_and(is_it)
-    }
-
     /// Fails unless the target runs this image tag and is healthy.
     pub(crate) fn is_healthy(&self, name: &str, tag: &str) -> Result<(), String> {
         let Some(Reported { status, .. }) = self.of(name) else { return Err("nothing".to_owned()) };

@@ -43,7 +43,6 @@ pub(crate) enum Group {
 
 /// Prefixes of `EXECUTABLE TEST`. The first matching row wins.
 const MEMBERS: &[(&str, Group)] = &[
-    ("tests/suite:hostile sets::", Group::Exhaustive),
     ("tests/suite:keda", Group::Exhaustive),
     ("tests/tools:kills", Group::Exhaustive),
     ("tests/suite:post_renderer agreement::in_a_pod", Group::Pod),
