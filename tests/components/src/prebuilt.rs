@@ -70,6 +70,7 @@ impl<'v> Package<'v> {
                 "1.96.0",
                 None,
             ),
+            Component::Linters => (&["cargo-deny", "lychee==0.23.0"], "0.19.0", None),
             Component::Keda | Component::Krew | Component::ArgoRollouts => return None,
         };
         Some(Self { component, names, version, program })

@@ -31,6 +31,8 @@ pub enum Component {
     Tools,
     /// A Rust compiler with the standard libraries of macOS and Windows, and actionlint. Only prebuilt.
     Cross,
+    /// cargo-deny and lychee. Only prebuilt.
+    Linters,
 }
 
 /// A binary of a component.
@@ -62,6 +64,8 @@ pub enum Binary {
     Tofu,
     Rustc,
     Actionlint,
+    CargoDeny,
+    Lychee,
 }
 
 /// Where the build runs.
@@ -73,7 +77,7 @@ pub(crate) enum Recipe {
 
 impl Component {
     /// In the order they are installed: what most tests need comes first.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::Etcd,
         Self::Registry,
         Self::Kubernetes,
@@ -86,6 +90,7 @@ impl Component {
         Self::ArgoCd,
         Self::Tools,
         Self::Cross,
+        Self::Linters,
     ];
 
     /// What the demo and most tests need. All of these come prebuilt.
@@ -107,12 +112,13 @@ impl Component {
             Self::Krew => "krew",
             Self::Tools => "tools",
             Self::Cross => "cross",
+            Self::Linters => "linters",
         }
     }
 
     /// Whether it has no pin, and so is only available from conda-forge.
     pub(crate) fn is_only_prebuilt(self) -> bool {
-        matches!(self, Self::ArgoCd | Self::Tools | Self::Cross)
+        matches!(self, Self::ArgoCd | Self::Tools | Self::Cross | Self::Linters)
     }
 
     /// The Go module that the pin names.
@@ -128,7 +134,7 @@ impl Component {
             Self::ArgoCd => "github.com/argoproj/argo-cd/v3",
             Self::Yq => "github.com/mikefarah/yq/v4",
             Self::Krew => "sigs.k8s.io/krew",
-            Self::Tools | Self::Cross => "",
+            Self::Tools | Self::Cross | Self::Linters => "",
         }
     }
 
@@ -152,6 +158,7 @@ impl Component {
             Self::Krew => &[Binary::Krew, Binary::ValidateKrewManifest],
             Self::Tools => &[Binary::Helmfile, Binary::Kustomize, Binary::Tofu],
             Self::Cross => &[Binary::Rustc, Binary::Actionlint],
+            Self::Linters => &[Binary::CargoDeny, Binary::Lychee],
         }
     }
 
@@ -231,7 +238,8 @@ impl Component {
             | Self::ArgoRollouts
             | Self::ArgoCd
             | Self::Tools
-            | Self::Cross => Vec::new(),
+            | Self::Cross
+            | Self::Linters => Vec::new(),
         }
     }
 }
@@ -263,6 +271,8 @@ impl Binary {
             Self::Tofu => "tofu",
             Self::Rustc => "rustc",
             Self::Actionlint => "actionlint",
+            Self::CargoDeny => "cargo-deny",
+            Self::Lychee => "lychee",
         }
     }
 
@@ -283,6 +293,7 @@ impl Binary {
             Self::Krew | Self::ValidateKrewManifest => Component::Krew,
             Self::Helmfile | Self::Kustomize | Self::Tofu => Component::Tools,
             Self::Rustc | Self::Actionlint => Component::Cross,
+            Self::CargoDeny | Self::Lychee => Component::Linters,
         }
     }
 

@@ -1,8 +1,9 @@
-//! The static checks: format, lints, our own checks, generated files.
+//! The static checks: format, our own checks, dependencies, links, lints, generated files.
 
 use std::process::ExitCode;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
+use belay_components::Binary;
 use xtask::checks;
 
 use crate::{cargo::Cargo, generate};
@@ -13,9 +14,24 @@ pub(crate) fn run(cargo: &Cargo) -> Result<ExitCode> {
     for finding in &findings {
         eprintln!("{finding}");
     }
-    anyhow::ensure!(findings.is_empty(), "{} findings", findings.len());
+    ensure!(findings.is_empty(), "{} findings", findings.len());
+    // Its fourth check, of advisories, needs the network.
+    let deny =
+        "--workspace --locked check -D unmatched-skip -D unnecessary-skip bans licenses sources";
+    lint(cargo, Binary::CargoDeny, deny, &[])?;
+    // Links to other hosts are left out, because a check that needs the network would be flaky.
+    let lychee = "--offline --include-fragments --no-progress";
+    lint(cargo, Binary::Lychee, lychee, &checks::pages(cargo.root())?)?;
     cargo.ok(&["clippy", "--workspace", "--all-targets", "--locked", "--", "-D", "warnings"])?;
     generate::run(cargo, true)?;
     println!("static checks passed");
     Ok(ExitCode::SUCCESS)
+}
+
+fn lint(cargo: &Cargo, tool: Binary, options: &str, files: &[String]) -> Result<()> {
+    let (name, mut command) = (tool.file_name(), cargo.child(cargo.components().binary(tool)?));
+    let status = command.args(options.split(' ')).args(files).status();
+    let status = status.with_context(|| format!("start {name}"))?;
+    ensure!(status.success(), "`{name} {options}` failed ({status})");
+    Ok(())
 }

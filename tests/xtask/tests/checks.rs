@@ -29,7 +29,7 @@ edition = "2024"
 "#;
 
 /// Written in pieces, because this file is checked too.
-const PAGE: &str = concat!("[gone](gone.md), kept in /", "root.\n");
+const PAGE: &str = concat!("Kept in /", "root.\n");
 
 fn workspace(folder: &Path) -> Result<()> {
     for (path, text) in [
@@ -39,6 +39,7 @@ fn workspace(folder: &Path) -> Result<()> {
         ("tests/testkit/Cargo.toml", TESTKIT),
         ("tests/testkit/src/lib.rs", "#[test]\n#[ignore]\nfn t() {}\n"),
         ("README.md", PAGE),
+        ("docs/architecture.md", "`docs/gone`\n"),
         ("operator/Dockerfile", "FROM scratch\n"),
         ("rust-toolchain.toml", "[toolchain]\nchannel = \"1.95.0\"\n"),
         (".github/workflows/ci.yaml", "    - run: cargo test\n"),
@@ -47,14 +48,8 @@ fn workspace(folder: &Path) -> Result<()> {
         fs::create_dir_all(path.parent().unwrap_or(folder))?;
         fs::write(path, text)?;
     }
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    for command in [
-        Command::new(cargo).args(["generate-lockfile", "--offline", "--quiet"]),
-        Command::new("git").args(["init", "--quiet"]),
-    ] {
-        let status = command.current_dir(folder).status()?;
-        ensure!(status.success(), "{command:?} failed ({status})");
-    }
+    let status = Command::new("git").args(["init", "--quiet"]).current_dir(folder).status()?;
+    ensure!(status.success(), "git init failed ({status})");
     Ok(())
 }
 
@@ -65,11 +60,10 @@ fn every_check_takes_part() {
     let findings = run_all(folder.path()).unwrap();
     for (check, what) in [
         ("dependencies", "no reason is given for the dependency unexplained"),
-        ("dependencies", "is now not compiled at all"),
         ("layers", "belay-engine may not depend on belay-testkit"),
         ("layers", "belay-engine has 1 lines of code in operator/engine/src/"),
         ("leaks", "README.md:1: "),
-        ("links", "README.md:1: gone.md does not exist"),
+        ("paths", "docs/gone does not exist"),
         ("tests", "tests/testkit/src/lib.rs:2: #[ignore] keeps"),
         ("outside", ".github/workflows/ci.yaml:1 runs `cargo test`"),
         ("outside", "operator/Dockerfile has Rust None"),
@@ -83,7 +77,7 @@ fn every_check_takes_part() {
 fn a_folder_that_is_no_workspace_is_an_error() {
     let folder = tempfile::tempdir().unwrap();
     workspace(folder.path()).unwrap();
-    fs::remove_file(folder.path().join("Cargo.lock")).unwrap();
+    fs::remove_file(folder.path().join("tests/testkit/Cargo.toml")).unwrap();
     let error = format!("{:#}", run_all(folder.path()).unwrap_err());
     assert!(error.contains("cargo metadata"), "{error}");
 }

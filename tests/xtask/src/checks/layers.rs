@@ -71,7 +71,7 @@ pub(super) fn check(
     sources: &BTreeMap<String, String>,
 ) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for package in metadata.members() {
+    for package in &metadata.packages {
         let folder = metadata.folder(package);
         if !folder.starts_with("tests/") {
             layer(package, &folder, &tests_crates(metadata), &mut findings);
@@ -92,7 +92,8 @@ pub(super) fn check(
 
 fn tests_crates(metadata: &Metadata) -> BTreeSet<&str> {
     metadata
-        .members()
+        .packages
+        .iter()
         .filter(|package| metadata.folder(package).starts_with("tests/"))
         .map(|package| package.name.as_str())
         .collect()
@@ -185,7 +186,7 @@ mod tests {
     use rstest::rstest;
 
     use super::{
-        super::metadata::fixture::{member, metadata, published},
+        super::metadata::fixture::{member, metadata},
         *,
     };
 
@@ -194,7 +195,6 @@ mod tests {
         let packages = vec![
             member(folder, name, uses),
             member("tests/testkit", "belay-testkit", &[("normal", "belay-operator")]),
-            published("tokio", "1.0.0", "MIT"),
         ];
         let code = "fn f() {}\n".repeat(SHELL);
         let sources = BTreeMap::from([

@@ -1,17 +1,14 @@
-//! The static checks: dependencies, layers, honest tests, links.
+//! The static checks: reasons for dependencies, layers, honest tests, paths.
 //!
 //! Each check is a pure function, so that tests can show how it fails. Only [`run_all`] reads the
 //! work tree and runs cargo.
 
 mod dependencies;
-mod duplicates;
 mod layers;
 mod leaks;
-mod licence;
-mod links;
-mod markdown;
 mod metadata;
 mod outside;
+mod paths;
 mod repository;
 mod source;
 mod tests_honest;
@@ -20,10 +17,7 @@ use std::{fmt, path::Path};
 
 use anyhow::Result;
 
-use self::{
-    metadata::{Metadata, built_crates},
-    repository::Repository,
-};
+use self::{metadata::Metadata, repository::Repository};
 
 /// A violation that a static check found.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -66,15 +60,10 @@ pub fn run_all(root: &Path) -> Result<Vec<Finding>> {
         .map(|(_, text)| text.as_str())
         .collect();
 
-    let mut findings = dependencies::check(&dependencies::Input {
-        metadata: &metadata,
-        built: &built_crates(root)?,
-        manifest: &repository.text("Cargo.toml")?,
-        decisions: &decisions,
-    });
+    let mut findings = dependencies::check(&repository.text("Cargo.toml")?, &decisions);
     findings.extend(layers::check(&metadata, repository.files(), &rust));
     findings.extend(tests_honest::check(&rust));
-    findings.extend(links::check(repository.files(), &pages));
+    findings.extend(paths::check(repository.files(), &repository.text(paths::MAP)?));
     for path in repository.files().iter().filter(|path| leaks::is_checked(path)) {
         findings.extend(leaks::check(path, &repository.bytes(path)?));
     }
@@ -86,4 +75,9 @@ pub fn run_all(root: &Path) -> Result<Vec<Finding>> {
         &repository.text("rust-toolchain.toml")?,
     ));
     Ok(findings)
+}
+
+/// The Markdown pages of the work tree at `root`.
+pub fn pages(root: &Path) -> Result<Vec<String>> {
+    Ok(Repository::open(root)?.texts("md")?.into_keys().collect())
 }
