@@ -9,5 +9,5 @@ pub mod operator;
 pub mod programs;
 pub mod random;
 pub mod rollouts;
-mod states;
+pub mod states;
 pub mod terminal;

@@ -16,8 +16,8 @@ use belay_testkit::{
 };
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::{
-    Api, Client, Resource, ResourceExt as _,
-    api::{ApiResource, DynamicObject, ListParams},
+    Api, Client, Resource,
+    api::{ApiResource, DynamicObject, WatchParams},
 };
 use serde_json::Value;
 use tokio::task::JoinSet;
@@ -56,17 +56,7 @@ impl Kind {
     }
 }
 
-/// A state of an object.
-#[derive(Debug, Clone)]
-pub(super) struct Seen {
-    /// The etcd revision at which this state began.
-    pub(super) version: u64,
-    pub(super) kind: Kind,
-    pub(super) name: String,
-    /// Whether this event deleted the object.
-    pub(super) gone: bool,
-    pub(super) object: Value,
-}
+pub(super) type Seen = states::State<Kind>;
 
 #[derive(Default)]
 struct History {
@@ -126,7 +116,7 @@ impl Timeline {
                 std::thread::Builder::new().name("timeline".to_owned()).spawn(move || {
                     let outcome = wait::block_on(watch_all(&access, timeline, begun));
                     let why = match outcome {
-                        Ok(Ok(())) => "it ended".to_owned(),
+                        Ok(Ok(why)) => why,
                         Ok(Err(error)) => format!("{error:#}"),
                         Err(error) => error.to_string(),
                     };
@@ -180,16 +170,9 @@ impl Timeline {
         Ok(seen)
     }
 
-    fn see(&self, kind: Kind, gone: bool, object: &DynamicObject) -> Result<()> {
-        let seen = Seen {
-            version: version(object)?,
-            kind,
-            name: object.name_any(),
-            gone,
-            object: serde_json::to_value(object)?,
-        };
-        let namespace = object.namespace().unwrap_or_default();
-        if let Some(open) = self.lock().open.get_mut(&namespace) {
+    fn see(&self, seen: Seen) {
+        let namespace = seen.object["metadata"]["namespace"].as_str().unwrap_or_default();
+        if let Some(open) = self.lock().open.get_mut(namespace) {
             let key = (seen.kind, seen.name.clone());
             if seen.gone {
                 open.now.0.remove(&key);
@@ -198,32 +181,25 @@ impl Timeline {
             }
             open.all.push(seen);
         }
-        Ok(())
     }
 }
 
+/// Returns why the first watch ended.
 async fn watch_all(
     access: &Access,
     timeline: &'static Timeline,
     begun: tokio::sync::oneshot::Sender<()>,
-) -> Result<()> {
+) -> Result<String> {
     let client = Client::try_from(cluster::config(access)?)?;
     let mut watches = JoinSet::new();
     for kind in Kind::ALL {
-        let api: Api<DynamicObject> = Api::all_with(client.clone(), &kind.resource());
-        let list = api.list(&ListParams::default().limit(1)).await.context("list")?;
-        let from = list.metadata.resource_version.unwrap_or_default();
-        watches.spawn(async move {
-            let see = |gone, object| timeline.see(kind, gone, &object);
-            states::follow(&api, from, see).await
-        });
+        let api = Api::all_with(client.clone(), &kind.resource());
+        let see = |seen| timeline.see(seen);
+        watches.spawn(states::follow(api, kind, WatchParams::default(), see).await?);
     }
     // The caller may have given up.
     let _ = begun.send(());
-    match watches.join_next().await {
-        Some(ended) => ended?,
-        None => Ok(()),
-    }
+    Ok(watches.join_next().await.context("nothing is watched")??)
 }
 
 pub(super) fn version(object: &impl Resource) -> Result<u64> {

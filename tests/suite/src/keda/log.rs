@@ -5,15 +5,14 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use belay_testkit::wait;
 use kube::{
-    Api, Client, ResourceExt as _,
-    api::{ApiResource, DynamicObject, GroupVersionKind, ListParams},
+    Api, Client,
+    api::{ApiResource, GroupVersionKind, WatchParams},
 };
-use serde_json::Value;
 
-use crate::{rollouts::objects::version, states};
+use crate::states;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
@@ -35,16 +34,7 @@ impl Kind {
     }
 }
 
-#[derive(Debug, Clone)]
-pub struct Change {
-    /// The etcd revision. Unlike arrival times, revisions are comparable across kinds.
-    pub version: u64,
-    pub kind: Kind,
-    pub name: String,
-    /// Whether this event deleted the object.
-    pub gone: bool,
-    pub object: Value,
-}
+pub type Change = states::State<Kind>;
 
 impl Change {
     /// Whether the Deployment controller had completed the rollout.
@@ -75,16 +65,13 @@ impl Log {
     pub async fn open(client: &Client, namespace: &str) -> Result<Self> {
         let log = Self(Arc::default());
         for kind in Kind::ALL {
-            let api: Api<DynamicObject> =
-                Api::namespaced_with(client.clone(), namespace, &kind.resource());
-            let list = api.list(&ListParams::default()).await.context("list")?;
-            let from = list.metadata.resource_version.unwrap_or_default();
-            let log = log.clone();
+            let api = Api::namespaced_with(client.clone(), namespace, &kind.resource());
+            let (seen, log) = (log.clone(), log.clone());
+            let see = move |one: Change| drop(seen.lock().changes.insert((one.version, kind), one));
+            let watch = states::follow(api, kind, WatchParams::default(), see).await?;
             tokio::spawn(async move {
-                let see = |gone, object| log.see(kind, gone, object);
-                let error = states::follow(&api, from, see).await.err();
-                let words = error.map_or_else(|| "ended".to_owned(), |error| format!("{error:#}"));
-                log.lock().broken = Some(format!("the watch of {kind:?}: {words}"));
+                let why = watch.await;
+                log.lock().broken = Some(why);
             });
         }
         Ok(log)
@@ -118,15 +105,6 @@ impl Log {
         let of_it =
             of_it.filter(|one| one.kind == kind && one.name == name && one.version > version);
         Ok(of_it.cloned().collect())
-    }
-
-    fn see(&self, kind: Kind, gone: bool, object: DynamicObject) -> Result<()> {
-        let version = version(object.metadata.resource_version.as_deref())?;
-        let name = object.name_any();
-        let object = serde_json::to_value(object)?;
-        let change = Change { version, kind, name, gone, object };
-        self.lock().changes.insert((version, kind), change);
-        Ok(())
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {

@@ -5,24 +5,23 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use anyhow::{Context as _, Result, bail, ensure};
-use futures::StreamExt as _;
+use anyhow::{Context as _, Result, ensure};
 use jiff::Timestamp;
 use k8s_openapi::api::{
     apps::v1::{Deployment, ReplicaSet},
     core::v1::Pod,
 };
 use kube::{
-    Api, Client, ResourceExt as _,
-    api::{ApiResource, DynamicObject, ListParams, WatchEvent, WatchParams},
+    Api, Client,
+    api::{ApiResource, WatchParams},
 };
 use tokio::task::JoinSet;
 
 use super::{
-    objects::version,
     stage::WEB,
     trim::{Kind, Raw, Seen},
 };
+use crate::states::{self, State};
 
 /// All watch events and all actions of the scenario.
 #[derive(Debug, Default)]
@@ -118,39 +117,16 @@ pub async fn watch_namespace(client: &Client, namespace: &str) -> Result<(Arc<Lo
         (Kind::Pod, ApiResource::erase::<Pod>(&())),
     ] {
         let api = Api::namespaced_with(client.clone(), namespace, &resource);
-        // The namespace is empty: from here on the watch sees everything.
-        let list = api.list(&ListParams::default()).await.context("list an empty namespace")?;
-        ensure!(list.items.is_empty(), "{namespace} is not empty");
-        let version = list.metadata.resource_version.unwrap_or_default();
-        watches.spawn(watch(api, kind, version, Arc::clone(&log)));
+        let params = WatchParams::default().labels(&format!("app={WEB}"));
+        let (seen, log) = (log.clone(), log.clone());
+        let see = move |State { version, kind, name, gone, object }| {
+            seen.note(version, Raw::Object { kind, name, gone, object });
+        };
+        let watch = states::follow(api, kind, params, see).await?;
+        watches.spawn(async move {
+            let why = watch.await;
+            log.lock().trouble.push(why);
+        });
     }
     Ok((log, watches))
-}
-
-/// Resumes each watch that the server ends, until one fails.
-async fn watch(api: Api<DynamicObject>, kind: Kind, mut version: String, log: Arc<Log>) {
-    loop {
-        if let Err(error) = follow(&api, kind, &mut version, &log).await {
-            return log.lock().trouble.push(format!("the watch of {kind:?}s: {error:#}"));
-        }
-    }
-}
-
-async fn follow(api: &Api<DynamicObject>, kind: Kind, from: &mut String, log: &Log) -> Result<()> {
-    let params = WatchParams::default().labels(&format!("app={WEB}")).disable_bookmarks();
-    let mut events = api.watch(&params, from).await.context("begin")?.boxed();
-    while let Some(event) = events.next().await {
-        let (gone, object) = match event.context("read an event")? {
-            WatchEvent::Added(object) | WatchEvent::Modified(object) => (false, object),
-            WatchEvent::Deleted(object) => (true, object),
-            WatchEvent::Bookmark(_) => continue,
-            WatchEvent::Error(status) => bail!("the API server says {status:?}"),
-        };
-        let version = version(object.metadata.resource_version.as_deref())?;
-        *from = version.to_string();
-        let name = object.name_any();
-        let object = serde_json::to_value(object)?;
-        log.note(version, Raw::Object { kind, name, gone, object });
-    }
-    Ok(())
 }
