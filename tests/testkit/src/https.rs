@@ -1,35 +1,24 @@
 //! A small HTTP server on loopback.
 
-use std::{
-    io,
-    net::{Ipv4Addr, TcpListener},
-    sync::Arc,
-    thread::JoinHandle,
-};
+use std::{future::ready, io, sync::Arc};
 
+use bytes::Bytes;
 use http::{Request, Response, header::CONTENT_TYPE, request::Parts};
-use http_body_util::BodyExt as _;
-use hyper::{body::Incoming, server::conn::http1, service::service_fn};
-use hyper_util::rt::TokioIo;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _};
 use serde_json::Value;
-use tokio::sync::oneshot;
 use tokio_rustls::TlsAcceptor;
 
 use crate::{
     TestbedError,
     cluster::pki::{Authority, Identified},
-    wait,
+    server::{self, Server},
 };
-
-type Handler = Arc<dyn Fn(&Parts, &[u8]) -> http::Result<Response<String>> + Send + Sync>;
 
 /// A running server. Dropping it stops it.
 #[derive(Debug)]
 pub struct JsonServer {
     pub port: u16,
-    stop: Option<oneshot::Sender<()>>,
-    thread: Option<JoinHandle<()>>,
+    _server: Server,
 }
 
 impl JsonServer {
@@ -55,43 +44,29 @@ impl JsonServer {
         name: &str,
         handler: impl Fn(&Parts, &[u8]) -> http::Result<Response<String>> + Send + Sync + 'static,
     ) -> Result<Self, TestbedError> {
-        serving
-            .map(|serving| acceptor(&serving.certificate, &serving.key))
-            .transpose()
-            .and_then(|acceptor| Self::spawn(name, acceptor, Arc::new(handler)))
-            .map_err(|source| TestbedError::Start {
-                name: name.to_owned(),
-                program: "a thread".into(),
-                source,
-            })
-    }
-
-    fn spawn(name: &str, acceptor: Option<TlsAcceptor>, handler: Handler) -> io::Result<Self> {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-        listener.set_nonblocking(true)?;
-        let port = listener.local_addr()?.port();
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let (stop, stopped) = oneshot::channel();
-        // It needs its own thread and runtime, because each test has a different runtime.
-        let thread = std::thread::Builder::new().name(name.to_owned()).spawn(move || {
-            runtime.block_on(async {
-                tokio::select! {
-                    () = accept(listener, acceptor, handler) => {}
-                    _ = stopped => {}
+        let failed = |source| TestbedError::Start {
+            name: name.to_owned(),
+            program: "a thread".into(),
+            source,
+        };
+        let tls = serving.map(|serving| acceptor(&serving.certificate, &serving.key));
+        let (tls, handler) = (tls.transpose().map_err(failed)?, Arc::new(handler));
+        let server = Server::on_thread(name, move |stream| {
+            let (tls, handler) = (tls.clone(), handler.clone());
+            let answer = move |request: Request<Bytes>| {
+                let (head, body) = request.into_parts();
+                ready(handler(&head, &body).map_err(Into::into))
+            };
+            async move {
+                let Some(tls) = tls else { return server::http(stream, answer).await };
+                // A client may abort the handshake.
+                if let Ok(stream) = tls.accept(stream).await {
+                    server::http(stream, answer).await;
                 }
-            });
-        })?;
-        Ok(Self { port, stop: Some(stop), thread: Some(thread) })
-    }
-}
-
-impl Drop for JsonServer {
-    fn drop(&mut self) {
-        drop(self.stop.take());
-        if let Some(thread) = self.thread.take() {
-            // If the thread panicked, it has already printed that.
-            let _ = thread.join();
-        }
+            }
+        })
+        .map_err(failed)?;
+        Ok(Self { port: server.address.port(), _server: server })
     }
 }
 
@@ -104,37 +79,4 @@ fn acceptor(certificate: &str, key: &str) -> io::Result<TlsAcceptor> {
         .with_single_cert(vec![certificate], key)
         .map_err(io::Error::other)?;
     Ok(TlsAcceptor::from(Arc::new(config)))
-}
-
-async fn accept(listener: TcpListener, acceptor: Option<TlsAcceptor>, handler: Handler) {
-    let Ok(listener) = tokio::net::TcpListener::from_std(listener) else { return };
-    loop {
-        let Ok((stream, _)) = listener.accept().await else {
-            // Perhaps out of file descriptors. Wait for some connections to close.
-            wait::pause().await;
-            continue;
-        };
-        // Avoid Nagle's delay on small responses.
-        let _ = stream.set_nodelay(true);
-        let (acceptor, handler) = (acceptor.clone(), Arc::clone(&handler));
-        tokio::spawn(async move {
-            // Ignore clients that abort the handshake or disconnect.
-            let service = service_fn(move |request| answer(Arc::clone(&handler), request));
-            let server = http1::Builder::new();
-            let _ = if let Some(acceptor) = acceptor {
-                let Ok(stream) = acceptor.accept(stream).await else { return };
-                server.serve_connection(TokioIo::new(stream), service).await
-            } else {
-                server.serve_connection(TokioIo::new(stream), service).await
-            };
-        });
-    }
-}
-
-async fn answer(
-    handler: Handler,
-    request: Request<Incoming>,
-) -> Result<Response<String>, tower::BoxError> {
-    let (head, body) = request.into_parts();
-    Ok(handler(&head, &body.collect().await?.to_bytes())?)
 }

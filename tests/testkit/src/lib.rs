@@ -24,6 +24,7 @@ pub mod proxy;
 pub mod receiver;
 pub mod registry;
 pub mod relay;
+pub mod server;
 pub mod standing;
 pub mod tool;
 pub mod wait;

@@ -3,17 +3,15 @@
 use std::{
     collections::HashMap,
     io,
-    net::Ipv4Addr,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
 use bytes::Bytes;
 use http::{Method, Request, Response, header};
-use http_body_util::{BodyExt as _, Full};
-use hyper::{body::Incoming, server::conn::http1, service::service_fn};
-use hyper_util::rt::TokioIo;
+use http_body_util::Full;
 use serde_json::{Value, json};
-use tokio::{net::TcpListener, task::JoinSet};
+
+use crate::server::{self, Server};
 
 /// What happens to one call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,26 +45,20 @@ struct State {
 pub struct Relay {
     pub url: String,
     state: Arc<Mutex<State>>,
-    _task: JoinSet<()>,
+    _server: Server,
 }
 
 impl Relay {
     pub async fn start(upstream: &str) -> io::Result<Self> {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
-        let url = format!("http://{}", listener.local_addr()?);
         let client = reqwest::Client::builder().no_proxy().build().map_err(io::Error::other)?;
-        let (state, mut task) = (Arc::<Mutex<State>>::default(), JoinSet::new());
+        let state = Arc::<Mutex<State>>::default();
         let shared = (client, upstream.to_owned(), state.clone());
-        task.spawn(async move {
-            let mut connections = JoinSet::new();
-            while let Ok((stream, _)) = listener.accept().await {
-                let shared = shared.clone();
-                let service = service_fn(move |request| relay(shared.clone(), request));
-                connections
-                    .spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
-            }
-        });
-        Ok(Self { url, state, _task: task })
+        let server = Server::start(move |stream| {
+            let shared = shared.clone();
+            server::http(stream, move |request| relay(shared.clone(), request))
+        })
+        .await?;
+        Ok(Self { url: format!("http://{}", server.address), state, _server: server })
     }
 
     /// Replaces one answer about a subject.
@@ -87,10 +79,10 @@ impl Relay {
 
 async fn relay(
     (client, upstream, state): (reqwest::Client, String, Arc<Mutex<State>>),
-    request: Request<Incoming>,
+    request: Request<Bytes>,
 ) -> Result<Response<Full<Bytes>>, tower::BoxError> {
     let (mut head, body) = request.into_parts();
-    let (path, body) = (head.uri.path(), body.collect().await?.to_bytes());
+    let path = head.uri.path();
     let (at, fault) = {
         let mut state = lock(&state);
         let earlier =

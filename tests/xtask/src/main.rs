@@ -37,7 +37,7 @@ struct Arguments {
 enum Task {
     /// Runs the tests that need neither Go nor npm, or other groups, and prints the time of each executable.
     Test(test::Selection),
-    /// Runs .ci/run: the default tests, the static checks and the KEDA group.
+    /// Runs .ci/run: the static checks, the default tests, and the groups keda and pod.
     Ci,
     /// Static checks alone: format, lints, dependencies, generated files, links, honest tests.
     Check,
@@ -68,7 +68,7 @@ enum Task {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// The scripted GitHub: serve it, publish, edit and withdraw releases.
+    /// Publishes a release on the scripted GitHub of `cluster up`.
     #[command(disable_help_flag = true)]
     Github {
         /// Passed on; see `cargo xtask github help`.

@@ -1,7 +1,6 @@
 //! A mock registry that answers with a closure and records the requests.
 
 use std::{
-    convert::Infallible,
     net::{IpAddr, Ipv4Addr, SocketAddr},
     sync::{Arc, Mutex},
     time::Duration,
@@ -11,11 +10,10 @@ use belay_adapters::registry::{
     Access, Content, Head, HostPolicy, Image, Lookup, PullCredential, Registry, RegistryError,
     Settings,
 };
+use belay_testkit::server::{self, Server};
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body_util::{BodyExt as _, Full, combinators::BoxBody};
-use hyper::{body::Incoming, service::service_fn};
-use hyper_util::rt::TokioIo;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpListener,
@@ -42,27 +40,22 @@ impl Seen {
     }
 }
 
-/// The server stops with the test's runtime.
+/// Dropping it stops the server.
 pub(crate) struct Fake {
     pub(crate) address: SocketAddr,
     log: Arc<Mutex<Vec<Seen>>>,
+    _server: Server,
 }
 
 impl Fake {
     pub(crate) async fn start(
         answer: impl Fn(&Seen) -> Response<Body> + Send + Sync + 'static,
     ) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap();
-        let (log, answer) = (Arc::default(), Arc::new(answer));
-        let fake = Self { address, log: Arc::clone(&log) };
-        tokio::spawn(async move {
-            loop {
-                let (connection, _) = listener.accept().await.unwrap();
-                tokio::spawn(serve(connection, log.clone(), answer.clone()));
-            }
-        });
-        fake
+        let (log, answer) = (Arc::<Mutex<_>>::default(), Arc::new(answer));
+        let seen = log.clone();
+        let serve = move |connection| serve(connection, seen.clone(), answer.clone());
+        let server = Server::start(serve).await.unwrap();
+        Self { address: server.address, log, _server: server }
     }
 
     pub(crate) fn port(&self) -> u16 {
@@ -106,7 +99,7 @@ pub(crate) async fn serve<C>(
 ) where
     C: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let service = service_fn(move |request: Request<Incoming>| {
+    server::http(connection, move |request: Request<Bytes>| {
         let header = |name: http::HeaderName| {
             let value = request.headers().get(name).map(|it| it.to_str().unwrap().to_owned());
             value.unwrap_or_default()
@@ -119,12 +112,9 @@ pub(crate) async fn serve<C>(
             headers: request.headers().clone(),
         };
         log.lock().unwrap().push(seen.clone());
-        let response = answer(&seen);
-        async move { Ok::<_, Infallible>(response) }
-    });
-    let http = hyper::server::conn::http1::Builder::new();
-    // A client that disconnects does not fail the test.
-    let _ = http.serve_connection(TokioIo::new(connection), service).await;
+        std::future::ready(Ok(answer(&seen)))
+    })
+    .await;
 }
 
 /// A listener that must receive no connection.

@@ -15,5 +15,4 @@ mod own;
 mod platforms;
 mod quirks;
 mod real;
-mod tags;
 mod tls;

@@ -6,7 +6,7 @@ use belay_testkit::{process::Run, registry};
 
 use crate::{
     fake::{access, bob, eve, platforms_of, settings},
-    tags::highest,
+    lists::highest,
 };
 
 struct World {
@@ -79,11 +79,15 @@ async fn an_index_is_found_as_an_index() {
 }
 
 /// This registry sends no `Link`, and the number of tags is a multiple of the page size.
+#[rstest::rstest]
+#[case::three(3)]
+#[case::exhaustive_twenty(20)]
 #[tokio::test]
-async fn twenty_thousand_tags_are_listed_with_a_password() {
+async fn thousands_of_tags_are_listed_with_a_password(#[case] thousands: usize) {
     let world = World::new().await;
-    let signatures = (0..5_000).map(|number| format!("sha256-{number:064x}.sig"));
-    let versions = (0..14_999).map(|number| format!("1.{}.{}", number / 100, number % 100));
+    let signatures = (0..thousands * 250).map(|number| format!("sha256-{number:064x}.sig"));
+    let versions =
+        (0..thousands * 750 - 1).map(|number| format!("1.{}.{}", number / 100, number % 100));
     // The highest version is on the last page.
     let tags = signatures.chain(versions).chain(["v2.0.0".to_owned()]);
     world.server.push_tags("acme/web", tags).await.unwrap();
@@ -92,7 +96,7 @@ async fn twenty_thousand_tags_are_listed_with_a_password() {
     let image = Image::parse(&format!("{}/acme/web", front.host())).unwrap();
     let list = async |pod: &[PullCredential]| highest(&client, &image, pod).await;
     assert_eq!(list(&[eve(), bob()]).await, "v2.0.0");
-    assert_eq!(front.pages(), 21);
+    assert_eq!(front.pages(), thousands + 1);
     assert!(list(&[eve()]).await.contains("401"));
     assert!(list(&[]).await.contains("401"));
     assert_eq!(highest(&world.client, &world.image("acme/nothing"), &[]).await, "missing");

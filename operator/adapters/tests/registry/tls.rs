@@ -3,9 +3,9 @@
 use std::sync::{Arc, Mutex};
 
 use belay_adapters::registry::{Image, Registry, Settings};
+use belay_testkit::server::Server;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
-use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
 use crate::fake::{DIGEST, Seen, found, serve, settings, word};
@@ -35,19 +35,20 @@ async fn a_private_authority_is_trusted_where_it_is_handed_in(
         .with_single_cert(vec![leaf.der().clone()], key)
         .unwrap();
     let acceptor = TlsAcceptor::from(Arc::new(config));
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let port = listener.local_addr().unwrap().port();
     let log: Arc<Mutex<Vec<Seen>>> = Arc::default();
     let seen = log.clone();
-    tokio::spawn(async move {
-        loop {
-            let (connection, _) = listener.accept().await.unwrap();
+    let server = Server::start(move |connection| {
+        let (handshake, seen) = (acceptor.accept(connection), seen.clone());
+        async move {
             // A client that does not trust the certificate aborts the handshake.
-            if let Ok(connection) = acceptor.accept(connection).await {
-                tokio::spawn(serve(connection, seen.clone(), Arc::new(|_: &Seen| found())));
+            if let Ok(connection) = handshake.await {
+                serve(connection, seen, Arc::new(|_: &Seen| found())).await;
             }
         }
-    });
+    })
+    .await
+    .unwrap();
+    let port = server.address.port();
     let image = Image::parse(&format!("registry.test:{port}/acme/web:v1")).unwrap();
     let named = [format!("registry.test:{port}")];
     let settings = settings(&named.each_ref().map(String::as_str));

@@ -1,23 +1,15 @@
 //! A registry that has every image, and answers as a test says.
 
-use std::{
-    net::Ipv4Addr,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::{Context as _, Result};
+use belay_testkit::server::{self, Server};
 use data_encoding::HEXLOWER;
+use http::{Request, Response, header::AUTHORIZATION};
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
-use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _},
-    net::{TcpListener, TcpStream},
-    task::JoinHandle,
-};
 
 const INDEX: &str = "application/vnd.oci.image.index.v1+json";
-/// Larger than any request head that the operator sends.
-const MAX_HEAD_BYTES: usize = 64 << 10;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Asked {
@@ -54,36 +46,28 @@ type Script = dyn Fn(&Asked) -> Reply + Send + Sync;
 
 /// It stops when it is dropped.
 pub(crate) struct ScriptedRegistry {
-    port: u16,
+    server: Server,
     log: Arc<Mutex<Vec<Asked>>>,
-    accepting: JoinHandle<()>,
 }
 
 impl ScriptedRegistry {
     pub(crate) async fn start(
         script: impl Fn(&Asked) -> Reply + Send + Sync + 'static,
     ) -> Result<Self> {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.context("listen")?;
-        let port = listener.local_addr()?.port();
-        let log: Arc<Mutex<Vec<Asked>>> = Arc::default();
-        let (script, kept): (Arc<Script>, _) = (Arc::new(script), log.clone());
-        let accepting = tokio::spawn(async move {
-            // Aborted with the registry, together with its connections.
-            let mut serving = tokio::task::JoinSet::new();
-            while let Ok((stream, _)) = listener.accept().await {
-                let (script, log) = (script.clone(), kept.clone());
-                serving.spawn(async move {
-                    // An error means that the client disconnected.
-                    let _ = serve(stream, &*script, &log).await;
-                });
-            }
+        let (script, log) = (Arc::new(script), Arc::<Mutex<_>>::default());
+        let kept = log.clone();
+        let server = Server::start(move |stream| {
+            let (script, log) = (script.clone(), kept.clone());
+            server::http(stream, move |request| {
+                std::future::ready(answer(&request, &*script, &log).map_err(Into::into))
+            })
         });
-        Ok(Self { port, log, accepting })
+        Ok(Self { server: server.await.context("listen")?, log })
     }
 
     /// `HOST:PORT`, as in image references.
     pub(crate) fn host(&self) -> String {
-        format!("127.0.0.1:{}", self.port)
+        self.server.address.to_string()
     }
 
     pub(crate) fn image(&self, tag: &str) -> String {
@@ -103,31 +87,16 @@ impl ScriptedRegistry {
     }
 }
 
-impl Drop for ScriptedRegistry {
-    fn drop(&mut self) {
-        self.accepting.abort();
-    }
-}
-
-async fn serve(mut stream: TcpStream, script: &Script, log: &Mutex<Vec<Asked>>) -> Result<()> {
-    let mut head = Vec::new();
-    while !head.windows(4).any(|end| end == b"\r\n\r\n") {
-        if stream.read_buf(&mut head).await? == 0 || head.len() > MAX_HEAD_BYTES {
-            return Ok(());
-        }
-    }
-    let head = String::from_utf8_lossy(&head);
-    let mut lines = head.lines();
-    let mut words = lines.next().unwrap_or_default().split(' ');
-    let (method, path) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
-    let authorization = lines
-        .filter_map(|line| line.split_once(": "))
-        .find(|(name, _)| name.eq_ignore_ascii_case("authorization"))
-        .map(|(_, value)| value.to_owned());
+fn answer<B>(
+    request: &Request<B>,
+    script: &Script,
+    log: &Mutex<Vec<Asked>>,
+) -> http::Result<Response<String>> {
+    let authorization = request.headers().get(AUTHORIZATION).and_then(|value| value.to_str().ok());
     let asked = Asked {
-        method: method.to_owned(),
-        path: path.to_owned(),
-        authorization: authorization.unwrap_or_default(),
+        method: request.method().to_string(),
+        path: request.uri().to_string(),
+        authorization: authorization.unwrap_or_default().to_owned(),
     };
     log.lock().unwrap_or_else(PoisonError::into_inner).push(asked.clone());
     let (status, headers, body) = match script(&asked) {
@@ -143,18 +112,9 @@ async fn serve(mut stream: TcpStream, script: &Script, log: &Mutex<Vec<Asked>>) 
             ("200 OK", headers, body)
         }
     };
-    let mut answer = format!("HTTP/1.1 {status}\r\nContent-Length: {}\r\n", body.len());
-    for header in headers {
-        answer.push_str(&header);
-        answer.push_str("\r\n");
-    }
-    answer.push_str("Connection: close\r\n\r\n");
-    if method != "HEAD" {
-        answer.push_str(&body);
-    }
-    stream.write_all(answer.as_bytes()).await?;
-    stream.shutdown().await?;
-    Ok(())
+    let headers = headers.iter().filter_map(|header| header.split_once(": "));
+    let response = Response::builder().status(&status[..3]);
+    headers.fold(response, |response, (name, value)| response.header(name, value)).body(body)
 }
 
 fn index(os: &str, architecture: &str) -> String {

@@ -4,10 +4,7 @@
 //! address, because addresses end up in objects that outlive a process, such as an image's
 //! registry. Each connection belongs to the process that was current when it was opened.
 
-use std::{
-    net::{Ipv4Addr, SocketAddr},
-    pin::pin,
-};
+use std::pin::pin;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
@@ -16,17 +13,14 @@ use http::{
     header::{CONNECTION, HOST, TE, TRAILER, TRANSFER_ENCODING, UPGRADE},
     uri::{Authority, Scheme},
 };
-use http_body_util::BodyExt as _;
-use hyper::{body::Incoming, server::conn::http1, service::service_fn};
-use hyper_util::rt::TokioIo;
-use tokio::{
-    net::{TcpListener, TcpStream},
-    task::JoinSet,
-};
+use tokio::net::TcpStream;
 use tower::{BoxError, Layer as _, Service as _};
 
 use super::{FaultBody, FaultPlan, Faulty, ReqwestService};
-use crate::TestbedError;
+use crate::{
+    TestbedError,
+    server::{self, Server},
+};
 
 /// Hop-by-hop headers.
 const HOP_BY_HOP: [HeaderName; 6] =
@@ -37,7 +31,7 @@ const HOP_BY_HOP: [HeaderName; 6] =
 #[derive(Debug)]
 pub struct Relay {
     host: String,
-    _accepting: JoinSet<()>,
+    _server: Server,
 }
 
 impl Relay {
@@ -60,12 +54,14 @@ impl Relay {
             .no_proxy()
             .build()
             .map_err(|error| failed(Box::new(error)))?;
-        let listener =
-            TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(TestbedError::NoPort)?;
-        let address: SocketAddr = listener.local_addr().map_err(TestbedError::NoPort)?;
-        let mut accepting = JoinSet::new();
-        accepting.spawn(accept(listener, plan.clone(), ReqwestService(http), upstream));
-        Ok(Self { host: address.to_string(), _accepting: accepting })
+        let (plan, service) = (plan.clone(), ReqwestService(http));
+        let server = Server::start(move |stream| {
+            let (faulty, plan) = (plan.http().layer(service.clone()), plan.clone());
+            connection(stream, faulty, upstream.clone(), async move { plan.crashed().await })
+        })
+        .await
+        .map_err(TestbedError::NoPort)?;
+        Ok(Self { host: server.address.to_string(), _server: server })
     }
 
     /// The relay's `HOST:PORT`.
@@ -76,29 +72,6 @@ impl Relay {
     /// The relay's URL, without a path.
     pub fn url(&self) -> String {
         format!("http://{}", self.host)
-    }
-}
-
-async fn accept(
-    listener: TcpListener,
-    plan: FaultPlan,
-    service: ReqwestService,
-    upstream: Authority,
-) {
-    let mut connections = JoinSet::new();
-    loop {
-        let Ok((stream, _)) = listener.accept().await else {
-            // Perhaps out of file descriptors. Wait for some connections to close.
-            crate::wait::pause().await;
-            continue;
-        };
-        while connections.try_join_next().is_some() {}
-        // Avoid Nagle's delay on small responses.
-        let _ = stream.set_nodelay(true);
-        let faulty = plan.http().layer(service.clone());
-        let plan = plan.clone();
-        let ended = async move { plan.crashed().await };
-        connections.spawn(connection(stream, faulty, upstream.clone(), ended));
     }
 }
 
@@ -114,22 +87,19 @@ async fn connection(
     if ended.as_mut().now_or_never().is_some() {
         return;
     }
-    let service = service_fn(move |request| pass(request, faulty.clone(), upstream.clone()));
-    let serve = http1::Builder::new().serve_connection(TokioIo::new(stream), service);
+    let answer = move |request| pass(request, faulty.clone(), upstream.clone());
     tokio::select! {
         () = ended => {}
-        // An error means that the client or the upstream server disconnected.
-        _ = serve => {}
+        () = server::http(stream, answer) => {}
     }
 }
 
 async fn pass(
-    request: Request<Incoming>,
+    request: Request<Bytes>,
     mut faulty: Faulty<ReqwestService>,
     upstream: Authority,
 ) -> Result<Response<FaultBody<reqwest::Body>>, BoxError> {
     let (mut head, body) = request.into_parts();
-    let body: Bytes = body.collect().await?.to_bytes();
     let mut uri = head.uri.into_parts();
     uri.scheme = Some(Scheme::HTTP);
     uri.authority = Some(upstream);

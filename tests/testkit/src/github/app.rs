@@ -4,7 +4,6 @@ use std::fmt;
 
 use jiff::Timestamp;
 use rcgen::{KeyPair, PKCS_RSA_SHA256, RsaKeySize};
-use serde::{Serialize, Serializer};
 
 use super::{auth::Grants, error::GitHubError};
 
@@ -32,7 +31,7 @@ pub(crate) struct Installation {
 }
 
 /// An App's IDs and private key, as its owner has them. The server keeps only the public key.
-#[derive(Clone, Serialize)]
+#[derive(Clone)]
 pub struct AppCredentials {
     /// The App's id, the issuer of its JWTs.
     pub id: u64,
@@ -63,12 +62,6 @@ impl PrivateKey {
 impl fmt::Debug for PrivateKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("PrivateKey(..)")
-    }
-}
-
-impl Serialize for PrivateKey {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&self.0)
     }
 }
 

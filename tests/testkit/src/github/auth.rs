@@ -13,8 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::{error::GitHubError, jwt, state::State};
 
 /// Who sent a request, without the secret.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[serde(tag = "kind", rename_all = "kebab-case")]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Credential {
     /// No `authorization` header.
     Anonymous,
@@ -75,14 +74,11 @@ pub enum Level {
 }
 
 /// The permissions of a token or installation, under GitHub's names: `metadata`, `contents`, `deployments` …
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Rights {
     /// `OWNER/NAME` of each repository. `None` means all, within the account if there is one.
-    #[serde(default)]
     pub repositories: Option<Vec<String>>,
     /// Permission names and levels.
-    #[serde(default)]
     pub permissions: BTreeMap<String, Level>,
 }
 

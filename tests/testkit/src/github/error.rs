@@ -8,14 +8,8 @@ use thiserror::Error;
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum GitHubError {
-    #[error("could not listen on 127.0.0.1:{port}")]
-    Listen {
-        /// The port that was asked for, 0 for any.
-        port: u16,
-        source: io::Error,
-    },
-    #[error("could not start the thread of the scripted GitHub")]
-    Thread(#[source] io::Error),
+    #[error("could not start the scripted GitHub")]
+    Start(#[source] io::Error),
     #[error("could not generate the key pair of the App {slug}")]
     Key { slug: String, source: rcgen::Error },
     #[error("could not draw random bytes")]
@@ -27,12 +21,9 @@ pub enum GitHubError {
     /// A value that GitHub could not have.
     #[error("{what} cannot be {value:?}: {why}")]
     Invalid { what: &'static str, value: String, why: &'static str },
-    /// A webhook or a change could not be sent.
+    /// A webhook could not be sent.
     #[error("could not send {what} to {url}")]
     Send { what: String, url: String, source: reqwest::Error },
-    /// The control endpoint refused a change.
-    #[error("the scripted GitHub refused {what} ({status}): {why}")]
-    Refused { what: String, status: u16, why: String },
 }
 
 impl GitHubError {

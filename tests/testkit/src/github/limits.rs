@@ -8,7 +8,6 @@ use std::{collections::BTreeMap, time::Duration};
 
 use http::{HeaderMap, HeaderValue, StatusCode};
 use jiff::Timestamp;
-use serde::{Deserialize, Serialize};
 
 use super::auth::Credential;
 
@@ -16,8 +15,7 @@ use super::auth::Credential;
 pub const WINDOW: Duration = Duration::from_hours(1);
 
 /// Requests an hour, as github.com grants them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LimitSettings {
     /// Whether limits are on. Off is the default of GitHub Enterprise Server: nothing is refused,
     /// no `x-ratelimit-*` header is sent and `/rate_limit` answers 404.

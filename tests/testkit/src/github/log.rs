@@ -4,7 +4,6 @@ use std::collections::VecDeque;
 
 use http::StatusCode;
 use jiff::Timestamp;
-use serde::Serialize;
 
 use super::{auth::Credential, routes::Route};
 
@@ -13,7 +12,7 @@ const KEPT: usize = 50_000;
 
 /// One request and its answer. It never holds a secret: `authorization` is reduced to the kind and
 /// the label of the credential.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone)]
 pub struct Request {
     /// Counts from 0 and never repeats.
     pub number: u64,

@@ -22,10 +22,8 @@ mod account;
 mod answer;
 mod app;
 mod auth;
-mod change;
 mod clock;
 pub mod command;
-mod control;
 mod credentials;
 mod deployment;
 mod error;
@@ -43,14 +41,17 @@ mod settings;
 mod state;
 mod webhook;
 
-use std::time::Duration;
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use jiff::Timestamp;
 
+use self::state::State;
 pub use self::{
     app::{AppCredentials, PrivateKey},
     auth::{Credential, Level, Rights},
-    change::Change,
     clock::Clock,
     credentials::INSTALLATION_TOKEN_LIFE,
     deployment::DeploymentState,
@@ -63,42 +64,43 @@ pub use self::{
     script::{Matching, Reply, Times},
     webhook::{Event, ReleaseAction, Signature, Webhook},
 };
-use self::{server::Server, state::State};
+use crate::server::Server;
 
 /// A running scripted GitHub. Dropping it stops it.
 #[derive(Debug)]
 pub struct GitHub {
-    server: Server,
+    _server: Server,
+    state: Arc<Mutex<State>>,
+    origin: String,
     enterprise: String,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Builder {
-    port: u16,
     clock: Clock,
 }
 
 impl Builder {
     #[must_use]
-    pub fn port(self, port: u16) -> Self {
-        Self { port, ..self }
-    }
-
-    #[must_use]
-    pub fn clock(self, clock: Clock) -> Self {
-        Self { clock, ..self }
+    pub fn clock(mut self, clock: Clock) -> Self {
+        self.clock = clock;
+        self
     }
 
     /// Starts the server, which is ready when this returns.
     pub fn start(self) -> Result<GitHub, GitHubError> {
-        let server = Server::start(self.port, State::new(self.clock)?)?;
-        let enterprise = exchange::base(&server.shared.origin, true);
-        Ok(GitHub { server, enterprise })
+        let state = Arc::new(Mutex::new(State::new(self.clock)?));
+        let served = state.clone();
+        let server =
+            Server::on_thread("github", move |stream| server::serve(stream, served.clone()))
+                .map_err(GitHubError::Start)?;
+        let origin = format!("http://{}", server.address);
+        Ok(GitHub { _server: server, state, enterprise: exchange::base(&origin, true), origin })
     }
 }
 
 impl GitHub {
-    /// Starts it on a free port with the machine's clock.
+    /// Starts it with the machine's clock.
     ///
     /// Async like the other servers' `start`; [`Builder::start`] needs no runtime.
     pub async fn start() -> Result<Self, GitHubError> {
@@ -111,7 +113,7 @@ impl GitHub {
 
     /// The base of the API as on github.com, `http://127.0.0.1:PORT`.
     pub fn base_url(&self) -> &str {
-        &self.server.shared.origin
+        &self.origin
     }
 
     /// The base of the same API as on GitHub Enterprise Server, `http://127.0.0.1:PORT/api/v3`.
@@ -119,13 +121,8 @@ impl GitHub {
         &self.enterprise
     }
 
-    /// Applies a change as the control endpoint does, and returns its response.
-    pub fn apply(&self, change: Change) -> Result<serde_json::Value, GitHubError> {
-        change.apply(&mut self.state())
-    }
-
     fn state(&self) -> std::sync::MutexGuard<'_, State> {
-        self.server.shared.state()
+        server::lock(&self.state)
     }
 }
 
@@ -315,7 +312,7 @@ impl GitHub {
 
     /// Builds a webhook, signed as GitHub does.
     pub fn webhook(&self, event: &Event) -> Result<Webhook, GitHubError> {
-        Webhook::of(&self.state(), &self.server.shared.origin, event)
+        Webhook::of(&self.state(), &self.origin, event)
     }
 
     /// Builds a webhook and sends it; returns the status it was answered with.

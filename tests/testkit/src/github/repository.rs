@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use super::{auth::hex, deployment::Deployment};
@@ -12,8 +11,7 @@ use super::{auth::hex, deployment::Deployment};
 pub const DEFAULT_BRANCH: &str = "main";
 
 /// Whether a release becomes the one `releases/latest` answers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, clap::ValueEnum)]
-#[serde(rename_all = "lowercase")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum MakeLatest {
     /// It does, whatever its version: GitHub's default.
     #[default]
@@ -25,30 +23,22 @@ pub enum MakeLatest {
 }
 
 /// A release to be published. Everything but the tag has GitHub's defaults.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewRelease {
     pub tag: String,
     /// The title; the tag where none is given.
-    #[serde(default)]
     pub name: Option<String>,
-    #[serde(default)]
     pub notes: String,
     /// Visible only with push access.
-    #[serde(default)]
     pub draft: bool,
     /// Never the latest.
-    #[serde(default)]
     pub prerelease: bool,
     /// Whether it becomes the latest.
-    #[serde(default)]
     pub make_latest: MakeLatest,
     /// The date of the *commit* that the tag points to, which is what GitHub sorts by; now where
     /// none is given.
-    #[serde(default)]
     pub created_at: Option<Timestamp>,
     /// Names of assets; each has a size that follows from its name.
-    #[serde(default)]
     pub assets: Vec<String>,
 }
 
@@ -102,8 +92,7 @@ impl NewRelease {
 }
 
 /// Changes to a release. `None` leaves a field unchanged.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ReleaseEdit {
     pub tag: Option<String>,
     pub name: Option<String>,
@@ -144,8 +133,7 @@ pub(crate) struct Asset {
 }
 
 /// A branch's state relative to the default branch, for a deployment's `auto_merge`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, clap::ValueEnum)]
-#[serde(rename_all = "lowercase")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Base {
     /// Nothing to merge.
     #[default]
@@ -163,8 +151,7 @@ pub(crate) struct Branch {
 }
 
 /// The state of one commit status.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
-#[serde(rename_all = "lowercase")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CommitState {
     Success,
     Pending,

@@ -3,13 +3,11 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use serde::{Deserialize, Serialize};
 
 use super::auth::Credential;
 
 /// Selects the requests that a script answers. `None` matches everything.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Matching {
     /// The method, in capitals.
     pub method: Option<String>,
@@ -58,8 +56,7 @@ impl Matching {
 }
 
 /// For how long a script answers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Times {
     /// For this many matching requests.
     Next(u32),
@@ -70,16 +67,13 @@ pub enum Times {
 }
 
 /// What a script answers.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reply {
     /// Exactly this.
     Answer {
         status: u16,
         /// Names and values; they replace those the server would send.
-        #[serde(default)]
         headers: Vec<(String, String)>,
-        #[serde(default)]
         body: String,
     },
     /// The secondary limit, in GitHub's words.
@@ -87,7 +81,6 @@ pub enum Reply {
         /// 403 or 429.
         status: u16,
         /// `Retry-After` in seconds; GitHub does not always send one.
-        #[serde(default)]
         retry_after: Option<u64>,
     },
     /// A bare 403 of an organisation that demands single sign-on.

@@ -113,10 +113,6 @@ impl State {
 
     // Repositories
 
-    pub(crate) fn repositories(&self) -> impl Iterator<Item = &Repository> {
-        self.repositories.values()
-    }
-
     pub(crate) fn repository(&self, id: u64) -> Option<&Repository> {
         self.repositories.get(&id)
     }

@@ -5,7 +5,6 @@ use std::fmt;
 use aws_lc_rs::hmac;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue};
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{
@@ -18,8 +17,7 @@ use super::{
 };
 
 /// What has happened to a release.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
-#[serde(rename_all = "lowercase")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReleaseAction {
     /// Saved as a draft, or published without one.
     Created,
@@ -63,8 +61,7 @@ impl ReleaseAction {
 }
 
 /// The event that a webhook reports.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     /// The webhook was set up.
     Ping {
@@ -106,8 +103,7 @@ impl Event {
 }
 
 /// How a webhook is signed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, clap::ValueEnum)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Signature {
     /// As GitHub does.
     #[default]

@@ -13,16 +13,15 @@ use bytes::Bytes;
 use data_encoding::BASE64;
 use http::{HeaderValue, Request, Response, StatusCode, header};
 use http_body_util::Full;
-use hyper::{body::Incoming, server::conn::http1, service::service_fn};
-use hyper_util::rt::TokioIo;
-use tokio::{net::TcpListener, task::JoinSet};
+
+use crate::server::{self, Server};
 
 /// A running proxy. Dropping it stops it.
 #[derive(Debug)]
 pub struct Front {
     host: String,
     state: Arc<State>,
-    _task: JoinSet<()>,
+    _server: Server,
 }
 
 #[derive(Debug)]
@@ -40,25 +39,19 @@ impl Front {
         repository_url: String,
         login: Option<(&str, &str)>,
     ) -> io::Result<Self> {
-        let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let host = listener.local_addr()?.to_string();
         let authorization = login.map(|(user, password)| {
             format!("Basic {}", BASE64.encode(format!("{user}:{password}").as_bytes()))
         });
         let (http, pages) = (reqwest::Client::new(), AtomicUsize::new(0));
         let next_page = Mutex::default();
         let state = Arc::new(State { repository_url, authorization, http, pages, next_page });
-        let (shared, mut task) = (state.clone(), JoinSet::new());
-        task.spawn(async move {
-            let mut connections = JoinSet::new();
-            while let Ok((connection, _)) = listener.accept().await {
-                let state = shared.clone();
-                let service = service_fn(move |request| state.clone().forward(request));
-                let connection = TokioIo::new(connection);
-                connections.spawn(http1::Builder::new().serve_connection(connection, service));
-            }
-        });
-        Ok(Self { host, state, _task: task })
+        let shared = state.clone();
+        let server = Server::start(move |stream| {
+            let state = shared.clone();
+            server::http(stream, move |request| state.clone().forward(request))
+        })
+        .await?;
+        Ok(Self { host: server.address.to_string(), state, _server: server })
     }
 
     /// `HOST:PORT`, the first part of an image reference.
@@ -90,8 +83,8 @@ impl State {
 
     async fn forward(
         self: Arc<Self>,
-        request: Request<Incoming>,
-    ) -> reqwest::Result<Response<Full<Bytes>>> {
+        request: Request<Bytes>,
+    ) -> Result<Response<Full<Bytes>>, tower::BoxError> {
         let mut response = Response::new(Full::default());
         let shown = request.headers().get(header::AUTHORIZATION);
         if self.authorization.as_ref().is_some_and(|own| shown.is_none_or(|shown| shown != own)) {

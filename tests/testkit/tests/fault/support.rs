@@ -7,15 +7,14 @@ use std::{
 
 use belay_testkit::{
     fault::{CallId, Calls, FaultPlan, Faulty, PatchKind, Verb},
+    server,
     wait::{self, SOON},
 };
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Full};
-use hyper::{body::Incoming, service::service_fn};
-use hyper_util::rt::TokioIo;
-use tokio::{net::TcpListener, sync::watch, task::JoinSet};
+use tokio::sync::watch;
 use tower::{Layer as _, Service as _};
 
 pub(crate) const OBJECT: &str =
@@ -26,33 +25,23 @@ pub(crate) struct Server {
     pub(crate) url: String,
     arrived: Arc<Mutex<Vec<String>>>,
     gate: watch::Sender<bool>,
-    _tasks: JoinSet<()>,
+    _running: server::Server,
 }
 
 impl Server {
     /// Answers every request with [`OBJECT`] once the request has arrived whole; a watch with one
     /// event, after which it stays open.
     pub(crate) async fn start() -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = format!("http://{}", listener.local_addr().unwrap());
         let arrived = Arc::new(Mutex::new(Vec::new()));
         let gate = watch::Sender::new(true);
-        let mut tasks = JoinSet::new();
         let (seen, open) = (arrived.clone(), gate.subscribe());
-        tasks.spawn(async move {
-            let mut connections = JoinSet::new();
-            while let Ok((stream, _)) = listener.accept().await {
-                let (seen, open) = (seen.clone(), open.clone());
-                let service = service_fn(move |request| serve(request, seen.clone(), open.clone()));
-                connections.spawn(async move {
-                    // A client that goes away ends its connection with an error.
-                    let _ = hyper::server::conn::http1::Builder::new()
-                        .serve_connection(TokioIo::new(stream), service)
-                        .await;
-                });
-            }
-        });
-        Self { url, arrived, gate, _tasks: tasks }
+        let running = server::Server::start(move |stream| {
+            let (seen, open) = (seen.clone(), open.clone());
+            server::http(stream, move |request| serve(request, seen.clone(), open.clone()))
+        })
+        .await
+        .unwrap();
+        Self { url: format!("http://{}", running.address), arrived, gate, _running: running }
     }
 
     /// The committed requests, in order: method, path, query and credential.
@@ -88,16 +77,15 @@ impl Server {
 type Reply = http_body_util::combinators::UnsyncBoxBody<Bytes, Infallible>;
 
 async fn serve(
-    request: Request<Incoming>,
+    request: Request<Bytes>,
     seen: Arc<Mutex<Vec<String>>>,
     mut open: watch::Receiver<bool>,
-) -> Result<Response<Reply>, hyper::Error> {
+) -> Result<Response<Reply>, tower::BoxError> {
     let mut line = format!("{} {}", request.method(), request.uri());
     if let Some(proof) = request.headers().get("authorization") {
         line = format!("{line} authorization: {}", proof.to_str().unwrap());
     }
     let watched = line.contains("watch=true");
-    request.into_body().collect().await?;
     seen.lock().unwrap().push(line);
     // The server of this gate outlives its connections.
     let _ = open.wait_for(|open| *open).await;

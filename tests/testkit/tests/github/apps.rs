@@ -224,7 +224,7 @@ async fn the_log_names_credentials_and_never_shows_them() {
     assert_eq!(kinds, ["app belay", first.as_str(), "token ci", "rejected bearer"]);
     let headers = log.requests().iter().map(|it| it.header("authorization").unwrap());
     assert_eq!(headers.collect::<Vec<_>>(), kinds);
-    let text = format!("{}{log:?}", serde_json::to_string(log.requests()).unwrap());
+    let text = format!("{log:?}");
     for secret in [installation.as_str(), &personal, "nonsense", "eyJ"] {
         assert!(!text.contains(secret), "{secret}");
     }

@@ -3,7 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a helper of a test fails as the test does")]
 
 mod apps;
-mod control;
+mod command;
 mod deployments;
 mod limits;
 mod releases;

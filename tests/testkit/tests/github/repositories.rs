@@ -1,6 +1,6 @@
 //! Repository visibility and renames, and starting and stopping the server.
 
-use belay_testkit::github::{GitHub, GitHubError, Level, NewRelease, Rights};
+use belay_testkit::github::{GitHub, Level, NewRelease, Rights};
 use rstest::rstest;
 
 use crate::support::{Answer, client, send};
@@ -182,18 +182,12 @@ fn one_server_serves_several_runtimes_and_code_without_one() {
 }
 
 #[tokio::test]
-async fn a_server_that_is_dropped_is_gone_and_its_port_is_free() {
-    // Below the range from which the other tests' servers get their ports.
-    let port = 20_000 + u16::try_from(std::process::id() % 10_000).unwrap();
-    let github = GitHub::builder().port(port).start().unwrap();
+async fn a_server_that_is_dropped_is_gone() {
+    let github = GitHub::start().await.unwrap();
     let url = github.base_url().to_owned();
     // This connection is kept open by its client.
     let kept = client();
     assert_eq!(kept.get(format!("{url}/repos/a/b")).send().await.unwrap().status(), 404);
-    let taken = GitHub::builder().port(port).start().unwrap_err();
-    assert!(matches!(taken, GitHubError::Listen { port: it, .. } if it == port), "{taken}");
     drop(github);
     kept.get(&url).send().await.unwrap_err();
-    assert!(client().get(&url).send().await.unwrap_err().is_connect());
-    GitHub::builder().port(port).start().unwrap();
 }

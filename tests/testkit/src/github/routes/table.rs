@@ -1,11 +1,9 @@
 //! The table of routes.
 
 use percent_encoding::percent_decode_str;
-use serde::Serialize;
 
 /// What a request asks for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Route {
     RateLimit,
     App,
