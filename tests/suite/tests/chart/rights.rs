@@ -121,7 +121,8 @@ fn rights(tables: &[&'static str]) -> Result<BTreeSet<Right>> {
 struct Installed {
     cluster: &'static Cluster,
     namespace: String,
-    access: Access,
+    /// One client for all questions: a TLS handshake costs far more than an answer.
+    reviews: Api<SelfSubjectAccessReview>,
 }
 
 impl Installed {
@@ -129,8 +130,12 @@ impl Installed {
         let cluster = bed::cluster().await?;
         let namespace = cluster.namespace("rights").await?;
         install(cluster, &namespace, &values, None).await?.ok()?;
-        let access = cluster.token_of(&namespace, OPERATOR).await?;
-        let installed = Self { cluster, namespace, access };
+        Self::at(cluster, namespace).await
+    }
+
+    async fn at(cluster: &'static Cluster, namespace: String) -> Result<Self> {
+        let reviews = Api::all(cluster.client(&cluster.token_of(&namespace, OPERATOR).await?)?);
+        let installed = Self { cluster, namespace, reviews };
         // The authorizer learns of new bindings through a watch.
         let own = installed.namespace.clone();
         installed.wait_for(&own, "patch", "deployments.apps").await?;
@@ -171,8 +176,7 @@ impl Installed {
             },
             status: None,
         };
-        let reviews: Api<SelfSubjectAccessReview> = Api::all(self.cluster.client(&self.access)?);
-        let answer = reviews.create(&PostParams::default(), &review).await?;
+        let answer = self.reviews.create(&PostParams::default(), &review).await?;
         let status = answer.status.context("an answer without a status")?;
         ensure!(status.evaluation_error.is_none(), "{:?}", status.evaluation_error);
         Ok(status.allowed)
@@ -336,9 +340,7 @@ async fn an_owner_of_one_namespace_can_install_with_scope_namespace() -> Result<
         .await?;
     let values = json!({ "scope": "namespace", "rbac": { "clusterWide": false } });
     install(cluster, &namespace, &values, Some(&owner)).await?.ok()?;
-    let access = cluster.token_of(&namespace, OPERATOR).await?;
-    let installed = Installed { cluster, namespace: namespace.clone(), access };
-    installed.wait_for(&namespace, "patch", "deployments.apps").await?;
+    let installed = Installed::at(cluster, namespace.clone()).await?;
     installed.expect(&namespace, &[FOLLOWED, OWN_LEASE, PULL_SECRETS]).await?;
     installed.expect("default", &[]).await?;
     installed.expect("", &[]).await

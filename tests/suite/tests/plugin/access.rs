@@ -7,13 +7,7 @@ use std::{
 
 use anyhow::{Context as _, Result, bail};
 use belay_suite::helms::account;
-use belay_testkit::{
-    Cluster,
-    cluster::{
-        Options,
-        identity::{Access, Credential},
-    },
-};
+use belay_testkit::cluster::identity::{Access, Credential};
 use kubectl_release::Exit;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
@@ -63,9 +57,9 @@ async fn a_target_that_may_not_be_read_is_refused_as_kubectl_does() -> Result<()
 
 #[tokio::test]
 async fn without_the_crds_belay_is_not_installed() -> Result<()> {
-    let cluster = Cluster::start(Options::server_alone()).await?;
+    let cluster = crate::helms::bare_cluster().await?;
     let namespace = cluster.namespace("bare").await?;
-    let shell = Shell::admin(&cluster, &namespace)?;
+    let shell = Shell::admin(cluster, &namespace)?;
     for words in ["status", "status web", "status -A", "history web", "status web -w"] {
         let ran = shell.run(words).await?;
         assert_eq!((ran.exit, ran.stdout.as_str()), (Exit::Error, ""), "{words}: {ran:?}");

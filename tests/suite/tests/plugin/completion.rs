@@ -5,7 +5,6 @@ use std::os::unix::fs::symlink;
 use anyhow::{Result, ensure};
 use belay_components::Binary;
 use belay_testkit::wait;
-use rstest::rstest;
 
 use crate::{
     run::{Shell, program},
@@ -13,26 +12,28 @@ use crate::{
     status::healthy,
 };
 
-#[rstest]
-#[case::verbs(&["st"], "status\t")]
-#[case::targets(&["status", "w"], "web\tghcr.io/acme/web:1.9.2")]
-#[case::targets_after_flags(&["--color", "never", "rollback", ""], "web\t")]
-#[case::tags(&["hold", "web", "1.9"], "1.9.1\tweb:1.9.1, ")]
-#[case::contexts(&["status", "--context", ""], "testbed")]
-#[case::clusters(&["status", "--cluster", ""], "testbed")]
-#[case::users(&["status", "--user", ""], "testbed")]
-#[case::namespaces(&["status", "-n", "offers-"], "offers-")]
-#[case::managers(&["owners", "web", "--path", "image", "--expect", "hel"], "helm")]
-#[case::blocked_tags(&["resume", "web", "--allow", "1.9"], "1.9.1\t")]
-#[case::flags(&["status", "--exi"], "--exit-code")]
-#[case::values(&["status", "--until", ""], "rolled-out")]
 #[tokio::test]
-async fn the_shim_offers_what_fits(#[case] words: &[&str], #[case] expected: &str) -> Result<()> {
+async fn the_shim_offers_what_fits() -> Result<()> {
     let scene = Scene::new("offers").await?;
     healthy(&scene).await?;
-    let all: Vec<&str> = ["__complete"].iter().chain(words).copied().collect();
-    let answer = offers(&scene.shell()?, &all, expected).await?;
-    ensure!(answer.ends_with(":4\n"), "{answer}");
+    let rows: [(&[&str], &str); 12] = [
+        (&["st"], "status\t"),
+        (&["status", "w"], "web\tghcr.io/acme/web:1.9.2"),
+        (&["--color", "never", "rollback", ""], "web\t"),
+        (&["hold", "web", "1.9"], "1.9.1\tweb:1.9.1, "),
+        (&["status", "--context", ""], "testbed"),
+        (&["status", "--cluster", ""], "testbed"),
+        (&["status", "--user", ""], "testbed"),
+        (&["status", "-n", "offers-"], "offers-"),
+        (&["owners", "web", "--path", "image", "--expect", "hel"], "helm"),
+        (&["resume", "web", "--allow", "1.9"], "1.9.1\t"),
+        (&["status", "--exi"], "--exit-code"),
+        (&["status", "--until", ""], "rolled-out"),
+    ];
+    for (words, expected) in rows {
+        let answer = offers(&scene.shell()?, &[&["__complete"], words].concat(), expected).await?;
+        ensure!(answer.ends_with(":4\n"), "{words:?}: {answer}");
+    }
     Ok(())
 }
 

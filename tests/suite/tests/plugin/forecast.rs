@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
 use belay_suite::helms::{self, Major, suite};
-use belay_testkit::{Cluster, cluster::Options};
+use belay_testkit::Cluster;
 use kubectl_release::Exit;
 use serde_json::{Value, json};
 
@@ -54,13 +54,13 @@ const CHANGES: [(&str, &str, &str, &str); 7] = [
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_belay_in_the_cluster_helm_does_what_was_forecast() -> Result<()> {
-    let cluster = Cluster::start(Options::server_alone()).await?;
+    let cluster = crate::helms::bare_cluster().await?;
     let crd = serde_yaml::from_str(include_str!("../../matrix/scaledobjects.yaml"))?;
     cluster.apply_crds(&[crd]).await?;
     tokio::try_join!(
-        compare(&cluster, Major::Three, Major::Three),
-        compare(&cluster, Major::Three, Major::Four),
-        compare(&cluster, Major::Four, Major::Four),
+        compare(cluster, Major::Three, Major::Three),
+        compare(cluster, Major::Three, Major::Four),
+        compare(cluster, Major::Four, Major::Four),
     )?;
     Ok(())
 }

@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result};
 use belay_api::{AnnotationPrefix, ReleaseTarget, crd, target::TargetFields};
 use belay_ownership::{FieldPath, Ownership};
 use belay_suite::helms::{self, Major, OPERATOR, WEB};
-use belay_testkit::{Cluster, tool::Finished};
+use belay_testkit::{Cluster, cluster::Options, tool::Finished};
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::{
     Api, ResourceExt as _,
@@ -27,6 +27,12 @@ pub(crate) async fn cluster() -> Result<&'static Cluster> {
         })
         .await?;
     Ok(cluster)
+}
+
+/// A second API server, without Belay's CRDs.
+pub(crate) async fn bare_cluster() -> Result<&'static Cluster> {
+    static BARE: OnceCell<Cluster> = OnceCell::const_new();
+    Ok(BARE.get_or_try_init(|| Cluster::start(Options::server_alone())).await?)
 }
 
 /// A namespace in which Helm installs the chart `matrix` as `web`.

@@ -3,7 +3,6 @@
 use anyhow::{Result, ensure};
 use belay_components::Binary;
 use belay_suite::helms::{Major, OPERATOR};
-use belay_testkit::{Cluster, cluster::Options};
 use kubectl_release::Exit;
 use serde_json::json;
 
@@ -104,17 +103,17 @@ async fn saved_objects_are_read_from_a_file_and_from_standard_input() -> Result<
 
 #[tokio::test(flavor = "multi_thread")]
 async fn it_works_where_belay_is_not_installed() -> Result<()> {
-    let cluster = Cluster::start(Options::server_alone()).await?;
+    let cluster = crate::helms::bare_cluster().await?;
     let namespace = cluster.namespace("bare").await?;
     let tool = cluster.tool(Binary::Kubectl)?;
     let words = ["create", "deployment", "web", "--image", "acme/web:1", "-n", &namespace];
     tool.args(words).ok().await?;
-    let told = Cli::new(&cluster, &namespace, &["owners", "web", "--path", "image"]).run().await;
+    let told = Cli::new(cluster, &namespace, &["owners", "web", "--path", "image"]).run().await;
     has(&told.ok()?, &["acme/web:1", "kubectl-create", "Update"])?;
-    let status = Cli::new(&cluster, &namespace, &["why", "web"]).run().await;
+    let status = Cli::new(cluster, &namespace, &["why", "web"]).run().await;
     ensure!(status.exit == Exit::Error, "{status:?}");
     has(&status.stderr, &["Belay is not installed"])?;
-    let doctor = Cli::new(&cluster, &namespace, &["doctor"]).run().await;
+    let doctor = Cli::new(cluster, &namespace, &["doctor"]).run().await;
     ensure!(doctor.exit == Exit::Bad, "{doctor:?}");
     has(&doctor.stdout, &["not served in v1alpha1", "helm install belay"])
 }

@@ -19,9 +19,6 @@ use crate::{
     cross,
 };
 
-/// How many executables run at once. Most of them mainly wait for servers.
-const LANES: usize = 2;
-
 /// With more timeouts than this, chance is not the cause, and retrying each would take too long.
 const MAX_RETRIES: usize = 5;
 
@@ -75,7 +72,7 @@ pub(crate) fn run(cargo: &Cargo, selection: &Selection) -> Result<ExitCode> {
     provide(cargo, groups)?;
     let binaries = cargo.test_binaries()?;
     let logs = components.cache().root().join("test-output");
-    let mut finished = run_all(jobs(cargo, &binaries, selection)?, &logs)?;
+    let mut finished = run_all(jobs(cargo, &binaries, selection)?, lanes(groups), &logs)?;
     retry(cargo, &binaries, &mut finished, &logs.join("retries"))?;
     report::summary(&finished, groups);
     if finished.iter().any(|job| !job.failures.is_empty()) {
@@ -123,8 +120,14 @@ fn jobs(
     Ok(jobs)
 }
 
+/// How many executables run at once. With three, two cores stay busy while one executable only waits.
+/// The exhaustive tests load the machine more, and would miss their deadlines.
+fn lanes(groups: &[Group]) -> usize {
+    if groups.contains(&Group::Exhaustive) { 2 } else { 3 }
+}
+
 /// Takes jobs from the end, so that the short unit tests run beside the last long job.
-fn run_all(jobs: Vec<Job>, logs: &Path) -> Result<Vec<Finished>> {
+fn run_all(jobs: Vec<Job>, lanes: usize, logs: &Path) -> Result<Vec<Finished>> {
     report::heading();
     let queue = Mutex::new(jobs);
     let lane = || -> Result<Vec<_>> {
@@ -133,7 +136,7 @@ fn run_all(jobs: Vec<Job>, logs: &Path) -> Result<Vec<Finished>> {
     };
     thread::scope(|scope| {
         let mut finished = Vec::new();
-        for lane in [(); LANES].map(|()| scope.spawn(lane)) {
+        for lane in (0..lanes).map(|_| scope.spawn(lane)).collect::<Vec<_>>() {
             finished.extend(lane.join().map_err(|_| anyhow!("the test runner panicked"))??);
         }
         Ok(finished)

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, Result, ensure};
 use belay_suite::random::SplitMix64;
-use belay_testkit::tool::Finished;
+use belay_testkit::{exhaustive, tool::Finished};
 use futures::{StreamExt as _, stream};
 use rstest::rstest;
 use tokio::try_join;
@@ -452,7 +452,7 @@ async fn play(mode: Mode, seed: usize) -> Result<[usize; 2]> {
 #[tokio::test(flavor = "multi_thread")]
 async fn belay_is_never_worse_than_plain_helm(
     #[case] seeds: std::ops::Range<usize>,
-    #[values(Mode::Helm3, Mode::ClientSide, Mode::ServerSide)] mode: Mode,
+    #[values(Mode::Helm3, exhaustive(Mode::ClientSide), Mode::ServerSide)] mode: Mode,
 ) -> Result<()> {
     let played =
         seeds.map(async |seed| play(mode, seed).await.with_context(|| format!("seed {seed}")));

@@ -25,15 +25,17 @@ fn read() -> Result<Matrix> {
 /// Names of a mode and a situation.
 type Id = (String, String);
 
-/// The default mode of each Helm.
-const USUAL: [&str; 2] = ["helm3", "helm4-ssa"];
-
-#[tokio::test(flavor = "multi_thread")]
-async fn the_usual_modes_are_as_the_matrix_says() -> Result<()> {
-    check(|mode| USUAL.contains(&mode)).await
+/// Each situation runs in the default mode of one Helm, in turns.
+fn is_sampled(situation: usize, mode: &str) -> bool {
+    mode == ["helm4-ssa", "helm3"][situation % 2]
 }
 
-async fn check(is_wanted: fn(&str) -> bool) -> Result<()> {
+#[tokio::test(flavor = "multi_thread")]
+async fn each_situation_is_as_the_matrix_says() -> Result<()> {
+    check(is_sampled).await
+}
+
+async fn check(is_wanted: fn(usize, &str) -> bool) -> Result<()> {
     let matrix = Arc::new(read()?);
     let part = std::env::var("BELAY_MATRIX").unwrap_or_default();
     let permits = Arc::new(Semaphore::new(CONCURRENCY));
@@ -43,7 +45,9 @@ async fn check(is_wanted: fn(&str) -> bool) -> Result<()> {
     let mut cells = JoinSet::new();
     let mut declared: BTreeSet<Id> = BTreeSet::new();
     for situation in 0..matrix.situations.len() {
-        for mode in (0..matrix.modes.len()).filter(|at| is_wanted(&matrix.modes[*at].name)) {
+        for mode in
+            (0..matrix.modes.len()).filter(|at| is_wanted(situation, &matrix.modes[*at].name))
+        {
             let name = &matrix.situations[situation].name;
             let id = (matrix.modes[mode].name.clone(), name.clone());
             declared.insert(id.clone());
@@ -125,6 +129,6 @@ mod exhaustive {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn the_other_modes_are_as_the_matrix_says() -> Result<()> {
-        check(|mode| !USUAL.contains(&mode)).await
+        check(|situation, mode| !is_sampled(situation, mode)).await
     }
 }
