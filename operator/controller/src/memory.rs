@@ -26,7 +26,7 @@ use tokio::time::Instant;
 use crate::{
     key::{Key, WorkloadId},
     lookups::Lookups,
-    reconcile::Uncounted,
+    reconcile::Unreported,
     scaler::ScalerRead,
     stores::Workload,
 };
@@ -45,7 +45,7 @@ pub(crate) struct State {
     pub(crate) analysis_error: Option<AnalysisError>,
     /// The answer is `None` if the operator lost the lead during the call.
     pub(crate) driver: Lookups<DriverCall, Option<(Request, Answer, Timestamp)>>,
-    pub(crate) uncounted: Uncounted,
+    pub(crate) unreported: Unreported,
 
     /// The workload that the remaining fields are about.
     workload: Option<WorkloadId>,
@@ -127,7 +127,7 @@ impl Memory {
                 && state.templates.is_empty()
                 && state.analysis_error.is_none()
                 && state.driver.is_empty()
-                && state.uncounted.is_empty()
+                && state.unreported.is_empty()
         });
         if is_empty {
             all.remove(key);
@@ -147,13 +147,13 @@ impl State {
     pub(crate) fn set_workload(&mut self, workload: Option<&Workload>) {
         let id = workload.map(|workload| &workload.id);
         if id.is_none() || id != self.workload.as_ref() {
-            let Self { templates, analysis_error, driver, uncounted, followed, .. } =
+            let Self { templates, analysis_error, driver, unreported, followed, .. } =
                 mem::take(self);
             *self = Self {
                 templates,
                 analysis_error,
                 driver,
-                uncounted,
+                unreported,
                 // The poller has to be told, which `Operator::follow` does.
                 followed,
                 workload: id.cloned(),

@@ -1,6 +1,9 @@
 //! The state and the clients that all reconciles share.
 
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::{
+    collections::HashSet,
+    sync::{Arc, Mutex, PoisonError, Weak},
+};
 
 use belay_adapters::{
     argocd::ArgoCd,
@@ -14,6 +17,7 @@ use tokio::{sync::Semaphore, task::JoinSet};
 use crate::{
     config::{Allow, AnalysisConfig},
     images::Images,
+    key::Key,
     memory::Memory,
     metrics::Metrics,
     namespaces::Namespaces,
@@ -50,6 +54,8 @@ pub(crate) struct Operator {
     pub(crate) leases: LeaseObserver,
     /// Held from observing to planning, so that two targets never take the same rollout slot.
     pub(crate) deciding: Mutex<()>,
+    /// The targets that may start an update before all Releases are listed.
+    pub(crate) early_starts: Mutex<HashSet<Key>>,
     /// Limits background lists, since each one takes a connection to the API server.
     pub(crate) lists: Semaphore,
     /// The running lookups. `run` owns them, so they are aborted when it ends or is dropped.

@@ -142,9 +142,10 @@ impl Inspect for Handle {
     fn debug(&self, namespace: &str, name: &str) -> Option<serde_json::Value> {
         let operator = self.operator()?;
         let key = operator.stores.find(&NamespacedName::new(namespace, name))?;
-        let snapshot = operator.stores.snapshot(&key);
+        let mut snapshot = operator.stores.snapshot(&key);
         let request = operator.request(&key, &snapshot);
-        let observed = match operator.observe(&key, &snapshot, &Prefetched::default(), &request) {
+        let observed = match operator.observe(&key, &mut snapshot, &Prefetched::default(), &request)
+        {
             Observation::Workload { observed, .. } => *observed,
             Observation::Pipeline(..) | Observation::Nothing => return None,
         };
@@ -279,6 +280,7 @@ async fn follow(
         notifier,
         lists: Semaphore::new(MAX_LISTS),
         deciding: Mutex::default(),
+        early_starts: Mutex::default(),
         background: Arc::downgrade(&background),
         queue: queue.clone(),
         stores: stores.clone(),
@@ -326,7 +328,7 @@ async fn follow(
 
 fn stores(settings: &Settings, queue: &queue::Queue) -> Arc<Stores> {
     let queue = queue.clone();
-    let enqueue = Box::new(move |key: &Key| queue.enqueue(key));
+    let enqueue = Box::new(move |key: &Key, delay| queue.enqueue_after(key, delay));
     Arc::new(Stores::new(settings.prefix.clone(), PauseKeys::of(settings), enqueue))
 }
 

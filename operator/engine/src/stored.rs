@@ -8,10 +8,6 @@
 
 use belay_api::AnnotationPrefix;
 
-/// Message of a ReleaseTarget's `Progressing`. The condition's transition time is when the rollout
-/// was first seen, and its deadline counts from there.
-pub const FOREIGN_ROLLOUT: &str = "a rollout that Belay did not begin is under way";
-
 /// Message of a Release's `Healthy`. Any other message of a running rollout describes a pod.
 pub const WORKLOAD_PAUSED: &str = "the workload is paused (spec.paused)";
 
@@ -70,7 +66,6 @@ mod tests {
     #[test]
     fn stored_sentences_keep_their_released_wording() {
         let prefix = AnnotationPrefix::default();
-        assert_eq!(FOREIGN_ROLLOUT, "a rollout that Belay did not begin is under way");
         assert_eq!(WORKLOAD_PAUSED, "the workload is paused (spec.paused)");
         assert_eq!(ONE_REPOSITORY, "the containers must be of one image repository");
         assert_eq!(last_read_clause("acme/api"), "; acme/api was last read at ");

@@ -36,3 +36,10 @@ pub(crate) fn unsigned(duration: SignedDuration) -> Duration {
 pub(crate) fn earlier(wake: &mut Option<Timestamp>, time: Timestamp) {
     *wake = Some(wake.map_or(time, |wake| wake.min(time)));
 }
+
+/// Kubernetes stores whole seconds, and a stored time must equal the planned one.
+pub(crate) fn whole_second(now: Timestamp) -> Timestamp {
+    let floor =
+        jiff::TimestampRound::new().smallest(jiff::Unit::Second).mode(jiff::RoundMode::Floor);
+    now.round(floor).unwrap_or(Timestamp::MIN)
+}

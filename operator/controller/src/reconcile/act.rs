@@ -137,18 +137,16 @@ impl Operator {
         self.memory.of(key, State::succeeded);
         match done {
             Done::Release(release) => {
-                self.count_release(key, &release);
+                self.release_written(key, &release);
                 self.stores.put(*release);
             }
             Done::Rollback(rollback) => {
-                self.count_rollback(key, &rollback);
+                self.rollback_written(key, &rollback);
                 self.stores.put(*rollback);
             }
             Done::Policy(policy) => {
                 if let Some(before) = &old_policy {
-                    self.notify(key, place.target, |subject| {
-                        subject.policy_written(before, &policy)
-                    });
+                    self.policy_written(key, before, &policy);
                 }
                 self.stores.put(*policy);
             }
@@ -163,7 +161,7 @@ impl Operator {
                     self.record_events(key, place.workload, vec![notice]).await;
                 }
                 // If the workload is gone by now, the response must not bring it back.
-                if self.stores.snapshot(key).workload.is_some() {
+                if self.stores.outline(key).workload.is_some() {
                     self.stores.put_object(&workload);
                 }
             }

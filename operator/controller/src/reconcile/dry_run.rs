@@ -29,9 +29,7 @@ impl Operator {
                 Ok(()) => state.accept(own_intent, now),
                 Err(cause) => state.refuse(&own_intent, cause, now),
             });
-            for member in this.stores.with_peers(&target).into_iter().skip(1) {
-                this.queue.enqueue(&Key::Target(member));
-            }
+            this.stores.target_changed(Some(target));
         };
         let request = Box::new(intent.clone());
         self.memory.of(&key, |state| state.dry_runs.cancel_others(&request));

@@ -2,16 +2,16 @@
 
 mod act;
 mod automation;
+mod changes;
 mod cleanup;
-mod count;
 mod dry_run;
-mod notify;
 pub(crate) mod observe;
 mod pipeline;
 mod report;
 mod schedule;
 mod source;
 mod span;
+mod stalls;
 mod warmup;
 
 use std::{
@@ -23,7 +23,7 @@ use belay_adapters::cluster::LEASE_RETRY;
 use belay_engine::plan::{Demand, Plan, Step, plan, plan_pipeline};
 use tracing::Instrument as _;
 
-pub(crate) use self::count::Uncounted;
+pub(crate) use self::changes::Unreported;
 use self::{
     act::Outcome,
     observe::{Observation, Prefetched},
@@ -60,7 +60,7 @@ impl Operator {
     }
 
     async fn run_stages(self: &Arc<Self>, key: &Key, is_warming_up: bool) -> Outcome {
-        self.count_unanswered(key);
+        self.report_unanswered(key);
         let prefetched = self.prefetch(key, is_warming_up).await;
         let Some((snapshot, observation, mut plan)) = self.decide(key, &prefetched) else {
             self.queue.enqueue_after(key, ADOPTION_RETRY_DELAY);
@@ -90,19 +90,16 @@ impl Operator {
         prefetched: &Prefetched,
     ) -> Option<(Snapshot, Observation, Plan)> {
         let _deciding = self.deciding.lock().unwrap_or_else(PoisonError::into_inner);
-        let snapshot = self.stores.snapshot(key);
+        let mut snapshot = self.stores.snapshot(key);
         let request = self.request(key, &snapshot);
         self.follow(key, &snapshot, &request);
-        let observation = self.observe(key, &snapshot, prefetched, &request);
+        let observation = self.observe(key, &mut snapshot, prefetched, &request);
         let now = self.clock.now();
         let mut plan = match &observation {
             Observation::Workload { observed, .. } => plan(observed, &self.settings, now),
             Observation::Pipeline(name, facts) => plan_pipeline(name, facts, &self.settings, now),
             Observation::Nothing => Plan::default(),
         };
-        if prefetched.is_warming_up {
-            warmup::limit_plan(&mut plan);
-        }
         if let Some(step) = self.cleanup_step(&snapshot, prefetched) {
             plan.idle_step = Some(step);
         }

@@ -1,5 +1,7 @@
 //! Observe: all facts about one target, from the stores, the poller and the lookups.
 
+use std::mem::take;
+
 use belay_adapters::cluster::PodWatch;
 use belay_api::{ReleaseTarget, TargetName};
 use belay_engine::{
@@ -31,8 +33,6 @@ pub(crate) enum Observation {
 /// What a reconcile reads beyond the stores before it plans.
 #[derive(Default)]
 pub(crate) struct Prefetched {
-    /// Whether only this target's Releases are known.
-    pub(super) is_warming_up: bool,
     /// The workload that has left a ReleaseTarget, as the API server has it now.
     pub(super) live_workload: Option<Workload>,
     pub(super) release_limit: ReleaseLimit,
@@ -50,27 +50,24 @@ pub(super) fn record_of(target: &ReleaseTarget) -> TargetRecord {
 
 impl Operator {
     pub(super) async fn prefetch(&self, key: &Key, is_warming_up: bool) -> Prefetched {
-        let snapshot = self.stores.snapshot(key);
-        let mut prefetched = Prefetched {
-            is_warming_up,
-            templates: self.take_templates(key),
-            ..Prefetched::default()
-        };
+        let outline = self.stores.outline(key);
+        let mut prefetched =
+            Prefetched { templates: self.take_templates(key), ..Prefetched::default() };
         if let Key::Workload(id) = key
-            && !snapshot.former.is_empty()
+            && !outline.former.is_empty()
         {
             prefetched.live_workload = self.read_workload(id).await;
         }
         if is_warming_up {
             prefetched.release_limit = warmup::release_limit();
-        } else if snapshot.releases.len() > 1 {
+        } else if outline.id.as_ref().is_some_and(|id| self.stores.release_count(id) > 1) {
             // A single Release is never deleted, whatever the limit is.
             prefetched.release_limit = self
                 .namespaces
                 .release_limit(&self.client, &self.settings.prefix, key.namespace())
                 .await;
         }
-        let record = snapshot.record.as_ref().filter(|_| snapshot.workload.is_some());
+        let record = outline.record.as_ref().filter(|_| outline.workload.is_some());
         let instance = record.and_then(|record| record.status.as_ref()?.instance.as_ref());
         if let Some(other) = instance.filter(|other| **other != self.settings.instance)
             && self.leases.state(other).await.is_held()
@@ -80,19 +77,21 @@ impl Operator {
         prefetched
     }
 
+    /// Moves the neighbours out of the snapshot, because a group's are large.
     pub(crate) fn observe(
         &self,
         key: &Key,
-        snapshot: &Snapshot,
+        snapshot: &mut Snapshot,
         prefetched: &Prefetched,
         request: &SourceRequest,
     ) -> Observation {
-        if let Some(workload) = &snapshot.workload {
+        if let Some(workload) = &snapshot.workload.clone() {
+            let neighbours = self.neighbours(snapshot, prefetched);
             let source = self.source_answer(request);
             let is_source_pending = source.is_none();
             let observed = Observed {
                 source_read: self.source_read(request),
-                ..self.observe_workload(key, snapshot, workload, prefetched, source)
+                ..self.observe_workload(key, snapshot, workload, prefetched, neighbours, source)
             };
             return Observation::Workload { observed: Box::new(observed), is_source_pending };
         }
@@ -113,6 +112,7 @@ impl Operator {
         snapshot: &Snapshot,
         workload: &Workload,
         prefetched: &Prefetched,
+        neighbours: Neighbours,
         source: Option<Fact<SourceAnswer>>,
     ) -> Observed {
         let now = self.clock.now();
@@ -121,10 +121,6 @@ impl Operator {
             read: now,
         });
         let scaler = self.scaler(key, workload);
-        let mut neighbours = self.neighbours(snapshot, prefetched);
-        if prefetched.is_warming_up {
-            warmup::limit_neighbours(&mut neighbours);
-        }
         let automation = self.automation(key, snapshot, prefetched);
         let releases = snapshot.releases.iter().cloned().map(Shared).collect();
         let rollbacks = snapshot.rollbacks.iter().map(|one| (**one).clone()).collect();
@@ -159,8 +155,8 @@ impl Operator {
         })
     }
 
-    fn neighbours(&self, snapshot: &Snapshot, prefetched: &Prefetched) -> Neighbours {
-        let mut rolling = snapshot.rolling_elsewhere.clone();
+    fn neighbours(&self, snapshot: &mut Snapshot, prefetched: &Prefetched) -> Neighbours {
+        let mut rolling = take(&mut snapshot.rolling_elsewhere);
         let starting = self.slots.starting().into_iter();
         rolling.extend(
             starting
@@ -171,9 +167,10 @@ impl Operator {
             scaled_object_of: snapshot.scaled_object_of.clone(),
             held_leases: prefetched.held_lease.iter().cloned().collect(),
             rollouts_elsewhere: u32::try_from(rolling.len()).unwrap_or(u32::MAX),
-            failed_elsewhere: snapshot.failed_elsewhere.clone(),
-            rolled_back: snapshot.rolled_back.clone(),
-            peers: snapshot.peers.clone(),
+            failed_elsewhere: take(&mut snapshot.failed_elsewhere),
+            accuracy: snapshot.accuracy,
+            rolled_back: take(&mut snapshot.rolled_back),
+            peers: take(&mut snapshot.peers),
             release_limit: prefetched.release_limit.clone(),
             registries: self.registries(snapshot),
         }

@@ -1,18 +1,22 @@
-//! Lets urgent targets act while the first list of all Releases is still running.
+//! Lets targets act while the first list of all Releases is still running.
 //!
-//! That list takes over half a minute for 30,000 Releases. Until it ends, an urgent target lists its
-//! own Releases before each series of steps, and all other keys wait. Whatever depends on other targets'
-//! Releases is unknown, so no new rollout starts and no Release is deleted.
+//! That list takes half a minute for 30,000 Releases. Until it ends, a target that is urgent or has an
+//! update lists its own Releases before each series of steps, and all other keys wait. The other targets
+//! are estimated from their ReleaseTargets, and no Release is deleted.
 
-use std::time::Duration;
+use std::{
+    sync::{Arc, PoisonError},
+    time::Duration,
+};
 
 use belay_connect::error_chain;
 use belay_engine::{
-    observed::{Neighbours, ReleaseLimit},
-    plan::Plan,
+    observed::{Fact, ReleaseLimit, SourceAnswer},
+    selection::has_update,
 };
 use kube::{Api, api::ListParams};
 
+use super::source::SourceRequest;
 use crate::{
     key::{Key, TargetId},
     operator::Operator,
@@ -24,12 +28,13 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 impl Operator {
-    /// Lists the Releases of an urgent target and its group. Returns whether the key can be reconciled now.
-    pub(super) async fn warm_up(&self, key: &Key) -> bool {
-        let Some(target) = key.target().filter(|_| self.stores.priority(key) != Priority::Routine)
-        else {
+    /// Lists the Releases of a target that cannot wait, and of its group. Returns whether the key can be
+    /// reconciled now.
+    pub(super) async fn warm_up(self: &Arc<Self>, key: &Key) -> bool {
+        let Some(target) = key.target() else { return false };
+        if self.stores.priority(key) == Priority::Routine && !self.starts_early(key) {
             return false;
-        };
+        }
         // The answer to the last step has updated the store. Another list would take seconds while the API
         // server is busy, and a rollback has six steps.
         if self.memory.with(key, |state| std::mem::take(&mut state.continues_warm_up)) == Some(true)
@@ -44,6 +49,38 @@ impl Operator {
         false
     }
 
+    /// Whether the target is among the first that have an update. More than can roll at once would only
+    /// slow the list down.
+    fn starts_early(self: &Arc<Self>, key: &Key) -> bool {
+        let mut early = self.early_starts.lock().unwrap_or_else(PoisonError::into_inner);
+        let has_room =
+            u32::try_from(early.len()).is_ok_and(|all| all < self.settings.max_concurrent_rollouts);
+        if has_room && !early.contains(key) && self.has_update(key) {
+            early.insert(key.clone());
+        }
+        early.contains(key)
+    }
+
+    /// Starts the poll of the source, whose answer queues the key again.
+    fn has_update(self: &Arc<Self>, key: &Key) -> bool {
+        let outline = self.stores.outline(key);
+        let stored = outline.record.as_ref().and_then(|record| record.status.as_ref());
+        let (Some(workload), Some(stored)) = (&outline.workload, stored) else { return false };
+        let mut request = self.request(key, &outline);
+        if let SourceRequest::Releases(query, _) = &mut request {
+            // Without the Releases these would be guesses, and each costs a request.
+            query.wants.tags.clear();
+            query.wants.recent = false;
+        }
+        self.follow(key, &outline, &request);
+        match self.source_answer(&request).as_ref().and_then(Fact::value) {
+            Some(SourceAnswer::Found { releases, .. }) => {
+                has_update(&workload.facts, stored, releases, &self.settings, self.clock.now())
+            }
+            _ => false,
+        }
+    }
+
     async fn list_releases(&self, target: &TargetId) -> Result<(), String> {
         let api: Api<WatchedRelease> = Api::namespaced(self.client.clone(), &target.namespace);
         // Without a page size the API server answers from its cache, and still consistently.
@@ -56,20 +93,7 @@ impl Operator {
     }
 }
 
-/// Assumes the worst about the Releases that are not listed yet: that they use all rollout slots.
-pub(super) fn limit_neighbours(neighbours: &mut Neighbours) {
-    neighbours.rollouts_elsewhere = u32::MAX;
-    neighbours.failed_elsewhere.clear();
-}
-
 /// The running list would bring a deleted Release back into the store.
 pub(super) fn release_limit() -> ReleaseLimit {
     ReleaseLimit::Unknown { why: "the Releases are still being listed".to_owned() }
-}
-
-/// Keeps the assumption of [`limit_neighbours`] out of the status.
-pub(super) fn limit_plan(plan: &mut Plan) {
-    if plan.demand.waits_for_slot {
-        plan.status = None;
-    }
 }

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use belay_engine::{annotations::Source, observed::Peer};
+use belay_engine::{
+    annotations::Source,
+    observed::{Peer, Shared},
+};
 
 use super::{Inner, workloads::Workload};
 use crate::key::{Key, TargetId};
@@ -19,15 +22,19 @@ impl Inner {
             // A workload that shares its target name with an older one has no objects of its own.
             let key = self.key_of(&other.id);
             let id = key.target();
-            let rollbacks = id.into_iter().flat_map(|id| self.rollbacks.of(id)).map(|one| &**one);
+            let rollbacks = id.into_iter().flat_map(|id| self.rollbacks.of(id)).cloned();
             let status = id.and_then(|id| self.targets.get(id)?.status.clone());
             let wanted =
                 status.as_ref().and_then(|status| status.wanted.as_ref()?.release.as_deref());
             Peer {
                 workload: other.facts.clone(),
-                releases: id.map(|id| self.releases.for_peers(id, wanted)).unwrap_or_default(),
+                releases: id
+                    .into_iter()
+                    .flat_map(|id| self.releases.for_peers(id, wanted))
+                    .map(Shared)
+                    .collect(),
                 status,
-                rollback: Peer::current_rollback(rollbacks).cloned(),
+                rollback: Peer::current_rollback(rollbacks).map(Shared),
             }
         };
         self.others(workload).map(peer).collect()

@@ -9,7 +9,7 @@ use belay_api::{
     AnnotationPrefix, Release, ReleaseTarget, Rollback, annotations::AnnotationKey,
     conditions::find, reasons::TargetReadyReason, rollback::RollbackStatus,
 };
-use belay_engine::observed::{ClaimFacts, Peer};
+use belay_engine::observed::{Accuracy, ClaimFacts, Peer};
 
 use super::{
     Inner,
@@ -51,10 +51,12 @@ pub(crate) struct Snapshot {
     pub(crate) rolled_back: BTreeMap<String, String>,
     /// The other members of the workload's group.
     pub(crate) peers: Vec<Peer>,
+    /// Of `rolling_elsewhere` and `failed_elsewhere`.
+    pub(crate) accuracy: Accuracy,
 }
 
 impl Inner {
-    pub(super) fn snapshot(&self, key: &Key, prefix: &AnnotationPrefix) -> Snapshot {
+    pub(super) fn outline(&self, key: &Key, prefix: &AnnotationPrefix) -> Snapshot {
         let mut snapshot = Snapshot::default();
         match key {
             Key::Target(id) => {
@@ -83,6 +85,11 @@ impl Inner {
         if let Some(name) = &snapshot.record_name {
             snapshot.record = self.targets.get(&NamespacedName::new(key.namespace(), name));
         }
+        snapshot
+    }
+
+    pub(super) fn snapshot(&self, key: &Key, prefix: &AnnotationPrefix) -> Snapshot {
+        let mut snapshot = self.outline(key, prefix);
         if let Some(id) = &snapshot.id {
             snapshot.releases = self.releases.of(id);
             snapshot.rollbacks = self.rollbacks.of(id).cloned().collect();
@@ -125,6 +132,34 @@ impl Inner {
             snapshot.failed_elsewhere = self.releases.failed_elsewhere(&self.with_peers(id), repo);
             snapshot.rolled_back =
                 self.releases.rolled_back(id, repo, |other| is_elsewhere(&other));
+        }
+    }
+
+    /// Adds what the Releases that are not listed yet could say at worst, by the ReleaseTargets.
+    pub(super) fn estimate_neighbours(&self, snapshot: &mut Snapshot, prefix: &AnnotationPrefix) {
+        let Some(own) = &snapshot.workload else { return };
+        snapshot.accuracy = Accuracy::AtWorst;
+        let applied = prefix.key(AnnotationKey::Release);
+        for other in self.workloads.all().filter(|other| other.id != own.id) {
+            let Some(id) = other.target_id() else { continue };
+            let record = self.targets.get(&id);
+            let is_near = other.id.namespace == own.id.namespace && other.repo == own.repo;
+            let Some(status) = record.as_ref().and_then(|record| record.status.as_ref()) else {
+                // Without its status, nothing says what Belay has done there.
+                if other.facts.annotations.contains_key(&applied) {
+                    snapshot.accuracy = Accuracy::Unknown;
+                }
+                continue;
+            };
+            let is_busy = self.priority(&id, prefix) != Priority::Routine;
+            if is_near {
+                let tried = status.candidates.iter().filter(|_| is_busy).map(|one| &one.tag);
+                let blocked = status.blocked.iter().map(|block| &block.from);
+                snapshot.failed_elsewhere.extend(blocked.chain(tried).cloned());
+            }
+            if is_busy {
+                snapshot.rolling_elsewhere.insert(id);
+            }
         }
     }
 

@@ -19,13 +19,14 @@ mod workloads;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    time::Duration,
 };
 
 use belay_adapters::cluster::{PauseKeys, ScaledObject};
 use belay_api::{AnnotationPrefix, AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback};
 use belay_engine::{
     analysis::Run,
-    observed::ClaimFacts,
+    observed::{ClaimFacts, Peer},
     placement::{NodeFacts, Placement},
     workload::{WorkloadKind, WorkloadObject},
 };
@@ -46,8 +47,12 @@ use crate::{
     queue::Priority,
 };
 
-/// Queues a key that a change affects.
-pub(crate) type Enqueue = Box<dyn Fn(&Key) + Send + Sync>;
+/// Queues a key that a change affects, after a delay.
+pub(crate) type Enqueue = Box<dyn Fn(&Key, Duration) + Send + Sync>;
+
+/// The other members of a group see a change this much later for each member. Each of them reads all
+/// others, so a reconcile after every write would cost the cube of the group's size.
+const DELAY_PER_MEMBER: Duration = Duration::from_millis(20);
 
 /// A kind that is watched, and how its events reach the stores.
 pub(crate) trait Cached: kube::Resource<DynamicType = ()> + Sized {
@@ -113,13 +118,24 @@ impl Stores {
     }
 
     fn changed(&self, keys: &BTreeSet<Key>) {
-        keys.iter().for_each(&self.enqueue);
+        for key in keys {
+            (self.enqueue)(key, Duration::ZERO);
+        }
     }
 
-    fn target_changed(&self, target: Option<TargetId>) {
+    /// Queues the keys that a change of one of `own`'s objects affects.
+    fn changed_near(&self, own: &Key, keys: &BTreeSet<Key>) {
+        let delay =
+            DELAY_PER_MEMBER * u32::try_from(keys.len().min(Peer::MAX_MEMBERS)).unwrap_or(0);
+        for key in keys {
+            (self.enqueue)(key, if key == own { Duration::ZERO } else { delay });
+        }
+    }
+
+    pub(crate) fn target_changed(&self, target: Option<TargetId>) {
         let Some(target) = target else { return };
         let keys = self.inner().keys_of_target(&target);
-        self.changed(&keys);
+        self.changed_near(&Key::Target(target), &keys);
     }
 
     fn wake_waiting(&self) {
@@ -137,7 +153,8 @@ impl Stores {
     fn put_workload(&self, id: &WorkloadId, workload: Option<Workload>) {
         let is_removed = workload.is_none();
         let keys = self.inner().put_workload(id, workload);
-        self.changed(&keys);
+        let own = self.inner().key_of(id);
+        self.changed_near(&own, &keys);
         if is_removed && !keys.is_empty() {
             self.wake_waiting();
         }
@@ -147,6 +164,10 @@ impl Stores {
     pub(crate) fn requeue_when_listed(&self, key: &Key) -> bool {
         let mut keys = self.until_listed.lock().unwrap_or_else(PoisonError::into_inner);
         keys.as_mut().map(|keys| keys.insert(key.clone())).is_some()
+    }
+
+    fn is_listing(&self) -> bool {
+        self.until_listed.lock().unwrap_or_else(PoisonError::into_inner).is_some()
     }
 
     fn releases_listed(&self) {
@@ -164,7 +185,24 @@ impl Stores {
     }
 
     pub(crate) fn snapshot(&self, key: &Key) -> Snapshot {
-        self.inner().snapshot(key, &self.prefix)
+        let mut snapshot = self.inner().snapshot(key, &self.prefix);
+        if self.is_listing() {
+            self.inner().estimate_neighbours(&mut snapshot, &self.prefix);
+        }
+        snapshot
+    }
+
+    /// The cheap part of a snapshot: no Releases, Rollbacks or neighbours.
+    pub(crate) fn outline(&self, key: &Key) -> Snapshot {
+        self.inner().outline(key, &self.prefix)
+    }
+
+    pub(crate) fn release_count(&self, target: &TargetId) -> usize {
+        self.inner().releases.count(target)
+    }
+
+    pub(crate) fn rollbacks_of(&self, target: &TargetId) -> Vec<Arc<Rollback>> {
+        self.inner().rollbacks.of(target).cloned().collect()
     }
 
     /// The key of the followed workload with this name, or else of the followed target with it.

@@ -3,7 +3,7 @@
 
 use std::{
     cell::RefCell,
-    collections::{BTreeMap, BTreeSet, HashMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, HashMap, VecDeque, hash_map::Entry},
     sync::Arc,
 };
 
@@ -25,6 +25,8 @@ use crate::key::{NamespacedName, TargetId};
 
 /// How many targets keep their Releases unpacked, because reconciles come in bursts.
 const RECENT: usize = 24;
+/// How many Releases stay unpacked for other members, who all read the same few.
+const READ_BY_PEERS: usize = 8 * Peer::MAX_MEMBERS;
 
 /// By name.
 type Unpacked = BTreeMap<Arc<str>, Arc<Release>>;
@@ -48,6 +50,7 @@ pub(super) struct Releases {
     rolled_back: HashMap<(Arc<str>, Source), RolledBack>,
     /// The names of the Releases that other members of a group read.
     for_peers: MultiMap<TargetId, Arc<str>>,
+    read_by_peers: RefCell<HashMap<NamespacedName, Arc<Release>>>,
 }
 
 /// The CRD allows only the name `TARGET-HASH`.
@@ -93,10 +96,24 @@ impl Releases {
         self.rolling.iter().map(|(id, _)| id)
     }
 
-    pub(super) fn for_peers(&self, id: &TargetId, wanted: Option<&str>) -> Vec<Release> {
+    pub(super) fn for_peers(&self, id: &TargetId, wanted: Option<&str>) -> Vec<Arc<Release>> {
         let names: BTreeSet<_> = self.for_peers.get(id).map(|name| &**name).chain(wanted).collect();
-        let releases = names.into_iter().filter_map(|name| self.get(&id.sibling(name)));
-        releases.map(Arc::unwrap_or_clone).collect()
+        let mut read = self.read_by_peers.borrow_mut();
+        if read.len() > READ_BY_PEERS {
+            read.clear();
+        }
+        let get = |name| match read.entry(id.sibling(name)) {
+            Entry::Occupied(entry) => Some(entry.get().clone()),
+            Entry::Vacant(entry) => {
+                let release = self.get(entry.key())?;
+                Some(entry.insert(release).clone())
+            }
+        };
+        names.into_iter().filter_map(get).collect()
+    }
+
+    pub(super) fn count(&self, id: &TargetId) -> usize {
+        self.by_target.get(id).map_or(0, BTreeMap::len)
     }
 
     /// By tag of a repository, one target of the namespace that was rolled back from it and `counts`.
@@ -180,6 +197,7 @@ impl Releases {
         if let Some(unpacked) = self.unpacked(id) {
             unpacked.remove(name);
         }
+        self.read_by_peers.get_mut().remove(&id.sibling(name));
         self.rolling.remove(&(id.clone(), name.into()));
         self.for_peers.remove(id, &name.into());
         if let Some((repo, tag)) = rolled_back(release, prefix) {

@@ -1,5 +1,6 @@
 //! Tests of the stores' content after a series of events.
 
+use belay_engine::observed::Accuracy;
 use std::sync::{Arc, Mutex};
 
 use serde_json::{Value, json};
@@ -16,11 +17,18 @@ pub(super) struct Bench {
 pub(super) fn bench() -> Bench {
     let enqueued: Arc<Mutex<Vec<String>>> = Arc::default();
     let enqueue = enqueued.clone();
-    let change: Enqueue = Box::new(move |key: &Key| enqueue.lock().unwrap().push(key.to_string()));
+    let change: Enqueue =
+        Box::new(move |key: &Key, _| enqueue.lock().unwrap().push(key.to_string()));
     Bench { stores: stores(change), enqueued }
 }
 
 fn stores(change: Enqueue) -> Stores {
+    let stores = listing_stores(change);
+    stores.releases_listed();
+    stores
+}
+
+fn listing_stores(change: Enqueue) -> Stores {
     let settings = belay_engine::settings::Settings {
         pause_marks: vec!["old.example/paused".to_owned()],
         ..belay_engine::settings::Settings::default()
@@ -360,4 +368,31 @@ fn while_there_is_a_record_rollbacks_wait_and_are_looked_at_when_it_goes() {
     ReleaseTarget::remove(&bench.stores, &id("web"));
     assert_eq!(bench.enqueued(), ["target shop/web"]);
     assert_eq!(bench.unfollowed("web"), ["back"]);
+}
+
+#[rstest::rstest]
+#[case::at_rest(json!({}), 0, &[])]
+#[case::rolling(json!({"active": "web-old", "candidates": [{"tag": "v3"}]}), 1, &["v3"])]
+#[case::blocked(json!({"blocked": [{"from": "v2", "reason": "RolloutFailed"}]}), 0, &["v2"])]
+fn until_releases_are_listed_other_targets_count_at_their_worst(
+    #[case] changes: Value,
+    #[case] rolling: usize,
+    #[case] failed: &[&str],
+) {
+    let bench = Bench { stores: listing_stores(Box::new(|_, _| {})), enqueued: Arc::default() };
+    deployment("api", 1, "01", FOLLOWED).put(&bench.stores);
+    deployment("web", 1, "01", &[("repo", "acme/web"), ("release", "web-new")]).put(&bench.stores);
+    assert_eq!(bench.seen("api").accuracy, Accuracy::Unknown, "web has no status");
+
+    let mut status = json!({"active": "web-new"});
+    status.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
+    let status = serde_json::from_value(status).unwrap();
+    ReleaseTarget { status, ..target("web", "web") }.put(&bench.stores);
+    let seen = bench.seen("api");
+    assert_eq!((seen.accuracy, seen.rolling_elsewhere.len()), (Accuracy::AtWorst, rolling));
+    assert_eq!(seen.failed_elsewhere, failed);
+
+    bench.stores.releases_listed();
+    let seen = bench.seen("api");
+    assert_eq!((seen.accuracy, seen.failed_elsewhere.len()), (Accuracy::Exact, 0));
 }

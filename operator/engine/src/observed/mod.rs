@@ -215,6 +215,8 @@ pub struct Neighbours {
     /// Release tags of this repository that failed through their own fault on other targets in the
     /// namespace, and have not succeeded anywhere since.
     pub failed_elsewhere: Vec<String>,
+    /// Of the two fields above.
+    pub accuracy: Accuracy,
     /// By release tag of the same repository: another target of the namespace that was rolled back
     /// from it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -227,6 +229,17 @@ pub struct Neighbours {
     pub release_limit: ReleaseLimit,
     /// The registries that images may come from.
     pub registries: Registries,
+}
+
+/// How well other targets are known. It is exact once the operator has listed all Releases.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Accuracy {
+    #[default]
+    Exact,
+    /// There are no more rollouts and failures than reported, but there may be fewer.
+    AtWorst,
+    Unknown,
 }
 
 /// A namespace's limit on the Releases that are kept.

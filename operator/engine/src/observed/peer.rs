@@ -1,12 +1,14 @@
 //! Another member of a target's group.
 
+use std::ops::Deref;
+
 use belay_api::{
     AnnotationPrefix, Release, Rollback, annotations::AnnotationKey, reasons::ActiveReason,
     target::TargetStatus,
 };
 use serde::{Deserialize, Serialize};
 
-use super::WorkloadFacts;
+use super::{Shared, WorkloadFacts};
 use crate::history::{created, has_ended, open_activation, reason};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -16,9 +18,9 @@ pub struct Peer {
     /// Its ReleaseTarget's status, which may lag behind its Releases.
     pub status: Option<TargetStatus>,
     /// Only those for which [`Peer::needs`] holds, and the one that its status names as wanted.
-    pub releases: Vec<Release>,
+    pub releases: Vec<Shared<Release>>,
     /// The one that [`Peer::current_rollback`] picks.
-    pub rollback: Option<Rollback>,
+    pub rollback: Option<Shared<Rollback>>,
 }
 
 impl Peer {
@@ -37,7 +39,9 @@ impl Peer {
     }
 
     /// A Rollback that has not ended, or else the newest.
-    pub fn current_rollback<'r>(all: impl Iterator<Item = &'r Rollback>) -> Option<&'r Rollback> {
+    pub fn current_rollback<R: Deref<Target = Rollback>>(
+        all: impl Iterator<Item = R>,
+    ) -> Option<R> {
         all.max_by_key(|one| (!has_ended(one), created(&one.metadata)))
     }
 }

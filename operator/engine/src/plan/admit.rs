@@ -9,8 +9,9 @@ use belay_api::{
 use jiff::Timestamp;
 
 use super::{
-    Notice, Plan, Step, pause,
-    report::{self, Findings, Stall},
+    Notice, Plan, Step,
+    findings::{Findings, Stall},
+    pause, report,
     target::{NoTarget, Target},
 };
 use crate::{
@@ -72,9 +73,8 @@ pub(super) fn admit<'a>(
 /// An earlier version refused containers of several repositories. Upgrading Belay must not move such
 /// a workload, so it stays stalled until a hold replaces the stall.
 fn awaits_opt_in(target: &Target<'_>) -> Option<String> {
-    let stall = target.stored_stall()?;
-    let was_refused =
-        Stall::InvalidConfig.is_reason(&stall.reason) && stall.message.contains(ONE_REPOSITORY);
+    let (_, message) = target.was.stalled_by(&[Stall::InvalidConfig])?;
+    let was_refused = message.contains(ONE_REPOSITORY);
     (was_refused && !target.has_one_image() && target.config.hold.is_none()).then(|| {
         format!(
             "before Belay's upgrade this was refused ({ONE_REPOSITORY}); to update all of them now: \

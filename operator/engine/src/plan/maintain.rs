@@ -9,9 +9,9 @@ use super::{
         cull::{DEFAULT_RELEASES, parse_limit},
     },
     decide::policy_steps,
+    findings::Findings,
     migration,
-    record::Rollout,
-    report::Findings,
+    rollout::Rollout,
     target::Target,
 };
 use crate::{

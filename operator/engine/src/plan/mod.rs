@@ -8,10 +8,12 @@
 mod admit;
 mod common;
 mod decide;
+mod findings;
 mod foresee;
 mod group;
 mod maintain;
 mod migration;
+mod new_release;
 mod output;
 mod passed_over;
 mod pause;
@@ -20,6 +22,7 @@ mod prepare;
 mod record;
 mod registry;
 mod report;
+mod rollout;
 mod source;
 mod stateful_set;
 mod step;
@@ -28,34 +31,28 @@ mod target;
 use std::ops::ControlFlow::{Break, Continue};
 
 use belay_api::annotations::Mode;
-use jiff::{Timestamp, Unit};
+use jiff::Timestamp;
 
 pub use self::{
     admit::delete_target,
-    common::backup::{drop_saved_status, refuse_saved_status},
+    common::{
+        analysis::pipeline_label,
+        backup::{drop_saved_status, refuse_saved_status},
+    },
     foresee::{Foreseen, foresee_rollback},
     output::{Demand, Lookup, Notice, Plan, Slot},
     pause::end_unfollowed_claim,
-    pipeline::{foresee_pipeline_rollback, is_from_pipeline, pipeline_label, plan_pipeline},
+    pipeline::{foresee_pipeline_rollback, is_from_pipeline, plan_pipeline},
     step::{IntendedImage, Intent, PauseIntent, Precondition, RecordKind, Step},
 };
 use self::{
-    record::Rollout,
-    report::{Findings, Stall},
+    findings::{Findings, Stall},
+    output::Outcome,
+    rollout::Rollout,
     target::Target,
 };
 pub use crate::history::analysis_failure;
-use crate::{observed::Observed, settings::Settings};
-
-/// How the stages before `report` ended.
-enum Outcome {
-    Write(Step),
-    /// A lookup must answer first. The stored status stays as it is until then.
-    Undecided,
-    /// A move waits for its KEDA pause, or for the retry of its apply.
-    Preparing,
-    Idle,
-}
+use crate::{observed::Observed, settings::Settings, time::whole_second};
 
 /// Decides what to do about one target at `now`.
 pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan {
@@ -97,10 +94,4 @@ fn stages(target: &Target<'_>, findings: &mut Findings) -> (Rollout, Outcome) {
         busy => busy,
     };
     (rollout, outcome)
-}
-
-/// Kubernetes stores whole seconds, and a stored time must equal the planned one.
-fn whole_second(now: Timestamp) -> Timestamp {
-    let floor = jiff::TimestampRound::new().smallest(Unit::Second).mode(jiff::RoundMode::Floor);
-    now.round(floor).unwrap_or(Timestamp::MIN)
 }

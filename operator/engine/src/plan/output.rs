@@ -10,6 +10,16 @@ use serde::{Deserialize, Serialize};
 use super::{Intent, Step};
 use crate::{analysis::TemplateQuery, driver::Request, migration::Query};
 
+/// How the stages before `report` ended.
+pub(super) enum Outcome {
+    Write(Step),
+    /// A lookup must answer first. The stored status stays as it is until then.
+    Undecided,
+    /// A move waits for its KEDA pause, or for the retry of its apply.
+    Preparing,
+    Idle,
+}
+
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Plan {

@@ -3,7 +3,7 @@
 use belay_api::{Duration, Release, Rollback, annotations::ImageCheck};
 use jiff::{SignedDuration, Timestamp};
 
-use super::{IntendedImage, Lookup, report::Findings, target::Target};
+use super::{IntendedImage, Lookup, findings::Findings, target::Target};
 use crate::{
     history::created,
     image::ImageRef,

@@ -1,10 +1,10 @@
 //! Reports a source that cannot be read, so that no target looks up to date without a recent list.
 
-use belay_api::{NamedValue as _, conditions::find, gates::WaitReason, target::Note};
+use belay_api::{gates::WaitReason, target::Note};
 use jiff::Timestamp;
 
 use super::{
-    report::{Findings, Stall},
+    findings::{Findings, Stall},
     target::Target,
 };
 use crate::{observed::SourceAnswer, stored::last_read_clause, time};
@@ -42,9 +42,8 @@ pub(super) fn explain_wait(target: &Target<'_>, findings: &mut Findings) {
     findings.unknown(&failure.message);
     // Only the source's answer can end a stall of the next update. Otherwise each failed poll would
     // end it, and the next one would announce it again.
-    let Some(stored) = target.stored_stall() else { return };
-    if let Some(stall) = Stall::OF_NEXT_UPDATE.into_iter().find(|it| it.is_reason(&stored.reason)) {
-        findings.stall(stall, &stored.message);
+    if let Some((stall, message)) = target.was.stalled_by(&Stall::OF_NEXT_UPDATE) {
+        findings.stall(stall, message);
     }
 }
 
@@ -62,8 +61,8 @@ fn failure(target: &Target<'_>) -> Option<Failure> {
         }
         Err(why) => (why.to_owned(), false),
     };
-    let note = target.stored.and_then(|it| find(&it.conditions, Note::SourceUnread.as_str()));
-    let since = note.map_or(target.now, |note| note.last_transition_time.0);
+    let note = target.was.note(Note::SourceUnread);
+    let since = note.map_or(target.now, |note| note.since);
     let lasting_at = time::after(since, target.settings.windows.source);
     // After a restart, only the status knows when the source was last read.
     let clause = last_read_clause(&repo.to_string());
@@ -74,7 +73,7 @@ fn failure(target: &Target<'_>) -> Option<Failure> {
         None if is_refusal => answer,
         None => format!("{answer}; no list has been read since the operator started"),
     };
-    let was = |stall: Stall| target.stored_stall().is_some_and(|it| stall.is_reason(&it.reason));
+    let was = |stall: Stall| target.was.stalled_by(&[stall]).is_some();
     let is_lasting = target.now >= lasting_at || was(Stall::SourceUnavailable);
     let stall = if is_refusal || (is_lasting && was(Stall::RepositoryNotFound)) {
         Some(Stall::RepositoryNotFound)

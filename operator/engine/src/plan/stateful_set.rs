@@ -1,11 +1,9 @@
 //! What only a StatefulSet needs: a supported update strategy, and help past a stuck pod.
 
-use belay_api::target::StalledReason;
-
 use super::{
     Step,
-    record::Rollout,
-    report::{Findings, Stall},
+    findings::{Findings, Stall},
+    rollout::Rollout,
     target::Target,
 };
 use crate::{
@@ -32,7 +30,9 @@ pub(super) fn check(
         return None;
     }
     if target.observed.pods.value().is_none() {
-        keep_stall(target, findings);
+        // The pods are unknown for a moment after each restart.
+        let (stall, message) = target.was.stalled_by(&[Stall::StuckPod])?;
+        findings.stall(stall, message);
         return None;
     }
     let active = target.active?;
@@ -60,13 +60,4 @@ pub(super) fn check(
         findings.stall(Stall::StuckPod, message);
     }
     deletes.then(|| Step::DeletePod { name: first.name.clone(), uid: first.uid.clone() })
-}
-
-/// The pods are unknown for a moment after each restart.
-fn keep_stall(target: &Target<'_>, findings: &mut Findings) {
-    let stored = target.stored_stall();
-    let is_stuck = |reason: &str| reason.parse() == Ok(StalledReason::StuckPod);
-    if let Some(stalled) = stored.filter(|one| is_stuck(&one.reason)) {
-        findings.stall(Stall::StuckPod, &stalled.message);
-    }
 }

@@ -9,6 +9,7 @@ mod scope;
 mod select;
 mod shape;
 mod shortlist;
+mod update;
 
 use belay_api::{gates::WaitReason, target::Gate};
 use jiff::Timestamp;
@@ -21,6 +22,7 @@ pub use self::{
     scope::is_backport,
     select::{Context, Flaw, Missing, select},
     shortlist::{Shortlist, TagFilter},
+    update::has_update,
 };
 use crate::version::Rank;
 

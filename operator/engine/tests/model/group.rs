@@ -54,8 +54,8 @@ fn peer(world: &World) -> Peer {
     Peer {
         workload: world.deployment.facts(),
         status: world.target().map(|record| record.status.clone()),
-        releases: releases.cloned().collect(),
-        rollback: Peer::current_rollback(world.rollbacks().iter()).cloned(),
+        releases: releases.cloned().map(Into::into).collect(),
+        rollback: Peer::current_rollback(world.rollbacks().iter()).cloned().map(Into::into),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use belay_api::{annotations::AnnotationKey, gates::WaitReason, target::Gate};
 use belay_engine::{
-    observed::{Fact, Refusal, SourceAnswer},
+    observed::{Accuracy, Fact, Refusal, SourceAnswer},
     plan::Step,
 };
 use rstest::rstest;
@@ -269,16 +269,43 @@ fn a_refusal_counts_only_for_the_generation_it_was_given_for() {
     assert_eq!(applies(&case.work(100)), [(image("1.1.0"), false)]);
 }
 
-#[test]
-fn a_denial_stays_in_the_status_while_the_workload_scales() {
+#[rstest]
+#[case(Refusal::Denied { message: "it is unsigned".to_owned() }, "ApplyRefused")]
+#[case(Refusal::Conflict { managers: vec!["auditor".to_owned()] }, "FieldConflict")]
+fn a_refusal_stays_in_the_status_while_the_workload_scales(
+    #[case] refusal: Refusal,
+    #[case] stall: &str,
+) {
     let mut case = Case::new();
     case.publish("v1.1.0");
-    case.refusals = vec![Refusal::Denied { message: "it is unsigned".to_owned() }];
+    case.refusals = vec![refusal];
     case.work(100);
     case.changed();
     case.workload().rollout.observed_generation -= 1;
     assert_eq!(applies(&case.work(100)), []);
-    assert_eq!(case.stalled().as_deref(), Some("ApplyRefused"));
+    assert_eq!(case.stalled().as_deref(), Some(stall));
+}
+
+#[rstest]
+#[case::all_clear(Accuracy::AtWorst, 0, false, true)]
+#[case::maybe_no_slot(Accuracy::AtWorst, 1_000, false, false)]
+#[case::maybe_failed(Accuracy::AtWorst, 0, true, false)]
+#[case::unknown(Accuracy::Unknown, 0, false, false)]
+fn an_estimate_of_other_targets_can_hold_an_update_but_is_never_reported(
+    #[case] accuracy: Accuracy,
+    #[case] rollouts: u32,
+    #[case] has_failed: bool,
+    #[case] moves: bool,
+) {
+    let mut case = Case::new();
+    case.work(100);
+    let before = case.status().clone();
+    case.publish("v1.1.0");
+    let neighbours = case.neighbours();
+    (neighbours.accuracy, neighbours.rollouts_elsewhere) = (accuracy, rollouts);
+    neighbours.failed_elsewhere.extend(has_failed.then(|| "v1.1.0".to_owned()));
+    assert_eq!(writes_workload(&case.work(100)), moves);
+    assert_eq!(*case.status() != before, moves);
 }
 
 #[test]

@@ -11,7 +11,7 @@ use kube::{api::PostParams, client::Body};
 use serde_json::json;
 use tokio::sync::Semaphore;
 
-use crate::support::{ask_for, ended, following_to, polls, release, rollback, target, traced};
+use crate::support::{ask_for, ended, following_to, rollback, traced};
 
 /// More than one page, with names that sort before those of the workloads.
 async fn fill_first_page(bed: &Bed) -> Result<()> {
@@ -29,14 +29,9 @@ async fn fill_first_page(bed: &Bed) -> Result<()> {
     stream::iter(0..250).map(create).buffer_unordered(8).try_collect().await
 }
 
-#[tokio::test]
-async fn a_rollback_does_not_wait_for_the_list_but_a_new_release_does() -> Result<()> {
-    let bed = Bed::new("warmup").await?;
-    following_to(&bed, Wiring::default(), &["v1.1.0"]).await?.stop().await?;
-    fill_first_page(&bed).await?;
-    ask_for(&bed, rollback("back", ""), |_| {}).await?;
-
-    let (inner, gate) = (traced(&bed, &FaultPlan::new())?, Arc::new(Semaphore::new(0)));
+/// An operator whose list of Releases ends only when the semaphore gets a permit.
+fn listing(bed: &Bed) -> Result<(Running, Arc<Semaphore>)> {
+    let (inner, gate) = (traced(bed, &FaultPlan::new())?, Arc::new(Semaphore::new(0)));
     let closed = gate.clone();
     let holds_later_pages = tower::service_fn(move |request: http::Request<Body>| {
         let (inner, gate) = (inner.clone(), closed.clone());
@@ -49,18 +44,26 @@ async fn a_rollback_does_not_wait_for_the_list_but_a_new_release_does() -> Resul
     });
     let client = Some(kube::Client::new(holds_later_pages, &bed.namespace));
     let wiring = Wiring { client, ..Wiring::default() };
-    let operator = Running::start(&bed, wiring)?;
-    bed.wait_for_image("web", &bed.image("1.0.0")).await?;
-    bed.release("v1.2.0").await?;
-    ended(&bed, "back", "DeploymentSucceeded").await?;
-    polls(&bed, 4).await?;
-    ensure!(operator.handle.ready().is_err(), "the list has ended");
-    ensure!(release(&bed, "web", "v1.2.0").await.is_err(), "a rollout has started");
-    let status = target(&bed, "web").await?;
-    ensure!(!format!("{status:?}").contains(&u32::MAX.to_string()), "{status:?}");
+    Ok((Running::start(bed, wiring)?, gate))
+}
 
+#[tokio::test]
+async fn neither_a_new_release_nor_a_rollback_waits_for_the_list() -> Result<()> {
+    let bed = Bed::new("warmup").await?;
+    following_to(&bed, Wiring::default(), &[]).await?.stop().await?;
+    fill_first_page(&bed).await?;
+    bed.release("v1.1.0").await?;
+    let (operator, _gate) = listing(&bed)?;
+    bed.wait_for_healthy("web", "v1.1.0").await?;
+    ensure!(operator.handle.ready().is_err(), "the list has ended");
+    operator.stop().await?;
+
+    ask_for(&bed, rollback("back", ""), |_| {}).await?;
+    let (operator, gate) = listing(&bed)?;
+    ended(&bed, "back", "DeploymentSucceeded").await?;
+    bed.wait_for_image("web", &bed.image("1.0.0")).await?;
+    ensure!(operator.handle.ready().is_err(), "the list has ended");
     gate.add_permits(1);
     operator.ready().await?;
-    bed.wait_for_healthy("web", "v1.2.0").await?;
     operator.stop().await
 }

@@ -61,7 +61,13 @@ pub const FIGURES: [Figure; 42] = [
         at_most: 5.0,
         measure: Measure::PerCent(operator::other_polls),
     },
-    Figure { name: "operator/ready", at_most: 15.0, measure: Measure::Seconds(operator::ready) },
+    // Only groups, culling and more updates than can roll at once wait for this.
+    Figure { name: "operator/ready", at_most: 45.0, measure: Measure::Seconds(operator::ready) },
+    Figure {
+        name: "operator/can-deploy",
+        at_most: 10.0,
+        measure: Measure::Seconds(operator::can_deploy),
+    },
     // From the start until a pending Rollback is applied. It does not wait for `ready`.
     Figure {
         name: "operator/can-roll-back",
@@ -72,12 +78,17 @@ pub const FIGURES: [Figure; 42] = [
     Figure {
         name: "operator/release-cpu-50",
         at_most: 12.0,
-        measure: Measure::Milliseconds(|| operator::release_cpu(50)),
+        measure: Measure::Milliseconds(|| operator::release_cpu(50, false)),
     },
     Figure {
         name: "operator/release-cpu-300",
         at_most: 12.0,
-        measure: Measure::Milliseconds(|| operator::release_cpu(300)),
+        measure: Measure::Milliseconds(|| operator::release_cpu(300, false)),
+    },
+    Figure {
+        name: "operator/release-cpu-group",
+        at_most: 24.0,
+        measure: Measure::Milliseconds(|| operator::release_cpu(50, true)),
     },
     Figure {
         name: "operator/restart-cpu",

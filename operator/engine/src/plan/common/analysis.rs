@@ -3,7 +3,7 @@
 mod results;
 
 use belay_api::{
-    NamedValue, Release,
+    AnnotationPrefix, NamedValue, Release,
     annotations::AnnotationKey,
     conditions::{ANALYSIS_PASSED, ANALYSIS_STARTED, ConditionStatus, find},
     limits, names,
@@ -18,7 +18,7 @@ use super::objects::{set, update_release};
 use crate::{
     analysis::{AnalysisFacts, CheckState, Checks, Subject, TemplateQuery},
     history::{History, condition, last_activation, name},
-    plan::{Lookup, Precondition, RecordKind, Step, pipeline_label, report::Findings},
+    plan::{Lookup, Precondition, RecordKind, Step, findings::Findings},
     time,
 };
 
@@ -32,6 +32,11 @@ pub(crate) enum Deployer {
 
 pub(crate) fn analysis_started(release: &Release) -> bool {
     condition(release, ANALYSIS_STARTED).is_some_and(|one| one.status == "True")
+}
+
+/// The label by which the plugin lists Releases from pipelines without reading all others.
+pub fn pipeline_label(prefix: &AnnotationPrefix) -> String {
+    format!("{prefix}/pipeline")
 }
 
 impl History<'_> {

@@ -19,7 +19,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use super::objects::put;
 use crate::{
     history::{History, is_group_rollback, is_system, rollback_name, tag},
-    plan::{Notice, Precondition, Step, report::Findings},
+    plan::{Notice, Precondition, Step, findings::Findings},
     time,
 };
 

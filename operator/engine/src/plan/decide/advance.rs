@@ -6,10 +6,11 @@ use super::{breaker, failure::failed_rollback, foreign_rollout, select};
 use crate::{
     image::ImageRef,
     judge::RolloutState,
+    observed::Accuracy,
     plan::{
+        findings::{Findings, Stall},
         group,
-        record::Rollout,
-        report::{Findings, Stall},
+        rollout::Rollout,
         target::Target,
     },
     selection::{Candidate, Obstacle},
@@ -33,9 +34,9 @@ pub(super) fn choose(
     }
     let candidate = selection.chosen()?;
     let in_flight = in_flight(target, rollout).or(foreign_rollout);
-    if let Some(message) = foreign_rollout.and(target.denial(&target.release_name(&candidate.tag)))
-    {
-        findings.stall(Stall::ApplyRefused, message);
+    let refusal = foreign_rollout.and(target.refusal(&target.release_name(&candidate.tag)));
+    if let Some((stall, message)) = refusal {
+        findings.stall(stall, message);
     }
     let gate = in_flight.map(|message| (Gate::InFlight, message.to_owned()));
     if let Some((gate, message)) = gate.or_else(|| gate_of(target, candidate, findings)) {
@@ -104,7 +105,8 @@ pub(crate) fn concurrency_gate(
     findings: &mut Findings,
 ) -> Option<(Gate, String)> {
     let running = target.neighbours.rollouts_elsewhere;
-    (running >= target.settings.max_concurrent_rollouts).then(|| {
+    let is_unknown = target.neighbours.accuracy == Accuracy::Unknown;
+    (is_unknown || running >= target.settings.max_concurrent_rollouts).then(|| {
         findings.waiting(WaitReason::ConcurrencyLimit, None);
         (Gate::ConcurrencyLimit, format!("{running} rollouts are under way"))
     })

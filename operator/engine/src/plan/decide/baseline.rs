@@ -6,8 +6,7 @@ use belay_api::{
     Release,
     gates::Verdict,
     reasons::ActiveReason,
-    release::{ContainerImage, Progress},
-    target::ProgressingReason,
+    release::{self, ContainerImage},
 };
 use jiff::Timestamp;
 
@@ -18,9 +17,10 @@ use crate::{
     judge::{RolloutState, judge},
     plan::{
         Step,
-        common::objects::{Origin, create_release, update_release},
+        common::objects::update_release,
+        findings::{Findings, Progress, Stall},
         group,
-        report::{Findings, Stall},
+        new_release::{Origin, create_release},
         target::Target,
     },
     time,
@@ -36,12 +36,13 @@ pub(super) fn record<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<'
     // A Release that Belay creates now would keep the restore from creating it.
     if let Some(until) = target.restore_ends().filter(|_| target.annotated_release().is_none()) {
         let message = format!("it comes from a backup; Belay waits for its Releases until {until}");
-        findings.progress(ProgressingReason::FirstSight, message);
+        findings.progress(Progress::FirstSight, message);
         findings.wake(until);
         return Continue(false);
     }
     let terms = target.terms(target.workload.created);
-    let state = judge(&target.rollout_facts(), &terms, &Progress::default(), target.now).state;
+    let state =
+        judge(&target.rollout_facts(), &terms, &release::Progress::default(), target.now).state;
     let is_complete = matches!(
         state,
         RolloutState::Baking { .. } | RolloutState::Healthy | RolloutState::ScaledToZero
@@ -65,7 +66,7 @@ pub(super) fn record<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<'
 fn await_first_rollout(target: &Target<'_>, findings: &mut Findings) -> bool {
     if target.workload.rollout.paused {
         let message = "its own rollout is paused (spec.paused)";
-        findings.progress(ProgressingReason::TargetPaused, message);
+        findings.progress(Progress::FirstRolloutPaused, message);
         return false;
     }
     let deadline = time::after(first_seen(target), target.config.deadline);
@@ -73,14 +74,14 @@ fn await_first_rollout(target: &Target<'_>, findings: &mut Findings) -> bool {
     if target.now >= deadline {
         let message = "its rollout makes no progress; a newer release may start";
         // The condition stays, because the deadline counts from its transition time.
-        findings.progress(ProgressingReason::FirstSight, message);
+        findings.progress(Progress::FirstSight, message);
         findings.stall(Stall::FirstRolloutStuck, message);
         return true;
     }
     if target.workload.rollout.wanted != 0 {
         findings.watch_pods();
     }
-    findings.progress(ProgressingReason::FirstSight, "its own rollout is under way");
+    findings.progress(Progress::FirstSight, "its own rollout is under way");
     findings.wake(deadline);
     false
 }
@@ -88,10 +89,7 @@ fn await_first_rollout(target: &Target<'_>, findings: &mut Findings) -> bool {
 fn first_seen(target: &Target<'_>) -> Timestamp {
     let stored = target.stored.and_then(|stored| stored.workload.as_ref());
     let is_this_workload = stored.is_some_and(|one| one.uid == target.workload.uid);
-    target
-        .stored_progress()
-        .filter(|condition| is_this_workload && condition.status == "True")
-        .map_or(target.now, |condition| condition.last_transition_time.0)
+    target.was.progress.filter(|_| is_this_workload).map_or(target.now, |was| was.since)
 }
 
 /// Creates the Release and then gives it the live images, by which the next reconcile finds it active.
@@ -144,7 +142,7 @@ pub(super) fn restore<'a>(
     if !may_move || is_held || target.history.has_pending() || group::has_left(target, release) {
         return Continue(());
     }
-    findings.progress(ProgressingReason::Restoring, format!("to {}", tag(release)));
+    findings.progress(Progress::Restoring, format!("to {}", tag(release)));
     findings.want_release(release);
     Break(Decision::Restore(release))
 }

@@ -3,11 +3,8 @@
 use std::ops::ControlFlow::{Break, Continue};
 
 use belay_api::{
-    Duration,
-    annotations::AnnotationKey,
-    gates::WaitReason,
-    reasons::BlockedReason,
-    target::{EventReason, ProgressingReason},
+    Duration, annotations::AnnotationKey, gates::WaitReason, reasons::BlockedReason,
+    target::EventReason,
 };
 use jiff::SignedDuration;
 
@@ -15,8 +12,8 @@ use super::{Decision, Rule, write};
 use crate::{
     history::{activations, condition, has_failed, is_healthy, is_update, name, tag},
     plan::{
+        findings::{Findings, Progress, Stall, gitops_message},
         group,
-        report::{Findings, Stall, gitops_message},
         target::{NOBODY, Replaced, Target},
     },
     time,
@@ -127,12 +124,12 @@ fn is_reassert_due(
         } else {
             findings.event(EventReason::ImageReverted, &message);
             findings.revert(manager, live);
-            findings.progress(ProgressingReason::ImageReverted, message);
+            findings.progress(Progress::ImageReverted, message);
             findings.wake_soon(target.now);
         }
         return false;
     };
-    findings.progress(ProgressingReason::ImageReverted, message);
+    findings.progress(Progress::ImageReverted, message);
     let doublings = recent.len().saturating_sub(1).min(16);
     let delay = target.settings.windows.reassert.as_secs().saturating_mul(1 << doublings);
     let due = time::after(recorded, Duration::from_secs(delay));

@@ -1,17 +1,19 @@
 //! Waits for a rollout that another tool began by changing something other than the image.
 
+use belay_api::target::ProgressingReason;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     judge::RolloutState,
     plan::{
-        record::Rollout,
-        report::{Findings, Stall},
+        findings::{Findings, Progress, Stall},
+        rollout::Rollout,
         target::Target,
     },
-    stored::FOREIGN_ROLLOUT,
     time,
 };
+
+const UNDER_WAY: &str = "a rollout that Belay did not begin is under way";
 
 /// Why an update must wait. The wait ends when the rollout has made no progress for the deadline.
 pub(super) fn check(
@@ -31,12 +33,12 @@ pub(super) fn check(
         return None;
     }
     // The condition stays after the deadline, which counts from its transition time.
-    findings.foreign_rollout();
+    findings.progress(Progress::ForeignRollout, UNDER_WAY);
     let deadline = time::after(last_progress(target), target.config.deadline);
     let deadline = time::plus(deadline, facts.planned_waits());
     if target.now < deadline {
         findings.wake(deadline);
-        return Some(FOREIGN_ROLLOUT);
+        return Some(UNDER_WAY);
     }
     let message = format!(
         "a rollout that Belay did not begin makes no progress for {}; a newer release may start",
@@ -48,10 +50,8 @@ pub(super) fn check(
 
 /// When Belay first saw the rollout, or when Kubernetes has reported progress since.
 fn last_progress(target: &Target<'_>) -> Timestamp {
-    let first_seen = target
-        .stored_progress()
-        .filter(|one| one.status == "True" && one.message == FOREIGN_ROLLOUT)
-        .map_or(target.now, |condition| condition.last_transition_time.0);
+    let rolling = target.was.progress.filter(|was| was.reason == Some(ProgressingReason::Rolling));
+    let first_seen = rolling.map_or(target.now, |was| was.since);
     let facts = &target.workload.rollout;
     let Some(progressing) = &facts.progressing else { return first_seen };
     let Some(updated) = progressing.last_update else { return first_seen };

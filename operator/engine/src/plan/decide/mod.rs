@@ -16,9 +16,10 @@ use belay_api::{Release, Rollback};
 use self::changed_image::ImageChange;
 pub(super) use self::{advance::concurrency_gate, failure::policy_steps, select::preview};
 use super::{
-    Step, group,
-    record::Rollout,
-    report::{Findings, Stall, gitops_message},
+    Step,
+    findings::{Findings, Stall, gitops_message},
+    group,
+    rollout::Rollout,
     target::Target,
 };
 use crate::{history::name, selection::Candidate};

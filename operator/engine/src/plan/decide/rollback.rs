@@ -7,7 +7,6 @@ use belay_api::{
     gates::{Verdict, WaitReason},
     reasons::{BlockedReason, InProgressReason, Rejection},
     rollback::{DEFAULT_TIMEOUT, Driver},
-    target::ProgressingReason,
 };
 use jiff::Timestamp;
 
@@ -21,9 +20,9 @@ use crate::{
     plan::{
         Lookup, Step,
         common::rollback_status::End,
-        record::Rollout,
+        findings::{Findings, Progress},
         registry::{Recheck, recheck},
-        report::Findings,
+        rollout::Rollout,
         target::Target,
     },
     time,
@@ -119,10 +118,10 @@ fn follow<'a>(
     findings.wait_until(WaitReason::RollbackTimeout, timeout);
     let message = format!("to {}", tag(to));
     if target.workload.rollout.paused {
-        findings.progress(ProgressingReason::TargetPaused, message);
+        findings.progress(Progress::RollbackPaused, message);
         return in_progress(InProgressReason::TargetPaused);
     }
-    findings.progress(ProgressingReason::RollingBack, message);
+    findings.progress(Progress::RollingBack, message);
     if is_applied {
         return in_progress(InProgressReason::DeploymentTriggered);
     }

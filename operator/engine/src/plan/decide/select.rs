@@ -8,9 +8,9 @@ use crate::{
     history::last_activation,
     observed::{Fact, ImageAnswer, SourceAnswer},
     plan::{
-        IntendedImage, group, migration, passed_over, registry,
-        report::{Findings, Stall},
-        source,
+        IntendedImage,
+        findings::{Findings, Stall},
+        group, migration, passed_over, registry, source,
         target::Target,
     },
     selection::{Context, Missing, Selection, Versions, select},
@@ -136,7 +136,7 @@ pub(super) fn report(
     if let Some((reason, until)) = selection.free {
         findings.wake(until);
         if may_move && selection.choice.is_none() && target.config.hold.is_none() {
-            findings.waiting_unless_set(reason, until);
+            findings.waiting(reason, Some(until));
         }
     }
     findings.selection(selection.clone());

@@ -4,24 +4,19 @@
 //! other members' stored state, so the group converges after a crash at any write. It is not atomic.
 
 mod advance;
-mod member;
 mod migration;
 mod retreat;
 
-use belay_api::{
-    annotations::AnnotationKey,
-    target::{Note, ProgressingReason},
-};
+use belay_api::{annotations::AnnotationKey, target::Note};
 
 pub(super) use self::{
     advance::{blocks, is_held, obstacle, running_versions, unready_member},
-    member::Member,
     migration::{migrated, migrates, migration_template, releases},
     retreat::{follow_retreat, has_left, take_over_block},
 };
 use super::{
-    report::{Findings, Stall},
-    target::Target,
+    findings::{Findings, Progress, Stall},
+    target::{Member, Target},
 };
 use crate::{history::tag, observed::Peer};
 
@@ -86,11 +81,11 @@ pub(super) fn report(target: &Target<'_>, findings: &mut Findings) {
     // A member is not Ready while the group runs two versions.
     let differs = |peer: &Member<'_>| match peer.active.map(tag).or(peer.unrecorded.as_deref()) {
         Some(other) => (other != running).then(|| format!("runs {other}, not {running}")),
-        None => peer.stall().map(|_| format!("does not run {running}")),
+        None => peer.conditions.stall.map(|_| format!("does not run {running}")),
     };
     if let Some((peer, state)) = target.peers.iter().find_map(|peer| Some((peer, differs(peer)?))) {
         let cause = peer.cause(running).map(|cause| format!(": {cause}")).unwrap_or_default();
         let message = format!("{} of the group {group} {state}{cause}", peer.name);
-        findings.progress_unless_set(ProgressingReason::Rolling, message);
+        findings.progress(Progress::GroupSplit, message);
     }
 }

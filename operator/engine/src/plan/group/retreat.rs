@@ -16,7 +16,7 @@ use crate::{
     },
     plan::{
         Step,
-        report::{Findings, Stall},
+        findings::{Findings, Stall},
         target::Target,
     },
     stored,

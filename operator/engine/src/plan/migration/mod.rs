@@ -12,8 +12,9 @@ use belay_api::{
 
 pub(super) use self::report::report;
 use super::{
-    Lookup, Notice, Outcome, Precondition, Step, group,
-    report::{Findings, Stall},
+    Lookup, Notice, Outcome, Precondition, Step,
+    findings::{Findings, Progress, Stall},
+    group,
     target::Target,
 };
 use crate::{
@@ -167,7 +168,7 @@ fn act(
             }
             return Outcome::Write(Step::WriteJob(Box::new(write)));
         }
-        Next::Wait(message) => findings.migrating(message),
+        Next::Wait(message) => findings.progress(Progress::Migrating, message),
         Next::Overdue(message) => findings.stall(Stall::MigrationOverdue, message),
         Next::CannotStart(message) => findings.stall(Stall::MigrationCannotStart, message),
     }

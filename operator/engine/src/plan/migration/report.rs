@@ -9,9 +9,9 @@ use crate::{
     history::{open_activation, tag},
     migration::{Outcome, Record, newer_schema},
     plan::{
-        group::{self, Member},
-        report::{Findings, Stall},
-        target::Target,
+        findings::{Findings, Progress, Stall},
+        group,
+        target::{Member, Target},
     },
 };
 
@@ -35,7 +35,10 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
         .collect();
     let running = runs.iter().find(|run| run.record.outcome == Outcome::Running);
     if let Some(Run { record, .. }) = running {
-        findings.migrating_unless_set(format!("the migration's Job {} has not ended", record.job));
+        findings.progress(
+            Progress::MigrationUnread,
+            format!("the migration's Job {} has not ended", record.job),
+        );
     }
     let waiting = || target.peers.iter().find(|peer| peer.waits_for_migration());
     if let Some(peer) = running.map_or_else(waiting, |run| run.member) {
@@ -59,8 +62,7 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
             .then_with(|| by_version(one, other))
             .then(one.record.attempt.cmp(&other.record.attempt))
     });
-    if let Some(run) =
-        latest.filter(|run| running.is_none() && !findings.is_migrating() && is_open(target, run))
+    if let Some(run) = latest.filter(|run| is_open(target, run))
         && let Outcome::Failed(error) = &run.record.outcome
     {
         let tag = tag(run.release);
@@ -72,17 +74,13 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
 
 /// Only the member that runs the migration reads its Job.
 fn repeat(peer: &Member<'_>, findings: &mut Findings) {
-    if let Some(stalled) = peer.stall() {
-        let stalls = [Stall::MigrationCannotStart, Stall::MigrationOverdue];
-        if let Some(stall) = stalls.into_iter().find(|one| one.is_reason(&stalled.reason)) {
-            findings.stall(stall, &stalled.message);
-        }
+    let stalls = [Stall::MigrationCannotStart, Stall::MigrationOverdue];
+    if let Some((stall, message)) = peer.conditions.stalled_by(&stalls) {
+        findings.stall(stall, message);
     }
-    let progress = peer.progress();
-    if let Some(progress) =
-        progress.filter(|one| one.reason.parse() == Ok(ProgressingReason::Migrating))
-    {
-        findings.migrating(progress.message.clone());
+    let progress = peer.conditions.progress;
+    if let Some(own) = progress.filter(|one| one.reason == Some(ProgressingReason::Migrating)) {
+        findings.progress(Progress::PeerMigrating, own.message);
     }
 }
 

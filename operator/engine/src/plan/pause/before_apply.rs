@@ -3,7 +3,7 @@
 use belay_api::{
     annotations::AnnotationKey,
     gates::WaitReason,
-    target::{EventReason, Note, ProgressingReason},
+    target::{EventReason, Note},
 };
 use jiff::{SignedDuration, Timestamp};
 
@@ -15,7 +15,11 @@ use super::{
 };
 use crate::{
     observed::{Fact, Scaler},
-    plan::{Intent, Lookup, Notice, Outcome, Precondition, report::Findings, target::Target},
+    plan::{
+        Intent, Lookup, Notice, Outcome, Precondition,
+        findings::{Findings, Progress},
+        target::Target,
+    },
     time,
 };
 
@@ -85,7 +89,7 @@ fn being_paused(request: Request<'_>) -> String {
 }
 
 fn wait(until: Timestamp, message: String, findings: &mut Findings) -> Outcome {
-    findings.pause_progress(ProgressingReason::Pausing, message);
+    findings.progress(Progress::Pausing, message);
     findings.wait_until(WaitReason::PauseProof, until);
     Outcome::Preparing
 }
@@ -180,7 +184,7 @@ fn wait_for_user(
          annotate {} {key}-",
         target.kubectl_args()
     );
-    findings.pause_progress(ProgressingReason::CouldNotFreeze, message);
+    findings.progress(Progress::CouldNotFreeze, message);
     findings.waiting(WaitReason::PauseProof, None);
     let soon = time::plus(target.now, SignedDuration::from_secs(1));
     findings.wake(time::plus(read, POLL_INTERVAL).max(soon));
@@ -199,7 +203,7 @@ fn continue_unpaused(
         return None;
     }
     findings.event(EventReason::RolledUnpaused, &cause);
-    findings.pause_progress(ProgressingReason::Pausing, cause);
+    findings.progress(Progress::Pausing, cause);
     findings.wake_soon(target.now);
     Some(Outcome::Preparing)
 }

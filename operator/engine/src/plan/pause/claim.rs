@@ -7,7 +7,7 @@ use super::{Request, fresh_read, request};
 use crate::{
     observed::{ClaimFacts, Observed, Refusal, Scaler},
     pause::Claim,
-    plan::{PauseIntent, Precondition, Step, report::Findings, target::Target},
+    plan::{PauseIntent, Precondition, Step, findings::Findings, target::Target},
     settings::Settings,
     time,
 };

@@ -22,11 +22,11 @@ pub use self::claim::end_unfollowed_claim;
 pub(super) use self::{
     before_apply::before_apply,
     claim::drop_any,
-    resume::{await_resume, awaits_resume, resume_timeout},
+    resume::{await_resume, awaits_resume},
     status::{report_overdue, status},
     sync::{drop_unused, sync},
 };
-use super::{report::Findings, target::Target};
+use super::{findings::Findings, target::Target};
 use crate::{
     observed::{Fact, Scaler},
     time,
@@ -47,10 +47,8 @@ struct Request<'a> {
 }
 
 fn request<'t>(target: &'t Target<'_>) -> Option<Request<'t>> {
-    let scaled_object = target.config.scaled_object.as_deref()?;
-    let (mode, is_required) =
-        (target.config.pause.unwrap_or_default(), target.config.pause.is_some());
-    (mode != PauseMode::None).then_some(Request { scaled_object, mode, is_required })
+    let (scaled_object, mode) = target.pause()?;
+    Some(Request { scaled_object, mode, is_required: target.config.pause.is_some() })
 }
 
 /// Whether a rollout that begins now gets a pause. Without running pods there is nothing to scale in.
@@ -79,7 +77,7 @@ fn note_with_event(
     message: &str,
     findings: &mut Findings,
 ) {
-    if target.stored_note(note).is_none() {
+    if target.was.note(note).is_none() {
         findings.event(event, message);
     }
     findings.note(note, message);
@@ -93,6 +91,6 @@ fn is_stored_move(target: &Target<'_>, release: &str) -> bool {
 
 /// Why the move to this Release continues without a pause, if the stored status says so.
 fn stored_unpaused<'a>(target: &Target<'a>, release: &str) -> Option<&'a str> {
-    let note = target.stored_note(Note::RolledUnpaused)?;
-    is_stored_move(target, release).then_some(&*note.message)
+    let note = target.was.note(Note::RolledUnpaused)?;
+    is_stored_move(target, release).then_some(note.message)
 }

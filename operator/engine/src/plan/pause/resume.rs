@@ -1,7 +1,6 @@
 //! Confirms that autoscaling has resumed after a successful rollout.
 
 use belay_api::{
-    Duration,
     gates::WaitReason,
     target::{EventReason, Note, ProgressingReason},
 };
@@ -17,14 +16,14 @@ use crate::{
     history::open_activation,
     judge::RolloutState,
     observed::Scaler,
-    plan::{Lookup, record::Rollout, report::Findings, target::Target},
+    plan::{
+        Lookup,
+        findings::{Findings, Progress},
+        rollout::Rollout,
+        target::Target,
+    },
     time,
 };
-
-/// The longest time that the bake waits for KEDA.
-pub(crate) fn resume_timeout(target: &Target<'_>) -> Duration {
-    request(target).map(|_| target.settings.windows.pause_proof).unwrap_or_default()
-}
 
 fn deadline(target: &Target<'_>, succeeded: Timestamp) -> Timestamp {
     time::after(succeeded, target.settings.windows.pause_proof)
@@ -38,7 +37,7 @@ pub(crate) fn awaits_resume(target: &Target<'_>, succeeded: Timestamp) -> bool {
 }
 
 pub(crate) fn await_resume(target: &Target<'_>, succeeded: Timestamp, findings: &mut Findings) {
-    findings.progress(ProgressingReason::Resuming, "");
+    findings.progress(Progress::Resuming, "");
     findings.wait_until(WaitReason::ResumeProof, deadline(target, succeeded));
     if claim::ours(target).is_none() {
         findings.look_up(Lookup::Scaler);
@@ -47,13 +46,12 @@ pub(crate) fn await_resume(target: &Target<'_>, succeeded: Timestamp, findings: 
 
 /// Whether this rollout had a pause: the claim still exists, or the stored status mentions it.
 fn was_paused(target: &Target<'_>) -> bool {
-    let progress = target.stored_progress().and_then(|one| one.reason.parse().ok());
     request(target).is_some()
         && target.workload.rollout.wanted != 0
         && (claim::ours(target).is_some()
             || target.stored.is_some_and(|stored| stored.pause.is_some())
-            || progress == Some(ProgressingReason::Resuming)
-            || target.stored_note(Note::ResumeUnproven).is_some())
+            || target.was.progress_reason() == Some(ProgressingReason::Resuming)
+            || target.was.note(Note::ResumeUnproven).is_some())
 }
 
 /// Also true if there is no autoscaling that could resume.
@@ -92,7 +90,7 @@ pub(super) fn report_unconfirmed(target: &Target<'_>, rollout: &Rollout, finding
     }
 }
 
-/// Once the bake has stopped waiting: the oldest read that may confirm the resume.
+/// The time after which a read can confirm the resume. `None` while the bake still waits for it.
 fn overdue_since(target: &Target<'_>, rollout: &Rollout) -> Option<Timestamp> {
     let active = target.active?;
     match rollout.state.as_ref()? {
@@ -101,7 +99,7 @@ fn overdue_since(target: &Target<'_>, rollout: &Rollout) -> Option<Timestamp> {
             (target.now >= deadline(target, succeeded)).then_some(succeeded)
         }
         RolloutState::Healthy => {
-            target.stored_note(Note::ResumeUnproven)?;
+            target.was.note(Note::ResumeUnproven)?;
             Some(open_activation(active)?.start_time.0)
         }
         _ => None,

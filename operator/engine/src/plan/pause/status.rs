@@ -7,7 +7,7 @@ use super::{
     claim::{self, Write},
     note_with_event,
 };
-use crate::plan::{report::Findings, target::Target};
+use crate::plan::{findings::Findings, target::Target};
 
 /// This target's claim, preferably the one on the requested ScaledObject.
 pub(crate) fn status(target: &Target<'_>, keep_stored: bool) -> Option<PauseStatus> {

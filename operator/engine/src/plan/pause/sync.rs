@@ -21,7 +21,7 @@ use crate::{
     },
     judge::RolloutState,
     observed::ClaimFacts,
-    plan::{Lookup, Outcome, Step, record::Rollout, report::Findings, target::Target},
+    plan::{Lookup, Outcome, Step, findings::Findings, rollout::Rollout, target::Target},
     time,
 };
 

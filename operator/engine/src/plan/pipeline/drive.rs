@@ -18,7 +18,7 @@ use crate::{
     plan::{
         Lookup, Precondition, RecordKind, Step,
         common::rollback_status::{End, MAX_ATTEMPTS, status_of, write_rollback},
-        report::Findings,
+        findings::Findings,
     },
     time,
 };

@@ -33,11 +33,11 @@ use crate::{
             analysis::analysis_started,
             objects::{put, update_release},
         },
+        findings::Findings,
         record::activate,
-        report::Findings,
-        whole_second,
     },
     stored,
+    time::whole_second,
 };
 
 pub(super) fn mark_active(release: &Release, active: bool) -> Step {

@@ -19,19 +19,15 @@ use jiff::Timestamp;
 use super::{
     Foreseen, Plan, Step,
     common::{analysis::Deployer, policy::NO_WAY_BACK},
-    report::Findings,
+    findings::Findings,
 };
 use crate::{
     history::{History, activations, condition, created, last_activation, name, open_activation},
     observed::PipelineFacts,
     settings::Settings,
     stored,
+    time::whole_second,
 };
-
-/// The label by which the plugin lists Releases from pipelines without reading all others.
-pub fn pipeline_label(prefix: &AnnotationPrefix) -> String {
-    format!("{prefix}/pipeline")
-}
 
 /// Whether a pipeline records this Release. One that a deleted workload left behind keeps its status,
 /// and so does one of an operator with another prefix.
@@ -57,7 +53,7 @@ pub fn plan_pipeline(
         (Pipeline::new(target, facts, settings, now), Findings::default());
     let step = pipeline.step(&mut findings);
     let idle_step = step.is_none().then(|| pipeline.history.save_status()).flatten();
-    Plan { step, idle_step, ..findings.into_plan() }
+    Plan { step, idle_step, ..findings.conclude().plan }
 }
 
 /// Predicts a user's Rollback of such a target.
@@ -118,7 +114,7 @@ impl<'a> Pipeline<'a> {
             releases,
             rollbacks,
             settings,
-            now: super::whole_second(now),
+            now: whole_second(now),
         };
         Self { history, facts }
     }

@@ -5,7 +5,7 @@ use belay_api::{Rollback, rollback::Driver};
 use super::Pipeline;
 use crate::{
     driver::State,
-    plan::{Lookup, common::policy::Readiness, report::Findings},
+    plan::{Lookup, common::policy::Readiness, findings::Findings},
 };
 
 /// Poll intervals between two probes: a minute after a problem, otherwise ten.

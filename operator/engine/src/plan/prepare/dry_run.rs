@@ -7,7 +7,7 @@ use jiff::SignedDuration;
 use super::{Check, Move, ownership};
 use crate::{
     observed::DryRun,
-    plan::{Intent, Lookup, Outcome, pause, report::Findings, target::Target},
+    plan::{Intent, Lookup, Outcome, findings::Findings, pause, target::Target},
     time,
 };
 

@@ -15,8 +15,9 @@ use crate::{
     image::ImageRef,
     observed::ImageAnswer,
     plan::{
-        IntendedImage, Outcome, passed_over, registry,
-        report::{Findings, Stall},
+        IntendedImage, Outcome,
+        findings::{Findings, Stall},
+        passed_over, registry,
         target::Target,
     },
     selection::{Candidate, Flaw},

@@ -12,7 +12,8 @@ use belay_api::{Release, Rollback, target::EventReason};
 
 use self::ownership::Obstacle;
 use super::{
-    IntendedImage, Notice, Outcome, Step, decide::Decision, pause, report::Findings, target::Target,
+    IntendedImage, Notice, Outcome, Step, decide::Decision, findings::Findings, pause,
+    target::Target,
 };
 use crate::history::{name, tag};
 
@@ -75,7 +76,7 @@ fn apply(target: &Target<'_>, change: Move<'_>, findings: &mut Findings) -> Outc
     if let Some(outcome) = pause::before_apply(target, &intent, findings) {
         return outcome;
     }
-    if change.rollback.is_none() {
+    if change.rollback.is_none() && !intent.force {
         ownership::keep_refusal(target, &change.release, findings);
     }
     if let Some(event) = change.event {

@@ -1,6 +1,6 @@
 //! Decides whether an apply may be sent or forced, from the API server's last answer.
 
-use belay_api::{Duration, gates::WaitReason, target::ProgressingReason};
+use belay_api::{Duration, gates::WaitReason};
 use jiff::{SignedDuration, Timestamp};
 
 use super::{Move, dry_run};
@@ -9,7 +9,7 @@ use crate::{
     observed::{HeldBy, Refusal, Refused},
     plan::{
         Intent, Outcome, Precondition,
-        report::{Findings, Stall, gitops_message},
+        findings::{Findings, Progress, Stall, gitops_message},
         target::Target,
     },
     time,
@@ -148,7 +148,7 @@ pub(super) fn report(target: &Target<'_>, obstacle: Obstacle, findings: &mut Fin
             findings.stall(Stall::ApplyRefused, message);
         }
         Obstacle::Failed { message, retry } => {
-            findings.progress_unless_set(ProgressingReason::Rolling, message);
+            findings.progress(Progress::ApplyFailed, message);
             findings.wait_until(WaitReason::ApiBackoff, retry);
             return Outcome::Preparing;
         }
@@ -158,11 +158,11 @@ pub(super) fn report(target: &Target<'_>, obstacle: Obstacle, findings: &mut Fin
 
 /// The status keeps showing a refusal while Belay retries the apply.
 pub(super) fn keep_refusal(target: &Target<'_>, release: &str, findings: &mut Findings) {
-    if let Some(message) = target.denial(release) {
-        findings.stall(Stall::ApplyRefused, message);
+    if let Some((stall, message)) = target.refusal(release) {
+        findings.stall(stall, message);
     } else if let Some(Refusal::Failed { message }) =
         last_refusal(target, release, None).map(|refused| &refused.cause)
     {
-        findings.progress_unless_set(ProgressingReason::Rolling, message);
+        findings.progress(Progress::ApplyFailed, message);
     }
 }

@@ -10,8 +10,8 @@ use crate::{
     plan::{
         Lookup, Outcome,
         common::rollback_status::{End, MAX_ATTEMPTS},
+        findings::Findings,
         registry::{Recheck, recheck},
-        report::Findings,
         target::Target,
     },
 };

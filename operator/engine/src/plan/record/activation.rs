@@ -27,7 +27,7 @@ use crate::{
     plan::{
         Step,
         common::objects::{Health, put, put_health, update_release},
-        report::Findings,
+        findings::Findings,
         target::Target,
     },
     stored::{github_initiator, registry_initiator},

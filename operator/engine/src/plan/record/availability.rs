@@ -8,14 +8,14 @@ use belay_api::{
 };
 use jiff::SignedDuration;
 
-use super::Rollout;
 use crate::{
     history::condition,
     judge::RolloutState,
     plan::{
         Step,
         common::objects::{put, update_release},
-        report::Findings,
+        findings::Findings,
+        rollout::Rollout,
         target::Target,
     },
     time,

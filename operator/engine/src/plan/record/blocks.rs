@@ -13,7 +13,7 @@ use crate::{
     plan::{
         Step,
         common::objects::{put, update_release, write_block},
-        report::Findings,
+        findings::Findings,
         target::Target,
     },
 };

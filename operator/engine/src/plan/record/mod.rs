@@ -9,19 +9,10 @@ mod running_tag;
 mod verdict;
 
 pub(super) use self::{activation::activate, availability::UNAVAILABLE};
-use super::{Step, common::analysis::Deployer, pause, report::Findings, target::Target};
-use crate::{judge::RolloutState, observed::Registries};
-
-/// The state of the active Release.
-#[derive(Default)]
-pub(super) struct Rollout {
-    /// `None` without an active Release, and until its activation is stored.
-    pub(super) state: Option<RolloutState>,
-    /// Whether the bake waits until KEDA has resumed.
-    pub(super) awaits_resume: bool,
-    /// Whether the workload has lost its availability after the bake.
-    pub(super) is_unavailable: bool,
-}
+use super::{
+    Step, common::analysis::Deployer, findings::Findings, pause, rollout::Rollout, target::Target,
+};
+use crate::observed::Registries;
 
 pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, Option<Step>) {
     if let Some(step) = restore_status(target).or_else(|| activation::record(target, findings)) {

@@ -1,11 +1,14 @@
 //! Notices when the running tag points to another image than at its rollout.
 
-use belay_api::{annotations::ImageCheck, target::Note};
+use belay_api::{
+    annotations::ImageCheck,
+    target::{CandidateStatus, Gate, Note},
+};
 
 use crate::{
     history::{images, is_healthy},
     observed::ImageAnswer,
-    plan::{Lookup, report::Findings, target::Target},
+    plan::{Lookup, findings::Findings, target::Target},
     time,
 };
 
@@ -21,18 +24,21 @@ pub(super) fn check(target: &Target<'_>, findings: &mut Findings) {
         Some(due) if target.now < due => findings.wake(due),
         _ => findings.look_up(Lookup::RunningTag(image.asked.clone())),
     }
-    let subject = format!("{} named {before} before", image.asked);
     let message = match answer.and_then(|(_, answer)| answer.value()) {
-        Some(ImageAnswer::Present { digest: Some(now), .. }) => {
-            (now != before).then(|| format!("{subject}, and names {now} now"))
-        }
+        Some(ImageAnswer::Present { digest: Some(now), .. }) => (now != before)
+            .then(|| format!("{} named {before} before, and names {now} now", image.asked)),
         // While the registry does not answer, the stored note about this image stays.
-        _ => target
-            .stored_note(Note::TagMoved)
-            .map(|note| note.message.clone())
-            .filter(|message| message.starts_with(&subject)),
+        _ => stored_note(target).map(str::to_owned),
     };
     if let Some(message) = message {
         findings.note(Note::TagMoved, message);
     }
+}
+
+/// The note is about the running image, unless that has changed or a candidate's tag has moved.
+fn stored_note<'a>(target: &Target<'a>) -> Option<&'a str> {
+    let (stored, note) = (target.stored?, target.was.note(Note::TagMoved)?);
+    let is_same_image = stored.current.as_ref()?.image.as_deref() == Some(target.live_image());
+    let mut gates = stored.candidates.iter().map(CandidateStatus::known_gate);
+    (is_same_image && gates.all(|gate| gate != Some(Gate::TagMoved))).then_some(note.message)
 }

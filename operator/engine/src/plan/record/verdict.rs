@@ -10,20 +10,20 @@ use belay_api::{
     gates::{Verdict, WaitReason},
     limits,
     reasons::{AvailableReason, HealthyReason, ReleaseReadyReason, RollbackRequiredReason},
-    release::{Progress, ReleaseStatus},
+    release::{self, ReleaseStatus},
     target::{EventReason, ProgressingReason},
 };
 use jiff::Timestamp;
 
-use super::Rollout;
 use crate::{
     history::{condition, is_healthy, open_activation, reason, tag},
     judge::{Failure, RolloutState, Terms, judge},
     plan::{
         Step,
         common::objects::{Health, put, put_health, update_release},
+        findings::{Findings, Progress},
         pause,
-        report::Findings,
+        rollout::Rollout,
         target::Target,
     },
     stored::WORKLOAD_PAUSED,
@@ -58,7 +58,8 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
         pause::await_resume(target, succeeded, findings);
     }
     let step = update_release(active, |status| {
-        status.progress = Some(judgement.progress).filter(|one| *one != Progress::default());
+        status.progress =
+            Some(judgement.progress).filter(|one| *one != release::Progress::default());
         store(&state, &message, status, target.now);
     });
     (Rollout { state: Some(state), awaits_resume, is_unavailable: false }, step)
@@ -78,18 +79,18 @@ fn describe(
                 None => stored_trouble(target, active)
                     .unwrap_or((ProgressingReason::Rolling, String::new())),
             };
-            findings.progress(reason, &message);
+            findings.progress(Progress::Rollout(reason), &message);
             if deadline.is_some() {
                 findings.waiting(WaitReason::Deadline, *deadline);
             }
             message
         }
         RolloutState::Paused => {
-            findings.progress(ProgressingReason::TargetPaused, WORKLOAD_PAUSED);
+            findings.progress(Progress::Rollout(ProgressingReason::TargetPaused), WORKLOAD_PAUSED);
             WORKLOAD_PAUSED.to_owned()
         }
         RolloutState::Baking { until } => {
-            findings.progress(ProgressingReason::Baking, "");
+            findings.progress(Progress::Rollout(ProgressingReason::Baking), "");
             if until.is_some() {
                 findings.waiting(WaitReason::Bake, *until);
             }
@@ -117,8 +118,7 @@ fn stored_trouble(target: &Target<'_>, active: &Release) -> Option<(ProgressingR
     {
         return None;
     }
-    let stored = target.stored_progress().and_then(|one| one.reason.parse().ok());
-    let stored = stored.filter(|reason| {
+    let stored = target.was.progress_reason().filter(|reason| {
         matches!(reason, ProgressingReason::ImagePullFailed | ProgressingReason::Unschedulable)
     });
     Some((stored.unwrap_or(ProgressingReason::Rolling), message.clone()))

@@ -13,14 +13,15 @@ use belay_api::{
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
-use super::Findings;
 use crate::{
     annotations::Hold,
     history::{is_system, must_roll_back, tag},
     judge::RolloutState,
     plan::{
         Outcome,
-        record::{Rollout, UNAVAILABLE},
+        findings::{Found, Progress},
+        record::UNAVAILABLE,
+        rollout::Rollout,
         target::Target,
     },
 };
@@ -35,14 +36,14 @@ pub(super) struct Health {
 }
 
 pub(super) fn build(
-    findings: &Findings,
+    found: &Found,
     health: Option<Health>,
     stored: Option<&TargetStatus>,
     now: Timestamp,
 ) -> Vec<Condition> {
-    let stall = findings.stalls.iter().min_by_key(|(stall, _)| *stall);
+    let stall = found.stall.as_ref();
     let (ready, held) = health.map(|health| (health.ready, health.held)).unzip();
-    let (status, reason, message) = match (&findings.unknown, stall) {
+    let (status, reason, message) = match (&found.unknown, stall) {
         (Some(why), _) => (Unknown, TargetReadyReason::Unknown, why.clone()),
         (None, Some((_, message))) => (False, TargetReadyReason::Stalled, message.clone()),
         (None, None) => ready.unwrap_or((Unknown, TargetReadyReason::Unknown, String::new())),
@@ -52,15 +53,14 @@ pub(super) fn build(
     };
     let mut all = vec![
         condition(reason.into(), status, &message),
-        match (&findings.progress, &findings.migrating) {
-            (Some((reason, message)), _) => condition((*reason).into(), True, message),
-            (None, Some(message)) => condition(ProgressingReason::Migrating.into(), True, message),
-            (None, None) => condition(ProgressingReason::Idle.into(), False, ""),
+        match &found.progress {
+            Some((progress, message)) => condition(progress.reason().into(), True, message),
+            None => condition(ProgressingReason::Idle.into(), False, ""),
         },
     ];
     all.extend(stall.map(|(stall, message)| condition(stall.reason().into(), True, message)));
     all.extend(held.flatten().map(|(reason, message)| condition(reason.into(), True, &message)));
-    let notes = findings.notes.values();
+    let notes = found.notes.values();
     all.extend(notes.map(|(note, message)| note.condition(True, message, None, Time(now))));
     if let Some(stored) = stored {
         carry_transition_times(&mut all, &stored.conditions);
@@ -72,22 +72,17 @@ pub(super) fn health(
     target: &Target<'_>,
     rollout: &Rollout,
     outcome: &Outcome,
-    findings: &Findings,
+    found: &Found,
 ) -> Health {
     let held = held(target);
-    let is_leaving = matches!(
-        findings.progress,
-        Some((ProgressingReason::RollingBack | ProgressingReason::Pausing, _))
-    );
+    let is_leaving = matches!(found.progress, Some((Progress::RollingBack | Progress::Pausing, _)));
     let ready =
         if let Some(active) = target.active.filter(|_| rollout.is_unavailable && !is_leaving) {
             let message = format!("{} was healthy, but {UNAVAILABLE}", tag(active));
             (False, TargetReadyReason::Failed, message)
         } else if let Some((_, message)) = &held {
             (Unknown, TargetReadyReason::Held, message.clone())
-        } else if let Some((_, message)) = &findings.progress {
-            (Unknown, TargetReadyReason::Progressing, message.clone())
-        } else if let Some(message) = &findings.migrating {
+        } else if let Some((_, message)) = &found.progress {
             (Unknown, TargetReadyReason::Progressing, message.clone())
         } else {
             let settled = (!matches!(outcome, Outcome::Write(_))).then(|| settled(target, rollout));

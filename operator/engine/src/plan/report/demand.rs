@@ -1,12 +1,16 @@
 //! What the target needs from the controller: a pod watch, and a slot among the rollouts.
 
-use belay_api::target::{Gate, ProgressingReason};
+use belay_api::target::Gate;
 
-use super::Findings;
 use crate::{
     history::open_activation,
     judge::RolloutState,
-    plan::{Demand, Lookup, Outcome, Slot, Step, record::Rollout, target::Target},
+    plan::{
+        Demand, Lookup, Outcome, Slot, Step,
+        findings::{Found, Progress},
+        rollout::Rollout,
+        target::Target,
+    },
 };
 
 /// Returns whether to watch pods, and the demand.
@@ -14,14 +18,14 @@ pub(super) fn of(
     target: &Target<'_>,
     rollout: &Rollout,
     outcome: &Outcome,
-    findings: &Findings,
+    found: &Found,
 ) -> (bool, Demand) {
     let begins_move = matches!(outcome, Outcome::Write(Step::Apply(_) | Step::CreateRollback(_)));
     let writes = matches!(outcome, Outcome::Write(_));
-    let pods = begins_move || findings.needs_pods || is_judging(target, rollout, writes);
-    let waits_at = |gate: Gate| findings.gate.as_ref().is_some_and(|(one, _)| *one == gate);
+    let pods = begins_move || found.needs_pods || is_judging(target, rollout, writes);
+    let waits_at = |gate: Gate| found.gate.as_ref().is_some_and(|(one, _)| *one == gate);
     let demand = Demand {
-        slot: slot(outcome, findings),
+        slot: slot(outcome, found),
         waits_for_slot: waits_at(Gate::ConcurrencyLimit),
         waits_for_success: waits_at(Gate::FailedElsewhere),
         is_adoption: pods
@@ -49,10 +53,10 @@ fn is_judging(target: &Target<'_>, rollout: &Rollout, writes: bool) -> bool {
     }
 }
 
-fn slot(outcome: &Outcome, findings: &Findings) -> Slot {
-    let reads_scaler = findings.lookups.contains(&Lookup::Scaler);
-    let asks_first = findings.lookups.iter().any(|one| matches!(one, Lookup::DryRun { .. }));
-    let is_pausing = matches!(findings.progress, Some((ProgressingReason::Pausing, _)));
+fn slot(outcome: &Outcome, found: &Found) -> Slot {
+    let reads_scaler = found.plan.lookups.contains(&Lookup::Scaler);
+    let asks_first = found.plan.lookups.iter().any(|one| matches!(one, Lookup::DryRun { .. }));
+    let is_pausing = matches!(found.progress, Some((Progress::Pausing, _)));
     match outcome {
         Outcome::Write(Step::CreateRelease(_) | Step::ClaimPause(_) | Step::Apply(_)) => Slot::Hold,
         Outcome::Write(_) => Slot::Keep,

@@ -2,20 +2,26 @@
 
 mod conditions;
 mod demand;
-mod findings;
 mod notes;
-mod stall;
 mod status;
 
-use belay_api::{annotations::Mode, conditions::find, target::TargetStatus};
+use belay_api::{
+    annotations::Mode,
+    conditions::find,
+    target::{Gate, TargetStatus},
+};
 use jiff::Timestamp;
 
-pub(super) use self::{
-    findings::Findings,
-    stall::{Stall, gitops_message},
+use super::{
+    Outcome, Plan,
+    findings::{Findings, Stall},
+    rollout::Rollout,
+    target::Target,
 };
-use super::{Outcome, Plan, record::Rollout, target::Target};
-use crate::{observed::WorkloadFacts, settings::Settings};
+use crate::{
+    observed::{Accuracy, WorkloadFacts},
+    settings::Settings,
+};
 
 pub(super) fn report(
     target: &Target<'_>,
@@ -24,9 +30,13 @@ pub(super) fn report(
     mut findings: Findings,
 ) -> Plan {
     notes::add(target, &mut findings);
-    let status = (!matches!(outcome, Outcome::Undecided))
-        .then(|| Box::new(status::build(target, rollout, &outcome, &findings)));
-    let (pods, demand) = demand::of(target, rollout, &outcome, &findings);
+    let found = findings.conclude();
+    // An estimate may hold an update back, but the status must not state it as a fact.
+    let is_guess = target.neighbours.accuracy != Accuracy::Exact
+        && matches!(found.gate, Some((Gate::FailedElsewhere | Gate::ConcurrencyLimit, _)));
+    let status = (!is_guess && !matches!(outcome, Outcome::Undecided))
+        .then(|| Box::new(status::build(target, rollout, &outcome, &found)));
+    let (pods, demand) = demand::of(target, rollout, &outcome, &found);
     let step = match outcome {
         Outcome::Write(step) => Some(step),
         Outcome::Undecided | Outcome::Preparing | Outcome::Idle => None,
@@ -36,7 +46,7 @@ pub(super) fn report(
         && status.is_some()
         && status.as_deref() == target.stored;
     let idle_step = is_at_rest.then(|| target.history.save_status()).flatten();
-    Plan { step, idle_step, status, pods, demand, ..findings.into_plan() }
+    Plan { step, idle_step, status, pods, demand, ..found.plan }
 }
 
 /// Makes the ReleaseTarget name this operator, and changes nothing else in an existing one.
@@ -45,7 +55,7 @@ pub(super) fn claim(target: &Target<'_>, findings: Findings) -> Plan {
         return report(target, &Rollout::default(), Outcome::Idle, findings);
     }
     let status = status::identified(target.stored, target.workload, target.settings);
-    Plan { status: Some(Box::new(status)), ..findings.into_plan() }
+    Plan { status: Some(Box::new(status)), ..findings.conclude().plan }
 }
 
 /// The plan for a workload with invalid annotations.
@@ -60,7 +70,7 @@ pub(super) fn invalid(
     findings.stall(Stall::InvalidConfig, problems);
     let status = TargetStatus {
         waiting: None,
-        conditions: conditions::build(&findings, None, stored, now),
+        conditions: conditions::build(&findings.conclude(), None, stored, now),
         ..status::identified(stored, workload, settings)
     };
     Plan { status: Some(Box::new(status)), ..Plan::default() }
@@ -77,7 +87,7 @@ pub(super) fn unknown(
     let mut findings = Findings::default();
     findings.unknown(why);
     let mut status = status::identified(stored, workload, settings);
-    let new = conditions::build(&findings, None, stored, now);
+    let new = conditions::build(&findings.conclude(), None, stored, now);
     for kept in std::mem::replace(&mut status.conditions, new) {
         match status.conditions.iter_mut().find(|one| one.type_ == kept.type_) {
             Some(one) if one.type_ != "Ready" => *one = kept,

@@ -8,11 +8,14 @@ use belay_api::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
-use super::Findings;
 use crate::{
     annotations::nearest,
     history::images,
-    plan::{group, migration, pause, source, target::Target},
+    plan::{
+        findings::{Findings, Found},
+        group, migration, pause, source,
+        target::Target,
+    },
     version::TagTemplate,
 };
 
@@ -53,7 +56,7 @@ fn unknown_annotations(target: &Target<'_>) -> String {
 }
 
 /// The notes about selection. They stay as stored while the source has not answered.
-pub(super) fn about_selection(target: &Target<'_>, findings: &Findings) -> Vec<Condition> {
+pub(super) fn about_selection(target: &Target<'_>, found: &Found) -> Vec<Condition> {
     let stored = target.stored.map(|stored| stored.conditions.as_slice()).unwrap_or_default();
     let note = |note: Note, message: Option<String>| {
         if target.versions().is_none() {
@@ -62,8 +65,8 @@ pub(super) fn about_selection(target: &Target<'_>, findings: &Findings) -> Vec<C
         Some(note.condition(ConditionStatus::True, &message?, None, Time(target.now)))
     };
     let derived = note(Note::TagFormDerived, derived_form(target));
-    let unclear = note(Note::NextReleaseUnclear, findings.selection.unclear.clone());
-    let no_images = note(Note::TagIsNoImage, findings.selection.no_images.clone());
+    let unclear = note(Note::NextReleaseUnclear, found.selection.unclear.clone());
+    let no_images = note(Note::TagIsNoImage, found.selection.no_images.clone());
     let mut notes: Vec<_> = derived.into_iter().chain(unclear).chain(no_images).collect();
     carry_transition_times(&mut notes, stored);
     notes

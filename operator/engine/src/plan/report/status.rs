@@ -10,13 +10,13 @@ use belay_api::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::{Findings, conditions, notes};
+use super::{conditions, notes};
 use crate::{
     block::Block,
     history::{first_image, name, open_activation},
     image::ImageRef,
     observed::{SourceAnswer, WorkloadFacts},
-    plan::{Outcome, pause, record::Rollout, target::Target},
+    plan::{Outcome, findings::Found, pause, rollout::Rollout, target::Target},
     settings::Settings,
     text,
 };
@@ -25,22 +25,22 @@ pub(super) fn build(
     target: &Target<'_>,
     rollout: &Rollout,
     outcome: &Outcome,
-    findings: &Findings,
+    found: &Found,
 ) -> TargetStatus {
-    let health = conditions::health(target, rollout, outcome, findings);
-    let mut conditions = conditions::build(findings, Some(health), target.stored, target.now);
-    conditions.extend(notes::about_selection(target, findings));
-    let waiting = findings.waiting;
+    let health = conditions::health(target, rollout, outcome, found);
+    let mut conditions = conditions::build(found, Some(health), target.stored, target.now);
+    conditions.extend(notes::about_selection(target, found));
+    let waiting = found.waiting;
     TargetStatus {
         containers: target.config.containers.iter().map(ToString::to_string).collect(),
         current: current(target),
-        wanted: wanted(target, findings),
-        candidates: candidates(target, outcome, findings),
+        wanted: wanted(target, found),
+        candidates: candidates(target, outcome, found),
         active: target.active.map(|active| name(active).to_owned()),
         hold: target.config.hold.as_ref().map(|hold| hold.as_str().to_owned()),
         blocked: blocked(target),
-        reverts: reverts(target, findings),
-        pause: pause::status(target, findings.keeps_pause_status),
+        reverts: reverts(target, found),
+        pause: pause::status(target, found.keeps_pause_status),
         waiting: waiting
             .map(|(reason, until)| Waiting { reason: reason.into(), until: until.map(Time) }),
         forge: forge(target),
@@ -82,13 +82,12 @@ fn current(target: &Target<'_>) -> Option<Current> {
     })
 }
 
-fn wanted(target: &Target<'_>, findings: &Findings) -> Option<Wanted> {
+fn wanted(target: &Target<'_>, found: &Found) -> Option<Wanted> {
     let running = || {
         let active = target.active?;
         Some((first_image(active)?.to_owned(), Some(name(active).to_owned())))
     };
-    let (image, release) =
-        findings.wanted.clone().or_else(running).filter(|one| !one.0.is_empty())?;
+    let (image, release) = found.wanted.clone().or_else(running).filter(|one| !one.0.is_empty())?;
     let tag = image.parse().ok().as_ref().and_then(ImageRef::tag).map(str::to_owned);
     let image = Some(text::clipped(image, limits::IMAGE));
     let stored = target.stored.and_then(|stored| stored.wanted.as_ref());
@@ -96,9 +95,9 @@ fn wanted(target: &Target<'_>, findings: &Findings) -> Option<Wanted> {
     Some(Wanted { image, tag, release, since: since.or(Some(Time(target.now))) })
 }
 
-fn candidates(target: &Target<'_>, outcome: &Outcome, findings: &Findings) -> Vec<CandidateStatus> {
+fn candidates(target: &Target<'_>, outcome: &Outcome, found: &Found) -> Vec<CandidateStatus> {
     let stored = target.stored.map(|stored| stored.candidates.as_slice()).unwrap_or_default();
-    let selected = &findings.selection.candidates;
+    let selected = &found.selection.candidates;
     // Selection may not have run in this reconcile.
     if selected.is_empty() && (!matches!(outcome, Outcome::Idle) || target.versions().is_none()) {
         return stored.to_vec();
@@ -108,8 +107,8 @@ fn candidates(target: &Target<'_>, outcome: &Outcome, findings: &Findings) -> Ve
         if candidate.tag.is_empty() || all.iter().any(|one| one.tag == candidate.tag) {
             continue;
         }
-        let (gate, message) = match &findings.gate {
-            Some((gate, message)) if findings.selection.choice == Some(index) => {
+        let (gate, message) = match &found.gate {
+            Some((gate, message)) if found.selection.choice == Some(index) => {
                 (Some(*gate), message)
             }
             _ => (candidate.gate, &candidate.message),
@@ -141,9 +140,9 @@ fn blocked(target: &Target<'_>) -> Vec<BlockStatus> {
     blocks.into_iter().take(limits::BLOCKS).map(status).collect()
 }
 
-fn reverts(target: &Target<'_>, findings: &Findings) -> Vec<Revert> {
+fn reverts(target: &Target<'_>, found: &Found) -> Vec<Revert> {
     let mut reverts = target.stored.map(|stored| stored.reverts.clone()).unwrap_or_default();
-    if let Some((manager, image)) = &findings.revert {
+    if let Some((manager, image)) = &found.revert {
         reverts.push(Revert {
             manager: limits::clip(manager, limits::FIELD_MANAGER),
             value: limits::clip(image, limits::IMAGE),

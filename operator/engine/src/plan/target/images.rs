@@ -7,7 +7,7 @@ use crate::{
     annotations::ContainerName,
     history::{images, name},
     image::{ImageRef, Repository},
-    plan::{IntendedImage, report::Stall},
+    plan::{IntendedImage, findings::Stall},
 };
 
 impl<'a> Target<'a> {
@@ -27,11 +27,13 @@ impl<'a> Target<'a> {
     /// Whether `image` is another variant than a container runs. A Rollback by digest hides the
     /// variant in the live image, so the active Release comes first.
     fn is_other_variant(&self, container: &ContainerName, image: &str) -> bool {
-        let [own, other] = [self.recorded(container), image].map(str::parse::<ImageRef>);
+        let [own, other] = [self.asked_by_name(container), image].map(str::parse::<ImageRef>);
         own.ok().zip(other.ok()).is_some_and(|(own, other)| own.is_other_variant(&other))
     }
 
-    fn recorded(&self, container: &ContainerName) -> &'a str {
+    /// Like [`Self::asked`], but only for a container that the active Release names. That one compares
+    /// variants to find another container's image, so it cannot serve the comparison.
+    fn asked_by_name(&self, container: &ContainerName) -> &'a str {
         let name = container.to_string();
         let image = self.active.into_iter().flat_map(images).find(|one| one.container == name);
         image.map_or(self.live(container), |image| &image.asked)
@@ -44,7 +46,7 @@ impl<'a> Target<'a> {
             *other == container
                 || self.live_repository(container).is_none_or(|own| {
                     self.live_repository(other).is_some_and(|other| other.is_mirror_of(&own))
-                        && !self.is_other_variant(container, self.recorded(other))
+                        && !self.is_other_variant(container, self.asked_by_name(other))
                 })
         };
         containers.find(is_alike).unwrap_or(container)

@@ -3,21 +3,21 @@
 mod active;
 mod blocks;
 mod images;
+mod member;
 mod owners;
 mod route;
+mod stored;
 mod versions;
 
+use super::findings::Stall;
 use belay_api::{
-    NamedValue as _, Release,
-    annotations::AnnotationKey,
-    conditions::{TargetCondition, find},
-    target::{Note, TargetStatus},
+    Release,
+    annotations::{AnnotationKey, PauseMode},
+    target::TargetStatus,
 };
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-pub(super) use self::{active::Replaced, owners::NOBODY};
-use super::group::Member;
+pub(super) use self::{active::Replaced, member::Member, owners::NOBODY, stored::Conditions};
 use crate::{
     annotations::{ParsedAnnotations, TargetSettings},
     block::Block,
@@ -40,6 +40,8 @@ pub(super) struct Target<'a> {
     pub(super) unknown_annotations: Vec<String>,
     /// The ReleaseTarget's status, as the last reconcile left it.
     pub(super) stored: Option<&'a TargetStatus>,
+    /// The conditions of that status.
+    pub(super) was: Conditions<'a>,
     pub(super) neighbours: &'a Neighbours,
     /// Its Releases are sorted by name.
     pub(super) history: History<'a>,
@@ -85,6 +87,7 @@ impl<'a> Target<'a> {
         rollbacks.retain(|one| one.spec.to_release_ref.target == target.as_str());
         rollbacks.sort_by_key(|one| (created(&one.metadata), &one.metadata.name));
         let namespace = &observed.namespace;
+        let stored = record.as_ref().map(|record| &record.status);
         let mut target = Self {
             observed,
             settings,
@@ -92,7 +95,8 @@ impl<'a> Target<'a> {
             workload,
             config,
             unknown_annotations,
-            stored: record.as_ref().map(|record| &record.status),
+            stored,
+            was: Conditions::of(stored),
             neighbours: observed.neighbours.get().map_err(NoTarget::Unknown)?,
             history: History {
                 namespace,
@@ -131,17 +135,10 @@ impl<'a> Target<'a> {
         self.history.release(self.annotated()?)
     }
 
-    /// The stored `Progressing` condition.
-    pub(super) fn stored_progress(&self) -> Option<&'a Condition> {
-        find(&self.stored?.conditions, TargetCondition::Progressing.as_str())
-    }
-
-    pub(super) fn stored_stall(&self) -> Option<&'a Condition> {
-        find(&self.stored?.conditions, "Stalled")
-    }
-
-    pub(super) fn stored_note(&self, note: Note) -> Option<&'a Condition> {
-        find(&self.stored?.conditions, note.as_str())
+    /// The ScaledObject that the annotations ask Belay to pause, and how.
+    pub(super) fn pause(&self) -> Option<(&str, PauseMode)> {
+        let mode = Some(self.config.pause.unwrap_or_default()).filter(|it| *it != PauseMode::None);
+        self.config.scaled_object.as_deref().zip(mode)
     }
 
     pub(super) fn is_cron_job(&self) -> bool {
@@ -153,12 +150,16 @@ impl<'a> Target<'a> {
         format!("kubectl release {verb} {} -n {}", self.config.target, self.observed.namespace)
     }
 
-    /// Why the API server last denied the update to this Release. It counts across generations, or
-    /// else the stall would seem to end whenever an autoscaler scales.
-    pub(super) fn denial(&self, release: &str) -> Option<&str> {
-        let refused = self.observed.refused.as_ref()?;
-        let Refusal::Denied { message } = &refused.cause else { return None };
-        (refused.release == release && refused.attempt.is_none()).then_some(message)
+    /// The stall that stays while Belay retries the update to this Release. It counts across
+    /// generations, or else the stall would seem to end whenever an autoscaler scales.
+    pub(super) fn refusal(&self, release: &str) -> Option<(Stall, &str)> {
+        let refused = self.observed.refused.as_ref();
+        match &refused.filter(|one| one.release == release && one.attempt.is_none())?.cause {
+            Refusal::Denied { message } => Some((Stall::ApplyRefused, message)),
+            // Most conflicts are with Helm, and no stall.
+            Refusal::Conflict { .. } => self.was.stalled_by(&[Stall::FieldConflict]),
+            Refusal::Failed { .. } => None,
+        }
     }
 
     /// The workload as kubectl's arguments.
@@ -181,7 +182,7 @@ impl<'a> Target<'a> {
     pub(super) fn terms(&self, applied: Timestamp) -> Terms {
         Terms {
             awaits_resume: false,
-            resume: super::pause::resume_timeout(self),
+            resume: self.pause().map(|_| self.settings.windows.pause_proof).unwrap_or_default(),
             applied,
             deadline: self.config.deadline,
             bake: self.config.bake,

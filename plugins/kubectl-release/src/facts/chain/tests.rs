@@ -243,7 +243,8 @@ fn a_rollout_of_helm_shows_the_error_of_its_pod(
     #[case] step: Step,
 ) {
     let waiting = json!({"waiting": {"reason": "ImagePullBackOff", "message": "manifest unknown"}});
-    let rolling = condition(ProgressingReason::Rolling, belay_engine::stored::FOREIGN_ROLLOUT);
+    let rolling =
+        condition(ProgressingReason::Rolling, "a rollout that Belay did not begin is under way");
     let mut conditions = vec![condition(TargetReadyReason::Progressing, ""), rolling];
     conditions.extend(stalled.map(|reason| condition(reason, "no progress")));
     let chain = with_pod(&status(conditions, &[]), pod(&waiting, &json!({}), 0).as_ref());

@@ -1,5 +1,6 @@
 //! The CPU time of one release to many targets. They have no pods, so that only the operator works.
 
+use serde_json::json;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -13,12 +14,15 @@ use super::{
 };
 
 /// CPU time for each of `targets` targets with 30 Releases, from the publication until all are at rest.
-pub fn release_cpu(targets: usize) -> Result<Vec<Duration>> {
+pub fn release_cpu(targets: usize, is_group: bool) -> Result<Vec<Duration>> {
     let model = history::model()?;
     wait::block_on(async {
         let size = Size { repositories: 1, ..size(targets, &["--poll-interval", "2s"]) };
         let scene = Scene::with_replicas(size, 0).await?;
         history::fill(&scene, model).await?;
+        for number in (0..targets).filter(|_| is_group) {
+            scene.annotate_target(number, &json!({ "belay.dev/group": "all" })).await?;
+        }
         let (operator, _) = scene.operator().await?;
         scene.settled_at("1.0.0").await?;
         let before = ticks(operator.id())?;

@@ -22,8 +22,8 @@ pub use self::{
     moves::{fifty_at_once, publish_to_patched, pull_error_to_reverted, webhook_to_patched},
     pauses::{pause_adds, scaled_objects_memory},
     rest::{
-        adoption_memory, can_roll_back, groups_memory, groups_writes, other_polls, ready, rest_cpu,
-        rest_memory, rest_writes, restart_cpu, restart_growth,
+        adoption_memory, can_deploy, can_roll_back, groups_memory, groups_writes, other_polls,
+        ready, rest_cpu, rest_memory, rest_writes, restart_cpu, restart_growth,
     },
     tags::{tags_memory, throttled_list},
 };

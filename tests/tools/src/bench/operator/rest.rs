@@ -1,5 +1,7 @@
 //! A thousand targets with 30 Releases each, all following one repository: adopted, restarted, at rest.
 
+use k8s_openapi::api::apps::v1::Deployment;
+use serde_json::json;
 use std::{
     sync::OnceLock,
     time::{Duration, Instant},
@@ -8,10 +10,10 @@ use std::{
 use anyhow::{Context as _, Result, anyhow, ensure};
 use belay_api::Rollback;
 use belay_suite::operator::support::rollback;
-use belay_testkit::{process::Process, wait};
+use belay_testkit::{github::NewRelease, process::Process, wait};
 use kube::{
     Api,
-    api::{DeleteParams, PostParams},
+    api::{DeleteParams, Patch, PatchParams, PostParams},
 };
 
 use super::{
@@ -39,8 +41,9 @@ struct Rest {
     ready: Duration,
     /// CPU time of a restart.
     restart: Duration,
-    /// These two run last, and their failure does not spoil the other figures.
+    /// These three run last, and their failure does not spoil the other figures.
     can_roll_back: Result<Duration, String>,
+    can_deploy: Result<Duration, String>,
     /// Memory and writes.
     groups: Result<(f64, f64), String>,
 }
@@ -89,6 +92,7 @@ async fn measure(model: &str) -> Result<Rest> {
     drop(operator);
     let text = |error: anyhow::Error| format!("{error:#}");
     let can_roll_back = roll_back_after_start(&mut scene).await.map_err(text);
+    let can_deploy = deploy_after_start(&mut scene).await.map_err(text);
     let groups = groups::measure(&mut scene).await.map_err(text);
     Ok(Rest {
         adoption,
@@ -99,6 +103,7 @@ async fn measure(model: &str) -> Result<Rest> {
         ready,
         restart: Duration::from_secs_f64(before / 100.0),
         can_roll_back,
+        can_deploy,
         groups,
     })
 }
@@ -126,6 +131,35 @@ async fn roll_back_after_start(scene: &mut Scene) -> Result<Duration> {
     deployments.delete(&name, &DeleteParams::default()).await?;
     scene.size.targets -= 1;
     Ok(took)
+}
+
+/// From the start of the program until it has applied a release that appeared while it was down, to the
+/// target that it lists last.
+async fn deploy_after_start(scene: &mut Scene) -> Result<Duration> {
+    let last = scene.all().await?.pop().context("no Deployments")?.metadata;
+    let (namespace, name) = (last.namespace.unwrap_or_default(), last.name.unwrap_or_default());
+    let deployments: Api<Deployment> = Api::namespaced(scene.client.clone(), &namespace);
+    // Only this target takes the release, so that the next measurement finds the others unchanged.
+    let prerelease = json!({ "belay.dev/range": ">=1.0.0", "belay.dev/prereleases": "true" });
+    let patch = Patch::Merge(json!({ "metadata": { "annotations": prerelease } }));
+    deployments.patch(&name, &PatchParams::default(), &patch).await?;
+    scene.push("v1.1.0").await?;
+    scene.github.publish("acme/web-0", NewRelease::new("v1.1.0").prerelease())?;
+    let (_operator, started) = (scene.spawn_operator()?, Instant::now());
+    wait::until("the release to be applied", Duration::from_mins(2), || async {
+        ensure!(has_tag(&deployments.get(&name).await?, "1.1.0"), "another image");
+        Ok(())
+    })
+    .await?;
+    let took = started.elapsed();
+    deployments.delete(&name, &DeleteParams::default()).await?;
+    scene.size.targets -= 1;
+    Ok(took)
+}
+
+/// From the start of the program until it has applied a new release.
+pub fn can_deploy() -> Result<Vec<Duration>> {
+    Ok(vec![rest()?.can_deploy.clone().map_err(|error| anyhow!(error))?])
 }
 
 /// From the start of the program until it has applied a pending Rollback.

@@ -14,7 +14,7 @@ use crate::{
     plan::{
         Step,
         common::objects::{put, update_release},
-        report::Findings,
+        findings::Findings,
     },
 };
 

@@ -2,20 +2,18 @@
 
 use belay_api::{
     Release, Signature,
-    conditions::find,
     gates::WaitReason,
     names::release_name,
     reasons::ReleaseReadyReason,
-    target::{CandidateStatus, Gate},
+    target::{CandidateStatus, Gate, StalledReason},
 };
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::{
     annotations::{ParsedAnnotations, TargetSettings},
     block::Block,
     history::{APPLICATION, has_ended, is_healthy, is_same, name, open_activation, reason, tag},
     observed::{DryRun, Peer},
-    plan::{report::Stall, target::Target},
+    plan::target::{Conditions, Target},
     workload::WorkloadKind,
 };
 
@@ -23,15 +21,16 @@ pub(crate) struct Member<'a> {
     /// Its target name, or its workload's if its annotations are invalid.
     pub(crate) name: String,
     /// `None` if its annotations are invalid.
-    pub(super) config: Option<Box<TargetSettings>>,
+    pub(crate) config: Option<Box<TargetSettings>>,
     pub(crate) active: Option<&'a Release>,
     /// Without an active Release: the version of its live image.
-    pub(super) unrecorded: Option<String>,
+    pub(crate) unrecorded: Option<String>,
     /// The blocks in force. One that `allow` has since overridden on the active Release is left out.
-    pub(super) blocks: Vec<(&'a Release, Block)>,
+    pub(crate) blocks: Vec<(&'a Release, Block)>,
     /// Its last accepted dry run, unless its workload has changed since.
     dry_run: Option<&'a DryRun>,
-    pub(super) peer: &'a Peer,
+    pub(crate) peer: &'a Peer,
+    pub(crate) conditions: Conditions<'a>,
 }
 
 impl<'a> Member<'a> {
@@ -40,7 +39,8 @@ impl<'a> Member<'a> {
             ParsedAnnotations::Followed { settings, .. } => Some(settings),
             ParsedAnnotations::NotFollowed | ParsedAnnotations::Problems(_) => None,
         };
-        let active = peer.releases.iter().find(|release| {
+        let releases = || peer.releases.iter().map(|one| &**one);
+        let active = releases().find(|release| {
             open_activation(release).is_some_and(|open| {
                 open.workload.as_ref().is_none_or(|workload| workload.uid == peer.workload.uid)
             })
@@ -66,21 +66,22 @@ impl<'a> Member<'a> {
                 .to_owned(),
             config,
             active,
-            blocks: peer.releases.iter().filter_map(in_force).collect(),
+            blocks: releases().filter_map(in_force).collect(),
             peer,
+            conditions: Conditions::of(peer.status.as_ref()),
         }
     }
 
     /// The other operator that follows it, whose dry runs this one cannot know.
-    pub(super) fn other_operator(&self, own: &str) -> Option<&'a str> {
+    pub(crate) fn other_operator(&self, own: &str) -> Option<&'a str> {
         self.peer.status.as_ref()?.instance.as_deref().filter(|instance| *instance != own)
     }
 
-    pub(super) fn is_cron_job(&self) -> bool {
+    pub(crate) fn is_cron_job(&self) -> bool {
         self.peer.workload.kind == WorkloadKind::CronJob.as_str()
     }
 
-    pub(super) fn runs(&self, wanted: &str) -> bool {
+    pub(crate) fn runs(&self, wanted: &str) -> bool {
         self.active.is_some_and(|active| tag(active) == wanted)
     }
 
@@ -92,7 +93,7 @@ impl<'a> Member<'a> {
 
     /// Whether it runs `tag` and is healthy. A version that Helm or a person has set gets no verdict, so
     /// its finished rollout counts.
-    pub(super) fn is_done(&self, tag: &str) -> bool {
+    pub(crate) fn is_done(&self, tag: &str) -> bool {
         let Some(active) = self.active else {
             let rollout = &self.peer.workload.rollout;
             return !self.is_behind(tag)
@@ -107,10 +108,10 @@ impl<'a> Member<'a> {
 
     /// Those for which [`Peer::needs`] holds, and the one that it wants.
     pub(crate) fn releases(&self) -> impl Iterator<Item = &'a Release> + use<'a> {
-        self.peer.releases.iter()
+        self.peer.releases.iter().map(|one| &**one)
     }
 
-    pub(super) fn release(&self, wanted: &str) -> Option<&'a Release> {
+    pub(crate) fn release(&self, wanted: &str) -> Option<&'a Release> {
         self.releases().find(|release| tag(release) == wanted)
     }
 
@@ -130,12 +131,12 @@ impl<'a> Member<'a> {
         candidates.any(|one| one.known_gate() == Some(Gate::WaitingForMigration))
     }
 
-    pub(super) fn is_rolling_back(&self) -> bool {
+    pub(crate) fn is_rolling_back(&self) -> bool {
         self.peer.rollback.as_ref().is_some_and(|rollback| !has_ended(rollback))
     }
 
     /// Whether its `allow` lets it try `tag` in spite of this block.
-    pub(super) fn overrides(&self, block: &Block, tag: &str) -> bool {
+    pub(crate) fn overrides(&self, block: &Block, tag: &str) -> bool {
         let Some(allow) = self.config.as_ref().and_then(|config| config.allow.as_deref()) else {
             return false;
         };
@@ -157,12 +158,14 @@ impl<'a> Member<'a> {
 
     /// Whether its status says that its image for `tag` exists, and that it waits only for the group, the
     /// migration or a slot.
-    pub(super) fn is_ready_for(&self, tag: &str) -> bool {
+    pub(crate) fn is_ready_for(&self, tag: &str) -> bool {
         let Some(candidate) = self.candidate(tag).filter(|_| self.wants(tag)) else { return false };
         match candidate.gate() {
             // A failed migration of an earlier release does not keep it from this one.
             None => {
-                self.stall().is_none_or(|one| Stall::MigrationFailed.is_reason(&one.reason))
+                self.conditions
+                    .stall
+                    .is_none_or(|one| one.reason == Some(StalledReason::MigrationFailed))
                     && self.failed_write().is_none()
             }
             Some(gate) => gate.known().is_some_and(|gate| !gate.holds_group()),
@@ -171,29 +174,22 @@ impl<'a> Member<'a> {
 
     /// Why it does not run `tag`, by its own status. What it says about the group is left out,
     /// because members would otherwise quote each other without end.
-    pub(super) fn cause(&self, tag: &str) -> Option<&'a str> {
+    pub(crate) fn cause(&self, tag: &str) -> Option<&'a str> {
         let own_gate = self.candidate(tag).filter(|candidate| {
             let gate = candidate.known_gate();
             gate.is_some_and(|gate| gate != Gate::WaitingForGroup && gate != Gate::Lower)
         });
-        let condition = || Some(&*self.failed_write().or(self.stall())?.message);
+        let condition = || self.failed_write().or(self.conditions.stall.map(|one| one.message));
         own_gate.and_then(|one| one.message.as_deref()).or_else(condition)
     }
 
-    fn failed_write(&self) -> Option<&'a Condition> {
+    fn failed_write(&self) -> Option<&'a str> {
         let waiting = self.peer.status.as_ref()?.waiting.as_ref()?;
-        self.progress().filter(|_| waiting.reason.known() == Some(WaitReason::ApiBackoff))
+        let progress = self.conditions.progress?;
+        (waiting.reason.known() == Some(WaitReason::ApiBackoff)).then_some(progress.message)
     }
 
     fn candidate(&self, tag: &str) -> Option<&'a CandidateStatus> {
         self.peer.status.as_ref()?.candidates.iter().find(|one| one.tag == tag)
-    }
-
-    pub(crate) fn progress(&self) -> Option<&'a Condition> {
-        find(&self.peer.status.as_ref()?.conditions, "Progressing")
-    }
-
-    pub(crate) fn stall(&self) -> Option<&'a Condition> {
-        find(&self.peer.status.as_ref()?.conditions, "Stalled")
     }
 }

@@ -54,11 +54,7 @@ impl Stall {
         Self::NotAllowed,
     ];
 
-    pub(crate) fn is_reason(self, reason: &str) -> bool {
-        reason.parse().ok() == Some(self.reason())
-    }
-
-    pub(super) fn reason(self) -> StalledReason {
+    pub(crate) fn reason(self) -> StalledReason {
         match self {
             Self::InvalidConfig => StalledReason::InvalidConfig,
             Self::ScaledObjectShared => StalledReason::DuplicateTarget,

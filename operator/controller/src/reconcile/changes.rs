@@ -1,23 +1,25 @@
-//! Counts each ended rollout, Rollback and pause once, by the difference that a write made.
+//! Turns the difference that a write made into metrics and notifications, once for each change.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use belay_api::{
-    NamedValue as _, Release, Rollback,
+    AutomatedRollbackPolicy, NamedValue as _, Release, Rollback,
     annotations::AnnotationKey,
     gates::Verdict,
     reasons::SucceededReason,
     rollback::RollbackStatus,
-    target::{Note, ProgressingReason, TargetStatus},
+    target::{Note, ProgressingReason, StalledReason, TargetStatus},
 };
 use belay_engine::{
+    notification::{Event, news::Subject},
     observed::ClaimFacts,
     plan::{Notice, Step},
 };
 use kube::ResourceExt as _;
 
+use super::stalls::transitions;
 use crate::{
-    key::Key,
+    key::{Key, TargetId},
     metrics::{PauseProof, RollbackEnded},
     operator::Operator,
     stores::Snapshot,
@@ -26,24 +28,24 @@ use crate::{
 /// Objects as they were before a write of their status. The stores cannot tell afterwards, because the
 /// watch may bring the result before the answer does, or instead of it.
 #[derive(Default, Clone)]
-pub(crate) struct Uncounted {
+pub(crate) struct Unreported {
     releases: BTreeMap<String, Arc<Release>>,
     rollbacks: BTreeMap<String, Arc<Rollback>>,
 }
 
-impl Uncounted {
+impl Unreported {
     pub(crate) fn is_empty(&self) -> bool {
         self.releases.is_empty() && self.rollbacks.is_empty()
     }
 }
 
 impl Operator {
-    fn uncounted<T>(&self, key: &Key, work: impl FnOnce(&mut Uncounted) -> T) -> T {
+    fn unreported<T>(&self, key: &Key, work: impl FnOnce(&mut Unreported) -> T) -> T {
         self.memory.of(key, |state| {
-            let result = work(&mut state.uncounted);
-            if state.uncounted.is_empty() {
+            let result = work(&mut state.unreported);
+            if state.unreported.is_empty() {
                 // An emptied tree keeps its root node.
-                state.uncounted = Uncounted::default();
+                state.unreported = Unreported::default();
             }
             result
         })
@@ -54,13 +56,13 @@ impl Operator {
         match step {
             Step::ReleaseStatus { name, .. } => {
                 let Some(release) = self.stores.release(key.namespace(), name) else { return };
-                self.uncounted(key, |before| {
+                self.unreported(key, |before| {
                     before.releases.entry(name.clone()).or_insert(release);
                 });
             }
             Step::RollbackStatus { name, .. } => {
                 let Some(rollback) = self.stores.rollback(key.namespace(), name) else { return };
-                self.uncounted(key, |before| {
+                self.unreported(key, |before| {
                     before.rollbacks.entry(name.clone()).or_insert(rollback);
                 });
             }
@@ -68,28 +70,27 @@ impl Operator {
         }
     }
 
-    /// Counts writes whose response was lost, once the watch shows their result.
-    pub(crate) fn count_unanswered(&self, key: &Key) {
-        let Uncounted { releases, rollbacks } = self.uncounted(key, |before| before.clone());
+    /// Reports writes whose response was lost, once the watch shows their result.
+    pub(crate) fn report_unanswered(&self, key: &Key) {
+        let Unreported { releases, rollbacks } = self.unreported(key, |before| before.clone());
         for (name, before) in releases {
             match self.stores.release(key.namespace(), &name) {
                 Some(now) if now.status == before.status => {}
-                Some(now) => self.count_release(key, &now),
-                None => drop(self.uncounted(key, |before| before.releases.remove(&name))),
+                Some(now) => self.release_written(key, &now),
+                None => drop(self.unreported(key, |before| before.releases.remove(&name))),
             }
         }
         for (name, before) in rollbacks {
             match self.stores.rollback(key.namespace(), &name) {
                 Some(now) if now.status == before.status => {}
-                Some(now) => self.count_rollback(key, &now),
-                None => drop(self.uncounted(key, |before| before.rollbacks.remove(&name))),
+                Some(now) => self.rollback_written(key, &now),
+                None => drop(self.unreported(key, |before| before.rollbacks.remove(&name))),
             }
         }
     }
 
-    /// Counts a Release that a write judged.
-    pub(crate) fn count_release(&self, key: &Key, written: &Release) {
-        let before = self.uncounted(key, |all| all.releases.remove(&written.name_any()));
+    pub(crate) fn release_written(&self, key: &Key, written: &Release) {
+        let before = self.unreported(key, |all| all.releases.remove(&written.name_any()));
         if let Some(before) = &before {
             let target = &written.config().target_name;
             self.notify(key, target, |subject| subject.release_written(before, written));
@@ -107,12 +108,11 @@ impl Operator {
         }
     }
 
-    /// Counts a Rollback that a write ended.
-    pub(crate) fn count_rollback(&self, key: &Key, written: &Rollback) {
+    pub(crate) fn rollback_written(&self, key: &Key, written: &Rollback) {
         let namespace = key.namespace();
         let is_ended =
             |one: &Rollback| one.status.as_ref().is_some_and(RollbackStatus::is_terminal);
-        let before = self.uncounted(key, |all| all.rollbacks.remove(&written.name_any()));
+        let before = self.unreported(key, |all| all.rollbacks.remove(&written.name_any()));
         let Some(before) = before.filter(|before| is_ended(written) && !is_ended(before)) else {
             return;
         };
@@ -158,8 +158,67 @@ impl Operator {
         }
     }
 
+    /// The policy whose status a step is about to write. Afterwards the watch may already have replaced it.
+    pub(crate) fn policy_before(&self, key: &Key, step: &Step) -> Option<AutomatedRollbackPolicy> {
+        let Step::PolicyStatus { name, .. } = step else { return None };
+        let (policies, _) = self.stores.automation(key.target()?);
+        policies.into_iter().find(|policy| policy.metadata.name.as_ref() == Some(name))
+    }
+
+    pub(crate) fn policy_written(
+        &self,
+        key: &Key,
+        before: &AutomatedRollbackPolicy,
+        after: &AutomatedRollbackPolicy,
+    ) {
+        self.notify(key, &after.spec.target_name, |subject| subject.policy_written(before, after));
+    }
+
+    /// Returns the events for a target that has stalled or resumed.
+    pub(crate) fn target_written(
+        &self,
+        key: &Key,
+        target: &str,
+        old: Option<&TargetStatus>,
+        new: &TargetStatus,
+    ) -> Vec<Notice> {
+        self.count_pause(old, new);
+        self.notify(key, target, |subject| subject.target_written(old, new));
+        let events = transitions(old, new);
+        if events.iter().any(|one| one.reason == StalledReason::TugOfWar.as_str()) {
+            self.metrics.tug_of_war();
+        }
+        events
+    }
+
+    /// Queues the events that `find` returns. It runs only if there is a webhook.
+    fn notify<E: IntoIterator<Item = Event>>(
+        &self,
+        key: &Key,
+        target: &str,
+        find: impl FnOnce(&Subject<'_>) -> E,
+    ) {
+        let Some(notifier) = &self.notifier else { return };
+        let namespace = key.namespace();
+        let id = TargetId::new(namespace, target);
+        let (releases, rollbacks) = (self.stores.releases_of(&id), self.stores.rollbacks_of(&id));
+        let releases: Vec<_> = releases.iter().map(Arc::as_ref).collect();
+        let rollbacks: Vec<_> = rollbacks.iter().map(Arc::as_ref).collect();
+        let subject = Subject {
+            namespace,
+            target,
+            releases: &releases,
+            rollbacks: &rollbacks,
+            prefix: &self.settings.prefix,
+            now: self.clock.now(),
+        };
+        for event in find(&subject) {
+            notifier.send(&event);
+        }
+    }
+
     /// Counts the pause proofs that a new status reports.
-    pub(crate) fn count_pause(&self, old: Option<&TargetStatus>, new: &TargetStatus) {
+    fn count_pause(&self, old: Option<&TargetStatus>, new: &TargetStatus) {
         let reason = |status: &TargetStatus| {
             belay_api::conditions::find(&status.conditions, "Progressing")?.reason.parse().ok()
         };

@@ -1,0 +1,161 @@
+//! Collects what the stages want to report.
+//!
+//! A stage can only add to [`Findings`], so it cannot decide by what an earlier one reported. Where
+//! the status has room for one stall, progress, wait or gate, its rank decides, not the order of calls.
+
+mod progress;
+mod stall;
+
+use std::collections::BTreeMap;
+
+use belay_api::{
+    NamedValue as _, Release,
+    gates::WaitReason,
+    limits,
+    target::{EventReason, Gate, Note, ProgressingReason},
+};
+use jiff::{SignedDuration, Timestamp};
+
+pub(super) use self::{
+    progress::Progress,
+    stall::{Stall, gitops_message},
+};
+use super::{Lookup, Notice, Plan};
+use crate::{
+    history::{first_image, name},
+    selection::Selection,
+    text, time,
+};
+
+#[derive(Default)]
+pub(crate) struct Findings {
+    stalls: Vec<(Stall, String)>,
+    progress: Vec<(Progress, String)>,
+    waits: Vec<(WaitReason, Option<Timestamp>)>,
+    gates: Vec<(Gate, String)>,
+    found: Found,
+}
+
+/// What `report` reads.
+#[derive(Default)]
+pub(super) struct Found {
+    /// Has only the wake time, the lookups and the events.
+    pub(super) plan: Plan,
+    pub(super) stall: Option<(Stall, String)>,
+    pub(super) progress: Option<(Progress, String)>,
+    pub(super) waiting: Option<(WaitReason, Option<Timestamp>)>,
+    /// Why the candidate that selection chose does not start.
+    pub(super) gate: Option<(Gate, String)>,
+    pub(super) notes: BTreeMap<&'static str, (Note, String)>,
+    pub(super) unknown: Option<String>,
+    pub(super) selection: Selection,
+    /// An image and the name of its Release.
+    pub(super) wanted: Option<(String, Option<String>)>,
+    /// A manager and the image that it put back.
+    pub(super) revert: Option<(String, String)>,
+    pub(super) needs_pods: bool,
+    pub(super) keeps_pause_status: bool,
+}
+
+impl Findings {
+    pub(super) fn conclude(mut self) -> Found {
+        // A new attempt answers the failure of the last one.
+        if self.progress.iter().any(|(one, _)| one.reason() == ProgressingReason::Migrating) {
+            self.stalls.retain(|(stall, _)| *stall != Stall::MigrationFailed);
+        }
+        Found {
+            stall: self.stalls.into_iter().min_by_key(|(stall, _)| *stall),
+            progress: self.progress.into_iter().min(),
+            waiting: self.waits.into_iter().min_by_key(|wait| (progress::rank(wait.0), *wait)),
+            gate: self.gates.into_iter().min(),
+            ..self.found
+        }
+    }
+
+    /// The earliest time wins.
+    pub(crate) fn wake(&mut self, time: Timestamp) {
+        time::earlier(&mut self.found.plan.wake, time);
+    }
+
+    /// For a status that leads to a further decision. The watch event usually comes sooner.
+    pub(crate) fn wake_soon(&mut self, now: Timestamp) {
+        self.wake(time::plus(now, SignedDuration::from_secs(1)));
+    }
+
+    pub(crate) fn look_up(&mut self, lookup: Lookup) {
+        self.found.plan.lookups.push(lookup);
+    }
+
+    pub(crate) fn has_lookups(&self) -> bool {
+        !self.found.plan.lookups.is_empty()
+    }
+
+    pub(crate) fn notice(&mut self, notice: Notice) {
+        self.found.plan.notices.push(notice);
+    }
+
+    pub(crate) fn event(&mut self, reason: EventReason, message: impl Into<String>) {
+        self.notice(Notice::of(reason, message));
+    }
+
+    pub(crate) fn discard_events(&mut self) {
+        self.found.plan.notices.clear();
+    }
+
+    pub(crate) fn stall(&mut self, stall: Stall, message: impl Into<String>) {
+        self.stalls.push((stall, message.into()));
+    }
+
+    pub(crate) fn progress(&mut self, progress: Progress, message: impl Into<String>) {
+        self.progress.push((progress, message.into()));
+    }
+
+    /// Shows a wait without scheduling a reconcile for its end.
+    pub(crate) fn waiting(&mut self, reason: WaitReason, until: Option<Timestamp>) {
+        self.waits.push((reason, until));
+    }
+
+    pub(crate) fn wait_until(&mut self, reason: WaitReason, until: Timestamp) {
+        self.waiting(reason, Some(until));
+        self.wake(until);
+    }
+
+    pub(crate) fn gate(&mut self, gate: Gate, message: String) {
+        self.gates.push((gate, text::clipped(message, limits::ITEM_MESSAGE)));
+    }
+
+    pub(crate) fn note(&mut self, note: Note, message: impl Into<String>) {
+        self.found.notes.insert(note.as_str(), (note, message.into()));
+    }
+
+    /// A read failed, so `Ready` is Unknown.
+    pub(crate) fn unknown(&mut self, why: &str) {
+        self.found.unknown = Some(why.to_owned());
+    }
+
+    pub(crate) fn selection(&mut self, selection: Selection) {
+        self.found.selection = selection;
+    }
+
+    pub(crate) fn want(&mut self, image: String, release: Option<String>) {
+        self.found.wanted = Some((image, release));
+    }
+
+    pub(crate) fn want_release(&mut self, release: &Release) {
+        self.found.wanted =
+            first_image(release).map(|image| (image.to_owned(), Some(name(release).to_owned())));
+    }
+
+    pub(crate) fn revert(&mut self, manager: &str, image: &str) {
+        self.found.revert = Some((manager.to_owned(), image.to_owned()));
+    }
+
+    pub(crate) fn watch_pods(&mut self) {
+        self.found.needs_pods = true;
+    }
+
+    /// The claim has gone, and a lookup must show what has replaced it.
+    pub(crate) fn keep_pause_status(&mut self) {
+        self.found.keeps_pause_status = true;
+    }
+}

@@ -1,0 +1,74 @@
+//! What is under way, what the target waits for, and which of several the status shows.
+
+use belay_api::{gates::WaitReason, target::ProgressingReason};
+
+/// What is under way, in order of precedence: the status shows the first one that applies.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Progress {
+    /// It comes first, because its deadline counts from the stored condition.
+    ForeignRollout,
+    // A move waits for its KEDA pause.
+    Pausing,
+    CouldNotFreeze,
+    // Belay has decided on a move, or waits before its first one.
+    Restoring,
+    FirstSight,
+    FirstRolloutPaused,
+    RollbackPaused,
+    RollingBack,
+    ImageReverted,
+    // The active Release has no verdict yet.
+    Resuming,
+    Rollout(ProgressingReason),
+    // The workload itself is at rest.
+    ApplyFailed,
+    GroupSplit,
+    PeerMigrating,
+    Migrating,
+    /// A migration's record has no result, and this reconcile has not read its Job.
+    MigrationUnread,
+}
+
+impl Progress {
+    pub(crate) fn reason(self) -> ProgressingReason {
+        match self {
+            Self::ForeignRollout | Self::ApplyFailed | Self::GroupSplit => {
+                ProgressingReason::Rolling
+            }
+            Self::Pausing => ProgressingReason::Pausing,
+            Self::CouldNotFreeze => ProgressingReason::CouldNotFreeze,
+            Self::Restoring => ProgressingReason::Restoring,
+            Self::FirstSight => ProgressingReason::FirstSight,
+            Self::FirstRolloutPaused | Self::RollbackPaused => ProgressingReason::TargetPaused,
+            Self::RollingBack => ProgressingReason::RollingBack,
+            Self::ImageReverted => ProgressingReason::ImageReverted,
+            Self::Resuming => ProgressingReason::Resuming,
+            Self::Rollout(reason) => reason,
+            Self::PeerMigrating | Self::Migrating | Self::MigrationUnread => {
+                ProgressingReason::Migrating
+            }
+        }
+    }
+}
+
+/// The status shows the wait with the lowest rank.
+pub(super) fn rank(wait: WaitReason) -> u8 {
+    match wait {
+        // A move is due. Later reconciles read the end of a pause's wait from the status.
+        WaitReason::PauseProof => 0,
+        WaitReason::ApiBackoff | WaitReason::RollbackBackoff => 1,
+        // The next update cannot start.
+        WaitReason::ImageBackoff
+        | WaitReason::RegistryThrottled
+        | WaitReason::GitHubThrottled
+        | WaitReason::BreakerOpen
+        | WaitReason::ConcurrencyLimit => 2,
+        // A move is under way.
+        WaitReason::RollbackTimeout => 3,
+        WaitReason::ReassertBackoff => 4,
+        WaitReason::ResumeProof => 5,
+        WaitReason::Deadline | WaitReason::Bake => 6,
+        // No candidate is eligible yet.
+        WaitReason::MinAge | WaitReason::BlockExpires => 7,
+    }
+}
