@@ -176,7 +176,7 @@ proxy:
     key: credentials
 
 webhook:
-  # Secret whose key "secret" has the secrets of GitHub's webhook, one on each line. Empty: the webhook is off.
+  # Secret whose key "secret" has the secrets of the webhook for GitHub and registries, one on each line. Empty: the webhook is off.
   secretName: ""
   port: 8082
 

@@ -89,7 +89,7 @@ helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 {{- toYaml $set -}}
 {{- end -}}
 
-{{/* Empty if GitHub's webhook is off. */}}
+{{/* Empty if the webhook is off. */}}
 {{- define "belay.webhookPort" -}}
 {{- if (.Values.webhook).secretName -}}{{ .Values.webhook.port | default 8082 }}{{- end -}}
 {{- end -}}

@@ -135,24 +135,24 @@ spec:
                       description: Why the candidate is not deployed. Absent if it is eligible.
                       enum:
                       - Draft
-                      - Prerelease
                       - Pattern
-                      - InvalidTag
+                      - Prerelease
                       - Range
-                      - Age
-                      - Blocked
-                      - Hold
                       - Lower
+                      - InvalidTag
+                      - Blocked
+                      - Age
+                      - Hold
                       - Outranked
-                      - FailedElsewhere
                       - InFlight
-                      - ConcurrencyLimit
+                      - FailedElsewhere
                       - WaitingForImage
                       - RegistryDenied
                       - RegistryUnavailable
                       - PlatformMissing
                       - TagMoved
                       - WaitingForGroup
+                      - ConcurrencyLimit
                       - WaitingForMigration
                       type: string
                     message:
@@ -254,7 +254,7 @@ spec:
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                     type: string
                   tag:
-                    description: The image's tag.
+                    description: The image's tag. A fixed tag also has the start of its digest.
                     maxLength: 512
                     minLength: 1
                     type: string
@@ -400,7 +400,7 @@ spec:
                     format: date-time
                     type: string
                   tag:
-                    description: The image's tag.
+                    description: The image's tag. A fixed tag also has the start of its digest.
                     maxLength: 512
                     minLength: 1
                     type: string

@@ -49,6 +49,8 @@ fn event(target: &str) -> Event {
         target: target.to_owned(),
         from: None,
         to: None,
+        from_label: None,
+        to_label: None,
         reason: "Baked".to_owned(),
         cause: None,
         next: "kubectl release status".to_owned(),

@@ -38,7 +38,7 @@ pub(crate) struct ImageCheck {
     pub(crate) asked_before: Vec<String>,
     /// The platforms of the nodes that the workload's pods can run on.
     pub(crate) platforms: BTreeSet<(String, String)>,
-    /// Whether the image's date is needed.
+    /// Whether the image's date is needed, and the details of a digest.
     pub(crate) with_date: bool,
 }
 
@@ -66,7 +66,7 @@ pub(crate) fn refused_host(host: &str, why: &Refusal) {
 }
 
 impl Images {
-    /// Returns the lock that serializes checks of running tags, which are all due at once after a
+    /// Returns the lock that serializes the checks of digests, which are all due at once after a
     /// start. Each registry has its own, so one that hangs delays no other.
     pub(crate) fn lock_for(&self, image: &str) -> Arc<tokio::sync::Mutex<()>> {
         let registry = Image::parse(image).map(|image| image.registry().to_owned());
@@ -180,7 +180,11 @@ impl Images {
         let missing = check.platforms.iter().filter(lacks);
         let missing_platforms =
             missing.map(|(os, architecture)| format!("{os}/{architecture}")).collect();
-        Ok(ImageAnswer::Present { digest: Some(digest), missing_platforms, built })
+        let mut details = None;
+        if check.with_date && image.digest().is_some() {
+            details = Some(self.registry.details(image, &digest, access).await?.into());
+        }
+        Ok(ImageAnswer::Present { digest: Some(digest), missing_platforms, built, details })
     }
 }
 

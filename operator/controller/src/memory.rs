@@ -55,8 +55,8 @@ pub(crate) struct State {
     pub(crate) source_pending_since: Option<Instant>,
     /// Registry answers by image.
     pub(crate) images: Lookups<String, Fact<ImageAnswer>>,
-    /// The registry's answer about the running image.
-    pub(crate) running_tag: Lookups<String, Fact<ImageAnswer>>,
+    /// The same for images of which only the digest was asked for.
+    pub(crate) heads: Lookups<String, Fact<ImageAnswer>>,
     /// By the name of the ScaledObject.
     pub(crate) scaler: Lookups<String, ScalerRead>,
     pub(crate) migration: Lookups<Query, Fact<Found>>,

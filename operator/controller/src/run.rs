@@ -116,6 +116,17 @@ impl Handle {
         *self.0.unready.lock().unwrap_or_else(PoisonError::into_inner) = why;
     }
 
+    /// Polls what a webhook names.
+    pub fn hint(&self, hint: &crate::admin::Hint) {
+        use crate::admin::Hint;
+
+        let Some(operator) = self.operator() else { return };
+        match hint {
+            Hint::Github(repo) => operator.poller.hint(repo),
+            Hint::Registry(repository) => operator.tags.hint(repository.as_ref()),
+        }
+    }
+
     pub(crate) fn operator(&self) -> Option<Arc<Operator>> {
         self.0.operator.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

@@ -54,10 +54,7 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> anyhow::Resu
     };
     let webhook = OptionFuture::from(webhook.map(|(listener, secrets)| {
         let handle = handle.clone();
-        let hint = move |repo: &_| {
-            handle.operator().iter().for_each(|operator| operator.poller.hint(repo));
-        };
-        serve_webhook(listener, secrets, hint, over(end.clone()))
+        serve_webhook(listener, secrets, move |hint| handle.hint(&hint), over(end.clone()))
     }));
     let inspect = Arc::new(handle.clone());
     let health =

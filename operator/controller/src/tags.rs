@@ -1,8 +1,8 @@
-//! Polls the tags of image repositories. Each repository has one task, which lists it once for each
-//! distinct set of credentials, so a tenant sees only what its own credentials show.
+//! Polls the tags of image repositories. Each repository has one task, which lists it, or asks for a
+//! fixed tag, once for each distinct set of credentials. So a tenant sees only what its own show.
 
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -13,7 +13,7 @@ use belay_engine::{
     Timestamp,
     image::Repository,
     observed::{Fact, SourceAnswer},
-    selection::{TagQuery, Versions},
+    selection::{Pin, TagQuery, Versions},
 };
 use tokio::{
     sync::{Notify, Semaphore},
@@ -34,6 +34,8 @@ const DEBOUNCE: Duration = Duration::from_millis(250);
 const MAX_SKIPPED: u32 = 4;
 /// When a list has waited and run for this long, the one before it is no longer recent.
 const OVERDUE: Duration = Duration::from_mins(5);
+/// The minimum interval between two polls of a repository that hints trigger.
+const MIN_HINT_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct TagRequest {
@@ -58,6 +60,10 @@ struct State {
 struct Polled {
     subscriptions: Vec<Subscription>,
     wake: Arc<Notify>,
+    /// When the poll that a hint has asked for is due.
+    hint_due: Option<Instant>,
+    /// When the last such poll began.
+    last_hint: Option<Instant>,
 }
 
 struct Subscription {
@@ -85,6 +91,21 @@ impl TagLists {
 
     pub(crate) fn is_followed_by(&self, target: &TargetId) -> bool {
         self.state().followed.contains_key(target)
+    }
+
+    /// Polls one repository now, or all. Hints in quick succession share one later poll.
+    pub(crate) fn hint(&self, only: Option<&Repository>) {
+        let now = Instant::now();
+        for (repository, polled) in &mut self.state().repositories {
+            if only.is_none_or(|only| only == repository) && polled.hint_due.is_none() {
+                polled.hint_due = Some(polled.last_hint.map_or(now, |at| at + MIN_HINT_INTERVAL));
+                polled.wake.notify_one();
+            }
+        }
+    }
+
+    fn hint_due(&self, repository: &Repository) -> Option<Instant> {
+        self.state().repositories.get(repository)?.hint_due
     }
 
     /// Returns a repository that now needs a task.
@@ -125,7 +146,7 @@ impl TagLists {
         is_new.then_some(repository)
     }
 
-    /// The requests to answer now: between polls only the new ones. `None` ends the task.
+    /// The requests to answer now: between polls and hints only the new ones. `None` ends the task.
     fn due(
         &self,
         repository: &Repository,
@@ -137,9 +158,17 @@ impl TagLists {
             state.repositories.remove(repository);
             return None;
         }
+        let now = Instant::now();
+        let is_hinted = polled.hint_due.take_if(|due| *due <= now).is_some();
+        if is_hinted {
+            polled.last_hint = Some(now);
+        }
         let mut due = Vec::new();
         for one in &mut polled.subscriptions {
-            if one.answer.is_none() || (is_poll && one.polls_to_skip == 0) {
+            // A hint must not try a wrong password more often than polls do.
+            let answer = one.answer.as_ref().and_then(Fact::value);
+            let obeys_hint = is_hinted && !matches!(answer, Some(SourceAnswer::Denied { .. }));
+            if one.answer.is_none() || obeys_hint || (is_poll && one.polls_to_skip == 0) {
                 due.push(one.request.clone());
             } else if is_poll {
                 one.polls_to_skip -= 1;
@@ -220,7 +249,8 @@ impl Operator {
             if is_poll {
                 next_poll = Instant::now() + self.tags.interval;
             }
-            let _ = timeout_at(next_poll, wake.notified()).await;
+            let next = self.tags.hint_due(&repository).map_or(next_poll, |due| due.min(next_poll));
+            let _ = timeout_at(next, wake.notified()).await;
         }
     }
 
@@ -255,27 +285,65 @@ impl Operator {
             }
         }
         for (credentials, requests) in lists {
-            let mut filters = Vec::new();
-            for TagRequest { query, .. } in &requests {
-                if !filters.contains(&query.filter) {
-                    filters.push(query.filter.clone());
-                }
+            let mut by_tag: BTreeMap<Option<String>, Vec<TagRequest>> = BTreeMap::new();
+            for request in requests {
+                by_tag.entry(request.query.fixed_tag.clone()).or_default().push(request);
             }
-            let tried = self.images.registry.tags(&image, credentials, &filters).await;
-            match shortlists(tried) {
-                Ok(shortlists) => {
-                    for request in &requests {
-                        let mut all = filters.iter().zip(&shortlists);
-                        let own = all.find(|(filter, _)| **filter == request.query.filter);
-                        let own = own.map(|(_, shortlist)| shortlist.clone()).unwrap_or_default();
-                        self.answer_all(
-                            std::slice::from_ref(request),
-                            &Ok(SourceAnswer::tags(own)),
-                        );
+            // The list comes last, because it may take long.
+            for (tag, requests) in by_tag.into_iter().rev() {
+                match tag {
+                    Some(tag) => {
+                        self.poll_digest(&image, &tag, credentials.clone(), &requests).await;
                     }
+                    None => self.poll_list(&image, credentials.clone(), &requests).await,
                 }
-                Err(answer) => self.answer_all(&requests, &answer),
             }
+        }
+    }
+
+    async fn poll_list(&self, image: &Image, credentials: Credentials, requests: &[TagRequest]) {
+        let mut filters = Vec::new();
+        for TagRequest { query, .. } in requests {
+            if !filters.contains(&query.filter) {
+                filters.push(query.filter.clone());
+            }
+        }
+        let shortlists = match found(self.images.registry.tags(image, credentials, &filters).await)
+        {
+            Ok(shortlists) => shortlists,
+            Err(answer) => return self.answer_all(requests, &answer),
+        };
+        for request in requests {
+            let mut all = filters.iter().zip(&shortlists);
+            let own = all.find(|(filter, _)| **filter == request.query.filter);
+            let own = own.map(|(_, shortlist)| shortlist.clone()).unwrap_or_default();
+            self.answer_all(std::slice::from_ref(request), &Ok(SourceAnswer::tags(own)));
+        }
+    }
+
+    async fn poll_digest(
+        &self,
+        repository: &Image,
+        tag: &str,
+        credentials: Credentials,
+        requests: &[TagRequest],
+    ) {
+        let image = repository.with_tag(tag);
+        let digest = match found(self.images.registry.poll_digest(&image, credentials).await) {
+            Ok(digest) => digest,
+            Err(answer) => return self.answer_all(requests, &answer),
+        };
+        let now = self.clock.now();
+        for request in requests {
+            let since = self.tags.answer(request).and_then(|before| match before.value()? {
+                SourceAnswer::Found { releases, .. } => {
+                    releases.pinned().filter(|(_, pin)| pin.digest == digest).map(|it| it.1.since)
+                }
+                _ => None,
+            });
+            let pin = Pin { digest: digest.clone(), since: since.unwrap_or(now) };
+            let answer = SourceAnswer::tags(Versions::of_fixed_tag(tag, pin));
+            self.answer_all(std::slice::from_ref(request), &Ok(answer));
         }
     }
 
@@ -285,7 +353,12 @@ impl Operator {
             let fact = match answer {
                 Ok(answer) => Fact::known(answer.clone(), read),
                 Err(why) => {
-                    let why = format!("list {}: {why}", request.query.repository);
+                    let why = match &request.query {
+                        TagQuery { repository, fixed_tag: Some(tag), .. } => {
+                            format!("read {repository}:{tag}: {why}")
+                        }
+                        TagQuery { repository, .. } => format!("list {repository}: {why}"),
+                    };
                     let why = belay_api::limits::clip(&why, belay_api::limits::ITEM_MESSAGE);
                     Fact::Unknown { why, read }
                 }
@@ -297,14 +370,12 @@ impl Operator {
     }
 }
 
-/// The shortlists, or else the answer for all who asked. None of those names a Secret, because the same
+/// What was found, or else the answer for all who asked. None of those names a Secret, because the same
 /// credential may have another name in another namespace.
-fn shortlists(
-    tried: Result<Tried<Vec<Versions>>, String>,
-) -> Result<Vec<Versions>, Result<SourceAnswer, String>> {
+fn found<T>(tried: Result<Tried<T>, String>) -> Result<T, Result<SourceAnswer, String>> {
     let Tried { found, secret } = tried.map_err(Err)?;
     Err(match found {
-        Ok(Some(shortlists)) => return Ok(shortlists),
+        Ok(Some(found)) => return Ok(found),
         Ok(None) => Ok(SourceAnswer::NotFound),
         Err(RegistryError::Denied { status, .. }) => {
             Ok(SourceAnswer::Denied { is_anonymous: secret.is_none(), status })

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     selection::Versions,
-    version::{Rank, TagPattern, Version},
+    version::{Rank, TagPattern, Version, VersionId},
 };
 
 /// Size limit of the annotation.
@@ -22,7 +22,7 @@ pub const MAX_TEMPORARY: i32 = 2;
 pub const MIGRATION: i64 = 0;
 
 /// Refuses the versions above `to`, up to and including `from`, that existed when `from` was
-/// abandoned.
+/// abandoned. The block of a digest refuses only that digest.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Block {
@@ -123,6 +123,10 @@ impl Block {
     pub fn covers(&self, tag: &str, rank: &Rank, pattern: &TagPattern) -> bool {
         if tag == self.from.tag {
             return true;
+        }
+        // No digest lies between two others.
+        if rank.digest.is_some() || VersionId::of(&self.from.tag).is_digest() {
+            return false;
         }
         if self.left.zip(rank.published).is_some_and(|(left, published)| published > left) {
             return false;

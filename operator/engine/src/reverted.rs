@@ -2,20 +2,18 @@
 //! the plugin and the metrics point it out.
 
 use belay_api::{
-    Signature,
-    names::release_name,
     reasons::BlockedReason,
     target::{BlockStatus, TargetStatus},
 };
+
+use crate::version::VersionId;
 
 /// Returns the block that resulted from such a revert, while the older image is still running.
 pub fn reverted<'s>(target: &str, status: &'s TargetStatus) -> Option<&'s BlockStatus> {
     let name = target.parse().ok()?;
     let image = status.current.as_ref()?.image.as_deref()?;
     let is_running = |tag: &str| match &status.active {
-        Some(active) => {
-            *active == release_name(&name, &Signature::of(target, [("application", tag)]))
-        }
+        Some(active) => *active == VersionId::of(tag).release_name(&name),
         // Without a Release, the block holds either the image's tag or its GitHub release's tag.
         None => image.contains(tag.trim_start_matches('v')),
     };

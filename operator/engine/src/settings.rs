@@ -71,7 +71,7 @@ pub struct Windows {
     pub temporary_block: Duration,
     /// How long a registry's answer stays valid.
     pub image_answer: Duration,
-    /// The interval for checking whether the running tag has moved. `None` disables the check.
+    /// The interval for checking whether an image has moved or is gone. `None` disables that.
     #[serde(default)]
     pub running_tag: Option<Duration>,
     /// How long to wait for proof that a pause took effect, or that autoscaling resumed.

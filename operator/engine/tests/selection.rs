@@ -60,6 +60,7 @@ fn releases(words: &str) -> Versions {
                 author: None,
                 url: None,
                 commit: None,
+                pin: None,
             }
         })
         .collect();
@@ -100,6 +101,7 @@ impl<'a> Case<'a> {
                 allowed: self.allowed,
                 missing: &self.missing,
                 flaws: &BTreeMap::new(),
+                seen: &BTreeMap::new(),
                 now: at(NOW),
             },
         )

@@ -7,6 +7,8 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 
+use crate::registry::pull;
+
 /// A crash loop stops at this restart, which is enough for Belay's verdict.
 const RESTARTS: u32 = 3;
 
@@ -74,6 +76,7 @@ impl Fate {
     /// stays.
     pub fn statuses(self, name: &str, image: &str) -> Vec<Value> {
         let now = Timestamp::now().to_string();
+        let pulled = pull(image).map_or_else(|| image.to_owned(), |(pinned, _)| pinned);
         let waiting = |reason: &str, message: &str| json!({ "waiting": { "reason": reason, "message": message } });
         let exited = |code: i32, reason: &str, message: Option<&str>| {
             json!({ "terminated": {
@@ -118,7 +121,7 @@ impl Fate {
             let has_last = is_created && !is_lost && (restarts > 0 || state["waiting"].is_object());
             json!({
                 "name": name, "image": image, "restartCount": restarts,
-                "imageID": if is_created { format!("testbed://{image}") } else { String::new() },
+                "imageID": if is_created { format!("testbed://{pulled}") } else { String::new() },
                 "started": is_running, "ready": is_running && self < Self::NeverReady,
                 "state": state,
                 "lastState": exit.clone().filter(|_| has_last).unwrap_or(json!({})),
@@ -135,6 +138,8 @@ impl Fate {
     ///
     /// Version 1.666 crash-loops, for tests of registry tags, where a word would make a variant.
     pub fn of_image(image: &str) -> Self {
+        let version = pull(image).map(|(_, version)| version);
+        let image = version.as_deref().unwrap_or(image);
         if image.contains(":1.666.") {
             return Self::CrashLoop;
         }

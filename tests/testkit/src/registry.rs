@@ -2,7 +2,13 @@
 
 mod front;
 
-use std::{future::ready, path::PathBuf, process::Command};
+use std::{
+    collections::BTreeMap,
+    future::ready,
+    path::PathBuf,
+    process::Command,
+    sync::{Mutex, PoisonError},
+};
 
 use belay_components::Binary;
 use data_encoding::HEXLOWER;
@@ -19,6 +25,20 @@ use crate::{
 };
 
 const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
+
+/// What [`Registry::push_version`] has pushed, for the scripted kubelet: the digest of each `PATH:TAG`,
+/// and the version of each digest.
+static PUSHED: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
+
+/// The image with the digest that a node would get now, and that digest's version, if they are known.
+pub(crate) fn pull(image: &str) -> Option<(String, String)> {
+    let pushed = PUSHED.lock().unwrap_or_else(PoisonError::into_inner);
+    let (name, digest) = match image.split_once('@') {
+        Some(pinned) => pinned,
+        None => (image, pushed.get(image.split_once('/')?.1)?.as_str()),
+    };
+    Some((format!("{name}@{digest}"), pushed.get(digest)?.clone()))
+}
 
 /// A running registry. Dropping it stops it; its content is in memory.
 #[derive(Debug)]
@@ -96,6 +116,24 @@ impl Registry {
     pub async fn push(&self, repository: &str, tag: &str) -> Result<String, TestbedError> {
         // The content differs with the tag, so that two tags never share a digest by accident.
         let config = json!({ "Labels": { "tag": format!("{repository}:{tag}") } });
+        self.push_image(repository, tag, "amd64", &config, &[]).await
+    }
+
+    /// Moves a tag to the image with this version label, and returns its digest. The version alone decides
+    /// the digest, and the [fate](crate::fate::Fate::of_image) of its pods.
+    pub async fn push_version(
+        &self,
+        repository: &str,
+        tag: &str,
+        version: &str,
+    ) -> Result<String, TestbedError> {
+        let config = json!({ "Labels": { "org.opencontainers.image.version": version } });
+        // The kubelet must know the digest before anybody can find it under the tag.
+        let digest = self.push_image(repository, version, "amd64", &config, &[]).await?;
+        PUSHED.lock().unwrap_or_else(PoisonError::into_inner).extend([
+            (format!("{repository}:{tag}"), digest.clone()),
+            (digest, version.to_owned()),
+        ]);
         self.push_image(repository, tag, "amd64", &config, &[]).await
     }
 

@@ -139,24 +139,24 @@ spec:
                       description: Why the candidate is not deployed. Absent if it is eligible.
                       enum:
                       - Draft
-                      - Prerelease
                       - Pattern
-                      - InvalidTag
+                      - Prerelease
                       - Range
-                      - Age
-                      - Blocked
-                      - Hold
                       - Lower
+                      - InvalidTag
+                      - Blocked
+                      - Age
+                      - Hold
                       - Outranked
-                      - FailedElsewhere
                       - InFlight
-                      - ConcurrencyLimit
+                      - FailedElsewhere
                       - WaitingForImage
                       - RegistryDenied
                       - RegistryUnavailable
                       - PlatformMissing
                       - TagMoved
                       - WaitingForGroup
+                      - ConcurrencyLimit
                       - WaitingForMigration
                       type: string
                     message:
@@ -258,7 +258,7 @@ spec:
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                     type: string
                   tag:
-                    description: The image's tag.
+                    description: The image's tag. A fixed tag also has the start of its digest.
                     maxLength: 512
                     minLength: 1
                     type: string
@@ -404,7 +404,7 @@ spec:
                     format: date-time
                     type: string
                   tag:
-                    description: The image's tag.
+                    description: The image's tag. A fixed tag also has the start of its digest.
                     maxLength: 512
                     minLength: 1
                     type: string

@@ -51,6 +51,7 @@ impl<'de> Deserialize<'de> for ReleaseBody {
             author: wire.author.map(clip),
             url,
             commit: None,
+            pin: None,
         }))
     }
 }

@@ -1,13 +1,14 @@
-//! Reads what a digest names: an image with its platforms and date, or another artifact.
+//! Reads what a digest names: an image with its platforms, date and labels, or another artifact.
 //!
 //! Responses are verified against their digests. They are cached, because Docker Hub counts each GET
 //! of a manifest as a pull.
 
 use std::{
-    collections::HashMap,
+    collections::{BTreeMap, HashMap},
     sync::{Arc, Mutex, PoisonError},
 };
 
+use belay_engine::observed::ImageDetails;
 use http::Method;
 use jiff::Timestamp;
 use oci_client::manifest::{ImageIndexEntry, OciManifest};
@@ -24,6 +25,8 @@ use crate::object::Object;
 const CACHE_SIZE: usize = 4096;
 /// An index with more platforms counts as unrestricted, to limit the cache's size.
 const MAX_PLATFORMS: usize = 64;
+/// A longer label is not kept, for the same reason.
+const MAX_LABEL: usize = 128;
 /// The media types of the configurations of what can run. Old versions of Docker wrote the third.
 const RUNNABLE: [&str; 4] = [
     "application/vnd.oci.image.config.v1+json",
@@ -51,9 +54,11 @@ enum Manifest {
     Index {
         platforms: Vec<Platform>,
         first: Option<String>,
+        details: ImageDetails,
     },
     Image {
         config: String,
+        details: ImageDetails,
     },
     Other {
         is_chart: bool,
@@ -64,6 +69,7 @@ enum Manifest {
 struct Config {
     platform: Platform,
     built: Option<Timestamp>,
+    details: ImageDetails,
 }
 
 #[derive(Default)]
@@ -104,7 +110,7 @@ impl Registry {
     ) -> Result<Content, RegistryError> {
         let read = async {
             match self.read_manifest(image, digest, access).await? {
-                Manifest::Index { platforms, first: Some(first) } if with_date => {
+                Manifest::Index { platforms, first: Some(first), .. } if with_date => {
                     match self.read_member(image, &first, access).await {
                         Ok(Content::Image { built, .. }) => Ok(Content::Image { platforms, built }),
                         Ok(other) if platforms.is_empty() => Ok(other),
@@ -113,6 +119,40 @@ impl Registry {
                     }
                 }
                 manifest => self.describe(image, manifest, access).await,
+            }
+        };
+        self.timed(image.host(), read).await
+    }
+
+    /// The labels and members of what a digest names. Annotations come before labels, which an image
+    /// may have inherited from its base.
+    ///
+    /// # Errors
+    /// The manifest does not have that digest, or a request failed and may succeed later.
+    pub async fn details(
+        &self,
+        image: &Image,
+        digest: &str,
+        access: &Access,
+    ) -> Result<ImageDetails, RegistryError> {
+        let read = async {
+            let mut manifest = self.read_manifest(image, digest, access).await?;
+            let mut all = ImageDetails::default();
+            let rest = async {
+                if let Manifest::Index { first, details, .. } = manifest {
+                    all = details;
+                    let Some(first) = first else { return Ok(()) };
+                    manifest = self.read_manifest(image, &first, access).await?;
+                }
+                if let Manifest::Image { config, details } = manifest {
+                    complete(&mut all, details);
+                    complete(&mut all, self.read_config(image, &config, access).await?.details);
+                }
+                Ok::<_, RegistryError>(())
+            };
+            match rest.await {
+                Err(error) if !error.hides_for_good() => Err(error),
+                _ => Ok(all),
             }
         };
         self.timed(image.host(), read).await
@@ -135,8 +175,9 @@ impl Registry {
     ) -> Result<Content, RegistryError> {
         Ok(match manifest {
             Manifest::Index { platforms, .. } => Content::Image { platforms, built: None },
-            Manifest::Image { config } => {
-                let Config { platform, built } = self.read_config(image, &config, access).await?;
+            Manifest::Image { config, .. } => {
+                let Config { platform, built, .. } =
+                    self.read_config(image, &config, access).await?;
                 Content::Image { platforms: vec![platform], built }
             }
             Manifest::Other { is_chart } => Content::Other { is_chart },
@@ -154,13 +195,16 @@ impl Registry {
             let reply = self.manifest(Method::GET, &base, image, digest, access).await?;
             let reply = verified(reply, digest)?;
             match serde_json::from_slice::<OciManifest>(&reply.body) {
-                Ok(OciManifest::ImageIndex(index)) => Ok(of_index(&index.manifests)),
+                Ok(OciManifest::ImageIndex(index)) => {
+                    Ok(of_index(&index.manifests, labelled(index.annotations.as_ref())))
+                }
                 Ok(OciManifest::Image(manifest)) => match manifest.config {
                     config if !RUNNABLE.contains(&config.media_type.as_str()) => {
                         Ok(Manifest::Other { is_chart: config.media_type == CHART })
                     }
                     config if is_sha256(&config.digest) => {
-                        Ok(Manifest::Image { config: config.digest })
+                        let details = labelled(manifest.annotations.as_ref());
+                        Ok(Manifest::Image { config: config.digest, details })
                     }
                     _ => Err(reply.unreadable("the manifest names no configuration")),
                 },
@@ -180,6 +224,15 @@ impl Registry {
         struct Dated {
             created: Timestamp,
         }
+        #[derive(Deserialize)]
+        struct Labelled {
+            config: Object<Labels>,
+        }
+        #[derive(Deserialize)]
+        struct Labels {
+            #[serde(rename = "Labels")]
+            labels: BTreeMap<String, String>,
+        }
         let read = || async {
             let stage = Stage::Blob;
             let url = image.url(&self.base(image.host(), Stage::Manifest)?, "blobs", digest);
@@ -187,8 +240,11 @@ impl Registry {
             let reply = verified(self.ask(ask).await?, digest)?;
             let built = serde_json::from_slice(&reply.body).ok();
             let built = built.map(|Object(Dated { created })| created);
+            let labels = serde_json::from_slice(&reply.body).ok();
+            let labels = labels.map(|Object(Labelled { config })| config.0.labels);
+            let details = labelled(labels.as_ref());
             match serde_json::from_slice(&reply.body) {
-                Ok(Object(platform)) => Ok(Config { platform, built }),
+                Ok(Object(platform)) => Ok(Config { platform, built, details }),
                 Err(_) => Err(reply.unreadable("the answer names no platform")),
             }
         };
@@ -205,7 +261,20 @@ fn verified(reply: Reply, digest: &str) -> Result<Reply, RegistryError> {
     }
 }
 
-fn of_index(entries: &[ImageIndexEntry]) -> Manifest {
+fn labelled(labels: Option<&BTreeMap<String, String>>) -> ImageDetails {
+    let label = |name: &str| {
+        let value = labels?.get(&format!("org.opencontainers.image.{name}"))?;
+        (1..=MAX_LABEL).contains(&value.len()).then(|| value.clone())
+    };
+    ImageDetails { version: label("version"), revision: label("revision"), members: Vec::new() }
+}
+
+fn complete(all: &mut ImageDetails, more: ImageDetails) {
+    all.version = all.version.take().or(more.version);
+    all.revision = all.revision.take().or(more.revision);
+}
+
+fn of_index(entries: &[ImageIndexEntry], labels: ImageDetails) -> Manifest {
     let is_attestation = |entry: &ImageIndexEntry| {
         entry.platform.as_ref().is_some_and(|it| it.os.to_string() == "unknown")
             || entry
@@ -230,7 +299,10 @@ fn of_index(entries: &[ImageIndexEntry]) -> Manifest {
     let is_common =
         |entry: &&&ImageIndexEntry| platform(entry).is_some_and(|it| it.architecture == "amd64");
     let first = images.iter().find(is_common).or(images.first()).map(|entry| entry.digest.clone());
-    Manifest::Index { platforms, first: first.filter(|digest| is_sha256(digest)) }
+    let members = images.iter().map(|entry| &entry.digest).filter(|digest| is_sha256(digest));
+    let details =
+        ImageDetails { members: members.take(MAX_PLATFORMS).cloned().collect(), ..labels };
+    Manifest::Index { platforms, first: first.filter(|digest| is_sha256(digest)), details }
 }
 
 /// Validates a digest before it becomes part of a URL path.

@@ -6,13 +6,16 @@ use http::{HeaderMap, Method, StatusCode};
 use oci_client::{manifest, secrets::RegistryAuth};
 use reqwest::Url;
 use sha2::{Digest as _, Sha256};
+use tokio::time::Instant;
 
 use super::{
     Image, PullCredential, Registry, RegistryError, Stage,
     challenge::{self, Challenge},
     exchange::{Access, Ask, Reply},
     own::{Credentials, Tried, try_each},
+    paging::PAGE,
     realm::has_same_owner,
+    sessions::Session,
 };
 
 /// Accepts all four media types. A registry returns a different digest if the client does not
@@ -72,6 +75,30 @@ impl Registry {
         self.with_credentials(image, credentials, find).await.map(Checked::from)
     }
 
+    /// The digest that a tag names. It keeps the token for the next poll, which then is one request.
+    ///
+    /// # Errors
+    /// As for [`Registry::check_with`].
+    pub async fn poll_digest(
+        &self,
+        image: &Image,
+        credentials: Credentials,
+    ) -> Result<Tried<String>, String> {
+        let poll = |credential: Option<PullCredential>| async move {
+            let credential = credential.as_ref();
+            let session = self.sessions.take(image, credential);
+            let (known, page_size, started) = match session {
+                Some(Session { access, page_size, started }) => (Some(access), page_size, started),
+                None => (None, PAGE, Instant::now()),
+            };
+            let head = self.timed(image.host(), self.exchange(image, credential, known)).await?;
+            let Head::Found { digest, access } = head else { return Ok(None) };
+            self.sessions.put(image, credential, Session { access, page_size, started });
+            Ok(Some(digest))
+        };
+        self.with_credentials(image, credentials, poll).await
+    }
+
     async fn find(
         &self,
         image: &Image,
@@ -89,17 +116,23 @@ impl Registry {
         image: &Image,
         credential: Option<&PullCredential>,
     ) -> Result<Head, RegistryError> {
-        self.timed(image.host(), self.exchange(image, credential)).await
+        self.timed(image.host(), self.exchange(image, credential, None)).await
     }
 
     async fn exchange(
         &self,
         image: &Image,
         credential: Option<&PullCredential>,
+        known: Option<Access>,
     ) -> Result<Head, RegistryError> {
         let base = self.base(image.host(), Stage::Manifest)?;
-        let mut access = Access::anonymous(&base, credential);
+        let mut access = known.unwrap_or_else(|| Access::anonymous(&base, credential));
         let mut reply = self.probe(&base, image, &access).await?;
+        // Some registries refuse an expired token without a challenge.
+        if reply.status.is_client_error() && access.auth != RegistryAuth::Anonymous {
+            access = Access::anonymous(&base, credential);
+            reply = self.probe(&base, image, &access).await?;
+        }
         if reply.status == StatusCode::UNAUTHORIZED {
             access = self.authenticate(&base, reply, image, credential).await?;
             reply = self.probe(&base, image, &access).await?;

@@ -55,6 +55,12 @@ impl Image {
         Self { registry: host.to_ascii_lowercase(), repository, upstream, ..self.clone() }
     }
 
+    /// The image of a valid tag in the same repository.
+    #[must_use]
+    pub fn with_tag(&self, tag: &str) -> Self {
+        Self { version: tag.to_owned(), digest: None, ..self.clone() }
+    }
+
     /// Returns the URL of one of the repository's `manifests` or `blobs`. Like containerd, it
     /// passes the upstream registry to a mirror in `ns`.
     pub(crate) fn url(&self, base: &Url, kind: &str, name: &str) -> Url {

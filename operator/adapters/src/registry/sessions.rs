@@ -1,4 +1,4 @@
-//! Keeps what one list of a repository has learned for the next: its token and its page size.
+//! Keeps what one poll of a repository has learned for the next: its token and its page size.
 
 use std::{
     collections::HashMap,
@@ -26,7 +26,7 @@ pub(super) struct Session {
 pub(super) struct Sessions(Mutex<HashMap<Key, Session>>);
 
 impl Sessions {
-    /// Only a list that succeeds puts the session back.
+    /// Only a poll that succeeds puts the session back.
     pub(super) fn take(
         &self,
         image: &Image,

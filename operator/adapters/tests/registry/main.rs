@@ -7,6 +7,7 @@
 )]
 
 mod answers;
+mod digests;
 mod fake;
 mod handshake;
 mod hosts;

@@ -34,8 +34,9 @@ table! {
     "annotation";
     /// An annotation's name, without the prefix.
     pub enum AnnotationKey: Place {
-        /// What to follow: `owner/name` for a GitHub repository's releases, or `oci://HOST/PATH` for
-        /// an image repository's tags, which needs `range` or `tag-pattern`.
+        /// What to follow: `owner/name` for a GitHub repository's releases, `oci://HOST/PATH` for an
+        /// image repository's tags, which needs `range` or `tag-pattern`, or `oci://HOST/PATH:TAG` for
+        /// the digest of one tag.
         Repo = "repo", Workload(Required),
         /// The image repository that tags are appended to.
         Image = "image",
@@ -65,11 +66,12 @@ table! {
         Range = "range", Workload(Absent),
         /// `true`: also consider prereleases in `range`.
         Prereleases = "prereleases", Workload(Value("false")),
-        /// Minimum time since the release was published. Not for a registry's tags.
+        /// Minimum time since GitHub published the release, or since Belay first saw a registry's tag
+        /// with its digest.
         MinAge = "min-age", Workload(Value("0s")),
         /// `true`: write `tag@sha256:…`. `false`: write the tag alone.
         Digest = "digest",
-            Workload(Derived("`true` if the running image has a digest")),
+            Workload(Derived("`true` if the running image has a digest, and with a fixed tag or a registry's `min-age`")),
         /// `required`: check that the image exists first. `skip`: don't, if only nodes can pull; needs
         /// `allowImageCheckSkip`.
         ImageCheck = "image-check", Workload(Value("required")),
@@ -138,6 +140,8 @@ table! {
         Journal = "journal", Place::Own,
         /// On a Release: the Job of its migration, and the result.
         Migration = "migration", Place::Own,
+        /// On a ReleaseTarget: since when Belay has seen each tag that waits for `min-age`.
+        Sightings = "sightings", Place::Own,
     }
 }
 

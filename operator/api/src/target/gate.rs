@@ -55,7 +55,7 @@ table! {
             => ["correct the `tag-template` annotation"],
         /// The release is blocked, because it or a higher version failed or was rolled back.
         Blocked = "Blocked", (Some(Release), Needed, Waits) => [ALLOW, "publish a newer release"],
-        /// The release is younger than `min-age`.
+        /// The release is younger than `min-age`, or a fixed tag has only just returned to its digest.
         Age = "Age", (Some(Release), Ignored, Waits),
         /// The target is on hold.
         Hold = "Hold", (Some(Release), Quiet, Waits) => [RESUME],

@@ -239,7 +239,7 @@ pub struct Current {
     #[schemars(length(min = 1, max = limits::IMAGE))]
     pub image: Option<String>,
 
-    /// The image's tag.
+    /// The image's tag. A fixed tag also has the start of its digest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = limits::TAG))]
     pub tag: Option<String>,
@@ -264,7 +264,7 @@ pub struct Wanted {
     #[schemars(length(min = 1, max = limits::IMAGE))]
     pub image: Option<String>,
 
-    /// The image's tag.
+    /// The image's tag. A fixed tag also has the start of its digest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = limits::TAG))]
     pub tag: Option<String>,

@@ -217,6 +217,15 @@ named_values! {
         /// A release may be newer than the running one, but Belay is not sure, so it stays.
         NextReleaseUnclear = "NextReleaseUnclear"
             => ["do what the message says, if you want that release"],
+        /// The workload names a fixed tag without a digest, so a new pod may pull any image of that tag.
+        NotPinned = "NotPinned",
+        /// A rollback would have no digest to go to: the registry has deleted it, or it is unknown.
+        NoWayBack = "NoWayBack" => ["make the registry's cleanup rules keep untagged images"],
+        /// The tag keeps moving sooner than `min-age`, so no digest gets old enough to deploy.
+        NeverOldEnough = "NeverOldEnough" => ["shorten `min-age`, or follow a tag that moves less often"],
+        /// The running release, its tag or its digest was deleted. Belay does not roll back for that,
+        /// because cleanup jobs delete too.
+        Withdrawn = "Withdrawn" => ["ask the publisher why", ROLLBACK],
     }
 }
 

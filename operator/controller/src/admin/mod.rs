@@ -1,4 +1,4 @@
-//! Three small HTTP servers: health and metrics, debug pages, and GitHub's webhook.
+//! Three small HTTP servers: health and metrics, debug pages, and the webhook.
 //!
 //! Each limits the size of a request, the duration of a connection and the number of connections.
 //! At that limit, the oldest connection is closed.
@@ -12,11 +12,10 @@ mod webhook;
 
 use std::{future::Future, path::PathBuf, sync::Arc};
 
-use belay_adapters::forge::RepoSlug;
 use serde_json::Value;
 use tokio::net::TcpListener;
 
-pub use self::{access::Access, server::Bounds};
+pub use self::{access::Access, server::Bounds, webhook::Hint};
 use crate::metrics::Metrics;
 
 /// The operator's state, as the servers need it.
@@ -56,12 +55,12 @@ pub async fn serve_admin(
     server::serve(listener, debug::Pages { inspect, access }, bounds, stop).await;
 }
 
-/// Receives GitHub's webhook until `stop` completes, and calls `hint` for each signed release
-/// event.
+/// Receives webhooks until `stop` completes. Calls `hint` for each signed release event of GitHub, and
+/// for each request to `/registry/SECRET`.
 pub async fn serve_webhook(
     listener: TcpListener,
     secret_file: PathBuf,
-    hint: impl Fn(&RepoSlug) + Send + Sync + 'static,
+    hint: impl Fn(Hint) + Send + Sync + 'static,
     stop: impl Future<Output = ()>,
 ) {
     // Each connection may hold a body of 1 MiB.

@@ -1,10 +1,11 @@
-//! Receives GitHub's webhook. Only the repository's name is taken from a delivery, as a hint to
-//! poll now.
+//! Receives the webhooks of GitHub and of registries. Only a repository's name is taken from a delivery,
+//! as a hint to poll now.
 
 use std::path::PathBuf;
 
 use aws_lc_rs::hmac;
 use belay_adapters::{credential_file, forge::RepoSlug};
+use belay_engine::image::{ImageRef, Repository};
 use data_encoding::HEXLOWER;
 use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt as _, Limited};
@@ -17,6 +18,17 @@ use super::{
 };
 
 const MAX_BYTES: usize = 1 << 20;
+const SIGNATURE: &str = "x-hub-signature-256";
+/// The secret follows in the path, because many registries can neither sign nor set a header.
+const REGISTRY_PATH: &str = "/registry/";
+
+/// What to poll now.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Hint {
+    Github(RepoSlug),
+    /// One image repository, or all.
+    Registry(Option<Repository>),
+}
 
 /// GitHub shows the response next to each delivery, so the message explains what is wrong.
 type Refusal = (StatusCode, &'static str);
@@ -26,13 +38,17 @@ const TOO_LARGE: Refusal =
     (StatusCode::PAYLOAD_TOO_LARGE, "the body is incomplete or larger than 1 MiB");
 const NO_SECRET: Refusal =
     (StatusCode::SERVICE_UNAVAILABLE, "the operator's webhook secret is empty or cannot be read");
+const WRONG_PATH: Refusal =
+    (StatusCode::UNAUTHORIZED, "the path does not end with a webhook secret of the operator");
+const NO_REPOSITORY: Refusal =
+    (StatusCode::BAD_REQUEST, "the only parameter is repository=HOST/PATH");
 
 pub(super) struct Receiver<F> {
     pub(super) secret_file: PathBuf,
     pub(super) hint: F,
 }
 
-impl<F: Fn(&RepoSlug) + Send + Sync + 'static> Handler for Receiver<F> {
+impl<F: Fn(Hint) + Send + Sync + 'static> Handler for Receiver<F> {
     async fn answer(&self, request: Request<Incoming>) -> Sent {
         if request.method() != Method::POST {
             return answer::missing();
@@ -51,44 +67,69 @@ impl<F: Fn(&RepoSlug) + Send + Sync + 'static> Handler for Receiver<F> {
     }
 }
 
-impl<F: Fn(&RepoSlug) + Sync> Receiver<F> {
+impl<F: Fn(Hint) + Sync> Receiver<F> {
     async fn receive(&self, request: Request<Incoming>) -> Result<(), Refusal> {
         let (head, body) = request.into_parts();
-        let digits = head
-            .headers
-            .get("x-hub-signature-256")
-            .and_then(|value| value.as_bytes().strip_prefix(b"sha256="));
+        if let Some(secret) = head.uri.path().strip_prefix(REGISTRY_PATH) {
+            // Comparing signatures takes the same time however much of a guess is right.
+            let guess = hmac::sign(&key(secret), REGISTRY_PATH.as_bytes());
+            if self.is_signed(REGISTRY_PATH.as_bytes(), guess.as_ref()).await? {
+                (self.hint)(Hint::Registry(image_repository(head.uri.query())?));
+                return Ok(());
+            }
+            // GitHub may deliver to any path.
+            if !head.headers.contains_key(SIGNATURE) {
+                return Err(WRONG_PATH);
+            }
+        }
+        let digits =
+            head.headers.get(SIGNATURE).and_then(|value| value.as_bytes().strip_prefix(b"sha256="));
         let signature = digits.and_then(|digits| HEXLOWER.decode(digits).ok()).ok_or(UNSIGNED)?;
         if body.size_hint().lower() > MAX_BYTES as u64 {
             return Err(TOO_LARGE);
         }
         let body = Limited::new(body, MAX_BYTES).collect().await.map_err(|_| TOO_LARGE)?.to_bytes();
-        let text = credential_file::read(&self.secret_file).await.map_err(|_| NO_SECRET)?;
-        // The file may hold several secrets, one per line, so that they can be rotated without a
-        // gap.
-        let mut secrets = text.lines().map(str::trim).filter(|line| !line.is_empty()).peekable();
-        secrets.peek().ok_or(NO_SECRET)?;
-        let key = |secret: &str| hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
-        if !secrets.any(|secret| hmac::verify(&key(secret), &body, &signature).is_ok()) {
+        if !self.is_signed(&body, &signature).await? {
             return Err(UNSIGNED);
         }
         if head.headers.get("x-github-event").is_some_and(|event| event == "release")
             && let Some(repo) = repository(&body)
         {
-            (self.hint)(&repo);
+            (self.hint)(Hint::Github(repo));
         }
         Ok(())
     }
+
+    /// The file may hold several secrets, one per line, so that they can be rotated without a gap.
+    async fn is_signed(&self, message: &[u8], signature: &[u8]) -> Result<bool, Refusal> {
+        let text = credential_file::read(&self.secret_file).await.map_err(|_| NO_SECRET)?;
+        let mut secrets = text.lines().map(str::trim).filter(|line| !line.is_empty()).peekable();
+        secrets.peek().ok_or(NO_SECRET)?;
+        Ok(secrets.any(|secret| hmac::verify(&key(secret), message, signature).is_ok()))
+    }
+}
+
+fn key(secret: &str) -> hmac::Key {
+    hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes())
+}
+
+/// Reads the parameter `repository`. It may be spelled as an image or as the annotation `repo`.
+fn image_repository(query: Option<&str>) -> Result<Option<Repository>, Refusal> {
+    let mut parameters = form_urlencoded::parse(query.unwrap_or_default().as_bytes());
+    let Some((name, value)) = parameters.next() else { return Ok(None) };
+    let image = value.trim_start_matches("oci://").parse::<ImageRef>().ok();
+    let image = image.filter(|it| name == "repository" && it.repository().has_host());
+    Ok(Some(image.ok_or(NO_REPOSITORY)?.repository().clone()))
 }
 
 /// Extracts the repository from a JSON body, or from the form encoding that GitHub uses by default.
 fn repository(body: &[u8]) -> Option<RepoSlug> {
     #[derive(Deserialize)]
     struct Payload {
-        repository: Repository,
+        repository: Named,
     }
     #[derive(Deserialize)]
-    struct Repository {
+    struct Named {
         full_name: String,
     }
     let payload: Payload = if body.starts_with(b"payload=") {

@@ -10,7 +10,7 @@ use super::{AnnotationFlags, GithubArguments, InvalidValue};
 
 #[derive(Debug, Args)]
 pub struct Explain {
-    /// The GitHub repository, or oci://HOST/PATH for an image repository, as in the annotation repo
+    /// The GitHub repository, or oci://HOST/PATH[:TAG] for an image repository, as in the annotation repo
     #[arg(value_name = "OWNER/NAME", value_parser = repository)]
     pub repository: Source,
 
@@ -52,8 +52,7 @@ pub enum Output {
 }
 
 fn repository(text: &str) -> Result<Source, InvalidValue> {
-    text.parse()
-        .map_err(|_| InvalidValue::new("expected OWNER/NAME, or oci://HOST/PATH without a tag"))
+    text.parse().map_err(|_| InvalidValue::new("expected OWNER/NAME, or oci://HOST/PATH[:TAG]"))
 }
 
 fn tag(text: &str) -> Result<String, InvalidValue> {

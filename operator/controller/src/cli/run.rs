@@ -328,11 +328,11 @@ pub struct Run {
     #[arg(long, value_name = "FILE", env = "BELAY_ADMIN_TOKEN_FILE")]
     pub admin_token_file: Option<PathBuf>,
 
-    /// A file with the secrets of GitHub's webhook, one per line. Without it, the webhook is off
+    /// A file with the secrets of the webhook for GitHub and registries, one per line. Without it, the webhook is off
     #[arg(long, value_name = "FILE", env = "BELAY_WEBHOOK_SECRET_FILE")]
     pub webhook_secret_file: Option<PathBuf>,
 
-    /// The listen address for GitHub's webhook
+    /// The listen address for that webhook
     #[arg(long, value_name = "IP:PORT", default_value_t = SocketAddr::from((Ipv6Addr::UNSPECIFIED, 8082)), env = "BELAY_WEBHOOK_BIND")]
     pub webhook_bind: SocketAddr,
 

@@ -13,7 +13,7 @@ use anyhow::{Context as _, Result, bail};
 use belay_adapters::{Clock, forge::PollResult};
 use belay_engine::{
     Timestamp,
-    annotations::{ParsedAnnotations, TargetSettings},
+    annotations::{ParsedAnnotations, Source, TargetSettings},
     selection::{Candidate, Context, ListedVersion, Query, Running, Selection, Versions, select},
 };
 
@@ -68,7 +68,8 @@ fn judge(
     let read = releases.items.len();
     // Tags have no dates to be newer by, but with a range every version follows an unknown one.
     let mut settings = settings.clone();
-    if settings.repo.is_registry() && running.is_none() && settings.range.is_none() {
+    if matches!(settings.repo, Source::Registry(_)) && running.is_none() && settings.range.is_none()
+    {
         (settings.range, settings.prereleases) = ("*".parse().ok(), false);
     }
     let running = match running {
@@ -84,6 +85,7 @@ fn judge(
         allowed: None,
         missing: &BTreeMap::new(),
         flaws: &BTreeMap::new(),
+        seen: &BTreeMap::new(),
         now,
     };
     let Selection { mut candidates, choice, free, unclear, .. } = select(&settings, &context);

@@ -4,11 +4,11 @@ use anyhow::{Context as _, Result, bail};
 use belay_adapters::{
     Clock,
     forge::{Forge, PollResult, View},
-    registry::{Credentials, HostPolicy, Image},
+    registry::{Credentials, HostPolicy, Image, Tried},
 };
 use belay_engine::{
     observed::{Fact, SourceAnswer},
-    selection::{Query, ReleaseQuery, TagQuery, Versions},
+    selection::{Pin, Query, ReleaseQuery, TagQuery, Versions},
 };
 
 use super::print::Repository;
@@ -73,7 +73,7 @@ pub(super) async fn releases(
 
 pub(super) async fn tags(
     arguments: &cli::Explain,
-    TagQuery { repository, filter }: TagQuery,
+    TagQuery { repository, filter, fixed_tag }: TagQuery,
     clock: Clock,
 ) -> Result<(Repository, Versions)> {
     // The user has named this host on their own machine, so it may have a private address.
@@ -84,15 +84,26 @@ pub(super) async fn tags(
         credentials_file: arguments.registry_credentials_file.clone(),
         ..RegistryConfig::default()
     };
-    let registry = config.client(clock).context("prepare to ask the registry")?;
+    let registry = config.client(clock.clone()).context("prepare to ask the registry")?;
     let image = Image::parse(repository.spelled())?;
     let credentials = Credentials { pod: Vec::new(), as_operator: true };
-    let tried = registry.tags(&image, credentials, &[filter]).await.map_err(anyhow::Error::msg)?;
-    let anonymous = tried.secret.is_none();
+    let (found, secret) = if let Some(tag) = &fixed_tag {
+        let tried = registry.poll_digest(&image.with_tag(tag), credentials).await;
+        let Tried { found, secret } = tried.map_err(anyhow::Error::msg)?;
+        let versions = |digest| Versions::of_fixed_tag(tag, Pin { digest, since: clock.now() });
+        (found.map(|digest| digest.map(versions)), secret)
+    } else {
+        let tried = registry.tags(&image, credentials, &[filter]).await;
+        let Tried { found, secret } = tried.map_err(anyhow::Error::msg)?;
+        (found.map(|lists| lists?.pop()), secret)
+    };
+    let anonymous = secret.is_none();
     let hint = if anonymous { " without --registry-credentials-file" } else { "" };
     let attempt = || format!("list {repository}{hint}");
-    let found = tried.found.with_context(attempt)?.and_then(|mut lists| lists.pop());
-    let versions = found.context("the registry has no such repository").with_context(attempt)?;
+    let what = if fixed_tag.is_some() { "tag" } else { "repository" };
+    let versions = found.with_context(attempt)?;
+    let versions =
+        versions.context(format!("the registry has no such {what}")).with_context(attempt)?;
     let name = repository.to_string();
     Ok((Repository { name, anonymous, registry: true, ..Repository::default() }, versions))
 }

@@ -150,6 +150,7 @@ impl Operator {
                 }
                 self.stores.put(*policy);
             }
+            Done::Target(target) => self.stores.put(*target),
             Done::AnalysisRun(run) => self.stores.put(*run),
             Done::Job => self.memory.of(key, |state| state.job_refused = None),
             Done::Applied { workload, surprise } => {
@@ -418,6 +419,7 @@ pub(super) fn step_name(step: &Step) -> &'static str {
         Step::DeleteRelease { .. } => "delete-release",
         Step::DeleteRollback { .. } => "delete-rollback",
         Step::DeletePod { .. } => "delete-pod",
+        Step::RecordSightings { .. } => "target",
         Step::DeleteTarget { .. } => "delete-target",
     }
 }
@@ -443,6 +445,6 @@ fn object_name(step: &Step) -> &str {
         Step::ClaimPause(PauseIntent { scaled_object, .. })
         | Step::DropPause { scaled_object, .. }
         | Step::RemovePause { scaled_object, .. } => scaled_object,
-        Step::DeleteTarget { uid } => uid,
+        Step::RecordSightings { uid, .. } | Step::DeleteTarget { uid } => uid,
     }
 }

@@ -39,10 +39,12 @@ impl Operator {
                 .former
                 .iter()
                 .filter(|record| record.metadata.name.as_deref() != current.map(TargetName::as_str))
-                .find_map(|record| delete_target(&record_of(record), &live.facts));
+                .find_map(|record| {
+                    delete_target(&record_of(record, &self.settings.prefix), &live.facts)
+                });
         }
         if let Some(record) = snapshot.former.iter().find(|one| self.is_of_dropped_kind(one)) {
-            return Some(Step::DeleteTarget { uid: record_of(record).uid });
+            return Some(Step::DeleteTarget { uid: record_of(record, &self.settings.prefix).uid });
         }
         let mut abandoned = snapshot.claims.iter().filter(|_| snapshot.workload.is_none());
         abandoned.find_map(|claim| end_unfollowed_claim(claim, &self.settings, self.clock.now()))

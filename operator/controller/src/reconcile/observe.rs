@@ -3,7 +3,7 @@
 use std::mem::take;
 
 use belay_adapters::cluster::PodWatch;
-use belay_api::{ReleaseTarget, TargetName};
+use belay_api::{AnnotationPrefix, ReleaseTarget, TargetName, annotations::AnnotationKey};
 use belay_engine::{
     analysis::Templates,
     observed::{
@@ -41,10 +41,12 @@ pub(crate) struct Prefetched {
     pub(super) templates: Option<Templates>,
 }
 
-pub(super) fn record_of(target: &ReleaseTarget) -> TargetRecord {
+pub(super) fn record_of(target: &ReleaseTarget, prefix: &AnnotationPrefix) -> TargetRecord {
+    let key = prefix.key(AnnotationKey::Sightings);
     TargetRecord {
         uid: target.metadata.uid.clone().unwrap_or_default(),
         status: target.status.clone().unwrap_or_default(),
+        sightings: target.metadata.annotations.as_ref().and_then(|all| all.get(&key)).cloned(),
     }
 }
 
@@ -129,13 +131,16 @@ impl Operator {
             Observed {
                 namespace: key.namespace().to_owned(),
                 workload: Fact::known(Some(workload.facts.clone()), now),
-                target: Fact::known(snapshot.record.as_deref().map(record_of), now),
+                target: Fact::known(
+                    snapshot.record.as_deref().map(|one| record_of(one, &self.settings.prefix)),
+                    now,
+                ),
                 releases: Fact::known(releases, now),
                 rollbacks: Fact::known(rollbacks, now),
                 source,
                 source_read: None,
                 images: state.images.answers().iter().cloned().collect(),
-                running_tag: state.running_tag.answers().last().cloned(),
+                heads: state.heads.answers().iter().cloned().collect(),
                 pods: match watch {
                     Some(watch) => watch.facts(&workload.facts),
                     None => Fact::Unknown { why: "the pods are not watched".to_owned(), read: now },

@@ -3,13 +3,17 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use belay_adapters::cluster::PodWatch;
-use belay_engine::plan::{Lookup, Plan};
+use belay_engine::{
+    observed::{Fact, ImageAnswer},
+    plan::{Lookup, Plan},
+};
 use jiff::SignedDuration;
 
 use super::{observe::Prefetched, source::SourceRequest};
 use crate::{
     images::{self, ImageCheck},
     key::{Key, TargetId},
+    lookups::Lookups,
     memory::wait_until,
     operator::Operator,
     stores::Snapshot,
@@ -37,7 +41,7 @@ impl Operator {
         for lookup in &plan.lookups {
             match lookup {
                 Lookup::Image(image) => self.look_up_image(key, snapshot, image),
-                Lookup::RunningTag(image) => self.look_up_running_tag(key, snapshot, image),
+                Lookup::Head(image) => self.look_up_head(key, snapshot, image),
                 Lookup::Scaler => {
                     if let Some(workload) = &snapshot.workload {
                         self.look_up_scaler(key, workload);
@@ -104,12 +108,7 @@ impl Operator {
         let Some(mut check) = image_check(snapshot, image) else { return };
         check.platforms = self.stores.platforms(&check.workload.placement);
         check.with_date = key.target().is_some_and(|target| self.tags.is_followed_by(target));
-        let now = self.clock.now();
-        self.memory.of(key, |state| {
-            state.images.retain_answers(|of, answer| {
-                of == image || now.duration_since(answer.read()) < IMAGE_ANSWER_TTL
-            });
-        });
+        self.memory.of(key, |state| self.drop_old_answers(&mut state.images, image));
         let read = move |this: Arc<Self>, _| async move {
             let answer = this.images.ask(&check, &this.clock).await;
             this.metrics.registry_asked(images::category(&answer));
@@ -118,10 +117,9 @@ impl Operator {
         self.look_up(key, |state| &mut state.images, image.to_owned(), read);
     }
 
-    fn look_up_running_tag(self: &Arc<Self>, key: &Key, snapshot: &Snapshot, image: &str) {
+    fn look_up_head(self: &Arc<Self>, key: &Key, snapshot: &Snapshot, image: &str) {
         let Some(check) = image_check(snapshot, image) else { return };
-        let image = image.to_owned();
-        self.memory.of(key, |state| state.running_tag.cancel_others(&image));
+        self.memory.of(key, |state| self.drop_old_answers(&mut state.heads, image));
         let read = move |this: Arc<Self>, _| async move {
             let _turn = this.images.lock_for(&check.image).lock_owned().await;
             // Boxed, so that the many tasks that wait for their turn stay small.
@@ -129,7 +127,14 @@ impl Operator {
             this.metrics.registry_asked(images::category(&answer));
             answer
         };
-        self.look_up(key, |state| &mut state.running_tag, image, read);
+        self.look_up(key, |state| &mut state.heads, image.to_owned(), read);
+    }
+
+    fn drop_old_answers(&self, lookups: &mut Lookups<String, Fact<ImageAnswer>>, renewed: &str) {
+        let now = self.clock.now();
+        lookups.retain_answers(|of, answer| {
+            of == renewed || now.duration_since(answer.read()) < IMAGE_ANSWER_TTL
+        });
     }
 }
 

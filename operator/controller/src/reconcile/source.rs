@@ -44,6 +44,7 @@ impl Operator {
                 }
                 Some(Query::Tags(mut query)) => {
                     let checked = self.memory.with(key, |state| state.images.answers().len());
+                    let checked = checked.filter(|_| query.fixed_tag.is_none());
                     query.filter = query.filter.after_checks(checked.unwrap_or_default());
                     image_check(snapshot, query.repository.spelled())
                         .filter(|check| self.images.permits(check))

@@ -54,7 +54,7 @@ fn file() -> DebugFile {
         scaler: None,
         claims: Vec::new(),
         pause_refused: None,
-        running_tag: None,
+        heads: BTreeMap::new(),
         pods: Fact::known(Vec::new(), now),
         neighbours: Fact::known(Neighbours::default(), now),
         refused: None,
@@ -64,7 +64,8 @@ fn file() -> DebugFile {
     // The first plan only writes a status.
     let settings = Settings::default();
     let status = *plan(&observed, &settings, now).status.unwrap();
-    let target = Fact::known(Some(TargetRecord { uid: "t".to_owned(), status }), now);
+    let target =
+        Fact::known(Some(TargetRecord { uid: "t".to_owned(), status, sightings: None }), now);
     let later = now + jiff::SignedDuration::from_secs(60);
     DebugFile::of(Observed { target, ..observed }, settings, later)
 }

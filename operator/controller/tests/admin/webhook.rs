@@ -2,8 +2,7 @@
 
 use std::{future::pending, sync::mpsc};
 
-use belay_adapters::forge::RepoSlug;
-use belay_operator::admin::serve_webhook;
+use belay_operator::admin::{Hint, serve_webhook};
 use belay_testkit::github::{Event, GitHub, NewRelease, ReleaseAction, Signature};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -24,7 +23,8 @@ async fn deliveries_are_checked_before_anything_is_taken_from_them() {
     let (file, (sender, hints)) = (tempfile::NamedTempFile::new().unwrap(), mpsc::channel());
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let (url, hint) = (format!("http://{address}/"), move |repo: &RepoSlug| {
+    let (url, hint) = (format!("http://{address}/"), move |hint: Hint| {
+        let Hint::Github(repo) = hint else { panic!("{hint:?}") };
         sender.send(repo.to_string()).unwrap();
     });
     tokio::spawn(serve_webhook(listener, file.path().to_owned(), hint, pending()));
@@ -53,4 +53,37 @@ async fn deliveries_are_checked_before_anything_is_taken_from_them() {
     stream.write_all(head.as_bytes()).await.unwrap();
     stream.read_to_string(&mut answer).await.unwrap();
     assert!(answer.starts_with("HTTP/1.1 413"), "{answer}");
+}
+
+#[tokio::test]
+async fn a_registry_needs_the_secret_in_its_path_and_may_send_anything() {
+    let (file, (sender, hints)) = (tempfile::NamedTempFile::new().unwrap(), mpsc::channel());
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let hint = move |hint| sender.send(hint).unwrap();
+    tokio::spawn(serve_webhook(listener, file.path().to_owned(), hint, pending()));
+    let post = async |path: &str| {
+        let (mut stream, mut answer) = (TcpStream::connect(address).await.unwrap(), String::new());
+        let request =
+            format!("POST {path} HTTP/1.1\r\nConnection: close\r\nContent-Length: 2\r\n\r\n<{{");
+        stream.write_all(request.as_bytes()).await.unwrap();
+        stream.read_to_string(&mut answer).await.unwrap();
+        answer[9..12].parse::<u16>().unwrap()
+    };
+
+    assert_eq!(post("/registry/").await, 503);
+    std::fs::write(&file, "old\n\nnew\n").unwrap();
+    let web = || Some(Hint::Registry(Some("ghcr.io/acme/web".parse().unwrap())));
+    for (path, status, hint) in [
+        ("/registry/new", 202, Some(Hint::Registry(None))),
+        ("/registry/old?repository=ghcr.io/acme/web", 202, web()),
+        ("/registry/new?repository=oci%3A%2F%2Fghcr.io%2Facme%2Fweb:main", 202, web()),
+        ("/registry/new?repository=acme/web", 400, None),
+        ("/registry/new?repo=ghcr.io/acme/web", 400, None),
+        ("/registry/", 401, None),
+        ("/registry/ne", 401, None),
+        ("/registry/wrong?repository=%00", 401, None),
+    ] {
+        assert_eq!((post(path).await, hints.try_recv().ok()), (status, hint), "{path}");
+    }
 }

@@ -29,7 +29,7 @@ fn file() -> Value {
         scaler: None,
         claims: Vec::new(),
         pause_refused: None,
-        running_tag: None,
+        heads: BTreeMap::new(),
         pods: Fact::known(Vec::new(), now),
         neighbours: Fact::Unknown { why: unknown(), read: now },
         refused: None,

@@ -51,7 +51,7 @@ pub struct TargetSettings {
     /// If absent, Belay follows GitHub's latest release.
     pub range: Option<Range>,
     pub prereleases: bool,
-    /// The minimum time since a release was published.
+    /// The minimum time since a release was published, or since Belay first saw an image.
     pub min_age: Duration,
     /// Whether to append the digest to the tag. If absent, Belay follows the running image.
     pub digest: Option<bool>,

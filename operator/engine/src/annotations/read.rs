@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     image::Repository,
-    version::{Range, TagPattern, TagTemplate},
+    version::{Range, TagPattern, TagTemplate, VersionId},
     workload::WorkloadKind,
 };
 
@@ -71,6 +71,7 @@ pub fn read(
         return ParsedAnnotations::NotFollowed;
     }
     let settings = reader.settings(subject, support);
+    reader.refuse_misspelt_gates();
     match settings {
         Some(settings) if reader.problems.is_empty() => {
             ParsedAnnotations::Followed { settings: Box::new(settings), unknown: reader.unknown() }
@@ -205,8 +206,11 @@ impl<'a> Reader<'a> {
         let range = self.parsed::<Range>(Key::Range, |error| error.problem().to_owned());
         let prereleases = self.bool(Key::Prereleases);
         let min_age = self.duration(Key::MinAge);
-        if repo.as_ref().is_some_and(Source::is_registry) {
-            self.check_for_registry(tag_template.as_ref(), min_age);
+        let fixed_tag = repo.as_ref().and_then(Source::fixed_tag);
+        if fixed_tag.is_some() {
+            self.check_for_fixed_tag();
+        } else if repo.as_ref().is_some_and(Source::is_registry) {
+            self.check_for_registry(tag_template.as_ref());
             // The listed tags are the image tags, so their form also says which of them count.
             if let Some(template) = tag_template.as_ref().filter(|_| !lists_releases) {
                 tag_pattern = template.to_string().parse().unwrap_or_default();
@@ -214,6 +218,18 @@ impl<'a> Reader<'a> {
         }
         let digest = self.value(Key::Digest).map(|_| self.bool(Key::Digest));
         let image_check = self.image_check(support, digest == Some(true));
+        let ages = min_age.as_secs() > 0 && repo.as_ref().is_some_and(Source::is_registry);
+        let needs_digest = ages || fixed_tag.is_some();
+        if needs_digest && image_check == ImageCheck::Skip {
+            let problem = "a fixed tag, and min-age for a registry, need the registry's digests";
+            self.refuse(Key::ImageCheck, problem);
+        }
+        let digest = digest.or(needs_digest.then_some(true));
+        let version = |text: String| {
+            let digest = text.rsplit('@').next().unwrap_or_default();
+            let pinned = fixed_tag.and_then(|tag| VersionId::pinned(tag, digest));
+            pinned.map(|id| id.to_string()).unwrap_or(text)
+        };
         let pause = self.word(Key::Pause);
         let deadline = self.deadline(subject.progress_deadline);
         let bake = self.duration(Key::Bake);
@@ -223,9 +239,9 @@ impl<'a> Reader<'a> {
             "true" => Some(Hold::Here),
             // `false` means "not held". No release would have that tag.
             "false" => None,
-            _ => Some(Hold::Tag(text)),
+            _ => Some(Hold::Tag(version(text))),
         });
-        let allow = self.tag(Key::Allow);
+        let allow = self.tag(Key::Allow).map(version);
         let take_over = self.with(Key::TakeOver, managers::take_over).unwrap_or_default();
         let adopt = self.with(Key::Adopt, managers::adopt);
         let fail_fast = self.bool(AnnotationKey::FailFast);
@@ -309,7 +325,22 @@ impl<'a> Reader<'a> {
         })
     }
 
-    fn check_for_registry(&mut self, template: Option<&TagTemplate>, min_age: Duration) {
+    fn check_for_fixed_tag(&mut self) {
+        use AnnotationKey as Key;
+
+        for key in [Key::TagPattern, Key::TagTemplate, Key::Range] {
+            if self.value(key).is_some() {
+                let repo = self.prefix.key(Key::Repo);
+                let problem = format!("{repo} names one tag; remove that tag, or this annotation");
+                self.refuse(key, problem);
+            }
+        }
+        if self.value(Key::Digest) == Some("false") {
+            self.refuse(Key::Digest, "without a digest, no rollback of a fixed tag would stay");
+        }
+    }
+
+    fn check_for_registry(&mut self, template: Option<&TagTemplate>) {
         use AnnotationKey as Key;
 
         if self.value(Key::Range).or(self.value(Key::TagPattern)).is_none() {
@@ -325,9 +356,6 @@ impl<'a> Reader<'a> {
                 Key::TagTemplate,
                 "a registry's tags have no commits; remove the placeholder",
             );
-        }
-        if min_age.as_secs() > 0 {
-            self.refuse(Key::MinAge, "a registry's tags have no dates; remove the annotation");
         }
     }
 
@@ -356,6 +384,17 @@ impl<'a> Reader<'a> {
             .filter(|seconds| *seconds < i32::MAX)
             .and_then(|seconds| u64::try_from(seconds).ok());
         deadline.or(own.filter(|own| *own > 0).map(Duration::from_secs)).unwrap_or(DEFAULT_DEADLINE)
+    }
+
+    /// Any other typo is only a note, but one of these would deploy what was meant to wait.
+    fn refuse_misspelt_gates(&mut self) {
+        const GATES: [AnnotationKey; 1] = [AnnotationKey::MinAge];
+        for name in self.unknown() {
+            if let Some(meant) = super::nearest(&name).filter(|key| GATES.contains(key)) {
+                let problem = format!("it is unknown; is {} meant?", self.prefix.key(meant));
+                self.problems.push(Problem::new(format!("{}/{name}", self.prefix), None, problem));
+            }
+        }
     }
 
     fn unknown(&self) -> Vec<String> {

@@ -3,7 +3,10 @@
 use std::{fmt, str::FromStr};
 
 use super::RepoSlug;
-use crate::image::Repository;
+use crate::{
+    image::{ImageRef, Repository},
+    version::VersionId,
+};
 
 /// Where a target's versions come from. It prints as the annotation has it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -12,6 +15,8 @@ pub enum Source {
     Github(RepoSlug),
     /// The tags of an image repository.
     Registry(Repository),
+    /// The digest of one tag, which is pushed again and again.
+    FixedTag(Repository, String),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -22,7 +27,28 @@ const SCHEME: &str = "oci://";
 
 impl Source {
     pub fn is_registry(&self) -> bool {
-        matches!(self, Self::Registry(_))
+        !matches!(self, Self::Github(_))
+    }
+
+    pub fn fixed_tag(&self) -> Option<&str> {
+        match self {
+            Self::FixedTag(_, tag) => Some(tag),
+            Self::Github(_) | Self::Registry(_) => None,
+        }
+    }
+
+    /// The version of an image that is pinned to a digest of the fixed tag.
+    pub fn pinned_version(&self, image: &ImageRef) -> Option<String> {
+        let tag = self.fixed_tag().filter(|fixed| image.tag().is_none_or(|tag| tag == *fixed))?;
+        Some(VersionId::pinned(tag, image.digest()?)?.to_string())
+    }
+
+    /// Whether an image names the fixed tag without a digest, so that nobody knows what it will be.
+    pub fn is_unpinned(&self, image: &str) -> bool {
+        self.fixed_tag().is_some_and(|fixed| {
+            let image = image.parse::<ImageRef>();
+            image.is_ok_and(|it| it.digest().is_none() && it.tag().unwrap_or("latest") == fixed)
+        })
     }
 
     /// Whether `text`, such as the source of a Release's revision, names this source.
@@ -34,13 +60,16 @@ impl Source {
     pub fn revision_type(&self) -> &'static str {
         match self {
             Self::Github(_) => "github",
-            Self::Registry(_) => "container_image",
+            Self::Registry(_) | Self::FixedTag(..) => "container_image",
         }
     }
 
     /// The value of the annotation for people: `GitHub acme/web`, `tags of ghcr.io/acme/web`.
     pub fn describe(annotation: &str) -> String {
         match annotation.strip_prefix(SCHEME) {
+            Some(image) if matches!(annotation.parse(), Ok(Self::FixedTag(..))) => {
+                format!("digest of {image}")
+            }
             Some(repository) => format!("tags of {repository}"),
             None => format!("GitHub {annotation}"),
         }
@@ -55,12 +84,18 @@ impl FromStr for Source {
             let invalid = InvalidSource("expected owner/name or oci://HOST/PATH");
             return text.parse().map(Self::Github).map_err(|_| invalid);
         };
-        let repository =
-            name.parse::<Repository>().map_err(|error| InvalidSource(error.problem()))?;
+        let image = name.parse::<ImageRef>().map_err(|error| InvalidSource(error.problem()))?;
+        if image.digest().is_some() {
+            return Err(InvalidSource("it must not have a digest"));
+        }
+        let repository = image.repository().clone();
         if !repository.has_host() {
             return Err(InvalidSource("expected oci://HOST/PATH; Docker Hub's host is docker.io"));
         }
-        Ok(Self::Registry(repository))
+        Ok(match image.tag() {
+            Some(tag) => Self::FixedTag(repository, tag.to_owned()),
+            None => Self::Registry(repository),
+        })
     }
 }
 
@@ -69,6 +104,7 @@ impl fmt::Display for Source {
         match self {
             Self::Github(repo) => repo.fmt(f),
             Self::Registry(repository) => write!(f, "{SCHEME}{repository}"),
+            Self::FixedTag(repository, tag) => write!(f, "{SCHEME}{repository}:{tag}"),
         }
     }
 }

@@ -11,7 +11,11 @@ use belay_api::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use crate::stored::{github_initiator, registry_initiator};
+use crate::{
+    stored::{github_initiator, registry_initiator},
+    text,
+    version::VersionId,
+};
 
 /// The name of the revision in the Releases that Belay creates.
 pub const APPLICATION: &str = "application";
@@ -32,6 +36,41 @@ pub fn revision(release: &Release) -> Option<&Revision> {
 
 pub fn tag(release: &Release) -> &str {
     revision(release).map(|one| one.id.as_str()).unwrap_or_default()
+}
+
+pub fn version(release: &Release) -> VersionId<'_> {
+    VersionId::of(tag(release))
+}
+
+/// What Belay noted when it made the Release of an image: its labels, or why its digest is unknown.
+pub fn remark(release: &Release) -> Option<&str> {
+    revision(release)?.metadata.as_ref()?.message.as_deref()
+}
+
+/// The version and the commit that the image of a digest claims.
+fn labels(release: &Release) -> impl Iterator<Item = &str> {
+    remark(release)
+        .filter(|_| version(release).is_digest())
+        .into_iter()
+        .flat_map(str::split_whitespace)
+}
+
+fn is_full_commit(label: &str) -> bool {
+    label.len() >= 40 && label.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+/// What tells a digest from the others: `1.4.2, 0b3e8d1`.
+pub fn label(release: &Release) -> Option<String> {
+    let short =
+        labels(release).map(|one| one.get(..7).filter(|_| is_full_commit(one)).unwrap_or(one));
+    text::one_line(&short.collect::<Vec<_>>().join(", "), 140)
+}
+
+/// Whether a person's `text` names the Release of a digest, by that digest or by a label.
+pub fn is_digest_called(release: &Release, text: &str) -> bool {
+    let is_start =
+        |label: &str| is_full_commit(label) && text.len() >= 7 && label.starts_with(text);
+    version(release).is_called(text) || labels(release).any(|one| one == text || is_start(one))
 }
 
 pub fn images(release: &Release) -> &[ContainerImage] {

@@ -7,6 +7,7 @@
 mod reference;
 mod repository;
 
+pub(crate) use self::reference::is_digest;
 pub use self::{
     reference::ImageRef,
     repository::{Repository, is_tag},

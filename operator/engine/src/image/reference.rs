@@ -72,7 +72,7 @@ impl FromStr for ImageRef {
     }
 }
 
-fn is_digest(text: &str) -> bool {
+pub(crate) fn is_digest(text: &str) -> bool {
     let Some((algorithm, hex)) = text.split_once(':') else { return false };
     let is_word = |word: &str| {
         word.starts_with(|c: char| c.is_ascii_alphabetic())

@@ -173,6 +173,9 @@ pub struct ContainerFacts {
     pub restarts: i32,
     #[serde(default)]
     pub pulled: bool,
+    /// The digest under which the node pulled the image.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub digest: Option<String>,
     #[serde(default)]
     pub ready: bool,
     /// Whether its state is `running`.
@@ -198,6 +201,7 @@ impl ContainerFacts {
             message: None,
             restarts: 0,
             pulled: false,
+            digest: None,
             ready: false,
             running: false,
             started: None,

@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::{
 };
 
 use super::{ContainerFacts, Exit, PodFacts};
-use crate::{annotations::ContainerName, text::one_line};
+use crate::{annotations::ContainerName, image::is_digest, text::one_line};
 
 /// The longest message that is kept, because other programs write these messages.
 const MAX_MESSAGE: usize = 1024;
@@ -139,6 +139,9 @@ fn container(is_init: bool, status: &ContainerStatus, spec: Option<&PodSpec>) ->
         message: waiting.and_then(|waiting| line(waiting.message.as_ref(), MAX_MESSAGE)),
         restarts: status.restart_count,
         pulled: !status.image_id.is_empty() || running.is_some() || exit.is_some(),
+        // An ID without a repository is that of the configuration, which no registry serves.
+        digest: (status.image_id.rsplit_once('@'))
+            .and_then(|(_, digest)| is_digest(digest).then(|| digest.to_owned())),
         ready: status.ready,
         running: running.is_some(),
         started: running.and_then(|running| running.started_at.as_ref()).map(|time| time.0),

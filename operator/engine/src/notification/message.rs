@@ -79,6 +79,7 @@ fn summary(kind: Kind) -> &'static str {
     match kind {
         Kind::Failed => "failed",
         Kind::Blocked => "blocked",
+        Kind::Withdrawn => "withdrawn",
         Kind::RolledBack => "rolled back",
         Kind::RollbackFailed => "could not be rolled back",
         Kind::Stalled => "stalled",
@@ -93,11 +94,18 @@ fn line(event: &Event) -> String {
     let part = |words: &str, value: Option<&str>| {
         value.map(|value| format!("{words} {}", code(value))).unwrap_or_default()
     };
-    let (from, to) = (event.from.as_deref(), event.to.as_deref());
+    let labelled = |version: &Option<String>, label: &Option<String>| match (version, label) {
+        (Some(version), Some(label)) => Some(format!("{version} ({label})")),
+        _ => version.clone(),
+    };
+    let (from, to) =
+        (labelled(&event.from, &event.from_label), labelled(&event.to, &event.to_label));
+    let (from, to) = (from.as_deref(), to.as_deref());
     let way = part(" from", from) + &part(" to", to);
     let what = match event.kind {
         Kind::Failed => format!("failed to update{way}"),
         Kind::Blocked => format!("is blocked from updating{}", part(" to", to)),
+        Kind::Withdrawn => format!("runs a withdrawn version{}", part(":", from)),
         Kind::RolledBack => format!("was rolled back{way}"),
         Kind::RollbackFailed => format!("could not be rolled back{way}"),
         Kind::Stalled if to.is_none() || from == to => format!("is stalled{}", part(" at", from)),

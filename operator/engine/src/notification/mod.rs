@@ -26,10 +26,16 @@ pub struct Event {
     pub from: Option<String>,
     /// The version that it went to. For a stall, the one that should run.
     pub to: Option<String>,
+    /// The version and commit that the image of `from` claims, if that is a digest.
+    #[serde(rename = "fromLabel", skip_serializing_if = "Option::is_none")]
+    pub from_label: Option<String>,
+    /// The same for `to`.
+    #[serde(rename = "toLabel", skip_serializing_if = "Option::is_none")]
+    pub to_label: Option<String>,
     /// The reason of the condition that changed.
     pub reason: String,
     pub cause: Option<String>,
-    /// The command to run next, quoted for a shell. It only reads.
+    /// The command to run next, quoted for a shell. It only reads, or asks first.
     pub next: String,
 }
 
@@ -39,6 +45,8 @@ pub enum Kind {
     Failed,
     #[serde(rename = "release.blocked")]
     Blocked,
+    #[serde(rename = "release.withdrawn")]
+    Withdrawn,
     #[serde(rename = "rollback.succeeded")]
     RolledBack,
     #[serde(rename = "rollback.failed")]
@@ -108,6 +116,8 @@ impl Event {
             target: target.to_owned(),
             from: Some("v1.0.0".to_owned()),
             to: Some("v1.1.0".to_owned()),
+            from_label: None,
+            to_label: None,
             reason: "Reason".to_owned(),
             cause: None,
             next: format!("kubectl release why {target} -n shop"),

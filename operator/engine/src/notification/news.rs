@@ -12,7 +12,7 @@ use belay_api::{
     },
     rollback::Driver,
     shell,
-    target::TargetStatus,
+    target::{Note, TargetStatus},
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
@@ -21,7 +21,7 @@ use super::{Event, Kind};
 use crate::{
     history::{
         activations, analysis_failure, condition, from_release, has_ended, has_failed, is_system,
-        last_activation, name, open_activation, tag, to_release,
+        label, last_activation, name, open_activation, tag, to_release,
     },
     migration::{has_succeeded, newer_schema},
     text,
@@ -150,12 +150,17 @@ impl Subject<'_> {
         &self,
         before: Option<&TargetStatus>,
         after: &TargetStatus,
-    ) -> Option<Event> {
+    ) -> Vec<Event> {
         let before = before.map_or(&[][..], |status| &status.conditions);
-        let (kind, stalled) = stall("Stalled", before, &after.conditions)?;
         let from = after.current.as_ref().and_then(|current| current.tag.as_deref());
         let to = after.wanted.as_ref().and_then(|wanted| wanted.tag.as_deref());
-        Some(self.event(kind, from, to, stalled))
+        let stall = stall("Stalled", before, &after.conditions);
+        let stall = stall.map(|(kind, stalled)| self.event(kind, from, to, stalled));
+        let withdrawn = |all| find(all, Note::Withdrawn.as_str());
+        let withdrawn = withdrawn(&after.conditions).filter(|_| withdrawn(before).is_none());
+        let running = self.active().or(from);
+        let withdrawn = withdrawn.map(|note| self.event(Kind::Withdrawn, running, None, note));
+        stall.into_iter().chain(withdrawn).collect()
     }
 
     /// A policy that should roll back and cannot. This is how a pipeline's target stalls: it has no
@@ -174,6 +179,7 @@ impl Subject<'_> {
         let verb = match kind {
             Kind::Succeeded | Kind::RolledBack | Kind::Blocked => "history",
             Kind::Stalled => "why",
+            Kind::Withdrawn => "rollback",
             Kind::Failed
             | Kind::RollbackFailed
             | Kind::Unavailable
@@ -181,6 +187,9 @@ impl Subject<'_> {
             | Kind::Available => "status",
         };
         let (target, namespace) = (shell::quote(self.target), shell::quote(self.namespace));
+        let [from_label, to_label] = [from, to].map(|version| {
+            label(self.releases.iter().find(|release| Some(tag(release)) == version)?)
+        });
         let [from, to] = [from, to].map(|tag| tag.map(|tag| limits::clip(tag, limits::TAG)));
         let event = Event {
             kind,
@@ -189,6 +198,8 @@ impl Subject<'_> {
             target: self.target.to_owned(),
             from,
             to,
+            from_label,
+            to_label,
             reason: why.reason.clone(),
             cause: None,
             next: format!("kubectl release {verb} {target} -n {namespace}"),

@@ -53,9 +53,9 @@ pub struct Observed {
     /// The registry's responses, by image reference.
     #[serde(default)]
     pub images: BTreeMap<String, Fact<ImageAnswer>>,
-    /// The running image and the registry's last response for it, without a platform check.
-    #[serde(default)]
-    pub running_tag: Option<(String, Fact<ImageAnswer>)>,
+    /// The same for the images of which only the digest was asked for.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub heads: BTreeMap<String, Fact<ImageAnswer>>,
     /// The workload's pods. Needed only during a rollout.
     pub pods: Fact<Vec<PodFacts>>,
     /// A fresh read of the target's ScaledObject and HPA. Absent unless a plan requested it
@@ -126,6 +126,9 @@ pub struct PipelineFacts {
 pub struct TargetRecord {
     pub uid: String,
     pub status: TargetStatus,
+    /// The annotation `sightings`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sightings: Option<String>,
 }
 
 /// The answer of GitHub or a registry about the followed repository.
@@ -180,6 +183,9 @@ pub enum ImageAnswer {
         /// The date in its configuration. It is read only for a target that follows a registry.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         built: Option<Timestamp>,
+        /// Read only for such a target, and only of an image that was asked for by its digest.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        details: Option<Box<ImageDetails>>,
     },
     /// The tag names something that cannot run.
     NoImage {
@@ -198,6 +204,34 @@ pub enum ImageAnswer {
     Throttled {
         until: Timestamp,
     },
+}
+
+/// What tells one digest from another.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ImageDetails {
+    /// The OCI annotation or label `version`.
+    pub version: Option<String>,
+    /// The OCI annotation or label `revision`.
+    pub revision: Option<String>,
+    /// The digests of an index's images. Some runtimes report one of these for a pod.
+    pub members: Vec<String>,
+}
+
+impl ImageDetails {
+    /// The labels that are fit to show and to type, as words. A version that only repeats the tag is
+    /// left out.
+    pub(crate) fn labels(&self, tag: &str) -> Option<String> {
+        let is_word = |label: &&str| {
+            label.len() <= 64
+                && label.starts_with(|first: char| first.is_ascii_alphanumeric())
+                && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._+-".contains(&byte))
+        };
+        let labels = [&self.version, &self.revision].into_iter().flatten().map(String::as_str);
+        let mut words: Vec<_> = labels.filter(is_word).filter(|word| *word != tag).collect();
+        words.dedup();
+        (!words.is_empty()).then(|| words.join(" "))
+    }
 }
 
 /// Facts about other objects that affect a target.

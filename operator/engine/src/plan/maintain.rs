@@ -15,7 +15,7 @@ use super::{
     target::Target,
 };
 use crate::{
-    history::{is_same, name},
+    history::{is_same, name, tag, version},
     judge::RolloutState,
     migration::Outcome as JobOutcome,
     observed::ReleaseLimit,
@@ -56,9 +56,13 @@ fn cull(target: &Target<'_>, wanted: Option<&str>, findings: &mut Findings) -> O
         findings.note(Note::ReleaseLimitInvalid, message);
     }
     // A block, and the record that a migration has run, matter until the active Release is above them.
+    // Those of a digest matter while the tag may name it.
     let is_blocking = |release: &Release| {
+        let is_left = version(release).is_digest()
+            && target.versions().is_some_and(|all| all.get(tag(release)).is_none());
         (target.block(release).is_some_and(|block| block.counts_at(target.now))
             || target.migration(release).is_some())
+            && !is_left
             && target.active.is_none_or(|one| !target.rank(release).is_below(&target.rank(one)))
     };
     let is_needed = |release: &Release| {

@@ -9,6 +9,7 @@ mod admit;
 mod common;
 mod decide;
 mod findings;
+mod fixed_tag;
 mod foresee;
 mod group;
 mod maintain;
@@ -23,10 +24,12 @@ mod record;
 mod registry;
 mod report;
 mod rollout;
+mod sightings;
 mod source;
 mod stateful_set;
 mod step;
 mod target;
+mod withdrawn;
 
 use std::ops::ControlFlow::{Break, Continue};
 

@@ -22,6 +22,7 @@ pub(crate) fn create_release(
     target: &Target<'_>,
     tag: &str,
     origin: Origin<'_>,
+    remark: Option<String>,
     findings: &mut Findings,
 ) -> Step {
     report_mirror(target, findings);
@@ -29,11 +30,14 @@ pub(crate) fn create_release(
         Origin::Source => (target.config.repo.to_string(), target.config.repo.revision_type()),
         Origin::Image(repository) => (repository.to_owned(), FROM_IMAGE),
     };
-    let metadata = target.version(tag).map(|version| RevisionMetadata {
-        author: version.author.as_deref().map(|text| limits::clip(text, limits::PRINCIPAL)),
-        url: version.url.clone().filter(|url| url.len() <= limits::URL),
-        ..RevisionMetadata::default()
-    });
+    let version = target.version(tag);
+    let author = version.and_then(|version| version.author.as_deref());
+    let metadata = RevisionMetadata {
+        author: author.map(|text| limits::clip(text, limits::PRINCIPAL)),
+        url: version.and_then(|version| version.url.clone()).filter(|url| url.len() <= limits::URL),
+        message: remark,
+        branch: None,
+    };
     let config = ReleaseConfig {
         target_name: target.config.target.as_str().to_owned(),
         revisions: vec![Revision {
@@ -41,7 +45,7 @@ pub(crate) fn create_release(
             id: limits::clip(tag, limits::REVISION_ID),
             source: Some(limits::clip(&source, limits::URL)),
             type_: Some(kind.to_owned()),
-            metadata: metadata.filter(|one| *one != RevisionMetadata::default()),
+            metadata: Some(metadata).filter(|one| *one != RevisionMetadata::default()),
         }],
         workload_ref: Some(WorkloadRef {
             kind: target.workload.kind.clone(),

@@ -76,8 +76,9 @@ pub enum Slot {
 pub enum Lookup {
     /// Ask the registry for this image.
     Image(String),
-    /// Ask the registry for the digest of the running image.
-    RunningTag(String),
+    /// Ask the registry only for this image's digest. Such lookups take turns, as none is urgent.
+    #[serde(alias = "runningTag")]
+    Head(String),
     /// Read the target's ScaledObject and then its HPA, and poll both for a while until they change.
     Scaler,
     /// List these analysis templates.

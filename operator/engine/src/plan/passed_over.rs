@@ -7,7 +7,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::target::Target;
 use crate::{
-    annotations::ContainerName,
+    annotations::{ContainerName, Source},
     image::ImageRef,
     observed::{Fact, ImageAnswer},
     selection::Flaw,
@@ -31,7 +31,9 @@ pub(super) fn flaws(target: &Target<'_>) -> BTreeMap<String, Flaw> {
         let mut containers = target.config.containers.iter();
         let container = containers.find(|one| target.is_of_repository(one, image))?;
         let tag = parsed.tag()?;
-        Some((tag.to_owned(), flaw(target, container, tag, answer)?))
+        let digest = parsed.digest().filter(|_| target.config.repo.fixed_tag().is_some());
+        let key = digest.map_or_else(|| tag.to_owned(), |digest| format!("{tag}@{digest}"));
+        Some((key, flaw(target, container, tag, answer)?))
     };
     target.observed.images.iter().filter_map(entry).collect()
 }
@@ -62,9 +64,10 @@ pub(super) fn flaw(
 }
 
 /// An image's date, if it is so old that the running image's must be asked for. GitHub's releases
-/// have dates of their own.
+/// have dates of their own, and a fixed tag needs no guess about what is next.
 pub(super) fn old_date(target: &Target<'_>, answer: &ImageAnswer) -> Option<Timestamp> {
-    let built = date(target, answer).filter(|_| target.config.repo.is_registry())?;
+    let built =
+        date(target, answer).filter(|_| matches!(target.config.repo, Source::Registry(_)))?;
     (time::between(built, target.now) > MAX_OLDER).then_some(built)
 }
 

@@ -5,12 +5,13 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{IntendedImage, Lookup, findings::Findings, target::Target};
 use crate::{
-    history::created,
+    history::{created, is_system},
     image::ImageRef,
     observed::{Fact, ImageAnswer},
     time,
 };
 
+pub(super) const THROTTLED: &str = "the registry is rate-limiting requests";
 const MAX_POLL_INTERVAL: SignedDuration = SignedDuration::from_mins(5);
 /// An image may be pushed over a chart of the same version.
 const NO_IMAGE_INTERVAL: SignedDuration = SignedDuration::from_hours(1);
@@ -51,6 +52,47 @@ pub(super) fn lookup<'a>(
     Some(answer)
 }
 
+/// The registry's last answer about an image's digest. Asks if there is none, and after each `interval`.
+pub(super) fn head<'a>(
+    target: &Target<'a>,
+    image: &str,
+    interval: Option<Duration>,
+    findings: &mut Findings,
+) -> Option<&'a Fact<ImageAnswer>> {
+    let answer = target.observed.heads.get(image);
+    match answer.map(|answer| interval.map(|interval| time::after(answer.read(), interval))) {
+        Some(None) => {}
+        Some(Some(due)) if target.now < due => findings.wake(due),
+        _ => findings.look_up(Lookup::Head(image.to_owned())),
+    }
+    answer
+}
+
+/// An answer that says whether the image exists, or why there is none.
+pub(super) fn verdict(answer: &Fact<ImageAnswer>) -> Result<&ImageAnswer, String> {
+    let why = match answer.get() {
+        Ok(ImageAnswer::Denied { .. } | ImageAnswer::NotAllowed) => "access to the image is denied",
+        Ok(ImageAnswer::Throttled { .. }) => THROTTLED,
+        Ok(answer) => return Ok(answer),
+        Err(why) => why,
+    };
+    Err(why.to_owned())
+}
+
+/// The labels of an image that has been checked.
+pub(super) fn labels(target: &Target<'_>, image: &str) -> Option<String> {
+    let ImageAnswer::Present { details, .. } = target.observed.images.get(image)?.value()? else {
+        return None;
+    };
+    details.as_ref()?.labels(target.config.repo.fixed_tag()?)
+}
+
+/// Whether a Rollback's destination is checked first. A registry often deletes a digest that its tag has
+/// left, so for those a user's Rollback is checked too.
+pub(super) fn needs_recheck(target: &Target<'_>, rollback: &Rollback) -> bool {
+    is_system(rollback) || (target.config.repo.fixed_tag().is_some() && !rollback.spec.force)
+}
+
 /// Whether the images of an earlier Release can still be deployed.
 pub(super) enum Recheck {
     /// With these images. Where a tag has moved, they name the digest that was healthy.
@@ -60,7 +102,7 @@ pub(super) enum Recheck {
     Ask(String),
 }
 
-/// Checks a Release's images before an automatic Rollback goes to it. Only answers from after the
+/// Checks a Release's images before a Rollback goes to it. Only answers from after the
 /// Rollback's creation count, and a registry outage never stops the Rollback.
 pub(super) fn recheck(target: &Target<'_>, rollback: &Rollback, release: &Release) -> Recheck {
     // The API server's clock may be ahead of ours.

@@ -52,7 +52,10 @@ fn failure(target: &Target<'_>) -> Option<Failure> {
     let host = if repo.is_registry() { "the registry" } else { "GitHub" };
     let (answer, is_refusal) = match target.observed.source.get() {
         Ok(SourceAnswer::Found { .. } | SourceAnswer::NotAllowed) => return None,
-        Ok(SourceAnswer::NotFound) => (format!("{host} shows no repository {repo}"), true),
+        Ok(SourceAnswer::NotFound) => {
+            let what = if repo.fixed_tag().is_some() { "tag" } else { "repository" };
+            (format!("{host} shows no {what} {repo}"), true)
+        }
         Ok(SourceAnswer::Denied { is_anonymous, status }) => {
             (denial(target, *is_anonymous, *status), true)
         }
@@ -85,12 +88,13 @@ fn failure(target: &Target<'_>) -> Option<Failure> {
 
 fn denial(target: &Target<'_>, is_anonymous: bool, status: u16) -> String {
     let repo = &target.config.repo;
+    let verb = if repo.fixed_tag().is_some() { "show" } else { "list" };
     match (repo.is_registry(), is_anonymous) {
         (true, true) => {
-            format!("the registry does not list {repo} without a pull secret ({status})")
+            format!("the registry does not {verb} {repo} without a pull secret ({status})")
         }
         (true, false) => {
-            format!("the registry refuses the credentials for listing {repo} ({status})")
+            format!("the registry refuses the credentials for {verb}ing {repo} ({status})")
         }
         (false, true) => format!("GitHub refuses to show {repo} without a token ({status})"),
         (false, false) => format!(

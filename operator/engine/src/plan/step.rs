@@ -101,6 +101,11 @@ pub enum Step {
         name: String,
         uid: String,
     },
+    /// Write the ReleaseTarget's annotation `sightings`.
+    RecordSightings {
+        uid: String,
+        value: String,
+    },
     /// Delete the ReleaseTarget of a workload that is no longer followed.
     DeleteTarget {
         uid: String,

@@ -126,7 +126,9 @@ pub fn is_skewed(hook: &str, chart: Option<&str>, live: &str) -> bool {
     let is_a_version = || {
         reference(hook).zip(reference(live)).is_some_and(|(hook, live)| {
             hook.repository() == live.repository()
-                && hook.tag().is_none_or(|tag| tag == "latest" || version_of(tag).is_some())
+                && hook.tag().is_none_or(|tag| {
+                    tag == "latest" || live.tag() == Some(tag) || version_of(tag).is_some()
+                })
         })
     };
     hook != live && chart.map_or_else(is_a_version, |chart| chart == hook)
@@ -137,6 +139,15 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
+
+    #[test]
+    fn a_hook_with_a_fixed_tag_gets_its_digest_or_is_skewed() {
+        let (chart, live) = ("web:main".to_owned(), format!("web:main@sha256:{}", "a".repeat(64)));
+        assert!(is_skewed(&chart, None, &live));
+        let (workload, namespace, container) = Default::default();
+        let kept = [KeptImage { workload, namespace, container, chart, live }];
+        assert_eq!(live_image("web:main", "", &kept).unwrap().0, kept[0].live);
+    }
 
     #[rstest]
     #[case::the_lowest_version("shop", "web:1.9.0")]

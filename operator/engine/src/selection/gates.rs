@@ -36,6 +36,10 @@ impl<'a> Ranked<'a> {
         settings: &TargetSettings,
         allowed: Option<&str>,
     ) -> Self {
+        if let image_tag @ Some(_) = release.pinned_tag() {
+            let rank = Rank::of(&release.tag, &settings.tag_pattern, None);
+            return Self { release, mismatch: None, rank, image_tag };
+        }
         let (pattern, mismatch) = (&settings.tag_pattern, running.mismatch(release, settings));
         // This is how a person follows a project that has changed its numbering.
         let is_allowed = allowed == Some(release.tag.as_str());
@@ -108,7 +112,10 @@ impl Gates<'_> {
             .or_else(|| self.older_line(one))
             .or_else(|| self.without_image_tag(one))
             .or_else(|| self.flawed(one))
-            .or_else(|| gated(Gate::Blocked, self.blocked(one, out)))
+            .or_else(|| {
+                out.updates.push(one.release.tag.clone());
+                gated(Gate::Blocked, self.blocked(one, out))
+            })
             .or_else(|| gated(Gate::Age, self.too_young(one, out)))
             .or_else(|| gated(Gate::Hold, self.held()))
             .or_else(|| gated(Gate::WaitingForImage, self.image_overdue(one)))
@@ -159,8 +166,9 @@ impl Gates<'_> {
         if is_running {
             return lower("it runs".to_owned());
         }
-        // With a range, any version is a step forward from a tag that has none.
-        if self.settings.range.is_some() && running.version.is_none() {
+        // A fixed tag says itself what is next. With a range, any version is a step forward from a tag
+        // that has none.
+        if one.rank.digest.is_some() || self.settings.range.is_some() && running.version.is_none() {
             return None;
         }
         if one.rank.contradicts(running) {
@@ -314,15 +322,24 @@ impl Gates<'_> {
         if min_age.as_secs() == 0 {
             return None;
         }
-        let Some(published) = one.release.published else {
-            return Some("GitHub gives no time of publication".to_owned());
+        let (since, unknown) = if self.settings.repo.is_registry() {
+            let seen = self.context.seen.get(&one.release.tag).copied();
+            (seen, "its age counts from when the operator first sees its digest")
+        } else {
+            (one.release.published, "GitHub gives no time of publication")
         };
-        let old_enough = time::after(published, min_age);
+        let Some(since) = since else { return Some(unknown.to_owned()) };
+        let old_enough = time::after(since, min_age);
         if self.context.now >= old_enough {
             return None;
         }
         out.record_wait(WaitReason::MinAge, old_enough);
-        Some(format!("it is younger than {min_age}"))
+        Some(if self.settings.repo.is_registry() {
+            let [since, end] = [since, old_enough].map(|time| time.strftime("%FT%TZ"));
+            format!("Belay first saw it at {since}, so it is younger than {min_age} until {end}")
+        } else {
+            format!("it is younger than {min_age}")
+        })
     }
 
     /// With a range, a candidate whose image has long been missing gives way to the next lower one.

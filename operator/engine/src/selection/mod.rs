@@ -15,6 +15,7 @@ use belay_api::{gates::WaitReason, target::Gate};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::shortlist::ELIGIBLE;
 pub use self::{
     form::TagForm,
     query::{Query, ReleaseQuery, TagQuery, Wants},
@@ -24,7 +25,7 @@ pub use self::{
     shortlist::{Shortlist, TagFilter},
     update::has_update,
 };
-use crate::version::Rank;
+use crate::version::{Rank, VersionId};
 
 /// A version that a source lists: a GitHub release, or a tag of a registry, which has only its name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,6 +45,23 @@ pub struct ListedVersion {
     /// The commit of its tag. It is read only if `tag-template` needs it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub commit: Option<String>,
+    /// Set for the digest of a fixed tag.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pin: Option<Box<Pin>>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pin {
+    pub digest: String,
+    /// Since when every poll of this process has given that digest.
+    pub since: Timestamp,
+}
+
+impl ListedVersion {
+    /// What follows the repository and its colon in the image of a fixed tag.
+    pub(crate) fn pinned_tag(&self) -> Option<String> {
+        Some(format!("{}@{}", self.tag.split_once('@')?.0, self.pin.as_ref()?.digest))
+    }
 }
 
 /// The versions of a source.
@@ -61,6 +79,20 @@ pub struct Versions {
 }
 
 impl Versions {
+    /// The only version of a fixed tag: the digest that it names.
+    pub fn of_fixed_tag(tag: &str, pin: Pin) -> Self {
+        let id = VersionId::pinned(tag, &pin.digest).map(|id| id.to_string());
+        let version =
+            |tag| ListedVersion { tag, pin: Some(pin.into()), ..ListedVersion::default() };
+        Self { items: id.map(version).into_iter().collect(), ..Self::default() }
+    }
+
+    /// The version that a fixed tag names, with its digest.
+    pub fn pinned(&self) -> Option<(&ListedVersion, &Pin)> {
+        let version = self.items.first()?;
+        Some((version, version.pin.as_ref()?))
+    }
+
     pub fn get(&self, tag: &str) -> Option<&ListedVersion> {
         self.items.iter().find(|one| one.tag == tag)
     }
@@ -71,7 +103,7 @@ impl Versions {
 pub struct Candidate {
     pub tag: String,
     pub rank: Rank,
-    /// It is empty if the gate is `Pattern` or `InvalidTag`.
+    /// A fixed tag has its whole digest here. It is empty if the gate is `Pattern` or `InvalidTag`.
     pub image_tag: String,
     /// The gate that stops it.
     pub gate: Option<Gate>,
@@ -85,6 +117,8 @@ pub struct Selection {
     pub candidates: Vec<Candidate>,
     /// The index of the chosen candidate.
     pub choice: Option<usize>,
+    /// All tags that the policy would take and that are no step back, best first.
+    pub updates: Vec<String>,
     /// The image tags that have been missing for too long to wait for, but should still be checked.
     pub overdue: Vec<String>,
     /// What a user must decide, if nothing is chosen.
@@ -101,7 +135,7 @@ pub struct Selection {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Obstacle {
     /// This candidate cannot be compared with the running version.
-    Order(Candidate),
+    Order(Box<Candidate>),
     /// The next image tag cannot be derived from the running one. The message names the annotation
     /// to set.
     Form(String),

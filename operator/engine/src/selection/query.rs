@@ -49,6 +49,8 @@ impl ReleaseQuery {
 pub struct TagQuery {
     pub repository: Repository,
     pub filter: TagFilter,
+    /// If set, only the digest of this tag is needed, and no list.
+    pub fixed_tag: Option<String>,
 }
 
 /// The parts of a repository that must be read.
@@ -111,7 +113,13 @@ impl Query {
                 let image = asked_image(releases, live).parse::<ImageRef>().ok();
                 let tag = image.as_ref().and_then(ImageRef::tag).unwrap_or_default();
                 let filter = TagFilter::of(&target, tag);
-                return Some(Self::Tags(TagQuery { repository: repository.clone(), filter }));
+                let repository = repository.clone();
+                return Some(Self::Tags(TagQuery { repository, filter, fixed_tag: None }));
+            }
+            Source::FixedTag(repository, tag) => {
+                let (repository, filter) = (repository.clone(), TagFilter::default());
+                let fixed_tag = Some(tag.clone());
+                return Some(Self::Tags(TagQuery { repository, filter, fixed_tag }));
             }
         };
         let commits = target.tag_template.as_ref().is_some_and(TagTemplate::needs_commit);

@@ -50,11 +50,17 @@ impl RunningVersion {
     pub fn of(running: Running<'_>, releases: &Versions, settings: &TargetSettings) -> Self {
         let pattern = &settings.tag_pattern;
         let image_tag = running.image_tag.unwrap_or_default();
+        if settings.repo.fixed_tag().is_some() {
+            let tag = running.release_tag.or(running.image_tag);
+            let rank = Rank::of(tag.unwrap_or_default(), pattern, None);
+            let form = TagForm::of_listed(image_tag, true, settings);
+            return Self { tag: tag.map(Into::into), rank, is_marked: false, form, shape: None };
+        }
         if settings.repo.is_registry() {
             let (shape, version) = Shape::after(image_tag, pattern, settings.tag_template.as_ref());
             let form = TagForm::of_listed(image_tag, version.is_some(), settings);
             let (tag, rank) =
-                (running.image_tag.map(Into::into), Rank { version, published: None });
+                (running.image_tag.map(Into::into), Rank { version, ..Rank::default() });
             return Self { tag, rank, is_marked: false, form, shape: Some(shape) };
         }
         let (tag, ambiguity) = match running.release_tag {
@@ -79,7 +85,7 @@ impl RunningVersion {
             None => TagForm::of(image_tag, text.as_deref(), settings),
         };
         let version = text.as_deref().and_then(Version::find);
-        let rank = Rank { version, published: release.and_then(|one| one.published) };
+        let rank = Rank { version, published: release.and_then(|one| one.published), digest: None };
         Self { tag: tag.map(ToOwned::to_owned), rank, is_marked, form, shape: None }
     }
 

@@ -31,7 +31,7 @@ impl Scope {
         releases: &Versions,
         now: Timestamp,
     ) -> Self {
-        if settings.lists_all() {
+        if settings.lists_all() || settings.repo.is_registry() {
             return Self::All;
         }
         let Some(latest) = releases.latest.as_deref().and_then(|tag| releases.get(tag)) else {

@@ -33,6 +33,8 @@ pub struct Context<'a> {
     pub missing: &'a BTreeMap<String, Missing>,
     /// What the registry has revealed about images, by image tag.
     pub flaws: &'a BTreeMap<String, Flaw>,
+    /// For `min-age`: when Belay first saw each of a registry's tags with the digest that it has now.
+    pub seen: &'a BTreeMap<String, Timestamp>,
     pub now: Timestamp,
 }
 
@@ -94,7 +96,7 @@ pub fn select(settings: &TargetSettings, context: &Context<'_>) -> Selection {
                 selection.obstacle.get_or_insert_with(|| Obstacle::Form(sentence()));
             }
             Some(Concern::Order) => {
-                selection.obstacle.get_or_insert_with(|| Obstacle::Order(candidate.clone()));
+                selection.obstacle.get_or_insert_with(|| Obstacle::Order(candidate.clone().into()));
             }
             Some(Concern::Form) => {
                 selection.obstacle.get_or_insert_with(|| Obstacle::Form(sentence()));

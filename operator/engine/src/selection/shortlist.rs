@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Tags that may be taken. If all of these are blocked, the target stays.
-const ELIGIBLE: usize = 32;
+pub(crate) const ELIGIBLE: usize = 32;
 /// Tags that the range excludes, and prereleases, so that the status can say why they are not taken.
 const EXCLUDED: usize = 3;
 /// Tags that differ from the running one in one way, so that the status can name them.

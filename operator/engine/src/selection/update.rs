@@ -28,15 +28,20 @@ pub fn has_update(
     };
     let live = target.containers.first().and_then(|name| workload.image(name));
     let live = live.and_then(|image| image.parse::<ImageRef>().ok());
+    let digest = live.as_ref().and_then(|image| target.repo.pinned_version(image));
     let context = Context {
         releases,
         prefix: &settings.prefix,
         namespace: None,
-        running: Running { release_tag: None, image_tag: live.as_ref().and_then(ImageRef::tag) },
+        running: Running {
+            release_tag: digest.as_deref(),
+            image_tag: live.as_ref().and_then(ImageRef::tag),
+        },
         blocks: &[],
         allowed: None,
         missing: &BTreeMap::new(),
         flaws: &BTreeMap::new(),
+        seen: &BTreeMap::new(),
         now,
     };
     let is_stuck = |tag: &str| {

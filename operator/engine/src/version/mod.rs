@@ -1,5 +1,6 @@
 //! Versions: matching release tags, parsing and ordering their versions, and deriving image tags.
 
+mod id;
 mod number;
 mod order;
 mod parse;
@@ -8,14 +9,15 @@ mod range;
 pub(crate) mod suffix;
 mod template;
 
-pub(crate) use self::{number::Kind, parse::TagParts, template::Placeholder};
 pub use self::{
+    id::VersionId,
     order::Rank,
     parse::Version,
     pattern::TagPattern,
     range::Range,
     template::{TagTemplate, possible_tags},
 };
+pub(crate) use self::{number::Kind, parse::TagParts, template::Placeholder};
 
 /// An invalid pattern, template or range.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use jiff::Timestamp;
 
-use super::{TagPattern, Version};
+use super::{TagPattern, Version, VersionId};
 
 /// A release's sort key.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -13,11 +13,13 @@ pub struct Rank {
     pub version: Option<Version>,
     /// The publication time, if known.
     pub published: Option<Timestamp>,
+    /// Set for a digest of a fixed tag, which is neither above nor below anything.
+    pub digest: Option<String>,
 }
 
 impl Rank {
     pub fn of(tag: &str, pattern: &TagPattern, published: Option<Timestamp>) -> Self {
-        Self { version: pattern.version_of(tag).and_then(Version::find), published }
+        VersionId::of(tag).rank(pattern, published)
     }
 
     /// Returns both versions, if they belong to the same product.
@@ -56,8 +58,11 @@ impl Rank {
     }
 
     /// Whether moving from `from` to this release is a downgrade. Moving from a version to
-    /// `latest`, a branch or a digest always counts as one.
+    /// `latest`, a branch or a digest always counts as one, and so does leaving a digest of a fixed tag.
     pub fn is_back_from(&self, from: &Self) -> bool {
+        if from.digest.is_some() {
+            return self.digest != from.digest;
+        }
         self.is_below(from)
             || from.version.is_some() && self.versions(from).is_none()
             || self.compare(from).is_none() && from.published.is_some()
@@ -80,6 +85,7 @@ mod tests {
         Rank {
             version: Version::find(version),
             published: published.map(|second| Timestamp::from_second(second).unwrap()),
+            digest: None,
         }
     }
 

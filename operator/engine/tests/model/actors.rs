@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 
 use crate::{
     operator::{Crash, Effects},
-    world::{Person, REPOSITORY, World, at, value_mut},
+    world::{Person, REPOSITORY, World, at, origin, value_mut},
 };
 
 const VERSIONS: [&str; 12] = [
@@ -130,9 +130,9 @@ impl World {
     fn person_edits(&mut self) {
         let version =
             (*self.rng.pick(&["1.0.0", "1.1.0", "1.2.0", "3.0.0", "1.2.5", "main"])).to_owned();
-        let image = format!("{REPOSITORY}:{version}");
+        let image = self.image_of(&version);
         self.show(|| format!("a person sets {image}"));
-        self.registry.insert(image.clone());
+        self.registry.insert(origin(&image));
         if self.image() != image {
             match self.rng.roll(3) {
                 0 => self.write_some("kubectl-edit", &image, |index| index == 0),
@@ -180,7 +180,7 @@ impl World {
     /// `helm upgrade` puts the chart's image back, or `helm rollback` an earlier one.
     fn helm(&mut self) {
         let version = (*self.rng.pick(&["1.0.0", "1.0.0", "1.1.0", "1.2.0", "2.0.0"])).to_owned();
-        let image = format!("{REPOSITORY}:{version}");
+        let image = self.image_of(&version);
         self.show(|| format!("helm sets {image}"));
         if self.image() != image {
             self.write_image("helm", &image);
@@ -213,7 +213,7 @@ impl World {
 
     fn argocd(&mut self) {
         self.show(|| "argocd sets its image".to_owned());
-        self.write_image("argocd-controller", &format!("{REPOSITORY}:1.0.0"));
+        self.write_image("argocd-controller", &self.image_of("1.0.0"));
         self.by_person = None;
     }
 
@@ -293,14 +293,14 @@ impl World {
         self.show(|| "the workload is made anew".to_owned());
         self.now += 1;
         *value_mut(&mut self.seen.target) = None;
-        let now = self.now;
+        let (now, image) = (self.now, self.image_of("1.0.0"));
         let deployment = &mut self.deployment;
         deployment.uid += 1;
         deployment.created = now;
         deployment.generation = 1;
         deployment.observed_generation = 0;
         for part in &mut deployment.containers {
-            part.image = format!("{REPOSITORY}:1.0.0");
+            part.image.clone_from(&image);
             part.owners = [("helm".to_owned(), now)].into();
         }
         deployment.release = None;

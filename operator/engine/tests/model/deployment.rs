@@ -16,11 +16,19 @@ use crate::world::{World, at, held, live, origin};
 pub(crate) struct Pod {
     pub(crate) name: String,
     images: Vec<String>,
+    /// The same, with the digest that a fixed tag had when the pod was created.
+    pulled: Vec<String>,
     env: u32,
     created: i64,
     pub(crate) ready: bool,
     waiting: Option<&'static str>,
     restarts: i32,
+}
+
+impl Pod {
+    pub(crate) fn runs(&self, image: &str) -> bool {
+        origin(&self.pulled[0]) == origin(image)
+    }
 }
 
 /// A container of the pod template, with its image's field managers and their timestamps.
@@ -173,6 +181,7 @@ impl Deployment {
                 message: pod.waiting.map(|_| "manifest unknown".to_owned()),
                 restarts: pod.restarts,
                 pulled: pod.ready,
+                digest: pod.pulled[0].split_once('@').map(|(_, digest)| digest.to_owned()),
                 ready: pod.ready,
                 running: pod.waiting.is_none(),
                 ..ContainerFacts::new(self.containers[0].name.clone())
@@ -243,8 +252,10 @@ impl World {
             self.deployment.pods.remove(index);
         } else if !deployment.paused && updated < wanted && replicas < wanted + 1 {
             self.next += 1;
+            let pulled = deployment.containers.iter().map(|part| self.pull(&part.image)).collect();
             let deployment = &mut self.deployment;
             deployment.pods.push(Pod {
+                pulled,
                 name: format!("web-{}", self.next),
                 images: deployment.containers.iter().map(|part| part.image.clone()).collect(),
                 env: deployment.env,
@@ -275,7 +286,7 @@ impl World {
             if pod.ready || pod.waiting.is_some() {
                 continue;
             }
-            match pod.images.iter().find_map(fate) {
+            match pod.pulled.iter().find_map(fate) {
                 None => {
                     pod.ready = true;
                     return true;

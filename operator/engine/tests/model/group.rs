@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use belay_api::conditions::find;
 use belay_engine::{
-    history::{has_failed, is_healthy, open_activation, tag},
+    history::{has_failed, images, is_healthy, open_activation, tag},
     observed::Peer,
     plan::{Lookup, Plan, Step},
     workload::WorkloadKind,
@@ -15,7 +15,7 @@ use crate::{
     jobs::Jobs,
     operator::{Crash, Effects},
     scenarios::{image, ready, world},
-    world::{REPOSITORY, Rng, World, value_mut},
+    world::{REPOSITORY, Rng, World, origin, value_mut},
 };
 
 const WEB: usize = 0;
@@ -94,7 +94,12 @@ impl Group {
 
     /// The same, with `before` on every member.
     fn migrating() -> Self {
+        Self::migrating_with(|_| {})
+    }
+
+    fn migrating_with(change: fn(&mut World)) -> Self {
         let mut group = Self::with(|member| {
+            change(member);
             member.settings.migrations = true;
             member.annotate("before", Some("migrate"));
         });
@@ -149,7 +154,10 @@ impl Group {
         }
         if self.members[index].image() != before {
             self.applied.push(self.members[index].annotation("target").unwrap().to_owned());
-            if matches!(&plan.step, Some(Step::Apply(intent)) if intent.attempt.is_none()) {
+            let is_pin = self.members[index].named.is_some() && !before.contains('@');
+            if !is_pin
+                && matches!(&plan.step, Some(Step::Apply(intent)) if intent.attempt.is_none())
+            {
                 self.check_update(index)?;
             }
         }
@@ -170,7 +178,7 @@ impl Group {
         let behind =
             self.peers(index).chain([&self.members[index]]).filter(|one| one.image() != image);
         let mut refusing = behind.filter(|one| {
-            one.unsigned.contains(image)
+            one.unsigned.contains(&origin(image))
                 || one.deployment.containers[0].owners.contains_key(FOREIGN)
         });
         refusing.next().map_or(Ok(()), |one| {
@@ -206,8 +214,8 @@ impl Group {
             let wrong = |what| Err(format!("{index} moved to {} although {what}", version(moved)));
             let mut releases = other.releases();
             let active = releases.find(|one| open_activation(one).is_some());
-            let active = active.filter(|one| tag(one).trim_start_matches('v') == version(moved));
-            if !other.registry.contains(moved.image()) {
+            let active = active.filter(|one| images(one)[0].asked == moved.image());
+            if !other.registry.contains(&origin(moved.image())) {
                 return wrong("a member lacks the image");
             }
             if other.annotation("hold").is_some() {
@@ -301,8 +309,9 @@ impl Group {
     }
 }
 
-fn run(seed: u64) -> Result<(), String> {
-    let mut group = if seed.is_multiple_of(2) { Group::migrating() } else { Group::new() };
+fn run(seed: u64, change: fn(&mut World)) -> Result<(), String> {
+    let mut group =
+        if seed.is_multiple_of(2) { Group::migrating_with(change) } else { Group::with(change) };
     let (mut rng, mut next) = (Rng::new(seed), 0);
     (0..40).try_for_each(|_| group.random_move(&mut rng, &mut next))?;
     if group.members[JOBS].annotation("group").is_none() {
@@ -328,18 +337,21 @@ fn run(seed: u64) -> Result<(), String> {
     if BTreeSet::from_iter(&group.jobs.started).len() < group.jobs.started.len() {
         return Err(format!("a migration ran twice: {:?}", group.jobs.started));
     }
-    if group.versions() != ["2.0.0"; 3] || group.members.iter().any(|one| ready(one) != "Ready") {
+    let is_done = |one: &World| one.image() == one.image_of("2.0.0") && ready(one) == "Ready";
+    if !group.members.iter().all(is_done) {
         let states: Vec<_> = group.members.iter().map(|one| condition(one, "Ready")).collect();
         return Err(format!("the group ends on {:?}: {states:?}", group.versions()));
     }
     Ok(())
 }
 
-#[test]
-fn whatever_happens_a_group_moves_together_and_ends_on_one_version() {
+#[rstest]
+#[case::releases(|_: &mut World| {})]
+#[case::exhaustive_digests(World::follow_fixed_tag)]
+fn whatever_happens_a_group_moves_together_and_ends_on_one_version(#[case] change: fn(&mut World)) {
     let count = crate::number("BELAY_MODEL_SEQUENCES").map_or(SEQUENCES, |all| all / 10);
     let first = crate::number("BELAY_MODEL_FIRST").unwrap_or(1);
-    let failed = (first..first + count).filter_map(|seed| Some((seed, run(seed).err()?)));
+    let failed = (first..first + count).filter_map(|seed| Some((seed, run(seed, change).err()?)));
     assert_eq!(failed.take(5).collect::<Vec<_>>(), []);
 }
 
@@ -459,6 +471,37 @@ fn a_hotfix_below_a_release_that_failed_on_one_member_reaches_all() {
     group.publish("1.0.1");
     group.work(2_000).unwrap();
     assert_eq!(group.versions(), ["1.0.1"; 3]);
+}
+
+#[rstest]
+fn a_group_takes_the_digest_that_was_migrated_and_returns_from_one_that_crashes(
+    #[values(false, true)] is_crashing: bool,
+) {
+    let mut group = Group { is_crashing, ..Group::migrating_with(World::follow_fixed_tag) };
+    group.members[JOBS].crashing.insert(image("1.2.0"));
+    group.publish("1.1.0");
+    group.work(10).unwrap();
+    group.publish("1.2.0");
+    for _ in 0..2 {
+        group.migrate(true).unwrap();
+        group.work(2_000).unwrap();
+        assert!(group.members.iter().all(|one| one.image() == one.image_of("1.1.0")));
+    }
+    assert_eq!((group.jobs.started.len(), group.members[JOBS].rollbacks().len()), (2, 1));
+}
+
+#[test]
+fn members_that_follow_different_repositories_do_not_move() {
+    let mut group = Group::with(|member| {
+        member.follow_fixed_tag();
+        if member.name() == "jobs" {
+            member.write_image("helm", "ghcr.io/acme/jobs:main");
+        }
+    });
+    group.publish("1.1.0");
+    group.work(600).unwrap();
+    assert!(condition(&group.members[JOBS], "Stalled").starts_with("InvalidConfig"));
+    assert_eq!(origin(group.members[WEB].image()), image("1.0.0"));
 }
 
 #[test]

@@ -12,6 +12,7 @@
 mod actors;
 mod cuts;
 mod deployment;
+mod digests;
 mod group;
 mod jobs;
 mod keda;

@@ -10,7 +10,10 @@ use belay_engine::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 
-use crate::world::{US, World, at, mirrored, origin, value_mut};
+use crate::{
+    digests::{digest_of, version_in},
+    world::{US, World, at, mirrored, origin, value_mut},
+};
 
 /// The point in a reconcile at which the operator crashes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,6 +36,9 @@ impl World {
         self.reconciles += 1;
         self.show_workload();
         self.show_claims();
+        if self.named.is_some() {
+            self.show_source();
+        }
         let now = at(self.now);
         let decided = plan(&self.seen, &self.settings, now);
         if self.reconciles.is_multiple_of(512) {
@@ -95,7 +101,8 @@ impl World {
         if self.target().is_some_and(|record| record.status == *status) {
             return false;
         }
-        let record = TargetRecord { uid: "target".to_owned(), status: status.clone() };
+        let record =
+            TargetRecord { uid: "target".to_owned(), status: status.clone(), sightings: None };
         self.show(|| format!("  status {}", brief_status(&record)));
         for condition in &status.conditions {
             self.cover(&format!("{} {}", condition.type_, condition.reason));
@@ -124,9 +131,10 @@ impl World {
         let is_moved = self.moved.contains(image);
         let digest = format!("sha256:{}", if is_moved { "b" } else { "a" }.repeat(64));
         let answer = ImageAnswer::Present {
-            digest: Some(digest),
+            digest: Some(version_in(image).map_or(digest, |version| digest_of(&version))),
             missing_platforms: Vec::new(),
             built: None,
+            details: None,
         };
         Fact::known(answer, read)
     }
@@ -225,6 +233,7 @@ impl World {
             Step::DeleteTarget { .. } => *value_mut(&mut self.seen.target) = None,
             Step::SaveStatus { .. }
             | Step::Annotate { .. }
+            | Step::RecordSightings { .. }
             | Step::DeletePod { .. }
             | Step::MarkActive { .. }
             | Step::PolicyStatus { .. }
@@ -366,6 +375,7 @@ pub(crate) fn kind(step: &Step) -> &'static str {
         Step::SaveStatus { .. }
         | Step::Annotate { .. }
         | Step::WriteJob(_)
+        | Step::RecordSightings { .. }
         | Step::RecordMigration { .. }
         | Step::DeletePod { .. }
         | Step::MarkActive { .. }

@@ -11,7 +11,7 @@ use belay_engine::{
     block::Block,
     history::is_group_rollback,
     plan::{Intent, Plan, Step},
-    version::{Rank, TagPattern, Version},
+    version::{Rank, TagPattern, Version, VersionId},
     workload::WorkloadKind,
 };
 
@@ -46,6 +46,7 @@ impl World {
         match step {
             Step::Apply(intent) => {
                 self.check_pause(intent)?;
+                self.check_digest(intent)?;
                 self.check_apply(intent)
             }
             Step::CreateRollback(rollback) => self.check_system_rollback(rollback),
@@ -105,7 +106,12 @@ impl World {
         } else {
             self.check_forward(intent, release)?;
         }
-        if intent.force && self.by_person == Some(Person::Edit) {
+        // A pin may give the other containers the digest that a person has set in one.
+        let mut edited =
+            deployment.containers.iter().filter(|it| it.owners.contains_key("kubectl-edit"));
+        let agrees =
+            self.named.is_some() && edited.all(|part| part.image == intent.images[0].image);
+        if intent.force && self.by_person == Some(Person::Edit) && !agrees {
             let by_user = rollback
                 .is_some_and(|rollback| rollback.spec.initiated_by.type_ == InitiatorType::User);
             if !by_user && self.annotation("adopt").is_none() {
@@ -127,18 +133,21 @@ impl World {
                 new < *live && !self.is_refused(&format!("v{live}"), Some(live))
             })
         };
-        if deployment.containers.iter().all(is_lower) {
+        if self.named.is_none() && deployment.containers.iter().all(is_lower) {
             return wrong("a lower version without a Rollback");
         }
         if deployment.paused {
             return wrong("a move of a paused workload");
         }
-        let is_new = last(release).is_none();
+        // Pinning what the pods run is no move forward.
+        let is_pin = self.named.is_some() && deployment.pods.iter().any(|pod| pod.runs(image));
+        let is_new = last(release).is_none() && !is_pin;
         if is_new && self.annotation("hold").is_some() {
             return wrong("a forward move of a held target");
         }
-        let bare = image.split('@').next().unwrap_or_default();
-        if is_new && !self.registry.contains(bare) && !self.seen.images.contains_key(bare) {
+        let bare = origin(image);
+        let was_asked = [&bare, image].iter().any(|one| self.seen.images.contains_key(*one));
+        if is_new && !self.registry.contains(&bare) && !was_asked {
             return wrong("an image that the registry was not asked for");
         }
         let is_rolling = deployment.observed_generation >= deployment.generation
@@ -171,7 +180,8 @@ impl World {
     fn is_refused(&self, tag: &str, version: Option<&Version>) -> bool {
         let pattern = TagPattern::default();
         let published = self.github.iter().find(|one| one.tag == tag).and_then(|one| one.published);
-        let rank = Rank { version: version.cloned(), published };
+        let digest = VersionId::of(tag).is_digest().then(|| tag.to_owned());
+        let rank = Rank { version: version.cloned(), published, digest };
         self.releases().filter_map(block).any(|block| {
             block.until.is_none_or(|until| until.as_second() > self.now)
                 && block.covers(tag, &rank, &pattern)

@@ -11,12 +11,13 @@ use belay_engine::{
         Automation, Fact, HeldBy, Limitations, Neighbours, Observed, Refusal, SourceAnswer,
         TargetRecord,
     },
-    selection::{ListedVersion, Versions},
+    selection::{ListedVersion, Pin, Versions},
     settings::{Settings, Windows},
 };
 
 use crate::{
     deployment::Deployment,
+    digests::version_in,
     jobs::Jobs,
     keda::{Keda, ScaledObject},
 };
@@ -26,8 +27,11 @@ pub(crate) const US: &str = "belay-operator";
 pub(crate) const START: i64 = 1_800_000_000;
 const MIRROR: &str = "mirror.local/acme/web";
 
-/// The image reference without mirror host or digest.
+/// The image reference without mirror host or digest. For a fixed tag it is that of the digest's version.
 pub(crate) fn origin(image: &str) -> String {
+    if let Some(version) = version_in(image) {
+        return format!("{REPOSITORY}:{version}");
+    }
     let image = image.split('@').next().unwrap_or_default();
     image.replace(MIRROR, REPOSITORY)
 }
@@ -76,6 +80,8 @@ pub(crate) struct World {
     shown: u64,
     pub(crate) github: Vec<ListedVersion>,
     pub(crate) registry: BTreeSet<String>,
+    /// What the fixed tag names, if the workload follows one.
+    pub(crate) named: Option<Pin>,
     /// Images that crash in this workload, whatever their version says.
     pub(crate) crashing: BTreeSet<String>,
     /// Images that admission refuses in this workload.
@@ -136,7 +142,7 @@ impl World {
             neighbours: known(Neighbours::default()),
             refused: None,
             pause_refused: None,
-            running_tag: None,
+            heads: BTreeMap::new(),
             scaler: None,
             claims: Vec::new(),
             limitations: Limitations::default(),
@@ -157,6 +163,7 @@ impl World {
             shown: 0,
             github: Vec::new(),
             registry: BTreeSet::new(),
+            named: None,
             crashing: BTreeSet::new(),
             unsigned: BTreeSet::new(),
             jobs: Jobs::default(),
@@ -237,6 +244,9 @@ impl World {
     }
 
     pub(crate) fn publish(&mut self, version: &str, has_image: bool) {
+        if self.named.is_some() {
+            return self.push(version);
+        }
         let is_registry = self.follows_registry();
         let tag = if is_registry { version.to_owned() } else { format!("v{version}") };
         if self.github.iter().any(|release| release.tag == tag) {
@@ -250,6 +260,7 @@ impl World {
             author: None,
             url: None,
             commit: None,
+            pin: None,
         });
         if has_image {
             self.registry.insert(format!("{REPOSITORY}:{version}"));
@@ -268,6 +279,9 @@ impl World {
             let why = "GitHub cannot be reached".to_owned();
             self.seen.source = Fact::Unknown { why, read };
             return;
+        }
+        if let Some(pin) = self.named.clone() {
+            return self.show_digest(pin);
         }
         if self.follows_registry() {
             let tags = Versions { items: self.github.clone(), ..Versions::default() };

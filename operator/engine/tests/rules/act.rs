@@ -30,18 +30,16 @@ impl Case {
                 moved = true;
                 continue;
             }
-            let (Lookup::Image(image) | Lookup::RunningTag(image)) = lookup else {
+            let (Lookup::Image(image) | Lookup::Head(image)) = lookup else {
                 moved |= self.ask_outside(lookup) || self.poll_scaler();
                 continue;
             };
             let answer = self.registry.get(image).cloned();
             let answer = answer.unwrap_or(belay_engine::observed::ImageAnswer::Missing);
             let fact = Fact::known(answer, at(self.now));
-            if matches!(lookup, Lookup::RunningTag(_)) {
-                (self.observed.running_tag, moved) = (Some((image.clone(), fact)), true);
-                continue;
-            }
-            moved |= self.observed.images.insert(image.clone(), fact.clone()) != Some(fact);
+            let is_head = matches!(lookup, Lookup::Head(_));
+            let kept = if is_head { &mut self.observed.heads } else { &mut self.observed.images };
+            moved |= kept.insert(image.clone(), fact.clone()) != Some(fact);
         }
         if let Some(step) = &decided.step {
             self.event_reasons.extend(decided.notices.iter().map(|one| one.reason.clone()));
@@ -49,14 +47,23 @@ impl Case {
             return (decided, true);
         }
         if let Some(status) = &decided.status {
-            let record =
-                TargetRecord { uid: "uid-record".to_owned(), status: status.as_ref().clone() };
             let Fact::Known { value: old, .. } = &mut self.observed.target else { panic!() };
+            let record = TargetRecord {
+                uid: "uid-record".to_owned(),
+                status: status.as_ref().clone(),
+                sightings: old.as_ref().and_then(|old| old.sightings.clone()),
+            };
             if old.as_ref() != Some(&record) {
                 *old = Some(record);
                 self.event_reasons.extend(decided.notices.iter().map(|one| one.reason.clone()));
                 moved = true;
             }
+        }
+        if let Some(step @ Step::RecordSightings { .. }) =
+            decided.idle_step.as_ref().filter(|_| !moved)
+        {
+            self.act(step);
+            moved = true;
         }
         (decided, moved)
     }
@@ -202,6 +209,12 @@ impl Case {
                 let mut pods = self.observed.pods.value().unwrap().clone();
                 pods.retain(|pod| pod.name != *name);
                 self.observed.pods = Fact::known(pods, at(self.now));
+            }
+            Step::RecordSightings { value, .. } => {
+                let Fact::Known { value: Some(record), .. } = &mut self.observed.target else {
+                    panic!("there is no record")
+                };
+                record.sightings = Some(value.clone());
             }
             Step::DeleteTarget { .. } => {
                 let now = at(self.now);

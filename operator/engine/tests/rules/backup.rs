@@ -35,7 +35,7 @@ fn objects_of_the_first_version_keep_history_blocks_and_holds(
         .unwrap();
     case.settings.instance = status.instance.clone().unwrap();
     case.observed.target = Fact::known(
-        Some(TargetRecord { uid: String::new(), status: status.clone() }),
+        Some(TargetRecord { uid: String::new(), status: status.clone(), sightings: None }),
         at(case.now),
     );
     for release in stored["github"][&case.workload().annotations["belay.dev/repo"]]

@@ -166,7 +166,7 @@ impl Case {
             neighbours: Fact::known(Neighbours::default(), read),
             refused: None,
             pause_refused: None,
-            running_tag: None,
+            heads: BTreeMap::new(),
             scaler: None,
             claims: Vec::new(),
             limitations: Limitations::default(),
@@ -253,6 +253,7 @@ impl Case {
             author: None,
             url: None,
             commit: None,
+            pin: None,
         };
         self.github().items.push(release);
         self.github().latest = Some(tag.to_owned());
@@ -265,6 +266,7 @@ impl Case {
             digest: Some(digest(letter)),
             missing_platforms: Vec::new(),
             built: None,
+            details: None,
         };
         self.registry.insert(image(version), answer);
     }

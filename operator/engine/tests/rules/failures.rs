@@ -272,7 +272,7 @@ fn about_to_go_back(registry: impl FnOnce(&mut Case)) -> Case {
 #[case::moved_and_there_by_digest(
     |case: &mut Case| {
         case.serve("1.1.0", 'b');
-        let there = ImageAnswer::Present { digest: Some(digest('a')), missing_platforms: Vec::new(), built: None };
+        let there = ImageAnswer::Present { digest: Some(digest('a')), missing_platforms: Vec::new(), built: None, details: None };
         case.registry.insert(format!("ghcr.io/acme/web@{}", digest('a')), there);
     },
     format!("ghcr.io/acme/web@{}", digest('a'))
@@ -316,6 +316,7 @@ fn a_digest_that_was_there_before_the_failure_is_looked_for_again() {
         digest: Some(digest('a')),
         missing_platforms: Vec::new(),
         built: None,
+        details: None,
     };
     case.observed.images.insert(pinned, Fact::known(there, at(case.now)));
     case.wait(1);
@@ -344,6 +345,7 @@ fn an_answer_lost_by_a_crash_is_asked_for_again_before_the_attempt() {
             digest: Some(digest('a')),
             missing_platforms: Vec::new(),
             built: None,
+            details: None,
         };
         case.registry.insert(format!("ghcr.io/acme/web@{}", digest('a')), there);
     });

@@ -236,7 +236,12 @@ fn an_image_of_the_migration_s_own_must_exist_too() {
     case.jobs.own_image = Some("ghcr.io/acme/sql:1.0.0");
     case.work(100);
     assert_eq!((case.jobs.all.len(), case.gate("v1.1.0")), (0, Some(Gate::WaitingForImage)));
-    let present = ImageAnswer::Present { digest: None, missing_platforms: Vec::new(), built: None };
+    let present = ImageAnswer::Present {
+        digest: None,
+        missing_platforms: Vec::new(),
+        built: None,
+        details: None,
+    };
     case.registry.insert("ghcr.io/acme/sql:1.1.0".to_owned(), present);
     case.work(400);
     assert_eq!(case.jobs.starts, 1);

@@ -53,11 +53,11 @@ fn reconcile(case: &mut Case, events: &mut Vec<Event>) -> bool {
     }
     let [old, new] =
         [&before, after].map(|observed| Some(&observed.target.value()?.as_ref()?.status));
-    events.extend(new.and_then(|new| subject.target_written(old, new)));
+    events.extend(new.into_iter().flat_map(|new| subject.target_written(old, new)));
     moved
 }
 
-fn news(case: &mut Case, seconds: i64) -> Vec<Event> {
+pub(crate) fn news(case: &mut Case, seconds: i64) -> Vec<Event> {
     let (end, mut events) = (case.now + seconds, Vec::new());
     loop {
         assert!((0..60).any(|_| !reconcile(case, &mut events)), "the plan never comes to rest");

@@ -21,6 +21,7 @@ fn lacking(platforms: &[&str]) -> ImageAnswer {
         digest: Some(digest('a')),
         missing_platforms: platforms.iter().map(|one| (*one).to_owned()).collect(),
         built: None,
+        details: None,
     }
 }
 
@@ -225,7 +226,12 @@ fn without_a_digest_none_is_written() {
     let mut case = Case::new();
     case.annotate(AnnotationKey::Digest, "true");
     case.publish("v1.1.0");
-    let answer = ImageAnswer::Present { digest: None, missing_platforms: Vec::new(), built: None };
+    let answer = ImageAnswer::Present {
+        digest: None,
+        missing_platforms: Vec::new(),
+        built: None,
+        details: None,
+    };
     case.registry.insert(image("1.1.0"), answer);
     assert!(!writes_workload(&case.work(100)));
     assert_eq!(case.gate("v1.1.0"), Some(Gate::RegistryUnavailable));

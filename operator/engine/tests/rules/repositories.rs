@@ -43,6 +43,7 @@ impl Case {
             digest: Some(digest(letter)),
             missing_platforms: Vec::new(),
             built: None,
+            details: None,
         };
         self.registry.insert(image.to_owned(), answer);
     }

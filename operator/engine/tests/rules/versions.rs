@@ -2,7 +2,7 @@
 
 mod generated;
 mod schemes;
-mod tags;
+pub(crate) mod tags;
 
 use belay_api::{
     annotations::AnnotationKey, conditions::find, rollback::InitiatorType, target::Gate,

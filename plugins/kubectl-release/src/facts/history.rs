@@ -16,10 +16,7 @@ use belay_engine::{
 };
 use jiff::{SignedDuration, Timestamp};
 
-use super::{
-    live::{short, tag},
-    summary::Summary,
-};
+use super::{live::short_as, plan::image_tag, summary::Summary};
 use crate::print::Paint;
 
 /// One row of `history`.
@@ -29,6 +26,8 @@ pub struct Entry {
     /// The short image name, such as `web:1.9.2`, or the release tag if there is no image yet.
     pub image: String,
     pub tag: String,
+    /// The version and commit that the image of a digest claims.
+    pub label: Option<String>,
     pub digest: Option<String>,
     /// The STATUS column.
     pub word: String,
@@ -57,8 +56,9 @@ impl Entry {
         let created = release.metadata.creation_timestamp.as_ref().map(|time| time.0);
         Self {
             name: release.metadata.name.clone().unwrap_or_default(),
-            image: spelled.map_or(id, short).to_owned(),
-            tag: spelled.map_or_else(|| id.to_owned(), tag),
+            image: spelled.map_or_else(|| id.to_owned(), |image| short_as(image, id)),
+            tag: image_tag(release),
+            label: history::label(release),
             digest: image.and_then(|image| image.digest.clone()),
             word: word(release, is_active),
             is_active,
@@ -67,6 +67,11 @@ impl Entry {
             by: last.and_then(|last| last.initiator.clone()).or_else(|| author(release)),
             note: note(release, last, rollbacks),
         }
+    }
+
+    /// `text`, followed by the label if there is one.
+    pub fn labelled(&self, text: &str) -> String {
+        self.label.as_ref().map_or_else(|| text.to_owned(), |label| format!("{text} ({label})"))
     }
 
     /// The colour of the status.
@@ -86,6 +91,22 @@ pub fn entries(releases: &[&Release], rollbacks: &[&Rollback]) -> Vec<Entry> {
         releases.iter().map(|release| Entry::of(release, rollbacks.iter().copied())).collect();
     all.sort_by(|one, other| other.when.cmp(&one.when).then_with(|| one.name.cmp(&other.name)));
     all
+}
+
+/// The Release of the digest that a person's `text` names.
+///
+/// # Errors
+/// It fits several, as a label may.
+pub fn find_digest<'r>(
+    releases: impl Iterator<Item = &'r Release>,
+    text: &str,
+) -> Result<Option<&'r Release>, String> {
+    let all: Vec<_> = releases.filter(|one| history::is_digest_called(one, text)).collect();
+    if all.len() > 1 {
+        let versions: Vec<_> = all.into_iter().map(history::tag).collect();
+        return Err(format!("{text} fits {}; name one of those", versions.join(" and ")));
+    }
+    Ok(all.first().copied())
 }
 
 /// Says that the running version is on the schema of a higher one.
@@ -131,10 +152,11 @@ pub fn previous_failure(releases: &[&Release], active: &Release) -> Option<Strin
     let before = before(releases, active)?;
     let verdict = history::verdict(last_activation(before)?);
     let entry = Entry::of(before, [].into_iter());
+    let name = entry.labelled(&entry.tag);
     let note = entry
         .note
         .filter(|_| verdict == Some(Verdict::Failed) || analysis_failure(before).is_some())?;
-    Some(format!("{} failed: {note}", entry.tag))
+    Some(format!("{name} failed: {note}"))
 }
 
 /// Returns advice on the failure that led back to `active`. It leaves out kubectl commands, because

@@ -8,8 +8,9 @@ use belay_api::{
     names::IMAGE_FIELD_MANAGER,
 };
 use belay_engine::{
-    annotations::{self, ContainerName},
+    annotations::{self, ContainerName, Source},
     image::ImageRef,
+    version::VersionId,
     workload::{WorkloadKind, WorkloadObject, followed_containers},
 };
 use belay_ownership::{FieldPath, Identity, Operation, Ownership};
@@ -46,6 +47,8 @@ pub struct Live {
 pub struct LiveContainer {
     pub name: ContainerName,
     pub image: String,
+    /// What [`version`] gives for the image.
+    version: String,
     /// The field managers that own the image.
     pub owners: Vec<Identity>,
 }
@@ -69,10 +72,12 @@ impl Live {
         let name = object.name_any();
         let ownership = Ownership::decode(object.managed_fields());
         let workload = workload(object);
+        let source = source(object.annotations(), prefix);
         let container = |live: annotations::LiveContainer| {
             let owners = ownership.at(&workload.kind.image_path(&live.name)).owners;
             let owners = owners.iter().map(|owner| owner.entry.identity().clone()).collect();
-            LiveContainer { name: live.name, image: live.image, owners }
+            let version = version(&live.image, source.as_ref());
+            LiveContainer { name: live.name, image: live.image, version, owners }
         };
         let containers = workload.containers().into_iter().map(container).collect();
         let rollout = workload.rollout();
@@ -97,6 +102,11 @@ impl Live {
 
     pub fn annotation(&self, prefix: &AnnotationPrefix, annotation: AnnotationKey) -> Option<&str> {
         self.annotations.get(&prefix.key(annotation)).map(String::as_str)
+    }
+
+    /// What it follows.
+    pub fn source(&self, prefix: &AnnotationPrefix) -> Option<Source> {
+        source(&self.annotations, prefix)
     }
 
     /// Whether it is in `observe` mode.
@@ -139,9 +149,9 @@ pub fn workload(object: &DynamicObject) -> WorkloadObject {
 }
 
 impl LiveContainer {
-    /// Returns the image's tag, or the whole image if it has none.
+    /// Returns the image's [`version`].
     pub fn tag(&self) -> String {
-        tag(&self.image)
+        self.version.clone()
     }
 
     /// Whether `manager` owns the image through server-side apply.
@@ -158,6 +168,26 @@ pub fn tag(image: &str) -> String {
     parsed
         .and_then(|parsed| parsed.tag().map(ToOwned::to_owned))
         .unwrap_or_else(|| image.to_owned())
+}
+
+fn source(annotations: &BTreeMap<String, String>, prefix: &AnnotationPrefix) -> Option<Source> {
+    annotations.get(&prefix.key(AnnotationKey::Repo))?.parse().ok()
+}
+
+/// Like [`tag`], but a fixed tag comes with the start of its digest.
+pub fn version(image: &str, source: Option<&Source>) -> String {
+    let pinned = source.zip(image.parse().ok()).and_then(|(it, image)| it.pinned_version(&image));
+    pinned.unwrap_or_else(|| tag(image))
+}
+
+/// Like [`short`], but shows the image's `version` if that is a digest.
+pub fn short_as(image: &str, version: &str) -> String {
+    let short = short(image);
+    if VersionId::of(version).is_digest() {
+        format!("{}:{version}", short.split(':').next().unwrap_or_default())
+    } else {
+        short.to_owned()
+    }
 }
 
 /// Returns the last path segment of an image, with its tag: `web:1.9.2`.

@@ -64,10 +64,11 @@ impl Stuck {
     }
 }
 
-/// The candidate that waits for its group or its migration, in one line.
+/// The candidate that waits for its age, its group or its migration, in one line.
 pub fn waiting(status: &TargetStatus) -> Option<String> {
     status.candidates.iter().find_map(|candidate| {
-        let gate = candidate.known_gate().filter(|gate| gate.attention() == Attention::Shown)?;
+        let is_shown = |gate: &Gate| gate.attention() == Attention::Shown || *gate == Gate::Age;
+        let gate = candidate.known_gate().filter(is_shown)?;
         let message = candidate.message.as_deref().unwrap_or_default();
         Some(format!("{} {gate}: {message}", candidate.tag))
     })

@@ -22,6 +22,7 @@ use kube::ResourceExt as _;
 
 use super::{
     helm::{Forecast, Source},
+    history::find_digest,
     live::{Live, owner, short_digest, tag},
 };
 use crate::read::{Fact, Snapshot, Why};
@@ -134,10 +135,15 @@ pub fn plan(
     };
     let (plan, from, to) = route(snapshot, request, ask)?;
     Ok(Plan {
-        about: about(to, now),
+        about: history::label(to)
+            .into_iter()
+            .chain([about(to, now)])
+            .collect::<Vec<_>>()
+            .join(", "),
         changes: changes(snapshot, live, prefix, to),
         digest: digest(from)
             .zip(digest(to))
+            .filter(|_| !history::version(to).is_digest())
             .map(|(from, to)| (short_digest(&from), short_digest(&to))),
         next: next(live, prefix, from, to, request.hold),
         ownership: ownership(snapshot, live, prefix),
@@ -161,6 +167,10 @@ pub(super) fn route<'s>(
         Destination::Named(text) => {
             let found = releases.iter().find(|one| name(one) == text);
             let found = found.or_else(|| releases.iter().find(|one| is_called(one, text)));
+            let found = match found {
+                Some(found) => Some(*found),
+                None => find_digest(releases.iter().copied(), text).map_err(PlanError::Unknown)?,
+            };
             ask(Some(found.map_or(text.as_str(), |one| name(one))))?
         }
         Destination::Back(count) => {
@@ -223,6 +233,7 @@ fn observe(
     let record = snapshot.target().map(|target| TargetRecord {
         uid: target.metadata.uid.clone().unwrap_or_default(),
         status: target.status.clone().unwrap_or_default(),
+        sightings: None,
     });
     let values = |why: &Why| why.describe().to_owned();
     let releases = snapshot.releases.get().map_err(values)?;
@@ -243,7 +254,7 @@ fn observe(
         scaler: None,
         claims: Vec::new(),
         pause_refused: None,
-        running_tag: None,
+        heads: BTreeMap::new(),
         neighbours: EngineFact::known(Neighbours::default(), now),
         refused: None,
         limitations: Limitations::default(),
@@ -251,9 +262,9 @@ fn observe(
     })
 }
 
-/// Returns the tag of a Release's image, or the release tag if it has no image.
+/// Returns the tag of a Release's image, or its version if that is a digest or it has no image.
 pub fn image_tag(release: &Release) -> String {
-    match images(release).first() {
+    match images(release).first().filter(|_| !history::version(release).is_digest()) {
         Some(image) => tag(image.stored.as_deref().unwrap_or(&image.asked)),
         None => history::tag(release).to_owned(),
     }
@@ -346,7 +357,9 @@ fn next(
     let reading = live.annotation(prefix, belay_api::annotations::AnnotationKey::TagPattern);
     let pattern: TagPattern = reading.and_then(|text| text.parse().ok()).unwrap_or_default();
     let rank = |tag: &str| Rank::of(tag, &pattern, None);
-    if rank(to_tag).is_back_from(&rank(from_tag)) {
+    if history::version(from).is_digest() {
+        format!("{from_tag} is blocked; the next push will be applied; --hold to stay")
+    } else if rank(to_tag).is_back_from(&rank(from_tag)) {
         format!(
             "releases above {to_tag} up to {from_tag} are blocked; the next one above {from_tag} \
              will be applied; --hold to stay"

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
+use belay_engine::{annotations::Source, version::VersionId};
 use kube::api::{DynamicObject, Patch, PatchParams};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -11,7 +12,7 @@ use super::owners::{Kind, discover};
 use crate::{
     Cluster, Error, Exit, FIELD_MANAGER, Session,
     cli::change::{ChangeArgs, DryRun},
-    facts::live::Live,
+    facts::{history::find_digest, live::Live},
     print::{Line, Paint, object},
     read::{Fact, Parts, Snapshot},
 };
@@ -27,6 +28,26 @@ pub(super) struct Target {
 }
 
 impl Target {
+    /// The version that a person's `text` stands for. Only a digest has several names.
+    pub(super) fn version_called(&self, text: &str) -> Result<String, Error> {
+        let source = self.live.source(&self.prefix);
+        let Some(fixed) = source.as_ref().and_then(Source::fixed_tag) else {
+            return Ok(text.to_owned());
+        };
+        let release = find_digest(self.snapshot.releases.values(), text).map_err(Error::usage)?;
+        let candidates = self.snapshot.status().into_iter().flat_map(|status| &status.candidates);
+        let mut candidates = candidates.map(|one| one.tag.as_str());
+        let candidate = candidates.find(|one| VersionId::of(one).is_called(text));
+        let version = release.map(belay_engine::history::tag).or(candidate).ok_or_else(|| {
+            let (name, args) = (&self.snapshot.name, self.subject().command_args());
+            Error::usage(format!(
+                "{name} follows the tag {fixed}, and {text} is none of its digests"
+            ))
+            .hint(format!("kubectl release history {args}"))
+        });
+        version.map(str::to_owned)
+    }
+
     /// Reads a target, by default in the session's namespace. It fails if the target is missing or
     /// its workload is unreadable.
     pub(super) async fn read(

@@ -24,8 +24,11 @@ pub async fn run(args: &HoldArgs, session: &mut Session<'_>) -> Result<Exit, Err
     if value.trim().is_empty() || value.chars().any(char::is_control) {
         return Err(Error::usage("the tag to hold is empty, or has control characters"));
     }
-    let target =
-        Target::read(&args.name, None, Parts { group: true, ..Parts::default() }, session).await?;
+    let parts = Parts { group: true, releases: args.tag.is_some(), ..Parts::default() };
+    let target = Target::read(&args.name, None, parts, session).await?;
+    let version = args.tag.as_deref().filter(|tag| *tag != NO_TAG);
+    let version = version.map(|text| target.version_called(text)).transpose()?;
+    let value = version.as_deref().unwrap_or(NO_TAG);
     let said = target.subject().command_args();
     if target.annotation(AnnotationKey::Hold) == Some(value) {
         let words = if value == NO_TAG { "held".to_owned() } else { format!("held at {value}") };

@@ -33,7 +33,7 @@ use crate::{
 pub struct ResumeArgs {
     /// Name of the target
     pub name: String,
-    /// Retry this blocked tag once, or take one that Belay has passed over
+    /// Retry this blocked tag or digest once, or take one that Belay has passed over
     #[arg(long, value_name = "TAG")]
     pub allow: Option<String>,
     /// Skip the confirmation
@@ -46,6 +46,8 @@ pub struct ResumeArgs {
 pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let parts = Parts { releases: true, ..Parts::default() };
     let target = Target::read(&args.name, None, parts, session).await?;
+    let allow = args.allow.as_deref().map(|text| target.version_called(text)).transpose()?;
+    let args = &ResumeArgs { allow, ..args.clone() };
     let status = target.snapshot.status();
     let summary = Summary::of(status);
     let stalled = summary.stalled.as_ref().and_then(|cause| cause.reason);

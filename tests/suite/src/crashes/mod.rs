@@ -17,7 +17,7 @@ pub use self::{
     faults::fault_matrix,
     report::{Breach, Finding, Report},
     scenarios::{
-        CHANGED, FIRST_SIGHT, KEDA_ROLL, KEDA_STUCK, KEDA_UNDONE, LATE_IMAGE, REWRITTEN, ROLL,
-        ROLLBACK, STUCK, Scenario,
+        CHANGED, DIGESTS, FIRST_SIGHT, KEDA_ROLL, KEDA_STUCK, KEDA_UNDONE, LATE_IMAGE, REWRITTEN,
+        ROLL, ROLLBACK, STUCK, Scenario,
     },
 };

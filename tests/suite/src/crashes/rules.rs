@@ -201,7 +201,7 @@ fn without_image(deployment: &Value) -> Value {
 
 /// The numbers of a tag such as `1.1.0_no-pull`.
 fn version_of(image: &str) -> Option<Vec<u64>> {
-    let (_, tag) = image.rsplit_once(':')?;
+    let (_, tag) = image.split('@').next()?.rsplit_once(':')?;
     let numbers = tag.split(|one: char| !one.is_ascii_digit() && one != '.').next()?;
     numbers.split('.').map(|number| number.parse().ok()).collect()
 }

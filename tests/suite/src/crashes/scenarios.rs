@@ -68,6 +68,10 @@ pub const REWRITTEN: Scenario = Scenario {
     admission: Some(on_the_mirror),
 };
 
+/// A fixed tag is pinned, and then moves to an image that cannot be pulled.
+pub const DIGESTS: Scenario =
+    Scenario { name: "crash-digests", play: |scene| Box::pin(digests(scene)), admission: None };
+
 fn on_the_mirror(image: &str) -> String {
     format!("mirror.example/{}", image.split_once('/').map_or(image, |(_, path)| path))
 }
@@ -104,6 +108,19 @@ async fn stuck(scene: &Scene) -> Result<()> {
     scene.bed.publish("v1.1.0+no-pull")?;
     rolled_back(scene).await?;
     healthy(scene, "v1.0.0").await
+}
+
+async fn digests(scene: &Scene) -> Result<()> {
+    let (_, good) = scene.bed.push_main("1.0.0").await?;
+    let repo = format!("oci://{}", scene.image("main"));
+    scene.install(&scene.web("main").annotation("belay.dev/repo", &repo)).await?;
+    scene.begin();
+    scene.start();
+    healthy(scene, &good).await?;
+    scene.pause().await?;
+    scene.bed.push_main("1.1.0-no-pull").await?;
+    rolled_back(scene).await?;
+    healthy(scene, &good).await
 }
 
 /// Like `settled`, with a ScaledObject.

@@ -311,7 +311,7 @@ impl Scene {
         self.rest_for(PAUSE, Duration::ZERO, || std::future::ready(Ok(()))).await
     }
 
-    /// Waits until the current operator has read GitHub and stopped writing, and `look` holds.
+    /// Waits until the current operator has read its source and stopped writing, and `look` holds.
     /// Gives up if `look` still fails after a further `timeout` without a write.
     pub(super) async fn rest_on<F>(&self, timeout: Duration, look: impl FnMut() -> F) -> Result<()>
     where
@@ -369,9 +369,8 @@ impl Quiet {
         let now = plan.look(|calls| {
             let process = calls.last().map_or(0, |call| call.process);
             let mut own = calls.iter().filter(|call| call.process == process);
-            let has_read = own
-                .clone()
-                .any(|call| is_to_github(call) && matches!(call.outcome, Outcome::Status(_)));
+            let has_read =
+                own.clone().any(|call| is_poll(call) && matches!(call.outcome, Outcome::Status(_)));
             let is_writing =
                 own.any(|call| call.id.is_write() && call.outcome == Outcome::InFlight);
             let writes = calls.iter().filter(|call| call.id.is_write()).count();
@@ -391,8 +390,9 @@ impl Quiet {
     }
 }
 
-fn is_to_github(call: &Call) -> bool {
-    matches!(&call.id.target, Target::Path { host: Some(host), .. } if host == GITHUB)
+fn is_poll(call: &Call) -> bool {
+    let Target::Path { host: Some(host), path } = &call.id.target else { return false };
+    host == GITHUB || path.ends_with("/manifests/main")
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 use belay_api::{AnnotationPrefix, Release, ReleaseTarget, Rollback, crd};
+use belay_engine::version::VersionId;
 use belay_testkit::{
     Cluster,
     cluster::{Options, identity::Access},
@@ -125,6 +126,14 @@ impl Bed {
         let image_tag = tag.trim_start_matches('v').replace('+', "_");
         let repository = format!("{}/web", self.namespace);
         Ok(self.world.registry.push(&repository, &image_tag).await?)
+    }
+
+    /// Moves the tag `main` to an image with this version label. Returns its digest, and Belay's name for it.
+    pub async fn push_main(&self, version: &str) -> Result<(String, String)> {
+        let repository = format!("{}/web", self.namespace);
+        let digest = self.world.registry.push_version(&repository, "main", version).await?;
+        let name = VersionId::pinned("main", &digest).context("no digest")?.to_string();
+        Ok((digest, name))
     }
 
     /// Publishes a release without pushing its image.

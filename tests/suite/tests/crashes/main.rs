@@ -7,8 +7,8 @@ use anyhow::{Result, ensure};
 use belay_engine::settings::Settings;
 use belay_suite::{
     crashes::{
-        Breach, CHANGED, Enumeration, FIRST_SIGHT, KEDA_ROLL, KEDA_STUCK, KEDA_UNDONE, LATE_IMAGE,
-        REWRITTEN, ROLL, ROLLBACK, Report, STUCK, Scenario,
+        Breach, CHANGED, DIGESTS, Enumeration, FIRST_SIGHT, KEDA_ROLL, KEDA_STUCK, KEDA_UNDONE,
+        LATE_IMAGE, REWRITTEN, ROLL, ROLLBACK, Report, STUCK, Scenario,
     },
     operator::Wiring,
 };
@@ -46,6 +46,7 @@ async fn the_main_paths_end_the_same_after_every_crash(
 #[case::image_not_there_yet(&LATE_IMAGE)]
 #[case::changed_by_a_person_in_mid_rollout(&CHANGED)]
 #[case::rewritten_by_admission(&REWRITTEN)]
+#[case::a_fixed_tag_is_pinned_and_a_digest_is_rolled_back(&DIGESTS)]
 #[case::roll_with_keda(&KEDA_ROLL)]
 #[case::undone_in_mid_rollout_with_keda(&KEDA_UNDONE)]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -58,7 +58,8 @@ pub(crate) async fn plugin(
     verb: &str,
 ) -> Result<(Option<i32>, String)> {
     let output = tokio::process::Command::new(beside_test("kubectl-release")?)
-        .args([verb, "web", "--namespace", namespace])
+        .args(verb.split(' '))
+        .args(["web", "--namespace", namespace])
         .env("KUBECONFIG", node.cluster.admin_kubeconfig())
         .output()
         .await?;

@@ -27,10 +27,16 @@ const TIMEOUT: Duration = Duration::from_mins(4);
 struct Application<'n> {
     node: &'n RealNode,
     namespace: String,
+    /// The chart's values for the source and the images.
+    values: String,
 }
 
 pub(crate) async fn play(node: &RealNode, images: &Images<'_>) -> Result<()> {
-    let shop = Application { node, namespace: node.cluster.namespace("shop").await? };
+    let values = format!(
+        "repo={REPOSITORY},image={REGISTRY}/{REPOSITORY}:1.0.0,\
+         migrationImage={REGISTRY}/{MIGRATIONS}:1.0.0"
+    );
+    let shop = Application { node, namespace: node.cluster.namespace("shop").await?, values };
     let release = async |version: &str, failing: &str| {
         images.with_roles(REPOSITORY, version, &format!("{failing}|migrate")).await?;
         images.with_roles(MIGRATIONS, version, failing).await?;
@@ -101,6 +107,42 @@ pub(crate) async fn play(node: &RealNode, images: &Images<'_>) -> Result<()> {
     Ok(())
 }
 
+/// The same chart, which says `main` throughout.
+pub(crate) async fn play_fixed_tag(node: &RealNode, images: &Images<'_>) -> Result<()> {
+    let values =
+        format!("repo=oci://{REGISTRY}/{REPOSITORY}:main,image={REGISTRY}/{REPOSITORY}:main");
+    let shop = Application { node, namespace: node.cluster.namespace("shop").await?, values };
+    let push = async |failing: &str| {
+        anyhow::Ok(format!("main@{}", images.with_roles(REPOSITORY, "main", failing).await?))
+    };
+    let wait_for = async |version: &str| {
+        let words = format!("status --until=ready --timeout=4m --for={version}");
+        app::plugin(node, &shop.namespace, &words).await
+    };
+    let mut good = push("first").await?;
+    shop.helm(Major::Four, "info").await?;
+    shop.settles_on(&good, None).await?;
+    for nobody in ["second", "third"] {
+        good = push(nobody).await?;
+        let (code, shown) = wait_for(&good).await?;
+        ensure!(code == Some(0), "{shown}");
+        shop.settles_on(&good, None).await?;
+    }
+
+    shop.kubectl(&["annotate", "deployment/web", "belay.dev/fail-fast=true"], "").await?;
+    let bad = push("web").await?;
+    let (code, shown) = wait_for(&bad).await?;
+    ensure!(code == Some(3), "{shown}");
+    let blocked = Some(("web", &bad[.."main@sha256:".len() + 12]));
+    shop.settles_on(&good, blocked).await?;
+    for (major, level) in [(Major::Four, "debug"), (Major::Three, "warn")] {
+        shop.helm(major, level).await?;
+        shop.images_are(&good).await?;
+        shop.settles_on(&good, blocked).await?;
+    }
+    shop.settles_on(&push("fifth").await?, None).await
+}
+
 /// A policy and its binding that refuse one version in one Deployment, as a verifier would.
 fn refusal(name: &str, version: &str) -> Value {
     let object = |kind, spec| {
@@ -134,10 +176,7 @@ impl Application<'_> {
         let cluster = &self.node.cluster;
         let helm = helms::helm(cluster, major, cluster.run().folder()).await?;
         let helm = helm.args(["upgrade", "--install", "shop", "--namespace", &self.namespace]);
-        let values = format!(
-            "repo={REPOSITORY},image={REGISTRY}/{REPOSITORY}:1.0.0,bake=20s,logLevel={log_level},\
-             migrationImage={REGISTRY}/{MIGRATIONS}:1.0.0"
-        );
+        let values = format!("{},bake=20s,logLevel={log_level}", self.values);
         let helm = helm.arg(helms::suite("../../docs/examples/application"));
         helm.args(["--post-renderer", "belay", "--set", &values]).ok().await?;
         Ok(())

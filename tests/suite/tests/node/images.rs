@@ -68,19 +68,20 @@ impl<'n> Images<'n> {
         match fate {
             Fate::NoEntrypoint => config["Entrypoint"] = json!(["/bin/server"]),
             Fate::NoCommand => config["Entrypoint"] = Value::Null,
-            Fate::NoPull => return self.push(repository, tag, &config, &Layer::missing()).await,
             _ => {}
         }
-        self.push(repository, tag, &config, &self.shell).await
+        let layer = if fate == Fate::NoPull { &Layer::missing() } else { &self.shell };
+        self.push(repository, tag, &config, layer).await.map(drop)
     }
 
-    /// Pushes an application whose argument names its role. The role `failing` exits with 1.
+    /// Pushes an application whose argument names its role. The role `failing` exits with 1. Returns its
+    /// digest.
     pub(crate) async fn with_roles(
         &self,
         repository: &str,
         tag: &str,
         failing: &str,
-    ) -> Result<()> {
+    ) -> Result<String> {
         let script = format!(
             "case $0 in {failing}) echo $0 is broken > /dev/termination-log; exit 1;; \
              migrate|report) sleep 2; exit 0;; esac; {SERVE}"
@@ -89,10 +90,15 @@ impl<'n> Images<'n> {
         self.push(repository, tag, &config, &self.shell).await
     }
 
-    async fn push(&self, repository: &str, tag: &str, config: &Value, layer: &Layer) -> Result<()> {
+    async fn push(
+        &self,
+        repository: &str,
+        tag: &str,
+        config: &Value,
+        layer: &Layer,
+    ) -> Result<String> {
         let arch = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
-        self.node.registry.push_image(repository, tag, arch, config, &[layer]).await?;
-        Ok(())
+        Ok(self.node.registry.push_image(repository, tag, arch, config, &[layer]).await?)
     }
 }
 

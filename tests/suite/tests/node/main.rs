@@ -60,6 +60,18 @@ async fn a_whole_application_moves_and_returns_together() -> Result<()> {
     .await
 }
 
+#[tokio::test]
+async fn a_chart_that_says_main_follows_pushes_and_keeps_its_rollback() -> Result<()> {
+    let name = "a_chart_that_says_main_follows_pushes_and_keeps_its_rollback";
+    real_node::isolated(name, async |node| {
+        let images = Images::new(node).await?;
+        let options = ["--set=kinds={Deployment,StatefulSet,CronJob},migrations.enabled=true"];
+        install(node, &images, &[], &options).await?;
+        application::play_fixed_tag(node, &images).await
+    })
+    .await
+}
+
 async fn install(
     node: &RealNode,
     images: &Images<'_>,

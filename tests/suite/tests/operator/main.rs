@@ -10,6 +10,7 @@ mod containers;
 mod debug;
 mod drivers;
 mod failing;
+mod fixed_tag;
 mod github;
 mod group;
 mod hold;

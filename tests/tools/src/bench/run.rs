@@ -19,7 +19,7 @@ use super::{
 };
 
 /// Every figure.
-pub const FIGURES: [Figure; 44] = [
+pub const FIGURES: [Figure; 48] = [
     // 1,000 look-ups on a Deployment with 20 managers of 300 fields.
     Figure {
         name: "ownership/lookup",
@@ -145,6 +145,30 @@ pub const FIGURES: [Figure; 44] = [
         name: "operator/tags-memory",
         at_most: 15.0,
         measure: Measure::Mebibytes(operator::tags_memory),
+    },
+    // Resident memory at rest, with 1,000 targets that follow 200 fixed tags.
+    Figure {
+        name: "operator/digests-memory",
+        at_most: 60.0,
+        measure: Measure::Mebibytes(operator::digests_memory),
+    },
+    // Their requests to the registry for each tag and poll. All must be a `HEAD` of the tag.
+    Figure {
+        name: "operator/digests-requests",
+        at_most: 1.0,
+        measure: Measure::Count(operator::digests_requests),
+    },
+    // Their writes to the cluster during those polls.
+    Figure {
+        name: "operator/digests-writes",
+        at_most: 0.0,
+        measure: Measure::Count(operator::digests_writes),
+    },
+    // Among them, from a push and its webhook to the patched Deployment, the slowest of ten.
+    Figure {
+        name: "operator/push-to-patched",
+        at_most: 2.0,
+        measure: Measure::Seconds(operator::push_to_patched),
     },
     // 3,000 tags in pages of 100, from a registry that refuses more than five pages a second.
     Figure {

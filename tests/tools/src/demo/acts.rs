@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 use belay_ownership::{Operation, Ownership};
 use belay_suite::{
     guard,
-    helms::OPERATOR,
+    helms::{Major, OPERATOR},
     keda::{Change, Kind, Log, SCALE_IN},
     rollouts::objects::version,
 };
@@ -30,7 +30,7 @@ pub(super) struct Act {
     pub(super) play: for<'s> fn(&'s mut Stage) -> Played<'s>,
 }
 
-pub(super) const ACTS: [Act; 10] = [
+pub(super) const ACTS: [Act; 11] = [
     Act { title: "Helm installs a web service", play: |stage| Box::pin(install(stage)) },
     Act { title: "A release is published", play: |stage| Box::pin(roll(stage)) },
     Act { title: "Helm 3 without belay", play: |stage| Box::pin(three_alone(stage)) },
@@ -41,6 +41,7 @@ pub(super) const ACTS: [Act; 10] = [
     Act { title: "A person goes back", play: |stage| Box::pin(person(stage)) },
     Act { title: "An autoscaler takes over", play: |stage| Box::pin(autoscaled(stage)) },
     Act { title: "The guard stops a forgotten flag", play: |stage| Box::pin(guarded(stage)) },
+    Act { title: "A chart that says :main", play: |stage| Box::pin(fixed_tag(stage)) },
 ];
 
 async fn install(stage: &Stage) -> Result<String> {
@@ -278,4 +279,33 @@ async fn guarded(stage: &Stage) -> Result<String> {
     tell::fact("with the flag, the same upgrade succeeds and keeps 1.3.0");
     web.ready(5, "1.3.0").await?;
     Ok("refused; repaired with the flag".to_owned())
+}
+
+async fn fixed_tag(stage: &Stage) -> Result<String> {
+    const MAIN: &str = "--set image.tag=main";
+    let docs = Service::new(stage, "docs", Major::Three);
+    tell::say("This service has no versions. Its belay.dev/repo names the image docs:main.");
+    let first = docs.push_main("build-41").await?;
+    let _ = docs.helm("install", MAIN).await?.ok()?;
+    docs.healthy(&first).await?;
+    tell::fact("Belay has pinned the digest that the pods ran");
+    let good = docs.push_main("build-42").await?;
+    docs.healthy(&good).await?;
+    let bad = docs.push_main("build-43-crash-loop").await?;
+    docs.wait_for_reason("RolledBack").await?;
+    docs.healthy(&good).await?;
+    docs.ready(3, &good).await?;
+    tell::say("The pipeline asks what became of exactly its push.");
+    let digits = &bad["main@sha256:".len()..][..12];
+    stage.kubectl(&format!("release status docs --until ready --for {digits}")).await?;
+    stage.kubectl("release history docs").await?;
+    let upgrade = format!("{MAIN} --set motd=main");
+    let refused = docs.helm("upgrade", &upgrade).await?;
+    ensure!(refused.stderr.contains(guard::MESSAGE), "the guard did not refuse it");
+    tell::fact("the guard refuses the bare tag, which still names the image that crashes");
+    let _ = docs.helm("upgrade", &format!("{upgrade} --post-renderer belay")).await?.ok()?;
+    let live = docs.live().await?;
+    ensure!(live == docs.image(&good), "{live} is live");
+    tell::fact("with belay, build-42 stays");
+    Ok("a push crashed; the digest before it stays".to_owned())
 }

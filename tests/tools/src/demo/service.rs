@@ -2,6 +2,7 @@
 
 use anyhow::{Context as _, Result, ensure};
 use belay_api::{Release, ReleaseTarget, conditions::find};
+use belay_engine::version::VersionId;
 use belay_suite::helms::{self, Major, suite};
 use belay_testkit::{github::NewRelease, tool::Finished};
 use k8s_openapi::api::{
@@ -49,6 +50,13 @@ impl<'s> Service<'s> {
         self.stage.github.publish(&repository, NewRelease::new(format!("v{version}")))?;
         tell::say(&format!("{repository} publishes v{version} on GitHub."));
         Ok(())
+    }
+
+    /// Moves the tag `main` to an image with this label. Returns the tag with its digest.
+    pub(super) async fn push_main(self, label: &str) -> Result<String> {
+        let digest = self.stage.registry.push_version(self.name, "main", label).await?;
+        tell::say(&format!("CI pushes {label} as {}:main.", self.name));
+        Ok(format!("main@{digest}"))
     }
 
     /// Runs the service's Helm on the demo chart, and prints the command.
@@ -177,7 +185,9 @@ impl<'s> Service<'s> {
 
     async fn release(self, version: &str) -> Result<Option<Release>> {
         let api: Api<Release> = Api::namespaced(self.stage.client.clone(), SHOP);
-        let id = format!("v{version}");
+        let pinned =
+            version.split_once('@').and_then(|(tag, digest)| VersionId::pinned(tag, digest));
+        let id = pinned.map_or_else(|| format!("v{version}"), |id| id.to_string());
         let all = api.list(&ListParams::default()).await.context("list Releases")?;
         let is_it = |one: &Release| {
             let config = one.config();

@@ -68,6 +68,7 @@ pub enum Done {
     Release(Box<Release>),
     /// A Rollback was created or updated.
     Rollback(Box<Rollback>),
+    Target(Box<belay_api::ReleaseTarget>),
     /// A policy's status was written.
     Policy(Box<AutomatedRollbackPolicy>),
     /// An AnalysisRun was created.
@@ -170,6 +171,12 @@ impl Writer {
                 self.delete::<Rollback>(place, name, &from.uid, Some(&from.resource_version)).await
             }
             Step::DeletePod { name, uid } => self.delete::<Pod>(place, name, uid, None).await,
+            Step::RecordSightings { uid, value } => {
+                // Only the leader writes it, so a change of the status need not void the write.
+                let key = self.settings.prefix.key(AnnotationKey::Sightings);
+                let patch = serde_json::json!({ "metadata": { "uid": uid, "annotations": { key: value } } });
+                self.merge("annotate", place, place.target, &patch).await.map(Done::Target)
+            }
             Step::DeleteTarget { uid } => {
                 self.delete::<belay_api::ReleaseTarget>(place, place.target, uid, None).await
             }

@@ -9,7 +9,7 @@ use crate::{
     observed::Accuracy,
     plan::{
         findings::{Findings, Stall},
-        group,
+        fixed_tag, group,
         rollout::Rollout,
         target::Target,
     },
@@ -88,6 +88,10 @@ fn gate_of(
         );
         findings.stall(Stall::BreakerOpen, advice);
         return Some((Gate::Blocked, message));
+    }
+    if let Some(message) = fixed_tag::unsteady(target, candidate, findings).filter(|_| !is_allowed)
+    {
+        return Some((Gate::Age, message));
     }
     if !is_allowed && target.neighbours.failed_elsewhere.contains(&candidate.tag) {
         let message = "it failed on another target of the namespace".to_owned();

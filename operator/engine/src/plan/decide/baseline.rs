@@ -10,7 +10,7 @@ use belay_api::{
 };
 use jiff::Timestamp;
 
-use super::{Decision, Rule, write};
+use super::{Decision, Rule, pin, write};
 use crate::{
     history::{activations, images, is_same, open_activation, reason, tag, verdict},
     image::ImageRef,
@@ -23,6 +23,7 @@ use crate::{
         new_release::{Origin, create_release},
         target::Target,
     },
+    selection::Versions,
     time,
     version::Rank,
 };
@@ -52,12 +53,19 @@ pub(super) fn record<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<'
     if !is_complete && !is_outdated {
         return Continue(await_first_rollout(target, findings));
     }
+    let mut remark = None;
+    if target.is_unpinned() && !is_outdated && target.versions().is_some() {
+        remark = pin::running_digest(target, findings)?;
+        if remark.is_none() {
+            return Continue(false);
+        }
+    }
     if state != RolloutState::ScaledToZero {
         findings.watch_pods();
     }
     // Without the published versions, the Release would be named after the image tag.
     if target.versions().is_some() {
-        write(first_release(target, findings))?;
+        write(first_release(target, remark, findings))?;
     }
     Continue(true)
 }
@@ -93,7 +101,11 @@ fn first_seen(target: &Target<'_>) -> Timestamp {
 }
 
 /// Creates the Release and then gives it the live images, by which the next reconcile finds it active.
-fn first_release(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
+fn first_release(
+    target: &Target<'_>,
+    remark: Option<String>,
+    findings: &mut Findings,
+) -> Option<Step> {
     let live = Some(target.live_image()).filter(|live| !live.is_empty())?;
     let (tag, _) = target.live_version();
     let is_published = target.version(&tag).is_some();
@@ -104,14 +116,16 @@ fn first_release(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
         } else {
             Origin::Image(repository.as_deref().unwrap_or(live))
         };
-        return Some(create_release(target, &tag, origin, findings));
+        return Some(create_release(target, &tag, origin, remark, findings));
     };
     let live_images: Vec<_> = (target.config.containers.iter())
         .map(|container| ContainerImage {
             container: container.to_string(),
             asked: target.live(container).to_owned(),
             stored: Some(target.live(container).to_owned()),
-            digest: None,
+            digest: target.config.repo.fixed_tag().and_then(|_| {
+                Some(target.live(container).parse::<ImageRef>().ok()?.digest()?.to_owned())
+            }),
         })
         .collect();
     if images(release) == live_images {
@@ -158,15 +172,21 @@ fn release_to_restore<'a>(target: &Target<'a>) -> Option<&'a Release> {
     came_with_workload.then(|| newer_healthy_release(target, &target.rank(active)))?
 }
 
-/// The last Release that was healthy on an earlier workload of this target, if it is above `rank`.
+/// The last Release that was healthy on an earlier workload of this target, if it is above `rank`, or if
+/// the workload would pull a blocked digest.
 fn newer_healthy_release<'a>(target: &Target<'a>, rank: &Rank) -> Option<&'a Release> {
     let was_healthy = |release: &Release| {
         let last = activations(release).iter().rfind(|one| !target.is_of_this_workload(one));
         last.and_then(verdict) == Some(Verdict::Healthy)
     };
+    let named = target.versions().and_then(Versions::pinned).filter(|_| target.is_unpinned());
+    let named =
+        named.and_then(|(named, _)| target.history.release(&target.release_name(&named.tag)));
+    let pulls_blocked = named.is_some_and(|named| target.is_blocked(named));
     target
         .releases()
+        .filter(|one| !target.floats(one))
         .filter(|one| was_healthy(one) && !target.history.is_active(one) && !target.is_blocked(one))
         .max_by(|one, other| target.by_age(one, other))
-        .filter(|release| rank.is_below(&target.rank(release)))
+        .filter(|release| pulls_blocked || rank.is_below(&target.rank(release)))
 }

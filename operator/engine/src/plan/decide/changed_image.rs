@@ -64,7 +64,8 @@ fn by_tool<'a>(
     findings: &mut Findings,
 ) -> Rule<'a, ImageChange<'a>> {
     let &Replaced { release, activation, .. } = replaced;
-    if let Some(active) = target.active
+    // A chart's bare tag says nothing about which digest anybody wants.
+    if let Some(active) = target.active.filter(|_| !target.is_unpinned())
         && target.rank(active).is_back_from(&target.rank(release))
         && is_deliberate_rollback(target, replaced)
     {
@@ -74,7 +75,8 @@ fn by_tool<'a>(
     }
     // Replacing a higher version would be a downgrade without a Rollback.
     let (live, rank) = target.live_version();
-    let is_higher = rank.is_above(&target.rank(release));
+    let may_be_named = target.versions().is_none_or(|all| all.get(&live).is_some());
+    let is_higher = rank.is_above(&target.rank(release)) || (rank.digest.is_some() && may_be_named);
     let is_ahead =
         is_higher && !target.blocks().any(|(_, block)| target.covers(block, &live, &rank));
     if is_ahead || target.is_blocked(release) || group::has_left(target, release) {
@@ -147,7 +149,8 @@ fn by_person<'a>(
 ) -> Rule<'a, ImageChange<'a>> {
     let (from, (to, rank)) = (target.rank(replaced.release), target.live_version());
     // An image without a version counts as a step back only if it ran before.
-    let is_back = rank.is_below(&from) || (target.active.is_some() && rank.is_back_from(&from));
+    let ran_before = target.active.is_some() && !target.is_unpinned();
+    let is_back = rank.is_below(&from) || (ran_before && rank.is_back_from(&from));
     if is_back {
         let (ordinal, reason) = (replaced.activation.ordinal, BlockedReason::RolledBackByPerson);
         write(target.block_down_to(replaced.release, ordinal, &to, reason))?;

@@ -6,6 +6,7 @@ mod breaker;
 mod changed_image;
 mod failure;
 mod foreign_rollout;
+mod pin;
 mod rollback;
 mod select;
 
@@ -38,6 +39,8 @@ pub(super) enum Decision<'a> {
     Reassert(&'a Release),
     /// Give a recreated workload the Release that its predecessor ran.
     Restore(&'a Release),
+    /// Write the digest that the pods run into a workload that names only the fixed tag.
+    Pin(&'a Release),
     Advance {
         candidate: Box<Candidate>,
         /// The manager of a `kubectl rollout undo`, which the next version may overwrite.
@@ -96,7 +99,7 @@ impl Decision<'_> {
     pub(super) fn release_name(&self, target: &Target<'_>) -> Option<String> {
         match self {
             Self::Stay | Self::Write(_) | Self::Undecided => None,
-            Self::RollBack { to, .. } | Self::Reassert(to) | Self::Restore(to) => {
+            Self::RollBack { to, .. } | Self::Reassert(to) | Self::Restore(to) | Self::Pin(to) => {
                 Some(name(to).to_owned())
             }
             Self::Advance { candidate, .. } => Some(target.release_name(&candidate.tag)),

@@ -21,7 +21,7 @@ use crate::{
         Lookup, Step,
         common::rollback_status::End,
         findings::{Findings, Progress},
-        registry::{Recheck, recheck},
+        registry::{Recheck, needs_recheck, recheck},
         rollout::Rollout,
         target::Target,
     },
@@ -70,7 +70,7 @@ fn start<'a>(
     let nowhere = || End::rejected(Rejection::NoReleaseToGoTo);
     let from = target.active_or_last().ok_or_else(nowhere)?;
     let named = Some(rollback.spec.to_release_ref.name.as_str()).filter(|one| !one.is_empty());
-    let to = if is_system(rollback) && named.is_none() {
+    let to = if needs_recheck(target, rollback) && named.is_none() {
         let destinations = target.destinations(from).into_iter();
         let mut checked = destinations.map(|to| (to, recheck(target, rollback, to)));
         match checked.find(|(_, image)| !matches!(image, Recheck::Gone)).ok_or_else(nowhere)? {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use belay_api::target::{Gate, Note};
+use jiff::Timestamp;
 
 use crate::{
     history::last_activation,
@@ -10,7 +11,9 @@ use crate::{
     plan::{
         IntendedImage,
         findings::{Findings, Stall},
-        group, migration, passed_over, registry, source,
+        fixed_tag, group, migration, passed_over, registry,
+        sightings::Sightings,
+        source,
         target::Target,
     },
     selection::{Context, Missing, Selection, Versions, select},
@@ -48,21 +51,41 @@ pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option
                 findings.stall(Stall::RepositoryReplaced, message);
                 return None;
             }
+            if let Some(message) = fixed_tag::unrelated_images(target) {
+                findings.stall(Stall::InvalidConfig, message);
+                return None;
+            }
+            let sightings = Sightings::of(target);
             let blocks: Vec<_> = target.blocks().map(|(_, block)| block.clone()).collect();
             let image = target.asked_image();
+            let mut running = target.running(image.as_ref());
+            let live = repo.fixed_tag().map(|_| target.live_version().0);
+            running.release_tag = live.as_deref().or(running.release_tag);
             let context = Context {
-                releases,
+                releases: &sightings.complete(target, releases),
                 prefix: &target.settings.prefix,
                 namespace: Some(&target.observed.namespace),
-                running: target.running(image.as_ref()),
+                running,
                 blocks: &blocks,
                 allowed: target.allowed(),
                 missing: &missing_images(target),
                 flaws: &passed_over::flaws(target),
+                seen: &sightings.times(target),
                 now: target.now,
             };
-            let mut selection = select_for_group(target, &context)
-                .unwrap_or_else(|| select(&target.config, &context));
+            let choose = |context: &Context<'_>| {
+                select_for_group(target, context).unwrap_or_else(|| select(&target.config, context))
+            };
+            let mut selection = choose(&context);
+            sightings.record(target, &mut selection, findings);
+            if let Some(begun) = fixed_tag::begun(target, &selection) {
+                let seen =
+                    begun.items.iter().map(|one| (one.tag.clone(), Timestamp::MIN)).collect();
+                let rest = choose(&Context { releases: &begun, seen: &seen, ..context });
+                if rest.choice.is_some() && !fixed_tag::is_refused(target, &rest) {
+                    selection = rest;
+                }
+            }
             migration::explain_blocks(target, &mut selection);
             return Some(selection);
         }

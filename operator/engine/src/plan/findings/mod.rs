@@ -20,7 +20,7 @@ pub(super) use self::{
     progress::Progress,
     stall::{Stall, gitops_message},
 };
-use super::{Lookup, Notice, Plan};
+use super::{Lookup, Notice, Plan, Step};
 use crate::{
     history::{first_image, name},
     selection::Selection,
@@ -39,7 +39,7 @@ pub(crate) struct Findings {
 /// What `report` reads.
 #[derive(Default)]
 pub(super) struct Found {
-    /// Has only the wake time, the lookups and the events.
+    /// Has only the wake time, the lookups, the events and a write that can wait.
     pub(super) plan: Plan,
     pub(super) stall: Option<(Stall, String)>,
     pub(super) progress: Option<(Progress, String)>,
@@ -148,6 +148,11 @@ impl Findings {
 
     pub(crate) fn revert(&mut self, manager: &str, image: &str) {
         self.found.revert = Some((manager.to_owned(), image.to_owned()));
+    }
+
+    /// For a write that this plan does not depend on.
+    pub(crate) fn write_when_idle(&mut self, step: Step) {
+        self.found.plan.idle_step = Some(step);
     }
 
     pub(crate) fn watch_pods(&mut self) {

@@ -11,8 +11,8 @@ use super::Member;
 use crate::{
     block::{Block, MIGRATION},
     history::{
-        analysis_failure, from_release, has_failed, is_group_rollback, is_same, is_system,
-        is_update, last_activation, name, open_activation, tag, was_healthy,
+        analysis_failure, created, from_release, has_failed, is_group_rollback, is_same, is_system,
+        is_update, last_activation, name, open_activation, tag, version, was_healthy,
     },
     plan::{
         Step,
@@ -46,7 +46,13 @@ fn retreats<'t>(target: &'t Target<'_>, ours: &'t Release) -> impl Iterator<Item
         // A failure says nothing about the versions that the member skipped.
         let concerns_us =
             block.from.tag == tag(ours) || (is_by_person && target.blocks_release(block, ours));
-        let is_behind = to != tag(ours) && target.rank_of_tag(to).is_back_from(&target.rank(ours));
+        // Any other digest ranks as a step back, also the one of a later update.
+        let has_updated = version(left).is_digest()
+            && !is_same(active, left)
+            && open_activation(active).is_some_and(|open| is_update(active, open));
+        let is_behind = to != tag(ours)
+            && !has_updated
+            && target.rank_of_tag(to).is_back_from(&target.rank(ours));
         (concerns_us && is_behind && !peer.overrides(block, tag(ours))).then_some(Retreat {
             member: &peer.name,
             to,
@@ -112,7 +118,10 @@ pub(crate) fn take_over_block(target: &Target<'_>) -> Option<Step> {
         peer.runs(tag(left))
             || blocks.any(|block| block.covers(tag(left), &rank, &target.config.tag_pattern))
     };
+    let has_run_again = rank.digest.is_some()
+        && Some(last_activation(left)?.start_time.0) > created(&rollback.metadata);
     let is_due = target.rank(active).is_back_from(&rank)
+        && !has_run_again
         && target.block_of(left, ordinal).is_none()
         && !target.is_blocked(left)
         && !target.peers.iter().any(is_held_by);
@@ -131,10 +140,16 @@ fn destination<'a>(
             && rank.is_above(&target.rank_of_tag(retreat.to))
             && rank.is_below(&target.rank(active))
     });
-    previous.or_else(|| {
+    let same = || {
         let same = target.resolve(active, Some(&target.release_name(retreat.to)), true).ok()?;
         let is_bad =
             has_failed(same) || analysis_failure(same).is_some() || target.is_blocked(same);
         (!is_bad).then_some(same)
-    })
+    };
+    // Members that Belay found on different digests have no Release in common.
+    let own = || {
+        let own = target.destinations(active).first().copied();
+        own.filter(|_| version(active).is_digest() && !retreat.is_by_person)
+    };
+    previous.or_else(same).or_else(own)
 }

@@ -67,6 +67,10 @@ pub(super) fn gate(
 
 /// Pairs the release tag and the image tag of each other version with those of `release`.
 fn earlier_tags(target: &Target<'_>, release: &Release) -> Vec<(String, String)> {
+    // A fixed tag is the same in every version, and may be that of any other image.
+    if target.config.repo.fixed_tag().is_some() {
+        return Vec::new();
+    }
     let forms = |tag: &str, image: &str| {
         let image = image.parse::<ImageRef>().ok();
         let tags = [Some(tag), image.as_ref().and_then(ImageRef::tag)];

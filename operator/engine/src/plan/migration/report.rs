@@ -6,7 +6,7 @@ use belay_api::{
 };
 
 use crate::{
-    history::{open_activation, tag},
+    history::{created, open_activation, tag},
     migration::{Outcome, Record, newer_schema},
     plan::{
         findings::{Findings, Progress, Stall},
@@ -47,13 +47,14 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
     if runs.is_empty() {
         return;
     }
-    let (version, rank) = target.live_version();
+    let (version, _) = target.live_version();
     let by_version = |one: &Run<'_>, other: &Run<'_>| {
-        target.rank(one.release).order(&target.rank(other.release))
+        let order = target.rank(one.release).order(&target.rank(other.release));
+        order.then(one.record.since.cmp(&other.record.since))
     };
     let succeeded = runs.iter().filter(|run| run.record.outcome == Outcome::Succeeded);
     let highest = succeeded.max_by(|one, other| by_version(one, other));
-    if let Some(run) = highest.filter(|run| target.rank(run.release).is_above(&rank)) {
+    if let Some(run) = highest.filter(|run| is_ahead(target, run)) {
         findings.note(Note::NewerSchema, newer_schema(&version, tag(run.release)));
     }
     let latest = runs.iter().max_by(|one, other| {
@@ -70,6 +71,17 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
             format!("{version} still runs, and the schema may be half way to {tag}: {error}");
         findings.stall(Stall::MigrationFailed, message);
     }
+}
+
+/// Whether a migration belongs to a later version than the running one. A digest counts as later if its
+/// Release is not the older one.
+fn is_ahead(target: &Target<'_>, run: &Run<'_>) -> bool {
+    let (rank, running) = (target.rank(run.release), target.live_version().1);
+    if rank.digest.is_none() {
+        return rank.is_above(&running);
+    }
+    let made = |release: &Release| created(&release.metadata);
+    rank != running && target.active.is_none_or(|active| made(run.release) >= made(active))
 }
 
 /// Only the member that runs the migration reads its Job.
@@ -94,6 +106,6 @@ fn is_open(target: &Target<'_>, run: &Run<'_>) -> bool {
     };
     let has_moved = (active.and_then(open_activation))
         .is_some_and(|open| open.start_time.0 > run.record.since)
-        || !target.rank(run.release).is_above(&target.live_version().1);
+        || !is_ahead(target, run);
     !has_moved && !is_allowed && group::migrates(target) && !group::is_held(target)
 }

@@ -17,15 +17,14 @@ use crate::{
     plan::{
         IntendedImage, Outcome,
         findings::{Findings, Stall},
-        passed_over, registry,
+        passed_over,
+        registry::{self, THROTTLED},
         target::Target,
     },
     selection::{Candidate, Flaw},
     time,
     version::{TagTemplate, Version},
 };
-
-const THROTTLED: &str = "the registry is rate-limiting requests";
 
 /// An image that may be deployed.
 pub(super) struct Checked {
@@ -47,6 +46,8 @@ pub(super) fn check(
         ImageCheck::Skip => None,
     };
     match (&digest, target.pins_digest(&container)) {
+        // The candidate of a fixed tag has its digest already.
+        _ if image.contains('@') => Continue(Checked { container, image, digest }),
         (_, false) => Continue(Checked { container, image, digest }),
         (Some(pin), true) => {
             Continue(Checked { container, image: format!("{image}@{pin}"), digest })

@@ -58,6 +58,10 @@ pub(super) fn prepare<'a>(
             let event = Notice::of(EventReason::Restored, format!("restoring {}", tag(release)));
             Continue(Move { event: Some(event), ..Move::to(target, release) })
         }
+        Decision::Pin(release) => {
+            let event = Notice::of(EventReason::Applying, format!("pinning {}", tag(release)));
+            Continue(Move { event: Some(event), ..Move::to(target, release) })
+        }
         Decision::Advance { candidate, force_against } => {
             release::for_candidate(target, &candidate, force_against, findings)
         }

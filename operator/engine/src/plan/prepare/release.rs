@@ -28,7 +28,7 @@ use crate::{
         findings::{Findings, Stall},
         group, migration,
         new_release::{Origin, create_release},
-        pause,
+        pause, registry,
         target::Target,
     },
     selection::Candidate,
@@ -59,6 +59,7 @@ pub(super) fn for_candidate<'a>(
     }
     let first = checked.first().map(|one| one.image.clone()).unwrap_or_default();
     let Some(release) = target.history.release(&name) else {
+        let labels = registry::labels(target, &first);
         findings.want(first, Some(name.clone()));
         if target.is_name_taken(&name) {
             let message = format!("a Release of another target is called {name}");
@@ -68,6 +69,7 @@ pub(super) fn for_candidate<'a>(
             target,
             &candidate.tag,
             Origin::Source,
+            labels,
             findings,
         )));
     };

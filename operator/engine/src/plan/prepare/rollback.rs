@@ -11,7 +11,7 @@ use crate::{
         Lookup, Outcome,
         common::rollback_status::{End, MAX_ATTEMPTS},
         findings::Findings,
-        registry::{Recheck, recheck},
+        registry::{Recheck, needs_recheck, recheck},
         target::Target,
     },
 };
@@ -32,6 +32,8 @@ pub(super) fn attempt<'a>(
         let mut owners = target.other_owners();
         owners.retain(|owner| owner.time.is_some() && owner.time <= created);
         change.force_against = owners.into_iter().map(|owner| owner.manager.as_str()).collect();
+    }
+    if !needs_recheck(target, rollback) {
         return Continue(change);
     }
     match recheck(target, rollback, to) {

@@ -8,7 +8,7 @@ use belay_api::{
 
 use crate::{
     block::{Block, MIGRATION, Mark},
-    history::{is_healthy, must_roll_back, open_activation},
+    history::{is_healthy, must_roll_back, open_activation, version},
     migration::Outcome,
     plan::{
         Step,
@@ -46,7 +46,7 @@ fn refresh(target: &Target<'_>, release: &Release, block: &Block) -> Option<Step
     let has_recovered = is_healthy(release)
         && open_activation(release).is_some_and(|open| open.ordinal > block.ordinal);
     if has_recovered
-        && (block.to.is_none() || block.ordinal == MIGRATION)
+        && (block.to.is_none() || block.ordinal == MIGRATION || version(release).is_digest())
         && block.counts_at(target.now)
     {
         new.until = Some(target.now);

@@ -7,9 +7,8 @@ use belay_api::{
 
 use crate::{
     history::{images, is_healthy},
-    observed::ImageAnswer,
-    plan::{Lookup, findings::Findings, target::Target},
-    time,
+    observed::{Fact, ImageAnswer},
+    plan::{findings::Findings, registry, target::Target},
 };
 
 pub(super) fn check(target: &Target<'_>, findings: &mut Findings) {
@@ -19,12 +18,8 @@ pub(super) fn check(target: &Target<'_>, findings: &mut Findings) {
     let is_checked =
         target.config.image_check == ImageCheck::Required && !image.asked.contains('@');
     let Some(before) = image.digest.as_ref().filter(|_| is_checked) else { return };
-    let answer = target.observed.running_tag.as_ref().filter(|(of, _)| *of == image.asked);
-    match answer.map(|(_, answer)| time::after(answer.read(), interval)) {
-        Some(due) if target.now < due => findings.wake(due),
-        _ => findings.look_up(Lookup::RunningTag(image.asked.clone())),
-    }
-    let message = match answer.and_then(|(_, answer)| answer.value()) {
+    let answer = registry::head(target, &image.asked, Some(interval), findings);
+    let message = match answer.and_then(Fact::value) {
         Some(ImageAnswer::Present { digest: Some(now), .. }) => (now != before)
             .then(|| format!("{} named {before} before, and names {now} now", image.asked)),
         // While the registry does not answer, the stored note about this image stays.

@@ -45,7 +45,8 @@ pub(super) fn report(
         && target.config.mode == Mode::Apply
         && status.is_some()
         && status.as_deref() == target.stored;
-    let idle_step = is_at_rest.then(|| target.history.save_status()).flatten();
+    let idle_step = found.plan.idle_step.clone().filter(|_| step.is_none());
+    let idle_step = idle_step.or_else(|| is_at_rest.then(|| target.history.save_status())?);
     Plan { step, idle_step, status, pods, demand, ..found.plan }
 }
 

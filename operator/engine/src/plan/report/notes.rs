@@ -13,8 +13,9 @@ use crate::{
     history::images,
     plan::{
         findings::{Findings, Found},
-        group, migration, pause, source,
+        fixed_tag, group, migration, pause, sightings, source,
         target::Target,
+        withdrawn,
     },
     version::TagTemplate,
 };
@@ -24,6 +25,9 @@ pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
     pause::report_overdue(target, findings);
     group::report(target, findings);
     migration::report(target, findings);
+    fixed_tag::report(target, findings);
+    sightings::report(target, findings);
+    withdrawn::report(target, findings);
     if !target.unknown_annotations.is_empty() {
         findings.note(Note::UnknownAnnotation, unknown_annotations(target));
     }
@@ -74,6 +78,9 @@ pub(super) fn about_selection(target: &Target<'_>, found: &Found) -> Vec<Conditi
 
 /// `None` for a written form, and for the plain `{version}`, which most targets have and `why` assumes.
 fn derived_form(target: &Target<'_>) -> Option<String> {
+    if target.config.repo.fixed_tag().is_some() {
+        return None;
+    }
     let form = target.tag_form();
     let Some(template) = form.template() else { return Some("unclear".to_owned()) };
     let is_derived = target.config.tag_template.is_none() && *template != TagTemplate::default();

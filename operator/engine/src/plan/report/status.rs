@@ -76,10 +76,15 @@ fn current(target: &Target<'_>) -> Option<Current> {
     let open = target.active.filter(|active| open_activation(active).is_some());
     Some(Current {
         image: Some(text::clipped(live.to_owned(), limits::IMAGE)),
-        tag: parsed.as_ref().and_then(ImageRef::tag).map(str::to_owned),
+        tag: shown_tag(target, live),
         digest: parsed.as_ref().and_then(ImageRef::digest).map(str::to_owned).or_else(recorded),
         release: open.map(|active| name(active).to_owned()),
     })
+}
+
+fn shown_tag(target: &Target<'_>, image: &str) -> Option<String> {
+    let image = image.parse::<ImageRef>().ok()?;
+    target.config.repo.pinned_version(&image).or_else(|| image.tag().map(str::to_owned))
 }
 
 fn wanted(target: &Target<'_>, found: &Found) -> Option<Wanted> {
@@ -88,7 +93,7 @@ fn wanted(target: &Target<'_>, found: &Found) -> Option<Wanted> {
         Some((first_image(active)?.to_owned(), Some(name(active).to_owned())))
     };
     let (image, release) = found.wanted.clone().or_else(running).filter(|one| !one.0.is_empty())?;
-    let tag = image.parse().ok().as_ref().and_then(ImageRef::tag).map(str::to_owned);
+    let tag = shown_tag(target, &image);
     let image = Some(text::clipped(image, limits::IMAGE));
     let stored = target.stored.and_then(|stored| stored.wanted.as_ref());
     let since = stored.filter(|stored| stored.image == image).and_then(|one| one.since.clone());
@@ -124,12 +129,13 @@ fn candidates(target: &Target<'_>, outcome: &Outcome, found: &Found) -> Vec<Cand
     all
 }
 
-/// The blocks in force, highest version first.
+/// The blocks in force: the highest version first, or the latest digest.
 fn blocked(target: &Target<'_>) -> Vec<BlockStatus> {
     let mut blocks: Vec<_> = target.blocks().map(|(_, block)| block).collect();
     blocks.retain(|block| block.counts_at(target.now));
     let rank = |block: &Block| block.from.rank(&target.config.tag_pattern);
-    blocks.sort_by(|one, other| rank(other).order(&rank(one)));
+    let left = |block: &Block| block.left.unwrap_or(target.now);
+    blocks.sort_by(|one, other| rank(other).order(&rank(one)).then(left(other).cmp(&left(one))));
     let status = |block: &Block| BlockStatus {
         from: limits::clip(&block.from.tag, limits::TAG),
         to: block.to.as_ref().map(|mark| limits::clip(&mark.tag, limits::TAG)),

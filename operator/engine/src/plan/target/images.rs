@@ -114,7 +114,8 @@ impl<'a> Target<'a> {
                 self.repository_of(container).map_err(|why| (Stall::RepositoryDiffers, why))?;
             let running = self.asked(container).parse::<ImageRef>().ok();
             let running = running.as_ref().and_then(ImageRef::tag);
-            let image_tag = if running == first.as_ref().and_then(ImageRef::tag) {
+            let is_fixed = self.config.repo.fixed_tag().is_some();
+            let image_tag = if is_fixed || running == first.as_ref().and_then(ImageRef::tag) {
                 Some(image_tag.to_owned())
             } else {
                 // `tag-template` and a registry's tags give every container the same variant.

@@ -1,9 +1,8 @@
 //! Reads another member of the group.
 
 use belay_api::{
-    Release, Signature,
+    Release,
     gates::WaitReason,
-    names::release_name,
     reasons::ReleaseReadyReason,
     target::{CandidateStatus, Gate, StalledReason},
 };
@@ -11,9 +10,10 @@ use belay_api::{
 use crate::{
     annotations::{ParsedAnnotations, TargetSettings},
     block::Block,
-    history::{APPLICATION, has_ended, is_healthy, is_same, name, open_activation, reason, tag},
+    history::{has_ended, is_healthy, is_same, name, open_activation, reason, tag},
     observed::{DryRun, Peer},
     plan::target::{Conditions, Target},
+    version::VersionId,
     workload::WorkloadKind,
 };
 
@@ -79,6 +79,10 @@ impl<'a> Member<'a> {
 
     pub(crate) fn is_cron_job(&self) -> bool {
         self.peer.workload.kind == WorkloadKind::CronJob.as_str()
+    }
+
+    pub(crate) fn has_pods(&self) -> bool {
+        !self.is_cron_job() && self.peer.workload.rollout.wanted != 0
     }
 
     pub(crate) fn runs(&self, wanted: &str) -> bool {
@@ -151,9 +155,8 @@ impl<'a> Member<'a> {
     /// A member names a Release in `wanted` only after it has checked the image.
     fn wants(&self, tag: &str) -> bool {
         let (Some(config), Some(status)) = (&self.config, &self.peer.status) else { return false };
-        let signature = Signature::of(config.target.as_str(), [(APPLICATION, tag)]);
         let wanted = status.wanted.as_ref().and_then(|wanted| wanted.release.as_ref());
-        wanted == Some(&release_name(&config.target, &signature))
+        wanted == Some(&VersionId::of(tag).release_name(&config.target))
     }
 
     /// Whether its status says that its image for `tag` exists, and that it waits only for the group, the

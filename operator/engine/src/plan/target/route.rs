@@ -4,7 +4,7 @@ use belay_api::{Release, reasons::Rejection};
 
 use super::Target;
 use crate::{
-    history::{images, name, was_healthy},
+    history::{images, is_same, name, version, was_healthy},
     observed::Registries,
 };
 
@@ -25,6 +25,7 @@ impl<'a> Target<'a> {
             Some(to) if self.history.is_active(to) => Err(Rejection::AlreadyActive),
             Some(to) if !self.has_our_images(to) => Err(Rejection::OtherRepository),
             Some(to) if !self.has_permitted_registries(to) => Err(Rejection::NotAllowed),
+            Some(to) if !force && self.floats(to) => Err(Rejection::NoReleaseToGoTo),
             Some(to) if !force && !was_healthy(to) => Err(Rejection::NotHealthy),
             Some(to) if !force && self.is_blocked(to) => Err(Rejection::Blocked),
             Some(to) => Ok(to),
@@ -38,13 +39,26 @@ impl<'a> Target<'a> {
                 && !self.is_blocked(release)
                 && !self.history.is_active(release)
                 && self.has_our_images(release)
+                && !self.floats(release)
         };
+        // A tag can return to a digest, whose `previousRelease` is that of its first activation.
+        if version(from).is_digest() {
+            let mut all: Vec<_> =
+                self.releases().filter(|one| !is_same(one, from) && is_eligible(one)).collect();
+            all.sort_by(|one, other| self.by_age(other, one));
+            return all;
+        }
         self.history.destinations(from, is_eligible, |one, other| self.by_age(one, other))
     }
 
     /// Whether any observed Release has this name, whatever its target.
     pub(crate) fn is_name_taken(&self, wanted: &str) -> bool {
         self.observed.releases.value().is_some_and(|all| all.iter().any(|one| name(one) == wanted))
+    }
+
+    /// Whether a Release has the fixed tag without a digest. Going there would deploy the newest push.
+    pub(crate) fn floats(&self, release: &Release) -> bool {
+        images(release).iter().any(|image| self.config.repo.is_unpinned(&image.asked))
     }
 
     fn has_our_images(&self, release: &Release) -> bool {

@@ -2,18 +2,18 @@
 
 use std::cmp::Ordering;
 
-use belay_api::{Release, Signature, names::release_name};
+use belay_api::Release;
 use jiff::Timestamp;
 
 use super::Target;
 use crate::{
     annotations::Hold,
-    history::{APPLICATION, tag},
+    history::tag,
     image::ImageRef,
     observed::SourceAnswer,
     plan::common::objects::FROM_IMAGE,
     selection::{ListedVersion, Running, RunningVersion, TagForm, Versions},
-    version::Rank,
+    version::{Rank, VersionId},
 };
 
 impl<'a> Target<'a> {
@@ -49,8 +49,7 @@ impl<'a> Target<'a> {
     }
 
     pub(crate) fn release_name(&self, tag: &str) -> String {
-        let target = &self.config.target;
-        release_name(target, &Signature::of(target.as_str(), [(APPLICATION, tag)]))
+        VersionId::of(tag).release_name(&self.config.target)
     }
 
     /// Whether a Release names the repository that the workload follows.
@@ -81,6 +80,9 @@ impl<'a> Target<'a> {
 
     /// The image tag that belongs to a release tag.
     pub(crate) fn image_tag(&self, form: &TagForm, tag: &str) -> Option<String> {
+        if VersionId::of(tag).is_digest() {
+            return self.version(tag)?.pinned_tag();
+        }
         let commit = self.version(tag).and_then(|one| one.commit.as_deref());
         form.image_tag(tag, commit, &self.config.tag_pattern)
     }
@@ -111,9 +113,15 @@ impl<'a> Target<'a> {
     pub(crate) fn version_of_image(&self, image: &str) -> (String, Rank) {
         let parsed = image.parse::<ImageRef>().ok();
         let image_tag = parsed.as_ref().and_then(ImageRef::tag);
-        let version = self.version_of(Running { release_tag: None, image_tag });
+        let pinned = parsed.as_ref().and_then(|image| self.config.repo.pinned_version(image));
+        let version = self.version_of(Running { release_tag: pinned.as_deref(), image_tag });
         let fallback = || image_tag.unwrap_or(image).to_owned();
         (version.tag.unwrap_or_else(fallback), version.rank)
+    }
+
+    /// Whether a followed container names the fixed tag without a digest.
+    pub(crate) fn is_unpinned(&self) -> bool {
+        self.config.containers.iter().any(|one| self.config.repo.is_unpinned(self.live(one)))
     }
 
     /// Whether `hold` names a tag that does not run.

@@ -16,7 +16,7 @@ use crate::{
 const STRAY: &str = "latest main 9999 20260101 2026-01-01 2026.01.01 2026.1 48151623 20260101.1.0 9 9.9 \
                      pr-123 sha-0a1b2c3 9.9.9-0a1b2c3 9.9.9-rc.1";
 
-pub(super) fn following(running: &str, annotations: &[(&str, &str)]) -> Case {
+pub(crate) fn following(running: &str, annotations: &[(&str, &str)]) -> Case {
     let mut case = Case::bare(running);
     case.annotate(AnnotationKey::Repo, "oci://ghcr.io/acme/web");
     for (name, value) in annotations {
@@ -192,7 +192,8 @@ fn a_rollback_blocks_the_tags_that_existed_and_not_a_later_hotfix(
 
 fn serve_built(case: &mut Case, tag: &str, built: Option<i64>) {
     let (digest, built) = (Some(digest('a')), built.map(at));
-    let answer = ImageAnswer::Present { digest, missing_platforms: Vec::new(), built };
+    let answer =
+        ImageAnswer::Present { digest, missing_platforms: Vec::new(), built, details: None };
     case.registry.insert(image(tag), answer);
 }
 
@@ -273,9 +274,7 @@ fn a_target_that_changes_from_github_to_tags_keeps_its_history() {
 
 #[rstest]
 #[case::no_rule(&[], "belay.dev/range")]
-#[case::min_age(&[("range", "^1"), ("min-age", "1h")], "no dates")]
 #[case::commit(&[("range", "^1"), ("tag-template", "{version}-{commit}")], "no commits")]
-#[case::with_a_tag(&[("repo", "oci://ghcr.io/acme/web:1")], "must not have a tag")]
 #[case::no_host(&[("repo", "oci://acme/web")], "oci://HOST/PATH")]
 fn what_tags_cannot_do_is_refused(#[case] annotations: &[(&str, &str)], #[case] words: &str) {
     let mut case = following("1.6.0", annotations);

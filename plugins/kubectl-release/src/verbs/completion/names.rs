@@ -10,7 +10,7 @@ use crate::{
     Cluster,
     cli::{Cli, cluster},
     connect::Entry,
-    facts::{history::entries, live::tag},
+    facts::history::entries,
     read::{Parts, api::kind_of, fleet::Depth},
 };
 
@@ -179,7 +179,7 @@ pub(super) async fn find(wanted: &Wanted, cluster: Cluster) -> Vec<(String, Opti
                 .into_iter()
                 .map(|entry| {
                     let word = format!("{}, {}", entry.image, entry.word);
-                    if is_tag { (tag(&entry.tag), Some(word)) } else { (entry.name, Some(word)) }
+                    if is_tag { (entry.tag, Some(word)) } else { (entry.name, Some(word)) }
                 })
                 .collect()
         }

@@ -61,7 +61,11 @@ fn chosen(word: &str, all: &[Entry]) -> Result<usize, Error> {
             Error::usage(format!("--diff {word}: there are {} Releases", all.len()))
         });
     }
-    let is_it = |entry: &Entry| entry.name == word || entry.tag == word;
+    let is_it = |entry: &Entry| {
+        entry.name == word
+            || entry.tag == word
+            || belay_engine::version::VersionId::of(&entry.tag).is_called(word)
+    };
     all.iter().position(is_it).ok_or_else(|| {
         Error::new(Class::NotFound, format!("no Release {word:?}")).hint(format!(
             "known: {}",

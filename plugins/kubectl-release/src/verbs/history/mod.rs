@@ -93,7 +93,7 @@ fn print_table(args: &HistoryArgs, all: &[Entry], session: &mut Session<'_>) -> 
     for entry in all {
         table.row([
             entry.name.clone().into(),
-            entry.image.clone().into(),
+            entry.labelled(&entry.image).into(),
             Line::new().with(entry.paint(), entry.word.clone()),
             entry.when.map(when).unwrap_or_default().into(),
             entry.took.map(age::human).unwrap_or_default().into(),

@@ -25,7 +25,7 @@ pub struct RollbackArgs {
     /// All targets with these labels; needs --yes
     #[arg(short = 'l', long, value_name = "LABELS", requires = "yes")]
     pub selector: Option<String>,
-    /// Roll back to a Release, a tag, or -N for N Releases back
+    /// Roll back to a Release, a tag, a digest or its label, or -N for N Releases back
     #[arg(long, value_name = "RELEASE|TAG|-N", allow_hyphen_values = true)]
     pub to: Option<String>,
     /// Also hold the target at that tag

@@ -21,6 +21,7 @@ use crate::{
     cli::change::DryRun,
     facts::{
         explanation::Explanation,
+        live::version,
         pipeline,
         plan::{Destination, Plan, PlanError, RollbackRequest, plan},
     },
@@ -248,8 +249,8 @@ fn lines(target: &Target, plan: &Plan) -> Vec<Line> {
             0 => format!("  ({} → {}, {})", plan.from, plan.to, plan.about),
             _ => String::new(),
         };
-        let from = crate::facts::live::tag(&change.from);
-        let to = crate::facts::live::tag(&change.to);
+        let source = target.live.source(&target.prefix);
+        let [from, to] = [&change.from, &change.to].map(|image| version(image, source.as_ref()));
         let line = Line::new().dim(format!("  {:<14}", format!("container {}", change.container)));
         let line = line.with(Paint::Warn, format!("  {from}")).plain("  →  ");
         lines.push(line.with(Paint::Good, to).plain(about));

@@ -14,10 +14,11 @@ Examples:
   kubectl release status web             one target
   kubectl release status web -w          watch it until it settles
   kubectl release status web --until rolled-out --timeout 10m
+  kubectl release status web --until ready --for 1.9.2 --timeout 10m
   kubectl release status -o jsonpath='{range .items[*]}{.metadata.name}{\"\\n\"}{end}'
 
 Exit codes: 3 if the target is Failed, RolledBack or Stalled, or with --exit-code if any target is
-not Ready; 124 if --timeout passed.")]
+not Ready. With --for: 3 if that version fails, is replaced or will not be deployed. 124 if --timeout passed.")]
 pub struct StatusArgs {
     /// Name of the target; default: all in the namespace
     pub name: Option<String>,
@@ -45,6 +46,9 @@ pub struct StatusArgs {
     /// Watch until the target reaches this state
     #[arg(long, value_enum, requires = "name", value_name = "CONDITION")]
     pub until: Option<Until>,
+    /// With --until ready or rolled-out: wait for exactly this tag or digest
+    #[arg(long = "for", requires = "until", value_name = "TAG|DIGEST")]
+    pub awaited: Option<String>,
     /// Time limit for --watch and --until
     #[arg(long, value_parser = crate::cli::duration, value_name = "DURATION")]
     pub timeout: Option<Duration>,

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     facts::{
-        live::short,
+        live::short_as,
         obstacle::{Stuck, waiting},
         summary::Summary,
     },
@@ -31,14 +31,15 @@ impl TargetView<'_> {
             let status = target.status.clone().unwrap_or_default();
             let summary = list::summary(target);
             let current = status.current.clone().unwrap_or_default();
+            let tag = current.tag.unwrap_or_default();
             table.row([
                 target.name_any().into(),
                 status.workload.as_ref().map(|one| one.kind.clone()).unwrap_or_default().into(),
                 Line::new().with(summary.icon().paint(), summary.word.clone()),
-                short(&current.image.unwrap_or_default()).to_owned().into(),
+                short_as(&current.image.unwrap_or_default(), &tag).into(),
                 message(&status, &summary).into(),
             ]);
-            tags.push(current.tag.unwrap_or_default());
+            tags.push(tag);
         }
         tags.sort();
         tags.dedup();

@@ -8,7 +8,7 @@ use super::view::Options;
 use crate::{
     Error,
     facts::{
-        live::{Live, LiveContainer, short},
+        live::{Live, LiveContainer, short_as},
         obstacle::Stuck,
         summary::Summary,
     },
@@ -97,6 +97,7 @@ pub(super) fn row(member: &Member, options: &Options) -> Vec<Line> {
         live.and_then(|live| live.followed(&status.containers, &prefix).into_iter().next());
     let running = container.map(|container| container.image.clone());
     let current = status.current.clone().unwrap_or_default();
+    let version = container.map(LiveContainer::tag).or(current.tag);
     let running = running.or(current.image).unwrap_or_default();
     let wanted = status.wanted.clone().unwrap_or_default();
     let is_read = matches!(member.live, Fact::Known(_));
@@ -109,7 +110,7 @@ pub(super) fn row(member: &Member, options: &Options) -> Vec<Line> {
         target.namespace().unwrap_or_default().into(),
         target.name_any().into(),
         Line::new().with(summary.icon().paint(), summary.word.clone()),
-        short(&running).to_owned().into(),
+        short_as(&running, &version.unwrap_or_default()).into(),
         wanted.tag.unwrap_or_default().into(),
         or_unknown(live.map(ready)),
         or_unknown(live.zip(container).map(|(live, container)| owner(live, container))),

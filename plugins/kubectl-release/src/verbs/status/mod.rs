@@ -2,6 +2,7 @@
 
 mod advice;
 pub mod args;
+mod awaited;
 mod follow;
 mod group;
 mod helm;

@@ -8,7 +8,7 @@ use belay_api::{
     reasons::TargetReadyReason,
     target::{ProgressingReason, TargetStatus},
 };
-use belay_engine::annotations::Source;
+use belay_engine::{annotations::Source, version::VersionId};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
@@ -290,6 +290,7 @@ impl<'s> TargetView<'s> {
         let wanted = self.status.wanted.as_ref().and_then(|wanted| wanted.tag.clone());
         let is_moving = self.summary.progressing.is_some();
         if let Some(wanted) = wanted.filter(|wanted| *wanted != running) {
+            let [running, wanted] = [&running, &wanted].map(|one| self.labelled(one, one));
             return Line::from(if is_moving {
                 format!("{name}{running} → {wanted}")
             } else {
@@ -297,6 +298,7 @@ impl<'s> TargetView<'s> {
             });
         }
         if is_moving && let Some(before) = self.tag_before(container) {
+            let [before, running] = [&before, &running].map(|one| self.labelled(one, one));
             return Line::from(format!("{name}{before} → {running}"));
         }
         let digest = self.status.current.as_ref().and_then(|current| current.digest.clone());
@@ -304,12 +306,27 @@ impl<'s> TargetView<'s> {
             format!(" @{}", if options.wide { digest } else { short_digest(&digest) })
         });
         let image = match container.image.split_once('@') {
+            Some((image, _)) if VersionId::of(&running).is_digest() => {
+                let digest = running.split_once('@').map_or("", |(_, digest)| digest);
+                let short = format!("{image}@{digest}");
+                self.labelled(&running, if options.wide { &container.image } else { &short })
+            }
             Some((image, digest)) if !options.wide => {
                 format!("{image} @{}", short_digest(digest))
             }
             _ => container.image.clone(),
         };
         Line::from(format!("{name}{image}{}", digest.unwrap_or_default()))
+    }
+
+    /// `text`, followed by the label of `version` if it has one.
+    fn labelled(&self, version: &str, text: &str) -> String {
+        let mut releases = self.snapshot.releases.values();
+        let release = releases.find(|one| belay_engine::history::tag(one) == version);
+        release.map_or_else(
+            || text.to_owned(),
+            |one| history::Entry::of(one, [].into_iter()).labelled(text),
+        )
     }
 
     /// Formats the first container's change of tags, for logs: `1.9.2 -> 2.0.0`.
@@ -349,7 +366,8 @@ impl<'s> TargetView<'s> {
         let name = container.name.to_string();
         let images = &before.status.as_ref()?.images;
         let image = images.iter().find(|image| image.container == name)?;
-        Some(live::tag(image.stored.as_deref().unwrap_or(&image.asked)))
+        let source = self.live.as_ref()?.source(&self.prefix);
+        Some(live::version(image.stored.as_deref().unwrap_or(&image.asked), source.as_ref()))
             .filter(|before| *before != container.tag())
     }
 

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use super::{
     PARTS,
     args::{StatusArgs, Until},
+    awaited::Awaited,
     line,
     liveness::OperatorLiveness,
     options, raw_target,
@@ -54,6 +55,9 @@ pub(super) async fn run(
         None if session.out.terminal.stdout => Show::Frames(Screen::default()),
         None => Show::Lines(line::Lines::default()),
     };
+    let prefix = session.global.annotation_prefix.as_ref();
+    let mut awaited = Awaited::of(args, &TargetView::of(&snapshot, prefix))?;
+    let began = Instant::now();
     let signals = signals(&cluster, &namespace, name, &snapshot);
     let mut refresh = Refresh::new(signals, RATE, args.timeout);
     refresh.poll_if(snapshot.workload().is_none());
@@ -65,7 +69,15 @@ pub(super) async fn run(
             liveness.check(&cluster, instance.into_iter().collect(), session.out.now()).await;
         let view = TargetView::of(&snapshot, session.global.annotation_prefix.as_ref());
         // Do not end on a status that describes a previous image.
-        let verdict = verdict(&view.summary, args.until).filter(|_| view.stale_note().is_none());
+        let (verdict, why) = match &mut awaited {
+            _ if view.stale_note().is_some() => (None, None),
+            None => (verdict(&view.summary, args.until), None),
+            Some(awaited) => match awaited.verdict(&view, began.elapsed()) {
+                Some(Ok(())) => (Some(Exit::Done), None),
+                Some(Err(why)) => (Some(Exit::Bad), Some(why)),
+                None => (None, None),
+            },
+        };
         if verdict.is_some() && matches!(show, Show::Frames(_)) {
             // The final frame includes the parts that earlier frames skip.
             let whole = cluster.snapshot(&namespace, name, PARTS).await;
@@ -78,6 +90,7 @@ pub(super) async fn run(
             news.into_iter().try_for_each(|line| session.out.note(line))?;
         }
         if let Some(exit) = verdict {
+            why.into_iter().try_for_each(|why| session.out.note(why))?;
             return Ok(exit);
         }
         match refresh.next().await {
@@ -160,10 +173,15 @@ fn timed_out(args: &StatusArgs, snapshot: &Snapshot) -> Error {
     let limit = args.timeout.unwrap_or_default();
     let summary = Summary::of(snapshot.status());
     let (namespace, name) = (&snapshot.namespace, &snapshot.name);
-    Error::new(
-        Class::Timeout,
-        format!("{namespace}/{name} is still {} after {}s", summary.word, limit.as_secs()),
-    )
+    let (word, seconds) = (summary.word, limit.as_secs());
+    let runs = snapshot.status().and_then(|status| status.current.as_ref()?.tag.as_ref());
+    let message = match args.awaited.as_ref().zip(runs) {
+        Some((awaited, runs)) => {
+            format!("waited {seconds}s for {awaited}; {namespace}/{name} is {word} at {runs}")
+        }
+        None => format!("{namespace}/{name} is still {word} after {seconds}s"),
+    };
+    Error::new(Class::Timeout, message)
 }
 
 fn signals(

@@ -3,7 +3,11 @@ kind: Deployment
 metadata:
   name: {{ .Release.Name }}
   annotations:
+    {{- if eq .Values.image.tag "main" }}
+    belay.dev/repo: oci://{{ .Values.image.registry }}/{{ .Release.Name }}:main
+    {{- else }}
     belay.dev/repo: acme/{{ .Release.Name }}
+    {{- end }}
     belay.dev/container: app
     {{- if .Values.keda }}
     belay.dev/scaledobject: {{ .Release.Name }}

@@ -2,6 +2,7 @@
 
 mod automation;
 mod counts;
+mod digests;
 mod fleet;
 mod groups;
 mod history;
@@ -18,6 +19,7 @@ use belay_testkit::wait;
 
 pub use self::{
     automation::automation_memory,
+    digests::{digests_memory, digests_requests, digests_writes, push_to_patched},
     fleet::release_cpu,
     moves::{fifty_at_once, publish_to_patched, pull_error_to_reverted, webhook_to_patched},
     pauses::{pause_adds, scaled_objects_memory},

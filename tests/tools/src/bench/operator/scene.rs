@@ -130,7 +130,7 @@ impl Scene {
         Ok(())
     }
 
-    fn deployments(&self, number: usize) -> Api<Deployment> {
+    pub(super) fn deployments(&self, number: usize) -> Api<Deployment> {
         let namespace = &self.namespaces[number / 100];
         Api::namespaced(self.client.clone(), namespace)
     }
@@ -334,7 +334,7 @@ fn is_complete(deployment: &Deployment, tag: &str) -> bool {
         && status.available_replicas == Some(1)
 }
 
-fn repo(number: usize) -> String {
+pub(super) fn repo(number: usize) -> String {
     format!("acme/web-{number}")
 }
 

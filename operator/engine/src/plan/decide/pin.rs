@@ -1,0 +1,185 @@
+//! The first move of a workload that names a fixed tag: Belay pins the digest that its pods run.
+//!
+//! Until then any new pod may pull whatever was pushed last, past every gate. The pin is an ordinary
+//! activation, so its verdict makes that digest the first destination of a Rollback.
+
+use std::{
+    collections::BTreeSet,
+    ops::ControlFlow::{self, Break, Continue},
+};
+
+use belay_api::{Release, release::ContainerImage};
+use jiff::SignedDuration;
+
+use super::{Decision, Rule, advance::concurrency_gate, write};
+use crate::{
+    history::{activations, created, images, version},
+    observed::ImageAnswer,
+    plan::{
+        common::objects::update_release,
+        findings::{Findings, Progress},
+        fixed_tag,
+        new_release::{Origin, create_release},
+        registry,
+        target::Target,
+    },
+    selection::Versions,
+    time,
+    version::VersionId,
+};
+
+/// For this long a stored baseline needs no second look at the pods, so that a queue of targets that
+/// wait for their turn holds no watches.
+const TRUSTED: SignedDuration = SignedDuration::from_hours(1);
+
+/// Why there is nothing to pin.
+enum Obstacle {
+    /// The answer to a lookup, or the first list of pods, is on its way.
+    Pending,
+    /// A read has failed.
+    Unread(String),
+    /// The running digest cannot be known.
+    Unknown(String),
+}
+
+/// Decides to pin, or passes on why the running digest cannot be known. `None` means to wait.
+pub(super) fn running_digest<'a>(
+    target: &Target<'a>,
+    findings: &mut Findings,
+) -> Rule<'a, Option<String>> {
+    // Both are reported as stalls.
+    if target.gitops().is_some() || fixed_tag::unrelated_images(target).is_some() {
+        return Continue(None);
+    }
+    let release =
+        match stored(target).map_or_else(|| from_pods(target, findings), |it| Ok(Continue(it))) {
+            Ok(rule) => rule?,
+            Err(Obstacle::Pending) => return Break(Decision::Undecided),
+            Err(Obstacle::Unknown(why)) => return Continue(Some(why)),
+            Err(Obstacle::Unread(why)) => {
+                let message = format!("the digest that runs is not known yet: {why}");
+                findings.progress(Progress::FirstSight, message);
+                return Continue(None);
+            }
+        };
+    findings.want_release(release);
+    if let Some((gate, message)) = concurrency_gate(target, findings) {
+        findings.progress(Progress::FirstSight, format!("the pin waits: {message}"));
+        findings.gate(gate, message);
+        return Continue(None);
+    }
+    Break(Decision::Pin(release))
+}
+
+/// The Release that an earlier reconcile has made from the pods. A candidate's is from the source.
+fn stored<'a>(target: &Target<'a>) -> Option<&'a Release> {
+    target.releases().find(|release| {
+        let is_recent = |at| at >= target.workload.created && target.now < time::plus(at, TRUSTED);
+        version(release).is_digest()
+            && !target.is_from_source(release)
+            && activations(release).is_empty()
+            && !images(release).is_empty()
+            && created(&release.metadata).is_some_and(is_recent)
+    })
+}
+
+/// Stores the Release of the digest that the pods run.
+fn from_pods<'a>(
+    target: &Target<'a>,
+    findings: &mut Findings,
+) -> Result<ControlFlow<Decision<'a>, &'a Release>, Obstacle> {
+    let repository = target.repository().map_err(Obstacle::Unread)?;
+    let fixed = target.config.repo.fixed_tag().unwrap_or_default();
+    let image_of = |digest: &str| repository.with_tag(&format!("{fixed}@{digest}"));
+    let mut digests = pod_digests(target, findings)?;
+    let named = target.versions().and_then(Versions::pinned).map(|(_, pin)| pin.digest.as_str());
+    // Some runtimes report the image of their platform instead of the index.
+    if let Some(named) = named.filter(|named| digests.iter().any(|one| one != named))
+        && let ImageAnswer::Present { details: Some(details), .. } =
+            ask(target, &image_of(named), findings)?
+    {
+        let is_member = |digest| details.members.iter().any(|member| member == digest);
+        digests = digests.into_iter().map(|one| if is_member(one) { named } else { one }).collect();
+    }
+    let unknown = |why: &str| Obstacle::Unknown(why.to_owned());
+    let (Some(digest), None) = (digests.pop_first(), digests.first()) else {
+        return Err(unknown("its pods ran different digests"));
+    };
+    let id = VersionId::pinned(fixed, digest).ok_or_else(|| unknown(NO_DIGEST))?.to_string();
+    let image = image_of(digest);
+    match ask(target, &image, findings)? {
+        // This may be one platform of an earlier index, which other nodes could not run.
+        ImageAnswer::Present { missing_platforms, .. }
+            if Some(digest) != named && !missing_platforms.is_empty() =>
+        {
+            return Err(unknown(&format!("its pods ran {id}, which lacks a node's platform")));
+        }
+        ImageAnswer::Present { .. } => {}
+        _ => return Err(unknown(&format!("its pods ran {id}, which the registry did not have"))),
+    }
+    let Some(release) = target.history.release(&target.release_name(&id)) else {
+        let (origin, labels) = (repository.to_string(), registry::labels(target, &image));
+        let step = create_release(target, &id, Origin::Image(&origin), labels, findings);
+        return Ok(Break(Decision::Write(step)));
+    };
+    if target.is_blocked(release) {
+        return Err(unknown(&format!("its pods ran {id}, which is blocked")));
+    }
+    let pinned = target.config.containers.iter().map(|container| ContainerImage {
+        container: container.to_string(),
+        asked: image.clone(),
+        stored: None,
+        digest: Some(digest.to_owned()),
+    });
+    let step = update_release(release, |status| status.images = pinned.collect());
+    Ok(write(step).map_continue(|()| release))
+}
+
+const NO_DIGEST: &str = "its pods reported no digest";
+
+/// The digests of the followed containers in all pods that stay. Never empty.
+fn pod_digests<'a>(
+    target: &Target<'a>,
+    findings: &mut Findings,
+) -> Result<BTreeSet<&'a str>, Obstacle> {
+    if target.workload.rollout.wanted == 0 || target.is_cron_job() {
+        return group_digests(target);
+    }
+    findings.watch_pods();
+    let pods = match target.observed.pods.get() {
+        Ok(pods) => pods,
+        Err(_) if target.observed.limitations.pods_pending => return Err(Obstacle::Pending),
+        Err(why) => return Err(Obstacle::Unread(why.to_owned())),
+    };
+    let staying = pods.iter().filter(|pod| !pod.deleting && !pod.disrupted);
+    let containers = staying.flat_map(|pod| &pod.containers);
+    let started =
+        containers.filter(|one| one.pulled && target.config.containers.contains(&one.name));
+    let digests: Option<BTreeSet<_>> = started.map(|one| one.digest.as_deref()).collect();
+    digests.filter(|all| !all.is_empty()).ok_or_else(|| Obstacle::Unknown(NO_DIGEST.to_owned()))
+}
+
+/// A member without pods takes what the others have pinned, so that it needs no update to join them.
+fn group_digests<'a>(target: &Target<'a>) -> Result<BTreeSet<&'a str>, Obstacle> {
+    if let Some(peer) = target.peers.iter().find(|peer| peer.has_pods() && peer.active.is_none()) {
+        return Err(Obstacle::Unread(format!("{} of its group has no baseline", peer.name)));
+    }
+    let active = target.peers.iter().filter_map(|peer| peer.active);
+    let digests: BTreeSet<_> =
+        active.flat_map(images).filter_map(|image| image.digest.as_deref()).collect();
+    if digests.len() == 1 {
+        Ok(digests)
+    } else {
+        Err(Obstacle::Unknown("it had no pods".to_owned()))
+    }
+}
+
+/// An answer that says whether the registry has the image.
+fn ask<'a>(
+    target: &Target<'a>,
+    image: &str,
+    findings: &mut Findings,
+) -> Result<&'a ImageAnswer, Obstacle> {
+    let answer = registry::lookup(target, image, None, findings).ok_or(Obstacle::Pending)?;
+    registry::verdict(answer).map_err(Obstacle::Unread)
+}

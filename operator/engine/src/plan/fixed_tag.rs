@@ -1,0 +1,157 @@
+//! The rules that only the digests of a fixed tag need, because they have no order.
+
+use belay_api::{Release, annotations::AnnotationKey, gates::WaitReason, target::Note};
+use jiff::{SignedDuration, Timestamp};
+
+use super::{findings::Findings, group, registry, target::Target, withdrawn};
+use crate::{
+    annotations::Source,
+    history::{
+        activations, first_image, images, is_update, last_activation, name, open_activation,
+        remark, tag, version,
+    },
+    image::ImageRef,
+    migration::Outcome,
+    observed::{Fact, ImageAnswer},
+    selection::{Candidate, Pin, Selection, Versions},
+    time,
+};
+
+/// How long every poll must have named an earlier digest before Belay returns to it.
+const STEADY: SignedDuration = SignedDuration::from_mins(5);
+/// An unchanged answer wakes nobody, so the target looks for it this often.
+const NEXT_ANSWER: SignedDuration = SignedDuration::from_secs(15);
+/// Cleanup takes the oldest images first, so if this many are gone, all are.
+const WAYS_BACK: usize = 3;
+
+/// Why one digest cannot be that of every followed container.
+pub(super) fn unrelated_images(target: &Target<'_>) -> Option<String> {
+    let Source::FixedTag(repository, _) = &target.config.repo else { return None };
+    let first = target.asked_image()?;
+    let is_related =
+        |image: &ImageRef| image.repository().is_copy_of(repository) && image.tag() == first.tag();
+    let mut containers = target.config.containers.iter();
+    let other =
+        containers.find(|one| target.asked(one).parse().is_ok_and(|it| !is_related(&it)))?;
+    let key = |key| target.settings.prefix.key(key);
+    Some(format!(
+        "{other} runs {}, whose digests have nothing to do with those of {}; correct {} or {}",
+        target.live(other),
+        target.config.repo,
+        key(AnnotationKey::Repo),
+        key(AnnotationKey::Container),
+    ))
+}
+
+/// Why a digest that has run before must wait. Mirrors that disagree would else cause a rollout at each
+/// poll.
+pub(super) fn unsteady(
+    target: &Target<'_>,
+    candidate: &Candidate,
+    findings: &mut Findings,
+) -> Option<String> {
+    let pin = target.version(&candidate.tag)?.pin.as_ref()?;
+    last_activation(target.history.release(&target.release_name(&candidate.tag))?)?;
+    let due = time::plus(pin.since, STEADY);
+    if target.observed.source.read() >= due {
+        return None;
+    }
+    findings.waiting(WaitReason::MinAge, Some(due));
+    findings.wake(due.max(time::plus(target.now, NEXT_ANSWER)));
+    Some(
+        "the tag is back on a digest that ran before; in case mirrors disagree, Belay waits for five \
+         minutes of equal answers"
+            .to_owned(),
+    )
+}
+
+/// The digest that the tag has left while its migration had begun or another member had moved to it.
+/// The rest of that update comes before the one of `selection`.
+pub(super) fn begun(target: &Target<'_>, selection: &Selection) -> Option<Versions> {
+    let (named, _) = target.versions()?.pinned()?;
+    let since = open_activation(target.active?)?.start_time.0;
+    let release = moved_by_peer(target, since).or_else(|| migrated(target, since))?;
+    let image = images(release).first().filter(|_| tag(release) != named.tag)?;
+    let answer = target.observed.images.get(&image.asked).and_then(Fact::value);
+    if answer == Some(&ImageAnswer::Missing) {
+        return None;
+    }
+    // Once any member has turned to the new digest, all must, or they would wait for each other.
+    let has_turned = group::releases(target, &named.tag).next().is_some()
+        || target.refusal(name(release)).is_some();
+    let pin = Pin { digest: image.digest.clone()?, since };
+    (!has_turned || selection.choice.is_none())
+        .then(|| Some(Versions::of_fixed_tag(target.config.repo.fixed_tag()?, pin)))?
+}
+
+/// Whether another member has blocked what `selection` chose.
+pub(super) fn is_refused(target: &Target<'_>, selection: &Selection) -> bool {
+    let chosen = selection.chosen().map(|one| &one.tag);
+    group::blocks(target).any(|block| Some(&block.from.tag) == chosen)
+}
+
+fn moved_by_peer<'a>(target: &Target<'a>, since: Timestamp) -> Option<&'a Release> {
+    target.peers.iter().filter_map(|peer| peer.active).find_map(|theirs| {
+        let moved = open_activation(theirs).filter(|open| is_update(theirs, open))?.start_time.0;
+        let own = target.history.release(&target.release_name(tag(theirs)))?;
+        // Otherwise it is that member which is behind.
+        let is_ahead = moved >= since
+            && activations(own)
+                .iter()
+                .all(|one| one.end_time.as_ref().is_some_and(|end| end.0 < moved));
+        (is_ahead && version(own).is_digest()).then_some(own)
+    })
+}
+
+/// The Release of the last migration, unless that has failed or the target has moved since.
+fn migrated<'a>(target: &Target<'a>, since: Timestamp) -> Option<&'a Release> {
+    let runs = target.releases().flat_map(|own| {
+        group::releases(target, tag(own)).filter_map(move |one| Some((own, target.migration(one)?)))
+    });
+    let (release, last) = runs
+        .max_by_key(|(_, record)| (record.since, matches!(record.outcome, Outcome::Failed(_))))?;
+    let is_under_way = matches!(last.outcome, Outcome::Running | Outcome::Succeeded)
+        && last.since > since
+        && version(release).is_digest();
+    is_under_way.then_some(release)
+}
+
+/// Says what a rollback or a new pod would run into.
+pub(super) fn report(target: &Target<'_>, findings: &mut Findings) {
+    if target.config.repo.fixed_tag().is_none() {
+        return;
+    }
+    if target.is_unpinned() {
+        let message = format!(
+            "a new pod may pull any image of {}, until Belay writes a digest; that costs one rollout",
+            target.live_image()
+        );
+        findings.note(Note::NotPinned, message);
+    }
+    let Some(active) = target.active else { return };
+    let destinations = target.destinations(active);
+    if destinations.is_empty() {
+        let mut floating = target.releases().filter(|one| target.floats(one));
+        if let Some(why) = floating.find_map(remark) {
+            let message = format!(
+                "Belay does not know the digest that it found running, because {why}; a rollback \
+                 cannot go there"
+            );
+            findings.note(Note::NoWayBack, message);
+        }
+        return;
+    }
+    let Some(interval) = target.settings.windows.running_tag else { return };
+    let mut gone = Vec::new();
+    for release in destinations.into_iter().take(WAYS_BACK) {
+        let Some(image) = first_image(release) else { return };
+        match registry::head(target, image, Some(interval), findings).map(registry::verdict) {
+            Some(Ok(ImageAnswer::Missing)) => gone.push(tag(release)),
+            Some(Ok(_)) => return,
+            Some(Err(_)) | None => return withdrawn::keep(target, Note::NoWayBack, findings),
+        }
+    }
+    let message =
+        format!("the registry has deleted what a rollback would go to: {}", gone.join(", "));
+    findings.note(Note::NoWayBack, message);
+}

@@ -1,0 +1,248 @@
+//! The clocks of `min-age` for a registry.
+//!
+//! Whoever pushes an image chooses its date, so the age counts from when Belay first saw the tag with
+//! that digest. The ReleaseTarget's annotation `sightings` keeps those times. If it is lost, they start
+//! again.
+
+use std::{borrow::Cow, collections::BTreeMap};
+
+use belay_api::{
+    Duration, limits,
+    target::{Gate, Note},
+};
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::{Step, findings::Findings, group, registry, target::Target};
+use crate::{
+    history::{activations, images, tag},
+    observed::{Fact, ImageAnswer},
+    selection::{ELIGIBLE, ListedVersion, Selection, Versions},
+    text, time,
+};
+
+/// The most digests that are stored. A new tag then waits for a place, so it pushes no older one out.
+const MAX_DIGESTS: usize = 100;
+/// After this many digests in a row that the tag has left too soon, a note says so.
+const MAX_OUTRUN: u32 = 3;
+/// How often Belay asks again for a listed tag whose digest it has not got.
+const RETRY: Duration = Duration::from_secs(300);
+
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Sightings {
+    tags: Vec<Sighting>,
+    /// How many digests in a row a fixed tag has left before they were old enough.
+    outrun: u32,
+}
+
+#[derive(PartialEq, Serialize, Deserialize)]
+struct Sighting {
+    tag: String,
+    /// One for each image that the tag would deploy.
+    digests: Vec<String>,
+    since: Timestamp,
+}
+
+/// Why a tag has no sighting now.
+enum Unseen {
+    Pending,
+    Gone(String),
+    Unread(String),
+}
+
+fn is_used(target: &Target<'_>) -> bool {
+    target.config.repo.is_registry() && target.config.min_age.as_secs() > 0
+}
+
+fn stored(target: &Target<'_>) -> Sightings {
+    let record = target.observed.target.value().and_then(Option::as_ref);
+    let text = record.and_then(|record| record.sightings.as_deref()).filter(|_| is_used(target));
+    let mut stored: Sightings =
+        text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
+    stored.tags.truncate(MAX_DIGESTS);
+    stored
+}
+
+impl Sightings {
+    /// The stored ones, without those whose tag is gone, and restarted where it has moved.
+    pub(super) fn of(target: &Target<'_>) -> Self {
+        let Self { mut tags, mut outrun } = stored(target);
+        tags.retain_mut(|old| {
+            let is_old_enough = target.now >= time::after(old.since, target.config.min_age);
+            if is_old_enough {
+                outrun = 0;
+            }
+            match sight(target, &old.tag) {
+                Ok(new) if new.digests != old.digests => {
+                    *old = Sighting { since: new.since.max(old.since), ..new };
+                }
+                Err(Unseen::Gone(_)) => {
+                    let is_outrun = !is_old_enough && target.config.repo.fixed_tag().is_some();
+                    outrun = outrun.saturating_add(is_outrun.into());
+                    return false;
+                }
+                Ok(_) | Err(Unseen::Pending | Unseen::Unread(_)) => {}
+            }
+            true
+        });
+        Self { tags, outrun }
+    }
+
+    /// Adds the waiting tags that so many higher ones have followed that the shortlist has lost them.
+    pub(super) fn complete<'v>(
+        &self,
+        target: &Target<'_>,
+        listed: &'v Versions,
+    ) -> Cow<'v, Versions> {
+        let mut all = Cow::Borrowed(listed);
+        let mut unlisted = self.tags.iter().filter(|one| listed.get(&one.tag).is_none()).peekable();
+        if unlisted.peek().is_none() {
+            return all;
+        }
+        let ranks: Vec<_> = listed.items.iter().map(|one| target.rank_of_tag(&one.tag)).collect();
+        for Sighting { tag, .. } in unlisted {
+            let rank = target.rank_of_tag(tag);
+            if ranks.iter().filter(|other| !other.is_below(&rank)).count() >= ELIGIBLE {
+                let version = ListedVersion { tag: tag.clone(), ..ListedVersion::default() };
+                all.to_mut().items.push(version);
+            }
+        }
+        all
+    }
+
+    /// Since when each tag counts as seen.
+    pub(super) fn times(&self, target: &Target<'_>) -> BTreeMap<String, Timestamp> {
+        let seen = self.tags.iter().map(|one| (one.tag.clone(), one.since));
+        seen.chain(proven(target).map(|tag| (tag.to_owned(), Timestamp::MIN))).collect()
+    }
+
+    /// Keeps those that still wait, adds new ones, and stores the result.
+    pub(super) fn record(
+        mut self,
+        target: &Target<'_>,
+        selection: &mut Selection,
+        findings: &mut Findings,
+    ) {
+        if !is_used(target) {
+            return;
+        }
+        let mut waiting = selection.updates.clone();
+        let proven: Vec<_> = proven(target).collect();
+        waiting.retain(|tag| !proven.contains(&tag.as_str()));
+        self.tags.retain(|one| waiting.contains(&one.tag));
+        let mut room =
+            MAX_DIGESTS.saturating_sub(self.tags.iter().map(|one| one.digests.len()).sum());
+        let (mut new, mut is_complete) = (Vec::new(), true);
+        for tag in &waiting {
+            let (images, is_new) =
+                (images_of(target, tag), self.tags.iter().all(|one| one.tag != *tag));
+            if is_new && room < images.len() {
+                let message = "its age counts once fewer tags wait before it".to_owned();
+                explain(selection, tag, Gate::Age, message);
+                continue;
+            }
+            ask(target, &images, findings);
+            if !is_new {
+                continue;
+            }
+            room -= images.len();
+            match sight(target, tag) {
+                Ok(sighting) => new.push(sighting),
+                Err(Unseen::Pending) => is_complete = false,
+                Err(Unseen::Gone(why)) => explain(selection, tag, Gate::WaitingForImage, why),
+                Err(Unseen::Unread(why)) => explain(selection, tag, Gate::RegistryUnavailable, why),
+            }
+        }
+        // Tags that appear together cost one write.
+        if is_complete {
+            self.tags.extend(new);
+        }
+        if let Some(record) = target.observed.target.value().and_then(Option::as_ref)
+            && self != stored(target)
+            && let Ok(value) = serde_json::to_string(&self)
+        {
+            findings.write_when_idle(Step::RecordSightings { uid: record.uid.clone(), value });
+        }
+    }
+}
+
+/// The versions that need no wait: their digest has run here, or runs in the group.
+fn proven<'t>(target: &'t Target<'_>) -> impl Iterator<Item = &'t str> {
+    let ran = target.releases().filter(|release| {
+        !activations(release).is_empty() && images(release).iter().all(|one| one.digest.is_some())
+    });
+    let in_group =
+        group::running_versions(target).filter(|_| target.config.repo.fixed_tag().is_some());
+    ran.map(tag).chain(in_group).filter(|_| is_used(target))
+}
+
+/// The images whose digests must be asked for. The poll gives that of a fixed tag.
+fn images_of(target: &Target<'_>, tag: &str) -> Vec<String> {
+    let images = target.config.repo.fixed_tag().is_none().then(|| target.next_images(tag, tag));
+    images.and_then(Result::ok).into_iter().flatten().map(|one| one.image).collect()
+}
+
+fn ask(target: &Target<'_>, images: &[String], findings: &mut Findings) {
+    let hourly = target.settings.windows.running_tag;
+    for image in images {
+        let answer = target.observed.heads.get(image).and_then(Fact::value);
+        let is_present = matches!(answer, Some(ImageAnswer::Present { .. }));
+        let interval = if is_present { hourly } else { Some(RETRY) };
+        registry::head(target, image, interval, findings);
+    }
+}
+
+/// What a tag names, by the registry's answers so far.
+fn sight(target: &Target<'_>, tag: &str) -> Result<Sighting, Unseen> {
+    let mut sighting = Sighting { tag: tag.to_owned(), digests: Vec::new(), since: Timestamp::MIN };
+    if target.config.repo.fixed_tag().is_some() {
+        let pin = target.version(tag).and_then(|version| version.pin.as_ref());
+        let pin = pin.ok_or_else(|| Unseen::Gone(String::new()))?;
+        return Ok(Sighting { digests: vec![pin.digest.clone()], since: pin.since, ..sighting });
+    }
+    for image in target.next_images(tag, tag).map_err(|(_, why)| Unseen::Unread(why))? {
+        let answer = answer(target, &image.image).ok_or(Unseen::Pending)?;
+        let ImageAnswer::Present { digest: Some(digest), .. } =
+            registry::verdict(answer).map_err(Unseen::Unread)?
+        else {
+            return Err(Unseen::Gone(format!("the registry does not have {}", image.image)));
+        };
+        sighting.digests.push(digest.clone());
+        sighting.since = sighting.since.max(answer.read());
+    }
+    Ok(sighting)
+}
+
+/// The newest answer, unless the image check has one that an update would still use. So the digest that
+/// is deployed is always the one that has aged.
+fn answer<'a>(target: &Target<'a>, image: &str) -> Option<&'a Fact<ImageAnswer>> {
+    let checked = target.observed.images.get(image);
+    let is_in_use = |answer: &&Fact<ImageAnswer>| {
+        matches!(answer.value(), Some(ImageAnswer::Present { .. }))
+            && target.now < time::after(answer.read(), target.settings.windows.image_answer)
+    };
+    let newest =
+        || target.observed.heads.get(image).into_iter().chain(checked).max_by_key(|it| it.read());
+    checked.filter(is_in_use).or_else(newest)
+}
+
+/// Says why a candidate's clock has not started.
+fn explain(selection: &mut Selection, tag: &str, gate: Gate, message: String) {
+    let mut candidates = selection.candidates.iter_mut();
+    if let Some(one) = candidates.find(|one| one.tag == tag && one.gate == Some(Gate::Age)) {
+        (one.gate, one.message) = (Some(gate), text::clipped(message, limits::ITEM_MESSAGE));
+    }
+}
+
+pub(super) fn report(target: &Target<'_>, findings: &mut Findings) {
+    let Sightings { tags, outrun } = stored(target);
+    if outrun >= MAX_OUTRUN && !tags.is_empty() {
+        let message = format!(
+            "the tag has left {MAX_OUTRUN} or more digests in a row within {}; nothing will deploy \
+             until it rests for that long",
+            target.config.min_age
+        );
+        findings.note(Note::NeverOldEnough, message);
+    }
+}
