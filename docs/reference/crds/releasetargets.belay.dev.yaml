@@ -143,6 +143,8 @@ spec:
                       - Blocked
                       - Age
                       - Hold
+                      - Approval
+                      - Window
                       - Outranked
                       - InFlight
                       - FailedElsewhere

@@ -7,9 +7,9 @@ pub use crate::deprecated::TargetState;
 use crate::{
     limits,
     reasons::{
-        ActiveReason, AnnotationsValidReason, AutomatedReason, AvailableReason, BlockedReason,
-        ContainersStartedReason, HealthyReason, InProgressReason, ReleaseReadyReason,
-        RollbackBlockedReason, RollbackRequiredReason, SucceededReason,
+        ActiveReason, AnnotationsValidReason, ApprovalRequestedReason, AutomatedReason,
+        AvailableReason, BlockedReason, ContainersStartedReason, HealthyReason, InProgressReason,
+        ReleaseReadyReason, RollbackBlockedReason, RollbackRequiredReason, SucceededReason,
     },
     values::{NamedValue, UnknownValue, named_values, parse},
 };
@@ -61,6 +61,8 @@ pub const ANALYSIS_PASSED: &str = "AnalysisPassed";
 pub const CONTAINERS_STARTED: &str = "ContainersStarted";
 /// The Release condition that tracks the workload's availability after the bake.
 pub const AVAILABLE: &str = "Available";
+/// The Release condition that is present from the request for its approval until the update goes on.
+pub const APPROVAL_REQUESTED: &str = "ApprovalRequested";
 
 named_values! {
     "condition of a Rollback";
@@ -281,6 +283,7 @@ macro_rules! reasons_of {
 
 reasons_of!(CONTAINERS_STARTED, ContainersStartedReason);
 reasons_of!(AVAILABLE, AvailableReason);
+reasons_of!(APPROVAL_REQUESTED, ApprovalRequestedReason);
 
 /// Implements [`State`] for notes, whose type and reason are the same word.
 macro_rules! note_state {

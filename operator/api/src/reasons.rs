@@ -221,6 +221,16 @@ named_values! {
     }
 }
 
+named_values! {
+    "reason of ApprovalRequested";
+    /// Reasons of a Release's [`ApprovalRequested`](crate::conditions::APPROVAL_REQUESTED).
+    #[non_exhaustive]
+    pub enum ApprovalRequestedReason {
+        /// True: its images exist, and Belay has asked for an approval.
+        Approval = "Approval" => [STATUS],
+    }
+}
+
 // === Rollback ===
 
 named_values! {

@@ -10,7 +10,8 @@ use crate::{
     },
     gates::{ForgeBudget, Verdict, WaitReason},
     reasons::{
-        AnalysisStartedReason, AvailableReason, ContainersStartedReason, PolicyProblem, Rejection,
+        AnalysisStartedReason, ApprovalRequestedReason, AvailableReason, ContainersStartedReason,
+        PolicyProblem, Rejection,
     },
     target::{EventReason, Gate, Note, TargetState},
     values::NamedValue,
@@ -29,6 +30,7 @@ pub fn conditions_page() -> String {
     object::<ReleaseCondition, ReleaseState>(&mut page, "Release", "rel");
     values::<ContainersStartedReason>(&mut page, "`ContainersStarted`");
     values::<AvailableReason>(&mut page, "`Available`");
+    values::<ApprovalRequestedReason>(&mut page, "`ApprovalRequested`");
     values::<AnalysisStartedReason>(&mut page, "`AnalysisStarted`");
     page.push_str(
         "\n`AnalysisPassed` sums up all runs, with the `Analysis…` reasons of `Healthy`.\n",

@@ -338,7 +338,7 @@ mod tests {
     #[test]
     fn every_value_of_every_set_survives_its_spelling() {
         each! {
-            annotations::{AnnotationKey, PauseMode, OnFailure, Mode, ImageCheck}
+            annotations::{AnnotationKey, Approval, PauseMode, OnFailure, Mode, ImageCheck}
             conditions::{
                 ConditionStatus, ReleaseCondition, RollbackCondition, PolicyCondition,
                 TargetCondition,

@@ -253,13 +253,14 @@ async fn follow(
             ..WriterSettings::default()
         },
     );
-    let images = Images {
+    let images = Arc::new(Images {
         client: client.clone(),
         registry,
         config: options.registry,
         locks: Mutex::default(),
         allow: options.allow.clone(),
-    };
+    });
+    let tags = Arc::new(TagLists::new(images.clone(), clock.clone(), queue.clone(), poll.interval));
     let background = Arc::default();
     let notifier = options.notify.map(|settings| {
         let metrics = options.metrics.clone();
@@ -280,7 +281,7 @@ async fn follow(
         slots: Slots::default(),
         backups: Turns::default(),
         poller: poller.clone(),
-        tags: TagLists::new(poll.interval),
+        tags,
         images,
         writer,
         metrics: options.metrics,

@@ -7,7 +7,10 @@ use std::{
     time::Duration,
 };
 
-use belay_adapters::registry::{Credentials, Image, RegistryError, Tried};
+use belay_adapters::{
+    cluster::ServerClock,
+    registry::{Credentials, Image, RegistryError, Tried},
+};
 use belay_connect::error_chain;
 use belay_engine::{
     Timestamp,
@@ -21,9 +24,9 @@ use tokio::{
 };
 
 use crate::{
-    images::{PullIdentity, refused_host},
+    images::{Images, PullIdentity, refused_host},
     key::{Key, TargetId},
-    operator::Operator,
+    queue::Queue,
 };
 
 /// Lists in progress per registry. A registry that hangs delays no other.
@@ -44,6 +47,9 @@ pub(crate) struct TagRequest {
 }
 
 pub(crate) struct TagLists {
+    images: Arc<Images>,
+    clock: ServerClock,
+    queue: Queue,
     interval: Duration,
     state: Mutex<State>,
 }
@@ -76,8 +82,13 @@ struct Subscription {
 }
 
 impl TagLists {
-    pub(crate) fn new(interval: Duration) -> Self {
-        Self { interval, state: Mutex::default() }
+    pub(crate) fn new(
+        images: Arc<Images>,
+        clock: ServerClock,
+        queue: Queue,
+        interval: Duration,
+    ) -> Self {
+        Self { images, clock, queue, interval, state: Mutex::default() }
     }
 
     /// `None` until the first list has ended.
@@ -215,12 +226,15 @@ impl State {
     }
 }
 
-impl Operator {
-    /// Replaces what a target follows. It is reconciled whenever the answer changes.
-    pub(crate) fn follow_tags(self: &Arc<Self>, target: &TargetId, request: Option<TagRequest>) {
-        if let Some(repository) = self.tags.subscribe(target, request) {
-            self.spawn(self.clone().poll_tags(repository));
-        }
+impl TagLists {
+    /// Replaces what a target follows. It is queued whenever the answer changes. Returns the task of a
+    /// repository that nobody followed, which the caller must run.
+    pub(crate) fn follow(
+        self: &Arc<Self>,
+        target: &TargetId,
+        request: Option<TagRequest>,
+    ) -> Option<impl Future<Output = ()> + use<>> {
+        Some(self.clone().poll_tags(self.subscribe(target, request)?))
     }
 
     #[expect(
@@ -232,9 +246,9 @@ impl Operator {
         loop {
             sleep(DEBOUNCE).await;
             let is_poll = Instant::now() >= next_poll;
-            let Some((requests, wake)) = self.tags.due(&repository, is_poll) else { return };
+            let Some((requests, wake)) = self.due(&repository, is_poll) else { return };
             if !requests.is_empty() {
-                let slots = self.tags.slots(repository.host());
+                let slots = self.slots(repository.host());
                 let started = self.clock.now();
                 let mut list = std::pin::pin!(async {
                     let _slot = slots.acquire().await;
@@ -247,9 +261,9 @@ impl Operator {
                 }
             }
             if is_poll {
-                next_poll = Instant::now() + self.tags.interval;
+                next_poll = Instant::now() + self.interval;
             }
-            let next = self.tags.hint_due(&repository).map_or(next_poll, |due| due.min(next_poll));
+            let next = self.hint_due(&repository).map_or(next_poll, |due| due.min(next_poll));
             let _ = timeout_at(next, wake.notified()).await;
         }
     }
@@ -257,7 +271,7 @@ impl Operator {
     /// Withdraws the lists from before `started`.
     fn report_overdue(&self, requests: &[TagRequest], started: Timestamp) {
         let is_outdated = |request: &&TagRequest| {
-            let answer = self.tags.answer(request).filter(|answer| answer.read() <= started);
+            let answer = self.answer(request).filter(|answer| answer.read() <= started);
             answer.is_some_and(|it| matches!(it.value(), Some(SourceAnswer::Found { .. })))
         };
         let outdated: Vec<_> = requests.iter().filter(is_outdated).cloned().collect();
@@ -335,7 +349,7 @@ impl Operator {
         };
         let now = self.clock.now();
         for request in requests {
-            let since = self.tags.answer(request).and_then(|before| match before.value()? {
+            let since = self.answer(request).and_then(|before| match before.value()? {
                 SourceAnswer::Found { releases, .. } => {
                     releases.pinned().filter(|(_, pin)| pin.digest == digest).map(|it| it.1.since)
                 }
@@ -363,7 +377,7 @@ impl Operator {
                     Fact::Unknown { why, read }
                 }
             };
-            for target in self.tags.store(request, fact) {
+            for target in self.store(request, fact) {
                 self.queue.enqueue(&Key::Target(target));
             }
         }

@@ -22,6 +22,7 @@ pub mod placement;
 pub mod plan;
 pub mod post_render;
 pub mod reverted;
+pub mod review;
 pub mod selection;
 pub mod settings;
 pub mod stored;

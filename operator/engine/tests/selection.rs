@@ -101,6 +101,7 @@ impl<'a> Case<'a> {
                 allowed: self.allowed,
                 missing: &self.missing,
                 flaws: &BTreeMap::new(),
+                consents: &BTreeMap::new(),
                 seen: &BTreeMap::new(),
                 now: at(NOW),
             },

@@ -88,6 +88,8 @@ async fn dispatch(verb: &Verb, session: &mut Session<'_>) -> Result<Exit, Error>
         Verb::History(args) => verbs::history::run(args, session).await,
         Verb::Rollback(args) => Box::pin(verbs::rollback::run(args, session)).await,
         Verb::Hold(args) => verbs::hold::run(args, session).await,
+        Verb::Approve(args) => Box::pin(verbs::approve::run(args, session)).await,
+        Verb::Reject(args) => Box::pin(verbs::reject::run(args, session)).await,
         Verb::Resume(args) => Box::pin(verbs::resume::run(args, session)).await,
         Verb::Adopt(args) => Box::pin(verbs::adopt::run(args, session)).await,
         Verb::Leave(args) => Box::pin(verbs::leave::run(args, session)).await,

@@ -147,6 +147,8 @@ spec:
                       - Blocked
                       - Age
                       - Hold
+                      - Approval
+                      - Window
                       - Outranked
                       - InFlight
                       - FailedElsewhere

@@ -71,7 +71,7 @@ table! {
         MinAge = "min-age", Workload(Value("0s")),
         /// `true`: write `tag@sha256:…`. `false`: write the tag alone.
         Digest = "digest",
-            Workload(Derived("`true` if the running image has a digest, and with a fixed tag or a registry's `min-age`")),
+            Workload(Derived("`true` with `approval`, or if the running image has a digest, and with a fixed tag or a registry's `min-age`")),
         /// `required`: check that the image exists first. `skip`: don't, if only nodes can pull; needs
         /// `allowImageCheckSkip`.
         ImageCheck = "image-check", Workload(Value("required")),
@@ -89,6 +89,11 @@ table! {
         Mode = "mode", Workload(Value("apply")),
         /// `true` or a tag: stop updates. Rollbacks still work.
         Hold = "hold", Workload(Absent),
+        /// Which updates wait for `kubectl release approve`: `major` ones, `minor` and major ones, or
+        /// `all`.
+        Approval = "approval", Workload(Absent),
+        /// When updates may start: `Mon-Thu 02:00-05:00 Europe/Berlin`. Separate several with `;`.
+        Window = "window", Workload(Absent),
         /// The tag of a blocked Release that may be tried once more.
         Allow = "allow", Workload(Absent),
         /// Field managers whose images Belay may overwrite, by exact name.
@@ -113,6 +118,11 @@ table! {
         DeploymentEndTime = "deployment-end-time", Place::Release,
         /// The name of the Release that was active before.
         PreviousRelease = "previous-release", Place::Release,
+        /// Who approved which images for the next activation. `kubectl release approve` writes it.
+        Approved = "approved", Place::Release,
+        /// The target's versions that a person has rejected, one on each line. `kubectl release reject`
+        /// writes it.
+        Rejected = "rejected", Place::Release,
         /// A label selector of analysis templates for this Release.
         AnalysisSelector = "analysis-selector", Place::Release,
         /// `true`: cluster-wide analysis templates labelled `global=true` do not apply.

@@ -140,6 +140,19 @@ named_values! {
 }
 
 named_values! {
+    "approval";
+    /// The smallest update that needs an approval.
+    pub enum Approval {
+        /// Every update.
+        All = "all",
+        /// Minor and major versions.
+        Minor = "minor",
+        /// Major versions.
+        Major = "major",
+    }
+}
+
+named_values! {
     "image check";
     /// Whether Belay checks the registry before it applies an image.
     pub enum ImageCheck [default Required] {

@@ -1,12 +1,15 @@
 //! The table of gates.
 
 use self::{
-    Attention::{Ignored, Needed, Quiet, Shown},
+    Attention::{Ignored, Mentioned, Needed, Quiet, Requested, Shown},
     Group::{GoesOn, Waits},
 };
 use super::UpdateStep::{self, Image, Policy, Release};
 use crate::{
-    commands::{ALLOW, DESCRIBE_JOB, JOB_LOGS, RESUME, ROLLBACK_TO_TAG, STATUS, WATCH},
+    commands::{
+        ALLOW, APPROVE, APPROVE_NOW, DESCRIBE_JOB, JOB_LOGS, REJECT, RESUME, ROLLBACK_TO_TAG,
+        STATUS, WATCH,
+    },
     values::table,
 };
 
@@ -20,6 +23,10 @@ pub enum Attention {
     Quiet,
     /// It names the wait, which is no problem.
     Shown,
+    /// Like `Shown`, but the next lower candidate counts too.
+    Mentioned,
+    /// It names the wait, which only a person can end. The next lower candidate counts too.
+    Requested,
     /// It warns, because the candidate may never deploy unless somebody acts.
     Needed,
 }
@@ -53,13 +60,18 @@ table! {
         /// `tag-template` does not produce a valid image tag for it, or is needed and not set.
         InvalidTag = "InvalidTag", (Some(Policy), Ignored, Waits)
             => ["correct the `tag-template` annotation"],
-        /// The release is blocked, because it or a higher version failed or was rolled back.
+        /// The release is blocked, because a person rejected it, or because it or a higher version
+        /// failed or was rolled back.
         Blocked = "Blocked", (Some(Release), Needed, Waits) => [ALLOW, "publish a newer release"],
         /// The release is younger than `min-age`, or a fixed tag has only just returned to its digest.
-        Age = "Age", (Some(Release), Ignored, Waits),
+        Age = "Age", (Some(Release), Mentioned, Waits),
         /// The target is on hold.
         Hold = "Hold", (Some(Release), Quiet, Waits) => [RESUME],
-        /// A better candidate passes every gate.
+        /// The update waits until a person approves it.
+        Approval = "Approval", (Some(Release), Requested, Waits) => [APPROVE, REJECT],
+        /// The update waits for the next `window`.
+        Window = "Window", (Some(Release), Shown, Waits) => [APPROVE_NOW],
+        /// A better candidate passes every gate, or waits before it.
         Outranked = "Outranked", (None, Quiet, Waits),
         /// A rollout or a Rollback must finish first.
         InFlight = "InFlight", (Some(Release), Quiet, Waits) => [WATCH],

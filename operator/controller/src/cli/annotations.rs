@@ -23,8 +23,9 @@ impl AnnotationFlags {
 
 /// `repo` is the command's positional argument, and the others need a cluster.
 fn options() -> impl Iterator<Item = AnnotationKey> {
-    use AnnotationKey::{Before, FailFast, Group, Repo};
-    AnnotationKey::of_workloads().filter(|one| ![Repo, FailFast, Group, Before].contains(one))
+    use AnnotationKey::{Approval, Before, FailFast, Group, Repo, Window};
+    AnnotationKey::of_workloads()
+        .filter(|one| ![Repo, Approval, Window, FailFast, Group, Before].contains(one))
 }
 
 fn option(annotation: AnnotationKey) -> Arg {

@@ -85,6 +85,7 @@ fn judge(
         allowed: None,
         missing: &BTreeMap::new(),
         flaws: &BTreeMap::new(),
+        consents: &BTreeMap::new(),
         seen: &BTreeMap::new(),
         now,
     };

@@ -74,7 +74,9 @@ impl Operator {
             SourceRequest::Tags(request) => (None, Some((**request).clone())),
             SourceRequest::NotAllowed | SourceRequest::None => (None, None),
         };
-        self.follow_tags(target, tags);
+        if let Some(poll) = self.tags.follow(target, tags) {
+            self.spawn(poll);
+        }
         let is_new = self.memory.of(key, |state| {
             let is_new = state.followed != followed;
             state.followed.clone_from(&followed);

@@ -10,10 +10,11 @@ mod problem;
 mod read;
 mod repo;
 mod source;
+mod window;
 
 use belay_api::{
     Duration, TargetName,
-    annotations::{ImageCheck, Mode, OnFailure, PauseMode},
+    annotations::{Approval, ImageCheck, Mode, OnFailure, PauseMode},
 };
 
 pub use self::{
@@ -24,6 +25,7 @@ pub use self::{
     read::{ParsedAnnotations, Subject, Support, read, target_name},
     repo::{InvalidRepo, RepoSlug},
     source::{InvalidSource, Source},
+    window::Windows,
 };
 use crate::{
     image::Repository,
@@ -67,6 +69,10 @@ pub struct TargetSettings {
     pub on_failure: OnFailure,
     pub mode: Mode,
     pub hold: Option<Hold>,
+    pub approval: Option<Approval>,
+    pub window: Option<Windows>,
+    /// Problems with annotations that only delay updates. They stop those, but no way back.
+    pub unread_gates: Vec<Problem>,
     /// The tag of a blocked Release that may be tried once more.
     pub allow: Option<String>,
     /// The field managers whose images Belay may overwrite.
@@ -79,6 +85,11 @@ pub struct TargetSettings {
 }
 
 impl TargetSettings {
+    /// Whether an update may be stored as a Release long before it starts.
+    pub fn has_waiting_releases(&self) -> bool {
+        self.approval.is_some() || self.window.is_some()
+    }
+
     /// Whether releases must be listed, because GitHub's latest release is not enough.
     pub fn lists_all(&self) -> bool {
         self.range.is_some() || self.lists_releases

@@ -19,6 +19,19 @@ pub fn nearest(name: &str) -> Option<AnnotationKey> {
         .map(|(_, known)| known)
 }
 
+/// Returns the annotation that delays updates which `name` resembles, by its spelling or by a word.
+pub(super) fn nearest_gate(name: &str) -> Option<AnnotationKey> {
+    use AnnotationKey::{Approval, MinAge, Window};
+    let lower = name.to_lowercase();
+    let by_word = [
+        (Approval, lower.contains("approv")),
+        (Window, lower.contains("window")),
+        (MinAge, lower.starts_with("min") && lower.ends_with("age")),
+    ];
+    let near = nearest(name);
+    by_word.into_iter().find(|(key, has_word)| *has_word || near == Some(*key)).map(|(key, _)| key)
+}
+
 /// The edit distance, counting a swap of neighbours as one edit. Ignores case, `-`, `_` and `.`.
 fn distance(one: &str, other: &str) -> usize {
     let letters = |text: &str| {

@@ -4,15 +4,16 @@ use std::{collections::BTreeMap, fmt, str::FromStr};
 
 use belay_api::{
     AnnotationPrefix, Duration, NamedValue as _, TargetName,
-    annotations::{AnnotationKey, DefaultValue, ImageCheck},
+    annotations::{AnnotationKey, Approval, DefaultValue, ImageCheck},
     limits,
     names::is_dns1123_subdomain,
 };
 
 use super::{
-    Hold, LiveContainer, Problem, Source, TargetSettings,
+    Hold, LiveContainer, Problem, Source, TargetSettings, Windows,
     containers::{self, Followed},
     managers,
+    nearest::nearest_gate,
 };
 use crate::{
     image::Repository,
@@ -71,7 +72,6 @@ pub fn read(
         return ParsedAnnotations::NotFollowed;
     }
     let settings = reader.settings(subject, support);
-    reader.refuse_misspelt_gates();
     match settings {
         Some(settings) if reader.problems.is_empty() => {
             ParsedAnnotations::Followed { settings: Box::new(settings), unknown: reader.unknown() }
@@ -224,7 +224,9 @@ impl<'a> Reader<'a> {
             let problem = "a fixed tag, and min-age for a registry, need the registry's digests";
             self.refuse(Key::ImageCheck, problem);
         }
-        let digest = digest.or(needs_digest.then_some(true));
+        let (approval, window, unread_gates) = self.gates(fixed_tag.is_some());
+        let pins_approved = approval.is_some() && image_check == ImageCheck::Required;
+        let digest = digest.or((needs_digest || pins_approved).then_some(true));
         let version = |text: String| {
             let digest = text.rsplit('@').next().unwrap_or_default();
             let pinned = fixed_tag.and_then(|tag| VersionId::pinned(tag, digest));
@@ -283,6 +285,9 @@ impl<'a> Reader<'a> {
             on_failure,
             mode,
             hold,
+            approval,
+            window,
+            unread_gates,
             allow,
             take_over,
             adopt,
@@ -386,23 +391,30 @@ impl<'a> Reader<'a> {
         deadline.or(own.filter(|own| *own > 0).map(Duration::from_secs)).unwrap_or(DEFAULT_DEADLINE)
     }
 
-    /// Any other typo is only a note, but one of these would deploy what was meant to wait.
-    fn refuse_misspelt_gates(&mut self) {
-        const GATES: [AnnotationKey; 1] = [AnnotationKey::MinAge];
-        for name in self.unknown() {
-            if let Some(meant) = super::nearest(&name).filter(|key| GATES.contains(key)) {
-                let problem = format!("it is unknown; is {} meant?", self.prefix.key(meant));
-                self.problems.push(Problem::new(format!("{}/{name}", self.prefix), None, problem));
-            }
+    /// Returns their problems apart from the others.
+    fn gates(&mut self, is_fixed_tag: bool) -> (Option<Approval>, Option<Windows>, Vec<Problem>) {
+        let others = self.problems.len();
+        let approval = self.word(AnnotationKey::Approval);
+        if is_fixed_tag && approval.is_some_and(|approval| approval != Approval::All) {
+            self.refuse(AnnotationKey::Approval, "digests are neither minor nor major; use all");
         }
+        let window = self.parsed::<Windows>(AnnotationKey::Window, |error| error.to_string());
+        // Any other typo is only a note, but one of these would deploy what was meant to wait.
+        let unknown = self.ours.iter().filter(|(name, _)| !is_known(name));
+        let misspelt = unknown.filter_map(|(name, _)| {
+            let problem =
+                format!("it is unknown; is {} meant?", self.prefix.key(nearest_gate(name)?));
+            Some(Problem::new(
+                format!("{}/{}", self.prefix, limits::clip(name, 100)),
+                None,
+                problem,
+            ))
+        });
+        self.problems.extend(misspelt.take(3));
+        (approval, window, self.problems.split_off(others))
     }
 
     fn unknown(&self) -> Vec<String> {
-        let is_known = |name: &str| {
-            AnnotationKey::of_workloads()
-                .chain([AnnotationKey::Release])
-                .any(|key| key.as_str() == name)
-        };
         self.ours
             .iter()
             .map(|(name, _)| *name)
@@ -411,6 +423,10 @@ impl<'a> Reader<'a> {
             .map(|name| limits::clip(name, 100))
             .collect()
     }
+}
+
+fn is_known(name: &str) -> bool {
+    AnnotationKey::of_workloads().chain([AnnotationKey::Release]).any(|key| key.as_str() == name)
 }
 
 fn duration_problem() -> String {

@@ -15,14 +15,14 @@ use belay_api::{Release, Signature, annotations::AnnotationKey, names::is_dns112
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::record::{has_succeeded, newer_schema};
+pub(crate) use self::record::newer_schema;
 pub use self::{
     facts::{
         EarlierPod, Found, JOB_LABEL, Job, JobState, MigrationFacts, PodState, Query, RefusedJob,
         Template,
     },
     images::Tags,
-    record::{Outcome, Record},
+    record::{Outcome, Record, has_succeeded},
 };
 use crate::{
     annotations::{LiveContainer, TargetSettings},

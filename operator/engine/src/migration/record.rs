@@ -61,7 +61,7 @@ impl Record {
 }
 
 /// Whether the migration of this Release has succeeded.
-pub(crate) fn has_succeeded(release: &Release, prefix: &AnnotationPrefix) -> bool {
+pub fn has_succeeded(release: &Release, prefix: &AnnotationPrefix) -> bool {
     matches!(Record::of(release, prefix), Some(Ok(Record { outcome: Outcome::Succeeded, .. })))
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_api::limits;
+use belay_api::{NamedValue as _, limits, target::Gate};
 use serde::Serialize;
 
 use super::{Event, Kind, urgency};
@@ -84,6 +84,7 @@ fn summary(kind: Kind) -> &'static str {
         Kind::RollbackFailed => "could not be rolled back",
         Kind::Stalled => "stalled",
         Kind::Unavailable => "unavailable",
+        Kind::Offered => "can be updated",
         Kind::Resumed => "no longer stalled",
         Kind::Available => "available again",
         Kind::Succeeded => "updated",
@@ -111,6 +112,10 @@ fn line(event: &Event) -> String {
         Kind::Stalled if to.is_none() || from == to => format!("is stalled{}", part(" at", from)),
         Kind::Stalled => format!("is stalled on the way{way}"),
         Kind::Unavailable => format!("is unavailable{}", part(" at", to)),
+        Kind::Offered if event.reason == Gate::Approval.as_str() => {
+            format!("needs an approval to update{way}")
+        }
+        Kind::Offered => format!("can be updated{way}"),
         Kind::Resumed => format!("is no longer stalled{}", part(" at", from)),
         Kind::Available => format!("is available again{}", part(" at", to)),
         Kind::Succeeded => format!("was updated{way}"),

@@ -55,6 +55,8 @@ pub enum Kind {
     Stalled,
     #[serde(rename = "target.unavailable")]
     Unavailable,
+    #[serde(rename = "release.available")]
+    Offered,
     #[serde(rename = "target.resumed")]
     Resumed,
     #[serde(rename = "target.available")]
@@ -104,7 +106,7 @@ fn urgency(events: &[Event]) -> Vec<bool> {
 
 impl Event {
     fn is_good_news(&self) -> bool {
-        matches!(self.kind, Kind::Succeeded | Kind::Resumed | Kind::Available)
+        matches!(self.kind, Kind::Succeeded | Kind::Offered | Kind::Resumed | Kind::Available)
     }
 
     #[cfg(test)]

@@ -5,7 +5,7 @@
 use belay_api::{
     AnnotationPrefix, AutomatedRollbackPolicy, NamedValue, Release, Rollback,
     annotations::AnnotationKey,
-    conditions::{AVAILABLE, find},
+    conditions::{APPROVAL_REQUESTED, AVAILABLE, find},
     limits,
     reasons::{
         ActiveReason, BlockedReason, HealthyReason, RollbackRequiredReason, SucceededReason,
@@ -24,6 +24,7 @@ use crate::{
         label, last_activation, name, open_activation, tag, to_release,
     },
     migration::{has_succeeded, newer_schema},
+    review::pinned_images,
     text,
     version::{Rank, TagPattern},
 };
@@ -75,6 +76,14 @@ impl Subject<'_> {
         if let Some(blocked) = turned("Blocked", "True").or(failed_again) {
             let cause = self.cause_of_block(after, blocked);
             events.push(Event { cause, ..event(Kind::Blocked, blocked) });
+        }
+        // Other images need an approval of their own.
+        let is_new = condition(before, APPROVAL_REQUESTED).is_none()
+            || pinned_images(before) != pinned_images(after);
+        if let Some(request) = condition(after, APPROVAL_REQUESTED).filter(|_| is_new) {
+            let mut event = self.event(Kind::Offered, self.active(), Some(tag(after)), request);
+            event.next = format!("{} {}", self.command("approve"), shell::quote(tag(after)));
+            events.push(event);
         }
         events.extend(turned(AVAILABLE, "False").map(|lost| event(Kind::Unavailable, lost)));
         let was_lost = condition(before, AVAILABLE).is_some_and(|one| one.status == "False");
@@ -151,6 +160,7 @@ impl Subject<'_> {
         before: Option<&TargetStatus>,
         after: &TargetStatus,
     ) -> Vec<Event> {
+        let observed = self.observed(before, after);
         let before = before.map_or(&[][..], |status| &status.conditions);
         let from = after.current.as_ref().and_then(|current| current.tag.as_deref());
         let to = after.wanted.as_ref().and_then(|wanted| wanted.tag.as_deref());
@@ -160,7 +170,7 @@ impl Subject<'_> {
         let withdrawn = withdrawn(&after.conditions).filter(|_| withdrawn(before).is_none());
         let running = self.active().or(from);
         let withdrawn = withdrawn.map(|note| self.event(Kind::Withdrawn, running, None, note));
-        stall.into_iter().chain(withdrawn).collect()
+        stall.into_iter().chain(withdrawn).chain(observed).collect()
     }
 
     /// A policy that should roll back and cannot. This is how a pipeline's target stalls: it has no
@@ -178,7 +188,7 @@ impl Subject<'_> {
     fn event(&self, kind: Kind, from: Option<&str>, to: Option<&str>, why: &Condition) -> Event {
         let verb = match kind {
             Kind::Succeeded | Kind::RolledBack | Kind::Blocked => "history",
-            Kind::Stalled => "why",
+            Kind::Stalled | Kind::Offered => "why",
             Kind::Withdrawn => "rollback",
             Kind::Failed
             | Kind::RollbackFailed
@@ -186,7 +196,6 @@ impl Subject<'_> {
             | Kind::Resumed
             | Kind::Available => "status",
         };
-        let (target, namespace) = (shell::quote(self.target), shell::quote(self.namespace));
         let [from_label, to_label] = [from, to].map(|version| {
             label(self.releases.iter().find(|release| Some(tag(release)) == version)?)
         });
@@ -202,9 +211,26 @@ impl Subject<'_> {
             to_label,
             reason: why.reason.clone(),
             cause: None,
-            next: format!("kubectl release {verb} {target} -n {namespace}"),
+            next: self.command(verb),
         };
         Event { cause: cause(&why.message).filter(|_| !event.is_good_news()), ..event }
+    }
+
+    fn command(&self, verb: &str) -> String {
+        let (target, namespace) = (shell::quote(self.target), shell::quote(self.namespace));
+        format!("kubectl release {verb} {target} -n {namespace}")
+    }
+
+    /// The version that a target in `observe` mode would now deploy. Only there does it have no Release.
+    fn observed(&self, before: Option<&TargetStatus>, after: &TargetStatus) -> Option<Event> {
+        let wanted = after.wanted.as_ref().filter(|wanted| wanted.release.is_none())?;
+        if before.and_then(|it| it.wanted.as_ref()).is_some_and(|old| old.image == wanted.image) {
+            return None;
+        }
+        let from = after.current.as_ref().and_then(|current| current.tag.as_deref());
+        let event =
+            self.event(Kind::Offered, from, wanted.tag.as_deref(), after.conditions.first()?);
+        Some(Event { reason: "Observed".to_owned(), ..event })
     }
 
     /// Whether the active Release has failed or succeeded, and the condition that says so.

@@ -8,6 +8,7 @@ use super::{
         analysis::Deployer,
         cull::{DEFAULT_RELEASES, parse_limit},
     },
+    consent,
     decide::policy_steps,
     findings::Findings,
     migration,
@@ -68,6 +69,7 @@ fn cull(target: &Target<'_>, wanted: Option<&str>, findings: &mut Findings) -> O
     let is_needed = |release: &Release| {
         wanted == Some(name(release))
             || is_blocking(release)
+            || consent::is_needed(target, release)
             || target.migration(release).is_some_and(|one| one.outcome == JobOutcome::Running)
             || target.replaced().is_some_and(|replaced| is_same(replaced.release, release))
     };

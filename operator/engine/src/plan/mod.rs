@@ -7,6 +7,7 @@
 
 mod admit;
 mod common;
+mod consent;
 mod decide;
 mod findings;
 mod fixed_tag;

@@ -1,12 +1,12 @@
 //! The gates that a candidate must pass. They are checked in order of how useful their reasons are.
 
-use std::cmp::Ordering;
+use std::{cell::OnceCell, cmp::Ordering};
 
 use belay_api::{
     annotations::AnnotationKey, gates::WaitReason, limits, reasons::BlockedReason, shell::quote,
     target::Gate,
 };
-use jiff::{SignedDuration, Timestamp};
+use jiff::{SignedDuration, Timestamp, Zoned};
 
 use super::{
     Context, Flaw, ListedVersion, RunningVersion, Selection, form::Ambiguity, running::Mismatch,
@@ -97,6 +97,8 @@ pub(super) struct Gates<'a> {
     pub(super) context: &'a Context<'a>,
     pub(super) running: &'a RunningVersion,
     pub(super) scope: Scope,
+    /// When the next window opens, once a candidate has asked.
+    pub(super) opening: OnceCell<Option<Zoned>>,
 }
 
 impl Gates<'_> {
@@ -114,22 +116,28 @@ impl Gates<'_> {
             .or_else(|| self.flawed(one))
             .or_else(|| {
                 out.updates.push(one.release.tag.clone());
-                gated(Gate::Blocked, self.blocked(one, out))
+                gated(Gate::Blocked, self.rejected(one).or_else(|| self.blocked(one, out)))
             })
             .or_else(|| gated(Gate::Age, self.too_young(one, out)))
             .or_else(|| gated(Gate::Hold, self.held()))
             .or_else(|| gated(Gate::WaitingForImage, self.image_overdue(one)))
+            .or_else(|| gated(Gate::Approval, self.unapproved(one)))
+            .or_else(|| gated(Gate::Window, self.outside_window(one, out)))
     }
 
     pub(super) fn key(&self, annotation: AnnotationKey) -> String {
         self.context.prefix.key(annotation)
     }
 
+    /// A command of the plugin for this target.
+    pub(super) fn command(&self, verb: &str) -> String {
+        let namespace = self.context.namespace.map(|name| format!(" -n {name}"));
+        format!("kubectl release {verb} {}{}", self.settings.target, namespace.unwrap_or_default())
+    }
+
     /// The command with which a person takes a tag that Belay doubts.
     pub(super) fn allow_command(&self, one: &Ranked<'_>) -> String {
-        let (target, tag) = (&self.settings.target, quote(&one.release.tag));
-        let namespace = self.context.namespace.map(|name| format!(" -n {name}"));
-        format!("kubectl release resume {target}{} --allow {tag}", namespace.unwrap_or_default())
+        format!("{} --allow {}", self.command("resume"), quote(&one.release.tag))
     }
 
     /// The running release's tag, or else the image's.

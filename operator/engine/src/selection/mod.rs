@@ -1,5 +1,6 @@
 //! Chooses the version that becomes the next Release, and says what holds each other one back.
 
+mod consent;
 mod form;
 mod gates;
 mod mismatch;
@@ -17,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::shortlist::ELIGIBLE;
 pub use self::{
+    consent::Consent,
     form::TagForm,
     query::{Query, ReleaseQuery, TagQuery, Wants},
     running::{Running, RunningVersion},
@@ -129,6 +131,8 @@ pub struct Selection {
     pub no_images: Option<String>,
     /// The earliest time at which a temporary gate opens, and the reason for the wait.
     pub free: Option<(WaitReason, Timestamp)>,
+    /// Set if a candidate waits for a window.
+    pub window_opens: Option<Timestamp>,
 }
 
 /// A problem that stops all updates until a user acts.
@@ -147,6 +151,11 @@ impl Selection {
         if self.free.is_none_or(|(_, earliest)| time < earliest) {
             self.free = Some((reason, time));
         }
+    }
+
+    /// The candidates that wait for an approval or a window.
+    pub fn waiting(&self) -> impl Iterator<Item = &Candidate> {
+        self.candidates.iter().filter(|one| matches!(one.gate, Some(Gate::Approval | Gate::Window)))
     }
 
     pub fn chosen(&self) -> Option<&Candidate> {

@@ -13,7 +13,7 @@ use crate::{
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scope {
     Latest,
-    /// The latest release is younger than `min-age`. With frequent releases it may always be.
+    /// The latest release may wait for its age, an approval or a window, while an earlier one need not.
     UpToLatest,
     /// The latest release is a backport, but not below the running release. Higher releases that
     /// were published after it do not count, because the project chose not to mark them as the
@@ -46,7 +46,7 @@ impl Scope {
             Self::Recent
         } else if is_backport(latest, &releases.items) {
             Self::BeforeLatest
-        } else if is_new && is_young {
+        } else if is_new && (is_young || settings.has_waiting_releases()) {
             Self::UpToLatest
         } else {
             Self::Latest

@@ -1,12 +1,12 @@
 //! Orders the releases and chooses one.
 
-use std::collections::BTreeMap;
+use std::{cell::OnceCell, collections::BTreeMap};
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey, limits, target::Gate};
 use jiff::Timestamp;
 
 use super::{
-    Candidate, ListedVersion, Obstacle, Running, RunningVersion, Selection, Versions,
+    Candidate, Consent, ListedVersion, Obstacle, Running, RunningVersion, Selection, Versions,
     gates::{Concern, Gates, Ranked, Refusal},
     running::Mismatch,
     scope::Scope,
@@ -35,6 +35,8 @@ pub struct Context<'a> {
     pub flaws: &'a BTreeMap<String, Flaw>,
     /// For `min-age`: when Belay first saw each of a registry's tags with the digest that it has now.
     pub seen: &'a BTreeMap<String, Timestamp>,
+    /// By release tag.
+    pub consents: &'a BTreeMap<String, Consent>,
     pub now: Timestamp,
 }
 
@@ -68,11 +70,12 @@ pub fn select(settings: &TargetSettings, context: &Context<'_>) -> Selection {
             .then_with(|| other.rank.order(&one.rank))
             .then_with(|| other.release.tag.cmp(&one.release.tag))
     });
-    let gates = Gates { settings, context, running: &running, scope };
+    let gates = Gates { settings, context, running: &running, scope, opening: OnceCell::new() };
     let mut selection = Selection::default();
     let mut refusals: Vec<_> = all.iter().map(|one| gates.judge(one, &mut selection)).collect();
     refuse_ties(&all, &mut refusals, &gates);
     selection.choice = choose(&all, &mut refusals);
+    gates.thin_out(&all, &mut refusals);
     let (mut unclear, mut no_images, mut is_notable) = (Vec::new(), Vec::new(), Vec::new());
     // Without any release of the running product, "up to date" would be a guess.
     let fits_no_release = running.tag.is_none()

@@ -21,13 +21,17 @@ const SIMILAR: usize = 2;
 /// The most tags that can be passed over in favour of a lower one.
 const MAX_SPARE: usize = 512;
 
-/// Which tags matter to a target. It does not change when the target moves to one of them.
+/// Which tags matter to a target. Without `approval`, it does not change when the target moves to one
+/// of them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TagFilter {
     pattern: TagPattern,
     shape: Shape,
     range: Option<Range>,
     prereleases: bool,
+    /// With `approval`, the running major and minor version. Their updates matter however many higher
+    /// versions wait.
+    line: Option<[u64; 2]>,
     /// Room for tags whose image rules them out.
     spare: usize,
 }
@@ -36,10 +40,11 @@ impl TagFilter {
     /// The filter of a target that runs `image_tag`.
     pub fn of(settings: &TargetSettings, image_tag: &str) -> Self {
         let pattern = settings.tag_pattern.clone();
-        let (shape, _) = Shape::after(image_tag, &pattern, settings.tag_template.as_ref());
+        let (shape, running) = Shape::after(image_tag, &pattern, settings.tag_template.as_ref());
         let range = settings.range.clone();
         let prereleases = settings.prereleases && range.is_some();
-        Self { pattern, shape, range, prereleases, spare: 0 }
+        let line = settings.approval.and(running).map(|it| [it.number(0), it.number(1)]);
+        Self { pattern, shape, range, prereleases, line, spare: 0 }
     }
 
     /// Keeps more tags for a target that has checked this many images, so that a long run of charts
@@ -56,6 +61,8 @@ pub struct Shortlist<'f> {
     filter: &'f TagFilter,
     eligible: BTreeSet<(Version, String)>,
     excluded: BTreeSet<(Version, String)>,
+    /// The highest eligible tags of the running major version, and of the running minor version.
+    lesser: [Option<(Version, String)>; 2],
     /// The highest tags that would be eligible but for their shape.
     similar: BTreeMap<Difference, BTreeSet<(Version, String)>>,
 }
@@ -63,7 +70,13 @@ pub struct Shortlist<'f> {
 impl<'f> Shortlist<'f> {
     pub fn new(filter: &'f TagFilter) -> Self {
         let empty = BTreeSet::new;
-        Self { filter, eligible: empty(), excluded: empty(), similar: BTreeMap::new() }
+        Self {
+            filter,
+            eligible: empty(),
+            excluded: empty(),
+            lesser: [None, None],
+            similar: BTreeMap::new(),
+        }
     }
 
     /// Considers one tag. The order of the calls does not matter.
@@ -77,7 +90,15 @@ impl<'f> Shortlist<'f> {
         let is_wanted = (filter.prereleases || !version.is_prerelease())
             && filter.range.as_ref().is_none_or(|range| range.contains(&version));
         let (kept, limit) = match (filter.shape.difference(&shape), is_wanted) {
-            (None, true) => (&mut self.eligible, ELIGIBLE + filter.spare),
+            (None, true) => {
+                let line = filter.line.iter().flatten().zip(&mut self.lesser).enumerate();
+                for (_, (_, highest)) in
+                    line.take_while(|(at, (number, _))| version.number(*at) == **number)
+                {
+                    *highest = highest.take().max(Some((version.clone(), tag.to_owned())));
+                }
+                (&mut self.eligible, ELIGIBLE + filter.spare)
+            }
             (None, false) => (&mut self.excluded, EXCLUDED),
             (Some(Difference::Unrelated), _) | (Some(_), false) => return,
             (Some(difference), true) => (self.similar.entry(difference).or_default(), SIMILAR),
@@ -89,7 +110,8 @@ impl<'f> Shortlist<'f> {
     }
 
     /// The result, once every tag of the repository was added.
-    pub fn finish(self) -> Versions {
+    pub fn finish(mut self) -> Versions {
+        self.eligible.extend(self.lesser.into_iter().flatten());
         // A similar tag is no news if the running variant has a higher version.
         let highest = self.eligible.last().map(|(version, _)| version);
         let is_news = |(version, _): &(Version, String)| highest.is_none_or(|own| version > own);

@@ -258,7 +258,7 @@ impl Version {
         self.number(0)
     }
 
-    fn number(&self, index: usize) -> u64 {
+    pub(crate) fn number(&self, index: usize) -> u64 {
         self.numbers.get(index).copied().unwrap_or_default()
     }
 

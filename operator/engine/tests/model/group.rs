@@ -12,6 +12,7 @@ use belay_engine::{
 use rstest::rstest;
 
 use crate::{
+    consent::{WINDOW, is_open},
     jobs::Jobs,
     operator::{Crash, Effects},
     scenarios::{image, ready, world},
@@ -377,6 +378,9 @@ fn a_good_release_reaches_the_cron_job_last(#[values(false, true)] is_crashing: 
 #[case::invalid(Some(("bake", "soon")), "web has invalid annotations")]
 #[case::range(Some(("range", "^1")), "web and jobs are in the group shop, but differ in belay.dev/range")]
 #[case::min_age(Some(("min-age", "1m")), "web and jobs are in the group shop, but differ in belay.dev/min-age")]
+#[case::approval(Some(("approval", "major")), "web and jobs are in the group shop, but differ in belay.dev/approval")]
+#[case::window(Some(("window", "00:00-24:00 UTC")), "web and jobs are in the group shop, but differ in belay.dev/window")]
+#[case::typo(Some(("aproval", "all")), "jobs has invalid annotations")]
 #[case::repo(Some(("repo", "acme/jobs")), "web and jobs are in the group shop, but differ in belay.dev/repo")]
 fn no_member_moves_until_all_can(#[case] annotation: Option<(&str, &str)>, #[case] cause: &str) {
     let mut group = Group::new();
@@ -765,4 +769,40 @@ fn every_member_tells_the_same_about_the_schema(
     let told: BTreeSet<_> = group.members.iter().map(|one| condition(one, kind)).collect();
     assert!(told.len() == 1 && told.iter().all(|one| one.starts_with(start)), "{told:?}");
     assert!(group.members.iter().all(|one| ready(one) != "Ready") || succeeds == Some(true));
+}
+
+#[rstest]
+fn an_approval_that_reached_half_a_group_moves_nobody(#[values(false, true)] is_crashing: bool) {
+    let mut group = Group { is_crashing, ..Group::migrating() };
+    group.members.iter_mut().for_each(|one| one.annotate("approval", Some("all")));
+    group.publish("1.1.0");
+    for index in [WEB, REPORT, JOBS] {
+        group.work(600).unwrap();
+        assert_eq!((group.versions(), group.jobs.started.len()), (vec!["1.0.0"; 3], 0));
+        assert!(group.members.iter().all(|one| ready(one) == "Ready"));
+        group.members[index].review(0, Some(false));
+    }
+    group.migrate(true).unwrap();
+    assert!(group.members.iter().all(|one| one.image().contains(":1.1.0@")));
+}
+
+/// The window closes during the migration, or before the CronJob, which moves last.
+#[rstest]
+fn a_group_that_has_begun_finishes_outside_its_window(
+    #[values(false, true)] migrates: bool,
+    #[values(false, true)] is_crashing: bool,
+) {
+    let mut group =
+        Group { is_crashing, ..if migrates { Group::migrating() } else { Group::new() } };
+    group.members.iter_mut().for_each(|one| one.annotate("window", Some(WINDOW)));
+    let first = group.members[WEB].now + 60;
+    let closes = (first..first + 86_400).find(|now| is_open(now - 1) && !is_open(*now)).unwrap();
+    group.set_time(closes - 5);
+    group.publish("1.1.0");
+    group.work(20).unwrap();
+    assert_eq!(group.versions()[REPORT], "1.0.0");
+    group.publish("1.2.0");
+    group.migrate(true).unwrap();
+    assert_eq!(group.versions(), ["1.1.0"; 3]);
+    assert!(group.members.iter().all(|one| gate(one).starts_with("Window")));
 }

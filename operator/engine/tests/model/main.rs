@@ -10,6 +10,7 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 mod actors;
+mod consent;
 mod cuts;
 mod deployment;
 mod digests;

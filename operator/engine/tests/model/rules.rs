@@ -142,6 +142,9 @@ impl World {
         // Pinning what the pods run is no move forward.
         let is_pin = self.named.is_some() && deployment.pods.iter().any(|pod| pod.runs(image));
         let is_new = last(release).is_none() && !is_pin;
+        if is_new && self.annotation("group").is_none() {
+            self.check_consent(release).or_else(wrong)?;
+        }
         if is_new && self.annotation("hold").is_some() {
             return wrong("a forward move of a held target");
         }

@@ -338,3 +338,22 @@ fn what_a_fixed_tag_cannot_do_is_refused(#[case] name: &str, #[case] value: &str
     assert_eq!(case.stalled().as_deref(), Some("InvalidConfig"));
     assert!(case.message("Stalled").contains(name));
 }
+
+#[test]
+fn after_a_rejected_digest_the_next_push_asks_again() {
+    let mut case = Case::pinned();
+    case.annotate(AnnotationKey::Approval, "all");
+    case.ship('b');
+    case.set_on_release(&version('a'), "rejected", &version('b'));
+    case.work(HOUR);
+    assert_eq!(case.gate(&version('b')), Some(Gate::Blocked));
+    case.push('c');
+    let kinds: Vec<_> = news(&mut case, HOUR).iter().map(|event| event.kind).collect();
+    assert_eq!((kinds, case.live()), (vec![Kind::Offered], pinned('a')));
+    case.approve(&version('c'), false);
+    assert_eq!(case.moves(HOUR), [pinned('c')]);
+
+    case.annotate(AnnotationKey::Approval, "major");
+    case.ship('d');
+    assert_eq!((case.stalled().as_deref(), case.live()), (Some("InvalidConfig"), pinned('c')));
+}

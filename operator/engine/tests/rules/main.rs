@@ -13,6 +13,7 @@ mod availability;
 mod backup;
 mod baseline;
 mod case;
+mod consent;
 mod cull;
 mod drivers;
 mod failures;

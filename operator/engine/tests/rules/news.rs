@@ -69,7 +69,7 @@ pub(crate) fn news(case: &mut Case, seconds: i64) -> Vec<Event> {
     }
 }
 
-fn brief(events: &[Event]) -> Vec<String> {
+pub(crate) fn brief(events: &[Event]) -> Vec<String> {
     let line = |event: &Event| {
         let [from, to] = [&event.from, &event.to].map(|tag| tag.as_deref().unwrap_or("-"));
         format!("{:?} {from} {to}", event.kind)

@@ -15,6 +15,7 @@ use crate::{
     exit::Exit,
     verbs::{
         adopt::AdoptArgs,
+        approve::ApproveArgs,
         completion::args::{CompleteArgs, CompletionArgs},
         doctor::args::DoctorArgs,
         history::args::HistoryArgs,
@@ -22,6 +23,7 @@ use crate::{
         leave::LeaveArgs,
         owners::args::OwnersArgs,
         record::RecordArgs,
+        reject::RejectArgs,
         resume::ResumeArgs,
         rollback::args::RollbackArgs,
         status::args::StatusArgs,
@@ -39,6 +41,8 @@ Change:
   rollback     go back to an earlier Release
   hold         stop updates
   resume       follow new releases again
+  approve      let a version start that waits for a person or a window
+  reject       block one version
   adopt        let Belay take the image over from its current field manager
   leave        hand the image back to Helm
   record       record what a pipeline has deployed
@@ -121,6 +125,10 @@ pub enum Verb {
     Hold(HoldArgs),
     /// Follow new releases again
     Resume(ResumeArgs),
+    /// Let a waiting version start; shows the plan and asks for confirmation
+    Approve(ApproveArgs),
+    /// Block one version that has not been deployed
+    Reject(RejectArgs),
     /// Let Belay take the image over, once, from its current field manager
     Adopt(AdoptArgs),
     /// Hand the image back to Helm, without a rollout

@@ -2,17 +2,18 @@
 //! started it.
 
 use belay_api::{
-    Release, Rollback,
+    AnnotationPrefix, Release, Rollback,
     conditions::{CONTAINERS_STARTED, ConditionStatus, ReleaseCondition, find, status},
     gates::Verdict,
     reasons::{ContainersStartedReason, HealthyReason, ReleaseReadyReason, RollbackRequiredReason},
     release::Activation,
-    target::{Note, TargetStatus},
+    target::{CandidateStatus, Gate, Note, TargetStatus},
     values::{NamedValue as _, parse},
 };
 use belay_engine::{
     history::{self, activations, analysis_failure, last_activation, revision},
     migration::job_in,
+    review::{Approved, Rejected},
 };
 use jiff::{SignedDuration, Timestamp};
 
@@ -130,6 +131,40 @@ pub fn add_migrations(entries: &mut [Entry], releases: &[&Release], status: &Tar
         } else {
             entry.note = message.filter(|text| job_in(text).is_some()).cloned();
         }
+    }
+}
+
+/// Adds who has approved or rejected each Release, and marks those that wait.
+pub fn add_reviews(
+    entries: &mut [Entry],
+    releases: &[&Release],
+    status: &TargetStatus,
+    prefix: &AnnotationPrefix,
+) {
+    let rejections: Vec<_> = releases.iter().flat_map(|one| Rejected::all(one, prefix)).collect();
+    for entry in entries {
+        let Some(release) = releases.iter().find(|one| history::name(one) == entry.name) else {
+            continue;
+        };
+        let tag = history::tag(release);
+        let is_used =
+            |one: &Approved| activations(release).iter().any(|ran| ran.ordinal == one.ordinal);
+        let approved =
+            Approved::of(release, prefix).filter(|one| is_used(one) || one.is_valid_for(release));
+        let mut review = approved.map(|one| format!("approved by {}", one.by));
+        let gate = status
+            .candidates
+            .iter()
+            .find(|one| one.tag == tag)
+            .and_then(CandidateStatus::known_gate);
+        if let Some(rejected) = rejections.iter().find(|one| one.tag == tag && !entry.is_active) {
+            "rejected".clone_into(&mut entry.word);
+            review = Some(format!("rejected by {}", rejected.by));
+        } else if matches!(gate, Some(Gate::Approval | Gate::Window)) {
+            "waiting".clone_into(&mut entry.word);
+        }
+        let notes: Vec<_> = entry.note.take().into_iter().chain(review).collect();
+        entry.note = (!notes.is_empty()).then(|| notes.join("; "));
     }
 }
 

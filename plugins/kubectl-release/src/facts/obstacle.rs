@@ -41,7 +41,7 @@ impl Stuck {
             let gate = candidate.known_gate()?;
             match gate.attention() {
                 Attention::Needed => {}
-                Attention::Ignored => continue,
+                Attention::Ignored | Attention::Mentioned | Attention::Requested => continue,
                 _ => return None,
             }
             let (tag, message) = (&candidate.tag, candidate.message.as_deref().unwrap_or_default());
@@ -64,13 +64,18 @@ impl Stuck {
     }
 }
 
-/// The candidate that waits for its age, its group or its migration, in one line.
-pub fn waiting(status: &TargetStatus) -> Option<String> {
-    status.candidates.iter().find_map(|candidate| {
-        let is_shown = |gate: &Gate| gate.attention() == Attention::Shown || *gate == Gate::Age;
-        let gate = candidate.known_gate().filter(is_shown)?;
-        let message = candidate.message.as_deref().unwrap_or_default();
-        Some(format!("{} {gate}: {message}", candidate.tag))
+/// The candidates whose wait is no problem but worth a line: the best one, and each that waits for a person.
+pub fn waiting(status: &TargetStatus) -> impl Iterator<Item = (Gate, &str, String)> {
+    let mut is_first = true;
+    status.candidates.iter().filter_map(move |candidate| {
+        let gate = candidate.known_gate()?;
+        let is_shown = match gate.attention() {
+            Attention::Requested => true,
+            Attention::Shown | Attention::Mentioned => std::mem::take(&mut is_first),
+            _ => false,
+        };
+        let (tag, message) = (&*candidate.tag, candidate.message.as_deref().unwrap_or_default());
+        is_shown.then(|| (gate, tag, format!("{tag} {gate}: {message}")))
     })
 }
 

@@ -2,6 +2,7 @@
 //! them.
 
 pub mod adopt;
+pub mod approve;
 pub mod completion;
 pub mod doctor;
 pub mod history;
@@ -9,6 +10,7 @@ pub mod hold;
 pub mod leave;
 pub mod owners;
 pub mod record;
+pub mod reject;
 pub mod resume;
 pub mod rollback;
 mod rows;
@@ -17,3 +19,5 @@ pub mod version;
 pub mod why;
 
 mod change;
+mod review;
+mod who;

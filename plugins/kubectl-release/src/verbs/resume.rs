@@ -44,7 +44,7 @@ pub struct ResumeArgs {
 }
 
 pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let parts = Parts { releases: true, ..Parts::default() };
+    let parts = Parts { releases: true, group: args.allow.is_some(), ..Parts::default() };
     let target = Target::read(&args.name, None, parts, session).await?;
     let allow = args.allow.as_deref().map(|text| target.version_called(text)).transpose()?;
     let args = &ResumeArgs { allow, ..args.clone() };
@@ -76,7 +76,10 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
         lines.push(row("takes over", words));
     }
     if let Some(tag) = &args.allow {
-        lines.push(row("allows", format!("{tag} once more")));
+        let by = target
+            .rejected_by(&target.snapshot, tag)
+            .map(|by| format!(", although {by} rejected it"));
+        lines.push(row("allows", format!("{tag} once more{}", by.unwrap_or_default())));
     }
     lines.push(row("next", next(&target, args.allow.as_deref())));
     lines.push(Line::new());
@@ -86,6 +89,9 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
         return Ok(Exit::Done);
     }
     if let Some(tag) = &args.allow {
+        if target.rejected_by(&target.snapshot, tag).is_some() {
+            target.undo_rejection(tag, args.change.dry_run).await?;
+        }
         reset_allow(&target, tag, args.change.dry_run, session).await?;
     }
     let adopt = taken.as_ref().map(super::adopt::Adoption::value);
@@ -122,6 +128,13 @@ fn next(target: &Target, allow: Option<&str>) -> String {
     let is_passed =
         |one: &&CandidateStatus| one.known_gate().is_some_and(|gate| gate.step().is_none());
     match (free, candidates.iter().find(|one| !is_passed(one))) {
+        (Some(free), _)
+            if [AnnotationKey::Approval, AnnotationKey::Window]
+                .into_iter()
+                .any(|key| target.annotation(key).is_some()) =>
+        {
+            format!("{}, unless it must wait for an approval or a window", free.tag)
+        }
         (Some(free), _) => format!("{} will be applied", free.tag),
         (None, Some(best)) => {
             let gate = best.gate.as_ref().map_or("", belay_api::Open::as_str);

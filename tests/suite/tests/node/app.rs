@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context as _, Result, anyhow};
-use belay_api::{Release, ReleaseTarget, conditions::find};
+use belay_api::{Release, ReleaseTarget, conditions::find, target::TargetStatus};
 use belay_components::{Binary, Component};
 use belay_suite::{
     programs::beside_test,
@@ -58,8 +58,9 @@ pub(crate) async fn plugin(
     verb: &str,
 ) -> Result<(Option<i32>, String)> {
     let output = tokio::process::Command::new(beside_test("kubectl-release")?)
-        .args(verb.split(' '))
+        .args(verb.split(' ').take(1))
         .args(["web", "--namespace", namespace])
+        .args(verb.split(' ').skip(1))
         .env("KUBECONFIG", node.cluster.admin_kubeconfig())
         .output()
         .await?;
@@ -120,7 +121,7 @@ impl<'n> App<'n> {
         self.publish(images, TAG, fate).await
     }
 
-    async fn publish(&self, images: &Images<'_>, tag: &str, fate: Fate) -> Result<()> {
+    pub(crate) async fn publish(&self, images: &Images<'_>, tag: &str, fate: Fate) -> Result<()> {
         images.application(&self.repository, tag.trim_start_matches('v'), fate).await?;
         self.node.github.publish(&self.repository, NewRelease::new(tag))?;
         Ok(())
@@ -157,14 +158,25 @@ impl<'n> App<'n> {
         self.ready("RolledBack").await
     }
 
-    async fn ready(&self, reason: &str) -> Result<()> {
+    pub(crate) async fn ready(&self, reason: &str) -> Result<()> {
+        let is_so = |status: &TargetStatus| {
+            find(&status.conditions, "Ready").is_some_and(|one| one.reason == reason)
+        };
+        self.status(&format!("the target to be {reason}"), is_so).await
+    }
+
+    /// Waits until the target's status is so.
+    pub(crate) async fn status(
+        &self,
+        what: &str,
+        holds: impl Fn(&TargetStatus) -> bool,
+    ) -> Result<()> {
         let targets: Api<ReleaseTarget> = Api::namespaced(self.client.clone(), &self.namespace);
         let look = || async {
-            let conditions = targets.get("web").await?.status.unwrap_or_default().conditions;
-            let is_so = find(&conditions, "Ready").is_some_and(|one| one.reason == reason);
-            is_so.then_some(()).ok_or_else(|| anyhow!("{conditions:?}"))
+            let status = targets.get("web").await?.status.unwrap_or_default();
+            holds(&status).then_some(()).ok_or_else(|| anyhow!("{status:?}"))
         };
-        Ok(wait::until(&format!("the target to be {reason}"), TIMEOUT, look).await?)
+        Ok(wait::until(what, TIMEOUT, look).await?)
     }
 
     pub(crate) async fn plugin(&self, verb: &str) -> Result<(Option<i32>, String)> {
@@ -179,7 +191,7 @@ impl<'n> App<'n> {
         Ok(())
     }
 
-    async fn kubectl(&self, words: &[&str], input: &str) -> Result<String> {
+    pub(crate) async fn kubectl(&self, words: &[&str], input: &str) -> Result<String> {
         let kubectl = self.node.cluster.tool(Binary::Kubectl)?.args(words);
         Ok(kubectl.args(["--namespace", &self.namespace]).input(input).ok().await?)
     }

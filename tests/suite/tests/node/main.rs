@@ -4,6 +4,7 @@
 
 mod app;
 mod application;
+mod consent;
 mod images;
 
 use std::{fmt::Write as _, fs};
@@ -72,12 +73,23 @@ async fn a_chart_that_says_main_follows_pushes_and_keeps_its_rollback() -> Resul
     .await
 }
 
+#[tokio::test]
+async fn a_major_version_waits_for_a_person_and_its_window() -> Result<()> {
+    real_node::isolated("a_major_version_waits_for_a_person_and_its_window", async |node| {
+        let images = Images::new(node).await?;
+        let namespace = install(node, &images, &[app::repository(consent::NAME)], &[]).await?;
+        consent::play(node, &images, &namespace).await
+    })
+    .await
+}
+
+/// Returns the operator's namespace.
 async fn install(
     node: &RealNode,
     images: &Images<'_>,
     repositories: &[String],
     options: &[&str],
-) -> Result<()> {
+) -> Result<String> {
     for repository in repositories {
         node.github.create_repository(repository)?;
     }
@@ -96,7 +108,7 @@ async fn install(
     let helm = node.cluster.tool(Binary::Helm4)?.args(["install", "belay"]).arg(chart());
     let helm = helm.args(["--namespace", &namespace, "--values=-", "--wait", "--timeout=4m"]);
     helm.args(options).input(values.to_string()).ok().await?;
-    Ok(())
+    Ok(namespace)
 }
 
 async fn play(node: &RealNode, images: &Images<'_>, scenario: &Scenario) -> Result<()> {

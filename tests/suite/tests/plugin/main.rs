@@ -3,6 +3,7 @@
 
 mod access;
 mod applications;
+mod approve;
 mod completion;
 mod doctor;
 mod exits;

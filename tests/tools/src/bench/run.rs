@@ -19,7 +19,7 @@ use super::{
 };
 
 /// Every figure.
-pub const FIGURES: [Figure; 48] = [
+pub const FIGURES: [Figure; 51] = [
     // 1,000 look-ups on a Deployment with 20 managers of 300 fields.
     Figure {
         name: "ownership/lookup",
@@ -177,6 +177,22 @@ pub const FIGURES: [Figure; 48] = [
         measure: Measure::Seconds(operator::throttled_list),
     },
     // 1,000 targets in groups of five at rest, against the same targets without groups.
+    Figure {
+        name: "operator/window-writes",
+        at_most: 0.0,
+        measure: Measure::Count(operator::window_writes),
+    },
+    Figure {
+        name: "operator/window-start",
+        at_most: 10.0,
+        measure: Measure::Seconds(operator::window_start),
+    },
+    // The default of `maxConcurrentRollouts`.
+    Figure {
+        name: "operator/window-rollouts",
+        at_most: 10.0,
+        measure: Measure::Count(operator::window_rollouts),
+    },
     Figure {
         name: "operator/groups-memory",
         at_most: 5.0,

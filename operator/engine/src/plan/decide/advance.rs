@@ -16,11 +16,12 @@ use crate::{
     selection::{Candidate, Obstacle},
 };
 
+/// Returns the candidate that may start, and those that wait for an approval or a window.
 pub(super) fn choose(
     target: &Target<'_>,
     rollout: &Rollout,
     findings: &mut Findings,
-) -> Option<Candidate> {
+) -> Option<(Option<Candidate>, Vec<Candidate>)> {
     let foreign_rollout = foreign_rollout::check(target, rollout, findings);
     let selection = select::candidates(target, findings)?;
     select::report(target, &selection, true, findings);
@@ -32,18 +33,20 @@ pub(super) fn choose(
         Some(Obstacle::Form(message)) => findings.stall(Stall::CannotCompare, message),
         None => {}
     }
-    let candidate = selection.chosen()?;
-    let in_flight = in_flight(target, rollout).or(foreign_rollout);
+    let own_move = in_flight(target, rollout);
+    let waiting = selection.waiting().filter(|_| own_move.is_none()).cloned().collect();
+    let Some(candidate) = selection.chosen() else { return Some((None, waiting)) };
+    let in_flight = own_move.or(foreign_rollout);
     let refusal = foreign_rollout.and(target.refusal(&target.release_name(&candidate.tag)));
     if let Some((stall, message)) = refusal {
         findings.stall(stall, message);
     }
     let gate = in_flight.map(|message| (Gate::InFlight, message.to_owned()));
     if let Some((gate, message)) = gate.or_else(|| gate_of(target, candidate, findings)) {
-        findings.gate(gate, message);
-        return None;
+        findings.gate(&candidate.tag, gate, message);
+        return Some((None, waiting));
     }
-    Some(candidate.clone())
+    Some((Some(candidate.clone()), waiting))
 }
 
 /// The move of Belay's that must end first.

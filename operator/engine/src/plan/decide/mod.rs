@@ -42,7 +42,10 @@ pub(super) enum Decision<'a> {
     /// Write the digest that the pods run into a workload that names only the fixed tag.
     Pin(&'a Release),
     Advance {
-        candidate: Box<Candidate>,
+        /// The one that may start now.
+        candidate: Option<Box<Candidate>>,
+        /// Those that wait for an approval or a window, and become Releases meanwhile.
+        waiting: Vec<Candidate>,
         /// The manager of a `kubectl rollout undo`, which the next version may overwrite.
         force_against: Option<&'a str>,
     },
@@ -75,7 +78,7 @@ fn rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findings) ->
     if let Some(manager) = gitops {
         findings.stall(Stall::GitOpsOwnsImage, gitops_message(manager));
     }
-    if !may_move || gitops.is_some() {
+    if !may_move || gitops.is_some() || !target.config.unread_gates.is_empty() {
         select::list_only(target, findings);
         return Continue(());
     }
@@ -83,10 +86,8 @@ fn rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findings) ->
         ImageChange::Undo { manager } => Some(manager),
         ImageChange::Accepted | ImageChange::Contested => None,
     };
-    match advance::choose(target, rollout, findings) {
-        Some(candidate) => Break(Decision::Advance { candidate: candidate.into(), force_against }),
-        None => Continue(()),
-    }
+    let (candidate, waiting) = advance::choose(target, rollout, findings).unwrap_or_default();
+    Break(Decision::Advance { candidate: candidate.map(Box::new), waiting, force_against })
 }
 
 /// Ends the stage with the step, if there is one.
@@ -102,7 +103,7 @@ impl Decision<'_> {
             Self::RollBack { to, .. } | Self::Reassert(to) | Self::Restore(to) | Self::Pin(to) => {
                 Some(name(to).to_owned())
             }
-            Self::Advance { candidate, .. } => Some(target.release_name(&candidate.tag)),
+            Self::Advance { candidate, .. } => Some(target.release_name(&candidate.as_ref()?.tag)),
         }
     }
 }

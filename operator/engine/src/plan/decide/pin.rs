@@ -13,7 +13,7 @@ use jiff::SignedDuration;
 
 use super::{Decision, Rule, advance::concurrency_gate, write};
 use crate::{
-    history::{activations, created, images, version},
+    history::{activations, created, images, tag, version},
     observed::ImageAnswer,
     plan::{
         common::objects::update_release,
@@ -47,8 +47,11 @@ pub(super) fn running_digest<'a>(
     target: &Target<'a>,
     findings: &mut Findings,
 ) -> Rule<'a, Option<String>> {
-    // Both are reported as stalls.
-    if target.gitops().is_some() || fixed_tag::unrelated_images(target).is_some() {
+    // All are reported as stalls.
+    if target.gitops().is_some()
+        || !target.config.unread_gates.is_empty()
+        || fixed_tag::unrelated_images(target).is_some()
+    {
         return Continue(None);
     }
     let release =
@@ -65,7 +68,7 @@ pub(super) fn running_digest<'a>(
     findings.want_release(release);
     if let Some((gate, message)) = concurrency_gate(target, findings) {
         findings.progress(Progress::FirstSight, format!("the pin waits: {message}"));
-        findings.gate(gate, message);
+        findings.gate(tag(release), gate, message);
         return Continue(None);
     }
     Break(Decision::Pin(release))

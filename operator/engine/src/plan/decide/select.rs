@@ -9,7 +9,7 @@ use crate::{
     history::last_activation,
     observed::{Fact, ImageAnswer, SourceAnswer},
     plan::{
-        IntendedImage,
+        IntendedImage, consent,
         findings::{Findings, Stall},
         fixed_tag, group, migration, passed_over, registry,
         sightings::Sightings,
@@ -21,8 +21,18 @@ use crate::{
 
 /// For the mode `observe`: reports what Belay would deploy.
 pub(crate) fn preview(target: &Target<'_>, findings: &mut Findings) {
-    let Some(selection) = candidates(target, findings) else { return };
-    if let (Some(chosen), Ok(repository)) = (selection.chosen(), target.repository()) {
+    let Some(selection) = candidates(target, findings) else {
+        // Otherwise the end of each outage would announce the same version again.
+        let stored = target.stored.and_then(|stored| stored.wanted.as_ref());
+        if let Some(image) =
+            stored.filter(|it| it.release.is_none()).and_then(|it| it.image.clone())
+        {
+            findings.want(image, None);
+        }
+        return;
+    };
+    let next = selection.waiting().next().or(selection.chosen());
+    if let (Some(chosen), Ok(repository)) = (next, target.repository()) {
         findings.want(repository.with_tag(&chosen.image_tag), None);
     }
     report(target, &selection, true, findings);
@@ -70,6 +80,7 @@ pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option
                 allowed: target.allowed(),
                 missing: &missing_images(target),
                 flaws: &passed_over::flaws(target),
+                consents: &consent::of(target),
                 seen: &sightings.times(target),
                 now: target.now,
             };
@@ -156,6 +167,9 @@ pub(super) fn report(
     may_move: bool,
     findings: &mut Findings,
 ) {
+    if let Some(opens) = selection.window_opens {
+        findings.wake(opens);
+    }
     if let Some((reason, until)) = selection.free {
         findings.wake(until);
         if may_move && selection.choice.is_none() && target.config.hold.is_none() {

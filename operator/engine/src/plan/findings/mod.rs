@@ -32,7 +32,6 @@ pub(crate) struct Findings {
     stalls: Vec<(Stall, String)>,
     progress: Vec<(Progress, String)>,
     waits: Vec<(WaitReason, Option<Timestamp>)>,
-    gates: Vec<(Gate, String)>,
     found: Found,
 }
 
@@ -44,8 +43,8 @@ pub(super) struct Found {
     pub(super) stall: Option<(Stall, String)>,
     pub(super) progress: Option<(Progress, String)>,
     pub(super) waiting: Option<(WaitReason, Option<Timestamp>)>,
-    /// Why the candidate that selection chose does not start.
-    pub(super) gate: Option<(Gate, String)>,
+    /// By tag: what holds a candidate back that selection has let through or left waiting.
+    pub(super) gates: BTreeMap<String, (Gate, String)>,
     pub(super) notes: BTreeMap<&'static str, (Note, String)>,
     pub(super) unknown: Option<String>,
     pub(super) selection: Selection,
@@ -55,6 +54,12 @@ pub(super) struct Found {
     pub(super) revert: Option<(String, String)>,
     pub(super) needs_pods: bool,
     pub(super) keeps_pause_status: bool,
+}
+
+impl Found {
+    pub(super) fn waits_at(&self, gate: Gate) -> bool {
+        self.gates.values().any(|(one, _)| *one == gate)
+    }
 }
 
 impl Findings {
@@ -67,7 +72,6 @@ impl Findings {
             stall: self.stalls.into_iter().min_by_key(|(stall, _)| *stall),
             progress: self.progress.into_iter().min(),
             waiting: self.waits.into_iter().min_by_key(|wait| (progress::rank(wait.0), *wait)),
-            gate: self.gates.into_iter().min(),
             ..self.found
         }
     }
@@ -120,8 +124,10 @@ impl Findings {
         self.wake(until);
     }
 
-    pub(crate) fn gate(&mut self, gate: Gate, message: String) {
-        self.gates.push((gate, text::clipped(message, limits::ITEM_MESSAGE)));
+    pub(crate) fn gate(&mut self, tag: &str, gate: Gate, message: String) {
+        let new = (gate, text::clipped(message, limits::ITEM_MESSAGE));
+        let first = self.found.gates.remove(tag).into_iter().chain([new]).min();
+        self.found.gates.extend(first.map(|first| (tag.to_owned(), first)));
     }
 
     pub(crate) fn note(&mut self, note: Note, message: impl Into<String>) {

@@ -26,7 +26,10 @@ pub(crate) fn blocks<'t>(target: &'t Target<'_>) -> impl Iterator<Item = &'t Blo
 pub(crate) fn obstacle(target: &Target<'_>, candidate: &Candidate) -> Option<String> {
     let tag = &candidate.tag;
     let refusal = |peer: &Member<'_>| {
-        let Some(config) = &peer.config else { return Some("has invalid annotations".to_owned()) };
+        let Some(config) = peer.config.as_ref().filter(|config| config.unread_gates.is_empty())
+        else {
+            return Some("has invalid annotations".to_owned());
+        };
         let is_blocked = peer.blocks.iter().any(|(_, block)| {
             // A member that runs a version inside another one's block was allowed to.
             let is_allowed =

@@ -40,6 +40,8 @@ fn mismatch(target: &Target<'_>) -> Option<String> {
             (AnnotationKey::Prereleases, other.prereleases == config.prereleases),
             (AnnotationKey::TagPattern, other.tag_pattern == config.tag_pattern),
             (AnnotationKey::MinAge, other.min_age == config.min_age),
+            (AnnotationKey::Approval, other.approval == config.approval),
+            (AnnotationKey::Window, other.window == config.window),
         ];
         if let Some((key, _)) = agreement.into_iter().find(|(_, is_same)| !is_same) {
             return Some(disagree(name, &peer.name, prefix.key(key)));

@@ -48,7 +48,7 @@ pub(super) fn gate(
         return Continue(());
     };
     if let Some(Err(message)) = own {
-        findings.gate(Gate::WaitingForMigration, message.clone());
+        findings.gate(tag(release), Gate::WaitingForMigration, message.clone());
         findings.stall(Stall::MigrationCannotStart, message);
         return Break(Outcome::Idle);
     }
@@ -146,7 +146,7 @@ fn wait(
             format!("waiting for the migration's Job {}", decision.query.job)
         }
     };
-    findings.gate(Gate::WaitingForMigration, message);
+    findings.gate(tag(release), Gate::WaitingForMigration, message);
     act(target, release, decision, findings)
 }
 

@@ -58,7 +58,7 @@ pub(super) fn check(
                 "the image is to be pinned, but the registry was not asked or gives no digest; to \
                  do without, set {key} to \"false\""
             );
-            findings.gate(Gate::RegistryUnavailable, message);
+            findings.gate(&candidate.tag, Gate::RegistryUnavailable, message);
             Break(Outcome::Idle)
         }
     }
@@ -111,7 +111,7 @@ fn ask_registry(
         }
         Err(why) => (Gate::RegistryUnavailable, why.to_owned()),
     };
-    findings.gate(gate, message);
+    findings.gate(&candidate.tag, gate, message);
     Break(Outcome::Idle)
 }
 
@@ -140,7 +140,7 @@ fn check_age(
             _ => return Continue(()),
         },
     };
-    findings.gate(gate, message);
+    findings.gate(&candidate.tag, gate, message);
     Break(Outcome::Idle)
 }
 

@@ -62,8 +62,13 @@ pub(super) fn prepare<'a>(
             let event = Notice::of(EventReason::Applying, format!("pinning {}", tag(release)));
             Continue(Move { event: Some(event), ..Move::to(target, release) })
         }
-        Decision::Advance { candidate, force_against } => {
-            release::for_candidate(target, &candidate, force_against, findings)
+        Decision::Advance { candidate, waiting, force_against } => {
+            let change =
+                candidate.map(|one| release::for_candidate(target, &one, force_against, findings));
+            match change.unwrap_or(Break(Outcome::Idle)) {
+                Break(Outcome::Idle) => return release::offer(target, &waiting, findings),
+                change => change,
+            }
         }
     };
     match change {

@@ -4,8 +4,8 @@ use std::ops::ControlFlow::{Break, Continue};
 
 use belay_api::{
     Release,
-    conditions::{ConditionStatus, ReleaseState},
-    reasons::ReleaseReadyReason,
+    conditions::{APPROVAL_REQUESTED, ConditionStatus, ReleaseState},
+    reasons::{ApprovalRequestedReason, ReleaseReadyReason},
     release::ContainerImage,
     target::{EventReason, Gate, Note},
 };
@@ -24,6 +24,7 @@ use crate::{
     plan::{
         IntendedImage, Notice, Outcome, Step,
         common::objects::{put, write_block, write_release},
+        consent,
         decide::concurrency_gate,
         findings::{Findings, Stall},
         group, migration,
@@ -40,10 +41,7 @@ pub(super) fn for_candidate<'a>(
     force_against: Option<&'a str>,
     findings: &mut Findings,
 ) -> Check<Move<'a>> {
-    let images = match target.next_images(&candidate.tag, &candidate.image_tag) {
-        Ok(images) => images,
-        Err((cause, message)) => return stall(cause, message, findings),
-    };
+    let images = next_images(target, candidate, findings)?;
     let (name, force_against) =
         (target.release_name(&candidate.tag), Vec::from_iter(force_against));
     // While the API server refuses the apply, polling the registry would be wasted.
@@ -53,14 +51,89 @@ pub(super) fn for_candidate<'a>(
         findings.want(images.first().map(|one| one.image.clone()).unwrap_or_default(), Some(name));
         return Break(ownership::report(target, obstacle, findings));
     }
+    let release = store(target, candidate, images, findings)?;
+    let event = Some(Notice::of(EventReason::Applying, format!("moving to {}", candidate.tag)));
+    let change = Move { force_against, event, ..Move::to(target, release) };
+    dry_run::check(target, &change, findings)?;
+    let unready = group::unready_member(target, &candidate.tag);
+    let unready = unready.map(|message| (Gate::WaitingForGroup, message));
+    if let Some((gate, message)) = unready.or_else(|| concurrency_gate(target, findings)) {
+        findings.gate(&candidate.tag, gate, message);
+        return Break(Outcome::Idle);
+    }
+    let job = match migration::gate(target, release, findings) {
+        Break(Outcome::Write(Step::WriteJob(write))) => {
+            Some(check_job(target, candidate, *write, findings)?)
+        }
+        Break(outcome) => return Break(outcome),
+        Continue(()) => None,
+    };
+    dry_run::confirm(target, &candidate.tag, findings)?;
+    let step = job.map(|write| Step::WriteJob(Box::new(write)));
+    match step.or_else(|| use_allow(target, release, candidate)) {
+        Some(step) => Break(Outcome::Write(step)),
+        None => Continue(change),
+    }
+}
+
+/// Stores the candidates that wait for an approval or a window, so that a person can see and approve
+/// their digests. The registry is asked again only when one may start.
+pub(super) fn offer(
+    target: &Target<'_>,
+    waiting: &[Candidate],
+    findings: &mut Findings,
+) -> Outcome {
+    let is_stored = |candidate: &&Candidate| {
+        target.history.release(&target.release_name(&candidate.tag)).is_some_and(|release| {
+            !images(release).is_empty()
+                && consent::is_requested(release) == (candidate.gate == Some(Gate::Approval))
+        })
+    };
+    let mut outcome = Outcome::Idle;
+    for candidate in waiting.iter().filter(|one| !is_stored(one)) {
+        let Continue(images) = next_images(target, candidate, findings) else { continue };
+        match store(target, candidate, images, findings) {
+            Break(write @ Outcome::Write(_)) => return write,
+            Break(Outcome::Undecided) => outcome = Outcome::Undecided,
+            _ => {}
+        }
+    }
+    outcome
+}
+
+fn next_images(
+    target: &Target<'_>,
+    candidate: &Candidate,
+    findings: &mut Findings,
+) -> Check<Vec<IntendedImage>> {
+    match target.next_images(&candidate.tag, &candidate.image_tag) {
+        Ok(images) => Continue(images),
+        Err((cause, message)) => stall(cause, message, findings),
+    }
+}
+
+/// Continues once the candidate's Release has the images that the registry has now.
+fn store<'a>(
+    target: &Target<'a>,
+    candidate: &Candidate,
+    images: Vec<IntendedImage>,
+    findings: &mut Findings,
+) -> Check<&'a Release> {
     let mut checked = Vec::new();
     for image in images {
         checked.push(image::check(target, candidate, image, findings)?);
     }
     let first = checked.first().map(|one| one.image.clone()).unwrap_or_default();
+    let name = target.release_name(&candidate.tag);
+    // The status wants only the version that may start.
+    let want = |findings: &mut Findings| {
+        if candidate.gate.is_none() {
+            findings.want(first.clone(), Some(name.clone()));
+        }
+    };
     let Some(release) = target.history.release(&name) else {
         let labels = registry::labels(target, &first);
-        findings.want(first, Some(name.clone()));
+        want(findings);
         if target.is_name_taken(&name) {
             let message = format!("a Release of another target is called {name}");
             return stall(Stall::ReleaseNameTaken, message, findings);
@@ -84,35 +157,14 @@ pub(super) fn for_candidate<'a>(
     if let Some(message) = checked.iter().find_map(|one| moved_tag(target, release, candidate, one))
     {
         findings.note(Note::TagMoved, &message);
-        findings.gate(Gate::TagMoved, message);
+        findings.gate(&candidate.tag, Gate::TagMoved, message);
         return Break(Outcome::Idle);
     }
-    findings.want(first, Some(name));
-    if let Some(step) = store_images(target, release, &checked) {
+    want(findings);
+    if let Some(step) = store_images(target, release, candidate, &checked) {
         return Break(Outcome::Write(step));
     }
-    let event = Some(Notice::of(EventReason::Applying, format!("moving to {}", candidate.tag)));
-    let change = Move { force_against, event, ..Move::to(target, release) };
-    dry_run::check(target, &change, findings)?;
-    let unready = group::unready_member(target, &candidate.tag);
-    let unready = unready.map(|message| (Gate::WaitingForGroup, message));
-    if let Some((gate, message)) = unready.or_else(|| concurrency_gate(target, findings)) {
-        findings.gate(gate, message);
-        return Break(Outcome::Idle);
-    }
-    let job = match migration::gate(target, release, findings) {
-        Break(Outcome::Write(Step::WriteJob(write))) => {
-            Some(check_job(target, candidate, *write, findings)?)
-        }
-        Break(outcome) => return Break(outcome),
-        Continue(()) => None,
-    };
-    dry_run::confirm(target, &candidate.tag, findings)?;
-    let step = job.map(|write| Step::WriteJob(Box::new(write)));
-    match step.or_else(|| use_allow(target, release, candidate)) {
-        Some(step) => Break(Outcome::Write(step)),
-        None => Continue(change),
-    }
+    Continue(release)
 }
 
 /// Checks the images of a new Job that no member has checked.
@@ -151,6 +203,13 @@ fn moved_tag(
     candidate: &Candidate,
     checked: &Checked,
 ) -> Option<String> {
+    // Nothing has used the digest of a Release that only waits. The new one needs its own approval.
+    if target.config.has_waiting_releases()
+        && last_activation(release).is_none()
+        && !consent::has_begun(target, release)
+    {
+        return None;
+    }
     // The same release may have run as another variant, which has another digest.
     let tag = |image: &str| Some(image.parse::<ImageRef>().ok()?.tag()?.to_owned());
     let old = target.image_in(release, &checked.container)?;
@@ -159,7 +218,12 @@ fn moved_tag(
     Some(format!("{} named {before} before, and names {now} now", candidate.tag))
 }
 
-fn store_images(target: &Target<'_>, release: &Release, checked: &[Checked]) -> Option<Step> {
+fn store_images(
+    target: &Target<'_>,
+    release: &Release,
+    candidate: &Candidate,
+    checked: &[Checked],
+) -> Option<Step> {
     let image = |container: &ContainerName| {
         let checked = checked.iter().find(|one| one.container == *target.leader(container))?;
         let container = container.to_string();
@@ -175,10 +239,16 @@ fn store_images(target: &Target<'_>, release: &Release, checked: &[Checked]) -> 
     status.signature = Some(release.config().signature().as_str().to_owned());
     status.repository_id = target.repository_id().or(status.repository_id);
     status.images = target.config.containers.iter().filter_map(image).collect();
+    if candidate.gate == Some(Gate::Approval) {
+        let requested = ApprovalRequestedReason::Approval;
+        put(&mut status.conditions, requested, ConditionStatus::True, "", target.now);
+    } else {
+        status.conditions.retain(|one| one.type_ != APPROVAL_REQUESTED);
+    }
     if release.status.as_ref() == Some(&status) || target.history.is_active(release) {
         return None;
     }
-    if pause::will_pause(target) {
+    if candidate.gate.is_none() && pause::will_pause(target) {
         let pausing = ReleaseState::from(ReleaseReadyReason::Pausing);
         put(&mut status.conditions, pausing, ConditionStatus::Unknown, "", target.now);
     }

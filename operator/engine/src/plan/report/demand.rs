@@ -23,11 +23,10 @@ pub(super) fn of(
     let begins_move = matches!(outcome, Outcome::Write(Step::Apply(_) | Step::CreateRollback(_)));
     let writes = matches!(outcome, Outcome::Write(_));
     let pods = begins_move || found.needs_pods || is_judging(target, rollout, writes);
-    let waits_at = |gate: Gate| found.gate.as_ref().is_some_and(|(one, _)| *one == gate);
     let demand = Demand {
         slot: slot(outcome, found),
-        waits_for_slot: waits_at(Gate::ConcurrencyLimit),
-        waits_for_success: waits_at(Gate::FailedElsewhere),
+        waits_for_slot: found.waits_at(Gate::ConcurrencyLimit),
+        waits_for_success: found.waits_at(Gate::FailedElsewhere),
         is_adoption: pods
             && !begins_move
             && target.history.rollbacks.is_empty()

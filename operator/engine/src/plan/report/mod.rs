@@ -33,7 +33,7 @@ pub(super) fn report(
     let found = findings.conclude();
     // An estimate may hold an update back, but the status must not state it as a fact.
     let is_guess = target.neighbours.accuracy != Accuracy::Exact
-        && matches!(found.gate, Some((Gate::FailedElsewhere | Gate::ConcurrencyLimit, _)));
+        && (found.waits_at(Gate::FailedElsewhere) || found.waits_at(Gate::ConcurrencyLimit));
     let status = (!is_guess && !matches!(outcome, Outcome::Undecided))
         .then(|| Box::new(status::build(target, rollout, &outcome, &found)));
     let (pods, demand) = demand::of(target, rollout, &outcome, &found);

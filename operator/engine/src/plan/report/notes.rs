@@ -12,7 +12,7 @@ use crate::{
     annotations::nearest,
     history::images,
     plan::{
-        findings::{Findings, Found},
+        findings::{Findings, Found, Stall},
         fixed_tag, group, migration, pause, sightings, source,
         target::Target,
         withdrawn,
@@ -28,6 +28,10 @@ pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
     fixed_tag::report(target, findings);
     sightings::report(target, findings);
     withdrawn::report(target, findings);
+    if !target.config.unread_gates.is_empty() {
+        let problems: Vec<_> = target.config.unread_gates.iter().map(ToString::to_string).collect();
+        findings.stall(Stall::InvalidConfig, problems.join("; "));
+    }
     if !target.unknown_annotations.is_empty() {
         findings.note(Note::UnknownAnnotation, unknown_annotations(target));
     }

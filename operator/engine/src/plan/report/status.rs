@@ -108,15 +108,13 @@ fn candidates(target: &Target<'_>, outcome: &Outcome, found: &Found) -> Vec<Cand
         return stored.to_vec();
     }
     let mut all: Vec<CandidateStatus> = Vec::new();
-    for (index, candidate) in selected.iter().enumerate() {
+    for candidate in selected {
         if candidate.tag.is_empty() || all.iter().any(|one| one.tag == candidate.tag) {
             continue;
         }
-        let (gate, message) = match &found.gate {
-            Some((gate, message)) if found.selection.choice == Some(index) => {
-                (Some(*gate), message)
-            }
-            _ => (candidate.gate, &candidate.message),
+        let (gate, message) = match found.gates.get(&candidate.tag) {
+            Some((gate, message)) => (Some(*gate), message),
+            None => (candidate.gate, &candidate.message),
         };
         let new = CandidateStatus::new(&candidate.tag, gate);
         let stored = stored.iter().find(|one| one.tag == new.tag && one.gate == new.gate);

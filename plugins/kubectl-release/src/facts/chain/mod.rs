@@ -276,7 +276,11 @@ fn first_break(inputs: &ChainInputs<'_>, summary: &Summary) -> Option<Break> {
     let step = gate.known().map_or(Some(Step::Release), Gate::step)?;
     Some(Break {
         step,
-        icon: if gate.known() == Some(Gate::WaitingForMigration) { Icon::Busy } else { Icon::Bad },
+        icon: match gate.known() {
+            Some(Gate::WaitingForMigration) => Icon::Busy,
+            Some(Gate::Approval | Gate::Window) => Icon::Idle,
+            _ => Icon::Bad,
+        },
         word: gate.as_str().to_owned(),
         message: candidate.message.clone().unwrap_or_default(),
         explanation: gate.known().map(Explanation::of),

@@ -88,7 +88,7 @@ pub(super) fn wanted(before: &[String], current: &str) -> Option<Wanted> {
         ("rollback" | "undo", _)
         | (
             "status" | "get" | "ls" | "history" | "hist" | "hold" | "resume" | "adopt" | "leave"
-            | "owners" | "who" | "why" | "doctor",
+            | "approve" | "reject" | "owners" | "who" | "why" | "doctor",
             1,
         ) => Some(NameKind::Target),
         ("hold", 2) => target.map(NameKind::Tag),

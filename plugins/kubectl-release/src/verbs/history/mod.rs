@@ -10,7 +10,7 @@ use crate::{
     Error, Exit, Session,
     facts::{
         age,
-        history::{Entry, add_migrations, entries, newer_schema, removed},
+        history::{Entry, add_migrations, add_reviews, entries, newer_schema, removed},
     },
     print::{Line, Table, object},
     read::Parts,
@@ -50,6 +50,8 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
     let mut all = entries(&values, &rollbacks);
     if let Some(status) = snapshot.status() {
         add_migrations(&mut all, &values, status);
+        let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
+        add_reviews(&mut all, &values, status, &prefix);
     }
     if let Some(pair) = &args.diff {
         return diff::run(pair, args, &snapshot, &all, session);

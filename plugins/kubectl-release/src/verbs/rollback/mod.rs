@@ -3,7 +3,6 @@
 pub mod args;
 mod create;
 mod follow;
-mod who;
 
 use belay_api::{
     NamedValue as _, ReleaseTarget, annotations::AnnotationKey, rollback::Driver, shell::quote,
@@ -15,6 +14,7 @@ use self::{args::RollbackArgs, create::Started};
 use super::{
     adopt::row,
     change::{self, Subject, Target, confirm_plan, suffix},
+    who,
 };
 use crate::{
     Error, Exit, Session,

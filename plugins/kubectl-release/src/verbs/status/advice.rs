@@ -2,7 +2,7 @@
 
 use belay_api::{
     reasons::TargetReadyReason,
-    target::{ProgressingReason, StalledReason},
+    target::{Gate, ProgressingReason, StalledReason},
 };
 
 use super::view::{Options, TargetView, unknown};
@@ -97,7 +97,13 @@ impl TargetView<'_> {
         }
         // A group's table shows this for every member.
         if is_news && summary.migrating().is_none() && self.snapshot.group.is_none() {
-            say("Newer", &waiting(&self.status).unwrap_or_default());
+            for (.., line) in waiting(&self.status) {
+                say("Newer", &line);
+            }
+        }
+        for (gate, tag, _) in waiting(&self.status).filter(|(gate, ..)| *gate == Gate::Window) {
+            let names = Names { candidate: Some(tag), ..names };
+            say("Or now", &Explanation::of(gate).commands_for(&names).concat());
         }
         let mut label = if is_news && summary.migrating().is_some() { "Next" } else { "Fix" };
         for command in commands.iter().take(3) {

@@ -58,5 +58,9 @@ fn message(status: &TargetStatus, summary: &Summary) -> String {
     if summary.stalled.is_some() || summary.progressing.is_some() {
         return list::message(summary);
     }
-    waiting(status).or_else(|| Some(Stuck::of(status)?.line)).unwrap_or_default()
+    waiting(status)
+        .next()
+        .map(|(.., line)| line)
+        .or_else(|| Some(Stuck::of(status)?.line))
+        .unwrap_or_default()
 }

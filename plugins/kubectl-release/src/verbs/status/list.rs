@@ -1,6 +1,9 @@
 //! The table of targets, one row each.
 
-use belay_api::ReleaseTarget;
+use belay_api::{
+    ReleaseTarget,
+    target::{Attention, TargetStatus},
+};
 use belay_ownership::Identity;
 use kube::ResourceExt as _;
 
@@ -9,7 +12,7 @@ use crate::{
     Error,
     facts::{
         live::{Live, LiveContainer, short_as},
-        obstacle::Stuck,
+        obstacle::{Stuck, waiting},
         summary::Summary,
     },
     print::{Line, Paint, Table},
@@ -77,13 +80,23 @@ pub(super) fn table(fleet: &Fleet, with_namespace: bool, options: &Options) -> T
     table
 }
 
-/// Returns a note for each target with a stuck newer release.
+/// The versions that wait for a person, each with its line.
+fn requests(status: &TargetStatus) -> impl Iterator<Item = (&str, String)> {
+    let requests = waiting(status).filter(|(gate, ..)| gate.attention() == Attention::Requested);
+    requests.map(|(_, tag, line)| (tag, line))
+}
+
+/// Returns a note for each newer release that is stuck or waits for a person.
 pub(super) fn stuck(fleet: &Fleet) -> impl Iterator<Item = String> {
-    fleet.members.iter().filter_map(|member| {
-        let target = &member.target.value;
-        let stuck = Stuck::of(target.status.as_ref()?)?;
-        Some(format!("note: {}/{}: {}", target.namespace()?, target.name_any(), stuck.line))
-    })
+    let targets = fleet.members.iter().map(|member| &member.target.value);
+    targets.filter_map(|target| Some((target, target.status.as_ref()?))).flat_map(
+        |(target, status)| {
+            let lines =
+                requests(status).map(|(_, line)| line).chain(Stuck::of(status).map(|it| it.line));
+            let (namespace, name) = (target.namespace().unwrap_or_default(), target.name_any());
+            lines.map(move |line| format!("note: {namespace}/{name}: {line}"))
+        },
+    )
 }
 
 /// Returns all cells of a target's row, including the wide ones.
@@ -111,7 +124,12 @@ pub(super) fn row(member: &Member, options: &Options) -> Vec<Line> {
         target.name_any().into(),
         Line::new().with(summary.icon().paint(), summary.word.clone()),
         short_as(&running, &version.unwrap_or_default()).into(),
-        wanted.tag.unwrap_or_default().into(),
+        match requests(&status).next() {
+            Some((tag, _)) if summary.progressing.is_none() => {
+                Line::new().with(Paint::Warn, format!("approve:{tag}"))
+            }
+            _ => wanted.tag.unwrap_or_default().into(),
+        },
         or_unknown(live.map(ready)),
         or_unknown(live.zip(container).map(|(live, container)| owner(live, container))),
         summary.since.map(|since| options.age(since)).unwrap_or_default().into(),

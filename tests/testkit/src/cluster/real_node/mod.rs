@@ -83,6 +83,14 @@ impl RealNode {
         Ok(())
     }
 
+    /// Lets pods reach a server of the test on this loopback port, until the returned tasks are dropped.
+    pub async fn expose(&self, port: u16) -> Result<(SocketAddr, JoinSet<()>)> {
+        let listener = TcpListener::bind((*GITHUB.ip(), 0)).await?;
+        let (address, mut tasks) = (listener.local_addr()?, JoinSet::new());
+        tasks.spawn(forward(listener, (Ipv4Addr::LOCALHOST, port).into()));
+        Ok((address, tasks))
+    }
+
     async fn start(inside: &Inside, runtime: &Path) -> Result<Self> {
         let options = Options { nodes: 0, publishes_root_ca: true, ..Options::default() };
         let cluster = Cluster::start(options).await?;

@@ -11,6 +11,7 @@ mod pauses;
 mod rest;
 mod scene;
 mod tags;
+mod window;
 
 use std::sync::OnceLock;
 
@@ -28,6 +29,7 @@ pub use self::{
         ready, rest_cpu, rest_memory, rest_writes, restart_cpu, restart_growth,
     },
     tags::{tags_memory, throttled_list},
+    window::{window_rollouts, window_start, window_writes},
 };
 
 /// Runs a measurement that several figures share, the first time that one of them needs it.

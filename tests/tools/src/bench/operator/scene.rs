@@ -325,7 +325,7 @@ pub(super) fn has_tag(deployment: &Deployment, tag: &str) -> bool {
     image.is_some_and(|image| image.ends_with(&format!(":{tag}")))
 }
 
-fn is_complete(deployment: &Deployment, tag: &str) -> bool {
+pub(super) fn is_complete(deployment: &Deployment, tag: &str) -> bool {
     let status = deployment.status.clone().unwrap_or_default();
     has_tag(deployment, tag)
         && status.observed_generation >= deployment.metadata.generation

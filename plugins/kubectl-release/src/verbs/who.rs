@@ -1,4 +1,4 @@
-//! Identifies the user who requests a rollback.
+//! Identifies the user for the record of a rollback, an approval or a rejection.
 
 use k8s_openapi::api::authentication::v1::SelfSubjectReview;
 use kube::{Api, api::PostParams};

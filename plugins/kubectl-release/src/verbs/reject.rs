@@ -1,0 +1,65 @@
+//! `reject`: blocks one version that has not been deployed.
+
+use belay_api::{Release, annotations::AnnotationKey, shell::quote};
+use belay_engine::review::Rejected;
+use clap::Args;
+
+use super::{
+    change::{Target, print_result},
+    review::{self, active, running},
+    who,
+};
+use crate::{Error, Exit, Session, cli::change::ChangeArgs, facts::chain::is_same};
+
+#[derive(Debug, Clone, Args)]
+pub struct RejectArgs {
+    /// Name of the target
+    pub name: String,
+    /// The version to block
+    pub tag: String,
+    #[command(flatten)]
+    pub change: ChangeArgs,
+}
+
+pub async fn run(args: &RejectArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+    let target = Target::read(&args.name, None, review::parts(), session).await?;
+    let (version, said) =
+        (&target.candidate_called(&args.tag)?.tag, target.subject().command_args());
+    let members = target.members().await?;
+    let mut holders = Vec::new();
+    for member in &members {
+        let name = &member.name;
+        let refuse = |why| Error::other(format!("reject {version}: {name} {why}"));
+        if is_same(running(member), version) {
+            let rollback = format!("kubectl release rollback {name} -n {}", member.namespace);
+            return Err(refuse("runs it already").hint(rollback));
+        }
+        let holder = active(member).or_else(|| member.releases.values().next());
+        let hold = || {
+            refuse("has no Release to record that in").hint(format!("kubectl release hold {said}"))
+        };
+        holders.push((holder.ok_or_else(hold)?, target.rejected_by(member, version).is_some()));
+    }
+    let by = who::principal(&target.cluster, session).await;
+    let add = |now: &Release| {
+        let others = Rejected::all(now, &target.prefix).filter(|one| one.tag != version);
+        Rejected::to_annotation(others.chain([Rejected { tag: version, by: &by }]))
+    };
+    for (holder, _) in holders.iter().filter(|(_, is_done)| !is_done) {
+        let written =
+            target.annotate_release(holder, AnnotationKey::Rejected, args.change.dry_run, &add);
+        written.await.map_err(|error| {
+            error.hint(format!("kubectl release reject {said} {}", quote(version)))
+        })?;
+    }
+    let exit =
+        print_result(&target.workload, &format!("will not take {version}"), &args.change, session)?;
+    if let Some(others) = target.others() {
+        session.out.note(format!("note: this also holds for {others}"))?;
+    }
+    session.out.note(format!(
+        "hint: to undo it: kubectl release resume {said} --allow {}",
+        quote(version)
+    ))?;
+    Ok(exit)
+}

@@ -1,0 +1,62 @@
+//! `approve` and `reject` with the real operator.
+
+use anyhow::{Result, ensure};
+use belay_api::target::Gate;
+use belay_suite::operator::{Bed, support::gated};
+use kubectl_release::Exit;
+use serde_json::json;
+
+use crate::{run::Cli, shown::has};
+
+fn cli(bed: &Bed, words: &[&str]) -> Cli {
+    Cli::new(bed.world.cluster, &bed.namespace, words)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_approval_moves_a_group_and_one_rejection_stops_it() -> Result<()> {
+    let bed = Bed::new("approve").await?;
+    bed.release("v1.0.0").await?;
+    for name in ["web", "jobs"] {
+        let workload = bed.workload(name, "1.0.0").annotation("belay.dev/group", "shop");
+        bed.create(&workload.annotation("belay.dev/approval", "all"), "helm").await?;
+    }
+    let operator = bed.operator()?;
+    bed.wait_for_healthy("web", "v1.0.0").await?;
+    bed.wait_for_healthy("jobs", "v1.0.0").await?;
+    let nothing = cli(&bed, &["approve", "web"]).run().await;
+    has(&nothing.stderr, &["no version of web waits"])?;
+    bed.release("v1.1.0").await?;
+    let all_at = async |gate| {
+        for name in ["web", "jobs"] {
+            gated(&bed, name, "v1.1.0", Some(gate)).await?;
+        }
+        anyhow::Ok(())
+    };
+    all_at(Gate::Approval).await?;
+    let typo = cli(&bed, &["reject", "web", "v1.10"]).run().await;
+    has(&typo.stderr, &["v1.10 is no candidate of web", "Belay sees: v1.1.0"])?;
+
+    cli(&bed, &["reject", "jobs", "1.1.0"]).run().await.ok()?;
+    all_at(Gate::Blocked).await?;
+    let rejected = cli(&bed, &["approve", "web", "v1.1.0", "--yes"]).run().await;
+    has(&rejected.stderr, &["has rejected it", "--allow v1.1.0"])?;
+    cli(&bed, &["resume", "web", "--allow", "v1.1.0"]).run().await.ok()?;
+    bed.annotate("web", "allow", json!(null)).await?;
+    all_at(Gate::Approval).await?;
+
+    let unasked = cli(&bed, &["approve", "web"]).run().await;
+    ensure!(unasked.exit == Exit::Usage, "{unasked:?}");
+    has(&unasked.stdout, &["web from v1.0.0 to v1.1.0", "jobs from v1.0.0", ":1.1.0@sha256:"])?;
+    cli(&bed, &["approve", "web", "v1.1.0", "--dry-run=server"]).run().await.ok()?;
+    operator.stop().await?;
+    let approve = async |name| cli(&bed, &["approve", name, "v1.1.0", "--yes"]).run().await.ok();
+    tokio::try_join!(approve("web"), approve("jobs"))?;
+    let again = cli(&bed, &["approve", "web", "v1.1.0"]).run().await;
+    has(&again.stderr, &["unchanged: v1.1.0 is approved by "])?;
+
+    let operator = bed.operator()?;
+    bed.wait_for_healthy("web", "v1.1.0").await?;
+    bed.wait_for_healthy("jobs", "v1.1.0").await?;
+    has(&cli(&bed, &["history", "jobs"]).run().await.ok()?, &["approved by "])?;
+    operator.stop().await
+}
