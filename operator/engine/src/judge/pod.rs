@@ -211,6 +211,18 @@ mod tests {
         assert!(pod.ready && pod.is_new && !pod.disrupted);
     }
 
+    #[rstest]
+    #[case::containerd("docker.io/library/web@", true)]
+    #[case::docker("docker-pullable://web@", true)]
+    #[case::loaded_into_the_node("", false)]
+    #[case::built_on_the_node("docker://", false)]
+    fn only_a_pulled_image_has_a_digest(#[case] start: &str, #[case] is_known: bool) {
+        let digest = format!("sha256:{}", "a".repeat(64));
+        let running = status(&json!({"running": {}}), &format!("{start}{digest}"));
+        let pod = facts(&json!({"containerStatuses": [running]}));
+        assert_eq!(pod.containers[0].digest, is_known.then_some(digest));
+    }
+
     #[test]
     fn a_pod_that_goes_says_so() {
         let pod = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}});
