@@ -18,7 +18,7 @@ use crate::{
 /// rather than a hash, so that versions can be ordered.
 ///
 /// It increases with every release that changes what a CRD accepts, stores or prints.
-pub const SCHEMA_VERSION: u32 = 2;
+pub const SCHEMA_VERSION: u32 = 3;
 
 /// Returns all CRDs, in the documentation's order.
 pub fn all(prefix: &AnnotationPrefix) -> Vec<CustomResourceDefinition> {
@@ -200,6 +200,6 @@ mod tests {
         let mut specs: Value = crds().into_iter().map(|crd| crd["spec"].clone()).collect();
         without_descriptions(&mut specs);
         let digest = Sha256::digest(specs.to_string());
-        assert_eq!((SCHEMA_VERSION, &digest[..4]), (2, &[222, 24, 56, 90][..]));
+        assert_eq!((SCHEMA_VERSION, &digest[..4]), (3, &[118, 156, 137, 135][..]));
     }
 }
