@@ -34,7 +34,9 @@ pub(super) fn gate(
     // Any running migration ends first, even that of another release or of a removed annotation.
     if let Some((of, record)) = running(target) {
         let may_start = is_same(of, release);
-        return Break(wait(target, of, observe(target, of, &record, may_start), findings));
+        let decision = observe(target, of, &record, may_start);
+        wait(release, &decision, findings);
+        return Break(act(target, of, decision, findings));
     }
     let own = Record::of(release, &target.settings.prefix);
     if let Some(success) = group::migrated(target, tag(release)) {
@@ -62,7 +64,8 @@ pub(super) fn gate(
     let earlier: Vec<_> = earlier.iter().map(|(old, new)| (&**old, &**new)).collect();
     let tags = Tags { images: &images, earlier: &earlier };
     let decision = migration(target, release).begin(template, attempts.max().unwrap_or(1), tags);
-    Break(wait(target, release, decision, findings))
+    wait(release, &decision, findings);
+    Break(act(target, release, decision, findings))
 }
 
 /// Pairs the release tag and the image tag of each other version with those of `release`.
@@ -132,12 +135,7 @@ fn migration<'t>(target: &'t Target<'_>, release: &'t Release) -> Migration<'t> 
     }
 }
 
-fn wait(
-    target: &Target<'_>,
-    release: &Release,
-    decision: Decision,
-    findings: &mut Findings,
-) -> Outcome {
+fn wait(release: &Release, decision: &Decision, findings: &mut Findings) {
     let message = match &decision.next {
         Next::Wait(message) | Next::Overdue(message) | Next::CannotStart(message) => {
             message.clone()
@@ -147,7 +145,6 @@ fn wait(
         }
     };
     findings.gate(tag(release), Gate::WaitingForMigration, message);
-    act(target, release, decision, findings)
 }
 
 fn act(
