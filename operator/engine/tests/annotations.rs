@@ -57,6 +57,9 @@ fn problems(annotations: &[(&str, &str)]) -> Vec<Problem> {
     let repo: &[_] = if has_repo { &[] } else { &[("repo", "acme/web")] };
     match read_with(&[repo, annotations].concat(), &[("app", "web:1")], None, ALL) {
         ParsedAnnotations::Problems(problems) => problems,
+        ParsedAnnotations::Followed { settings, .. } if !settings.unread_gates.is_empty() => {
+            settings.unread_gates
+        }
         other => panic!("{other}"),
     }
 }

@@ -75,6 +75,7 @@ fn deployment(name: &str, version: u32, created: &str, annotations: &[(&str, &st
             "selector": {"matchLabels": {"app": name}},
             "template": {"spec": {"containers": [{"name": "app", "image": "ghcr.io/acme/web:1"}]}},
         },
+        "status": {"availableReplicas": 1},
     }))
     .unwrap()
 }

@@ -51,7 +51,7 @@ pub fn has_update(
             .iter()
             .find(|one| one.tag == tag)
             .and_then(CandidateStatus::known_gate);
-        gate.is_some_and(|gate| gate.attention() != Attention::Quiet)
+        gate.is_some_and(|gate| gate.attention() != Attention::Quiet || gate.step().is_none())
     };
     target.mode == Mode::Apply
         && target.group.is_none()
