@@ -7,7 +7,7 @@ use belay_api::{AnnotationPrefix, ReleaseTarget, TargetName, annotations::Annota
 use belay_engine::{
     analysis::Templates,
     observed::{
-        Fact, Limitations, Neighbours, Observed, PipelineFacts, Registries, ReleaseLimit, Shared,
+        Fact, Limitations, Neighbours, Observed, PipelineFacts, Registries, ReleaseLimit,
         SourceAnswer, TargetRecord,
     },
 };
@@ -124,7 +124,7 @@ impl Operator {
         });
         let scaler = self.scaler(key, workload);
         let automation = self.automation(key, snapshot, prefetched);
-        let releases = snapshot.releases.iter().cloned().map(Shared).collect();
+        let releases = snapshot.releases.clone();
         let rollbacks = snapshot.rollbacks.iter().map(|one| (**one).clone()).collect();
         self.memory.of(key, |state| {
             let watch = state.pods.as_ref().map(|(_, watch, _)| watch);

@@ -2,10 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use belay_engine::{
-    annotations::Source,
-    observed::{Peer, Shared},
-};
+use belay_engine::{annotations::Source, observed::Peer};
 
 use super::{Inner, workloads::Workload};
 use crate::key::{Key, TargetId};
@@ -31,10 +28,9 @@ impl Inner {
                 releases: id
                     .into_iter()
                     .flat_map(|id| self.releases.for_peers(id, wanted))
-                    .map(Shared)
                     .collect(),
                 status,
-                rollback: Peer::current_rollback(rollbacks).map(Shared),
+                rollback: Peer::current_rollback(rollbacks),
             }
         };
         self.others(workload).map(peer).collect()

@@ -6,10 +6,9 @@
 mod fact;
 mod peer;
 mod scaler;
-mod shared;
 mod workload;
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use belay_api::{AutomatedRollbackPolicy, Release, Rollback, target::TargetStatus};
 use jiff::Timestamp;
@@ -19,7 +18,6 @@ pub use self::{
     fact::Fact,
     peer::Peer,
     scaler::{ClaimFacts, HpaFacts, PauseKey, PauseKind, Scaler, ScalerFacts},
-    shared::Shared,
     workload::{ContainerState, HeldBy, WorkloadFacts},
 };
 use crate::{
@@ -41,7 +39,7 @@ pub struct Observed {
     /// The target's ReleaseTarget, if it exists.
     pub target: Fact<Option<TargetRecord>>,
     /// The target's Releases.
-    pub releases: Fact<Vec<Shared<Release>>>,
+    pub releases: Fact<Vec<Arc<Release>>>,
     /// The target's Rollbacks.
     pub rollbacks: Fact<Vec<Rollback>>,
     /// The versions of the source that is followed.

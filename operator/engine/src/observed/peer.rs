@@ -1,6 +1,6 @@
 //! Another member of a target's group.
 
-use std::ops::Deref;
+use std::{ops::Deref, sync::Arc};
 
 use belay_api::{
     AnnotationPrefix, Release, Rollback, annotations::AnnotationKey, reasons::ActiveReason,
@@ -8,7 +8,7 @@ use belay_api::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Shared, WorkloadFacts};
+use super::WorkloadFacts;
 use crate::history::{created, has_ended, open_activation, reason};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -18,9 +18,9 @@ pub struct Peer {
     /// Its ReleaseTarget's status, which may lag behind its Releases.
     pub status: Option<TargetStatus>,
     /// Only those for which [`Peer::needs`] holds, and the one that its status names as wanted.
-    pub releases: Vec<Shared<Release>>,
+    pub releases: Vec<Arc<Release>>,
     /// The one that [`Peer::current_rollback`] picks.
-    pub rollback: Option<Shared<Rollback>>,
+    pub rollback: Option<Arc<Rollback>>,
 }
 
 impl Peer {

@@ -1,5 +1,7 @@
 //! Approvals and windows, among everything else that can happen.
 
+use std::sync::Arc;
+
 use belay_api::{Release, annotations::AnnotationKey};
 use belay_engine::{
     history::{images, last_activation, tag},
@@ -33,7 +35,8 @@ impl World {
             }
             None => (AnnotationKey::Rejected, format!("{} by bob", tag(release))),
         };
-        release.metadata.annotations.get_or_insert_default().insert(prefix.key(key), value);
+        let annotations = &mut Arc::make_mut(release).metadata.annotations;
+        annotations.get_or_insert_default().insert(prefix.key(key), value);
     }
 
     /// Checks the first apply of a Release. In a group, only the first member has to meet the gates.

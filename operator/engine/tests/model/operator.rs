@@ -1,10 +1,12 @@
 //! Models the operator: it observes the world and executes the plan under the API server's rules. A
 //! reconcile executes one step or, if there is none, writes the status.
 
+use std::sync::Arc;
+
 use belay_api::{NamedValue as _, Release, Rollback, target::Gate};
 use belay_engine::{
     Timestamp,
-    observed::{DryRun, Fact, ImageAnswer, Observed, Refusal, Refused, Shared, TargetRecord},
+    observed::{DryRun, Fact, ImageAnswer, Observed, Refusal, Refused, TargetRecord},
     plan::{Intent, Lookup, Plan, Step, plan},
     settings::Settings,
 };
@@ -335,8 +337,9 @@ impl World {
     }
 }
 
-fn named<'r>(all: &'r mut Fact<Vec<Shared<Release>>>, name: &str) -> &'r mut Release {
-    value_mut(all).iter_mut().find(|one| one.metadata.name.as_deref() == Some(name)).unwrap()
+fn named<'r>(all: &'r mut Fact<Vec<Arc<Release>>>, name: &str) -> &'r mut Release {
+    let found = value_mut(all).iter_mut().find(|one| one.metadata.name.as_deref() == Some(name));
+    Arc::make_mut(found.unwrap())
 }
 
 /// Checks that the observed state gives the same plan after serialization and deserialization.

@@ -1,5 +1,7 @@
 //! A backup that is restored slowly and in any order, while the operator runs.
 
+use std::sync::Arc;
+
 use belay_api::Release;
 
 use crate::{
@@ -25,7 +27,7 @@ fn backed_up() -> World {
 fn restore(world: &mut World, saved: &Release, keeps_status: bool) {
     let all = value_mut(&mut world.seen.releases);
     match all.iter_mut().find(|one| one.metadata.name == saved.metadata.name) {
-        Some(created) if keeps_status => created.status.clone_from(&saved.status),
+        Some(created) if keeps_status => Arc::make_mut(created).status.clone_from(&saved.status),
         Some(_) => {}
         None => all.push(Release { status: None, ..saved.clone() }.into()),
     }

@@ -1,8 +1,10 @@
 //! Executes plans under the API server's rules: one step per reconcile, or else the status.
 
+use std::sync::Arc;
+
 use belay_api::{Release, Rollback};
 use belay_engine::{
-    observed::{DryRun, Fact, Refusal, Refused, Shared, TargetRecord},
+    observed::{DryRun, Fact, Refusal, Refused, TargetRecord},
     plan::{Intent, Lookup, Plan, RecordKind, Step, plan},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
@@ -108,8 +110,9 @@ impl Case {
         }
     }
 
-    fn named<'r>(all: &'r mut [Shared<Release>], wanted: &str) -> &'r mut Release {
-        all.iter_mut().find(|one| one.metadata.name.as_deref() == Some(wanted)).unwrap()
+    fn named<'r>(all: &'r mut [Arc<Release>], wanted: &str) -> &'r mut Release {
+        let found = all.iter_mut().find(|one| one.metadata.name.as_deref() == Some(wanted));
+        Arc::make_mut(found.unwrap())
     }
 
     fn named_rollback<'r>(all: &'r mut [Rollback], wanted: &str) -> &'r mut Rollback {

@@ -6,7 +6,7 @@ use belay_api::{annotations::AnnotationKey, gates::Verdict};
 use belay_engine::selection::{Query, ReleaseQuery};
 use rstest::rstest;
 
-use crate::case::{Case, DAY, HOUR, at, image, name_of};
+use crate::case::{Case, DAY, HOUR, at, image};
 
 pub(crate) fn ask(case: &mut Case) -> Option<ReleaseQuery> {
     match query(case)? {
@@ -136,9 +136,8 @@ fn releases_of_others_and_of_images_are_not_asked_for() {
     case.has_run("v7.7.7", -9 * DAY, Some(-8 * DAY), Some(Verdict::Healthy));
     case.release_mut("v7.7.7").spec.config.target_name = "api".to_owned();
     assert_eq!(tags(&mut case), ["v1.0.0"]);
-    let name = name_of("v1.0.0");
-    let release = case.releases().iter_mut().find(|one| one.metadata.name.as_ref() == Some(&name));
-    release.unwrap().spec.config.revisions[0].source = Some("ghcr.io/acme/web".to_owned());
+    case.release_mut("v1.0.0").spec.config.revisions[0].source =
+        Some("ghcr.io/acme/web".to_owned());
     // Only the live image is known, not the tag of its release.
     assert_eq!(tags(&mut case), ["1.0.0", "v1.0.0"]);
 }

@@ -1,6 +1,6 @@
 //! State that an earlier version stored, and state restored from a backup.
 
-use std::mem::take;
+use std::{mem::take, sync::Arc};
 
 use belay_api::{Release, ReleaseTarget, rollback::InitiatorType, target::Gate};
 use belay_engine::{
@@ -70,7 +70,7 @@ fn back_up(case: &mut Case) {
         }
     }
     assert_eq!(case.plan().idle_step, None);
-    case.releases().iter_mut().for_each(|one| one.status = None);
+    case.releases().iter_mut().for_each(|one| Arc::make_mut(one).status = None);
     case.rollbacks().iter_mut().for_each(|one| one.status = None);
     case.wait(DAY);
     let now = case.now;

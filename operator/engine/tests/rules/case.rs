@@ -1,6 +1,9 @@
 //! The fixture of the rule tests: one target and its surroundings.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use belay_api::{
     AnnotationPrefix, Duration, NamedValue as _, Release, Rollback, Signature, TargetName,
@@ -21,7 +24,7 @@ use belay_engine::{
     judge::{Facts, ProgressingFacts},
     observed::{
         Automation, ContainerState, Fact, HeldBy, ImageAnswer, Limitations, Neighbours, Observed,
-        Shared, SourceAnswer, WorkloadFacts,
+        SourceAnswer, WorkloadFacts,
     },
     selection::{ListedVersion, Versions},
     settings::{Settings, Windows},
@@ -215,7 +218,7 @@ impl Case {
             belay_engine::observed::ReleaseLimit::Set(limit.to_owned());
     }
 
-    pub(crate) fn releases(&mut self) -> &mut Vec<Shared<Release>> {
+    pub(crate) fn releases(&mut self) -> &mut Vec<Arc<Release>> {
         let Fact::Known { value, .. } = &mut self.observed.releases else { panic!() };
         value
     }
@@ -372,7 +375,7 @@ impl Case {
         let known =
             self.releases().iter_mut().find(|one| one.metadata.name.as_ref() == Some(&name));
         if let Some(known) = known {
-            let activations = &mut known.status.as_mut().unwrap().activations;
+            let activations = &mut Arc::make_mut(known).status.as_mut().unwrap().activations;
             let ordinal = activations.last().map_or(1, |last| last.ordinal + 1);
             activations.push(activation(ordinal));
             return;

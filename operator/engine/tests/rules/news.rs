@@ -1,5 +1,7 @@
 //! Which notifications the planner's writes trigger.
 
+use std::sync::Arc;
+
 use belay_api::{
     annotations::AnnotationKey,
     rollback::{Driver, InitiatorType::User},
@@ -141,7 +143,7 @@ fn a_restore_from_a_backup_repeats_nothing() {
     while let Some(step) = case.plan().idle_step {
         case.act(&step);
     }
-    case.releases().iter_mut().for_each(|one| one.status = None);
+    case.releases().iter_mut().for_each(|one| Arc::make_mut(one).status = None);
     case.rollbacks().iter_mut().for_each(|one| one.status = None);
     assert_eq!(news(&mut case, DAY), []);
     assert!(case.rollbacks()[0].status.is_some());

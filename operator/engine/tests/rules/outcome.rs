@@ -1,5 +1,7 @@
 //! Helpers that read the results of a test.
 
+use std::sync::Arc;
+
 use belay_api::{
     Release, Rollback, conditions::find, gates::Verdict, release::Activation, target::Gate,
 };
@@ -12,7 +14,7 @@ impl Case {
         let name = name_of(tag);
         let found =
             self.releases().iter_mut().find(|one| one.metadata.name.as_ref() == Some(&name));
-        found.unwrap_or_else(|| panic!("there is no Release of {tag}"))
+        Arc::make_mut(found.unwrap_or_else(|| panic!("there is no Release of {tag}")))
     }
 
     pub(crate) fn has_release(&mut self, tag: &str) -> bool {
