@@ -3,8 +3,12 @@
 use anyhow::{Context as _, Result, ensure};
 use belay_suite::{
     keda::{MANAGER, SCALE_IN},
-    operator::support::{release_name, roll, target},
+    operator::{
+        Running,
+        support::{release_name, roll, target},
+    },
 };
+use belay_testkit::objects::Workload;
 
 use crate::scene::{HPA, SCALED, Scene, WEB, WORKLOAD, claim, image, wired};
 
@@ -56,5 +60,29 @@ async fn in_mid_rollout_scale_in_is_held_and_scale_out_works() -> Result<()> {
     ensure!(scene.scaling.replicas(WEB).await? == 6, "it was scaled in");
     let status = target(&scene, WEB).await?.pause.context("the status shows no pause")?;
     assert_eq!(status.scaled_object, WEB);
+    operator.stop().await
+}
+
+#[tokio::test]
+async fn exhaustive_a_new_digest_rolls_under_a_pause() -> Result<()> {
+    let scene = Scene::new("digest").await?;
+    let (_, first) = scene.push_main("first").await?;
+    let repo = format!("oci://{}", scene.image("main"));
+    let web = Workload::deployment(WEB).image("app", &scene.image("main"));
+    let web = web.annotation("belay.dev/repo", &repo).annotation("belay.dev/scaledobject", WEB);
+    scene.scaling.metric(WEB, 15);
+    scene.create(&web.annotation("belay.dev/bake", "1s"), "helm").await?;
+    scene.scaling.settle(&scene.scaling.of(WEB)).await?;
+    let operator = Running::start(&scene.bed, wired(|_| ()))?;
+    scene.wait_for_healthy(WEB, &first).await?;
+
+    let (digest, second) = scene.push_main("second").await?;
+    scene.wait_for_healthy(WEB, &second).await?;
+    let (log, release) = (&scene.scaling.log, release_name(&scene, WEB, &second).await?);
+    let is_for_it = |one: &_| claim(one).is_some_and(|claim| claim["release"] == release);
+    let claimed = log.first(0, SCALED, "claimed", is_for_it).await?;
+    let moved = log.first(0, WORKLOAD, "moved", |one| image(one).ends_with(&digest)).await?;
+    assert!(claimed.version < moved.version);
+    scene.until_dropped().await?;
     operator.stop().await
 }

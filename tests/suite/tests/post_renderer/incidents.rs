@@ -66,6 +66,35 @@ const SCALE_TO_7: Step = Kubectl(
 );
 const ATOMIC: &str = "--post-renderer belay --rollback-on-failure --wait=legacy";
 
+/// A chart that says `main`, also in a hook for which Helm does not wait.
+const MAIN: Chart = (
+    "apiVersion: apps/v1
+kind: Deployment
+metadata: {name: kiosk, annotations: {belay.dev/repo: 'oci://registry.example/kiosk:main'}}
+spec:
+  replicas: VALUE
+  paused: true
+  selector: {matchLabels: {app: kiosk}}
+  template:
+    metadata: {labels: {app: kiosk}}
+    spec: {containers: [{name: app, image: 'kiosk:main'}]}
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata: {name: hook, annotations: {helm.sh/hook: post-upgrade}}
+spec:
+  schedule: 0 0 1 1 *
+  jobTemplate: {spec: {template: {spec: {restartPolicy: Never, containers: [{name: app, image: 'kiosk:main'}]}}}}
+",
+    "deployment/kiosk {.spec..image}",
+);
+const PIN: Step = Kubectl(
+    "set image deployment/kiosk --field-manager=belay-operator \
+     app=kiosk:main@sha256:4f1c9a2b4f1c9a2b4f1c9a2b4f1c9a2b4f1c9a2b4f1c9a2b4f1c9a2b4f1c9a2b",
+);
+const PINNED: &str =
+    "kiosk:main@sha256:4f1c9a2b4f1c9a2b4f1c9a2b4f1c9a2b4f1c9a2b4f1c9a2b4f1c9a2b4f1c9a2b";
+
 const QUEUE: Chart = (
     "{apiVersion: v1, kind: ConfigMap, metadata: {name: queue}, data: {depth: 'VALUE'}}",
     "configmap/queue {.data.depth}",
@@ -120,6 +149,10 @@ data:
         Upgrade("2 pre-upgrade", "--post-renderer belay --post-renderer-args=--mode=strip", "kiosk/2/kiosk:1.6.0"),
         Says("preserve Deployment"), Warns("may be deleted during this upgrade"),
     ]),
+])]
+#[case::exhaustive_a_hook_gets_the_digest_of_a_fixed_tag(MAIN, &[
+    Upgrade("1", DEFAULT, "kiosk:main"), PIN, Upgrade("2", DEFAULT, PINNED), Silent,
+    Server(&[Helm("get hooks", ""), Prints(PINNED, true)]),
 ])]
 #[case::a_rename_breaks_the_way_back(KIOSK, &[
     Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),

@@ -112,7 +112,8 @@ async fn play(
         }
         Helm(verb, words) => {
             let words = words.replace("CHART", &release.chart.path().to_string_lossy());
-            ended = Some(release.helm(&[verb]).await?.args(words.split_whitespace()).run().await?);
+            let helm = release.helm(&verb.split(' ').collect::<Vec<_>>()).await?;
+            ended = Some(helm.args(words.split_whitespace()).run().await?);
         }
         Plain(_) => drop(release.upgrade("").await?.run().await?),
         Earlier(_, edit) => {
