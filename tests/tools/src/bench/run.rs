@@ -176,7 +176,7 @@ pub const FIGURES: [Figure; 51] = [
         at_most: 15.0,
         measure: Measure::Seconds(operator::throttled_list),
     },
-    // 1,000 targets in groups of five at rest, against the same targets without groups.
+    // 1,000 targets that wait for one window.
     Figure {
         name: "operator/window-writes",
         at_most: 0.0,
@@ -193,6 +193,7 @@ pub const FIGURES: [Figure; 51] = [
         at_most: 10.0,
         measure: Measure::Count(operator::window_rollouts),
     },
+    // 1,000 targets in groups of five at rest, against the same targets without groups.
     Figure {
         name: "operator/groups-memory",
         at_most: 5.0,
