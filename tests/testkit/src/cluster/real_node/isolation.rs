@@ -111,6 +111,9 @@ impl Inside {
 
 /// Runs the named test of this executable inside the namespaces, and fails if it fails.
 pub(super) async fn run(components: &Components, test: &str) -> Result<()> {
+    // One node at a time: its cgroups are named after the process, and it keeps two cores busy.
+    static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+    let _turn = TURN.lock().await;
     let run = Run::start(components.cache(), "node")?;
     let (folder, cache) = (run.folder(), run.folder().join("cache"));
     // Process IDs differ inside the namespaces, so those runs need their own cache folder.
