@@ -4,13 +4,14 @@ mod front;
 
 use std::{
     collections::BTreeMap,
+    fs,
     future::ready,
     path::PathBuf,
     process::Command,
     sync::{Mutex, PoisonError},
 };
 
-use belay_components::Binary;
+use belay_components::{Binary, Cache};
 use data_encoding::HEXLOWER;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::{Value, json};
@@ -26,9 +27,13 @@ use crate::{
 
 const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
 
-/// What [`Registry::push_version`] has pushed, for the scripted kubelet: the digest of each `PATH:TAG`,
-/// and the version of each digest.
+/// The digest of each `PATH:TAG` that [`Registry::push_version`] has pushed, for the scripted kubelet.
 static PUSHED: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
+
+/// Has a file for each digest, with its version. The kubelet of `cargo xtask cluster up` is another process.
+fn versions() -> Result<PathBuf, TestbedError> {
+    Ok(Cache::from_env()?.root().join("image-versions"))
+}
 
 /// The image with the digest that a node would get now, and that digest's version, if they are known.
 pub(crate) fn pull(image: &str) -> Option<(String, String)> {
@@ -37,7 +42,8 @@ pub(crate) fn pull(image: &str) -> Option<(String, String)> {
         Some(pinned) => pinned,
         None => (image, pushed.get(image.split_once('/')?.1)?.as_str()),
     };
-    Some((format!("{name}@{digest}"), pushed.get(digest)?.clone()))
+    let version = fs::read_to_string(versions().ok()?.join(digest)).ok()?;
+    Some((format!("{name}@{digest}"), version))
 }
 
 /// A running registry. Dropping it stops it; its content is in memory.
@@ -130,10 +136,17 @@ impl Registry {
         let config = json!({ "Labels": { "org.opencontainers.image.version": version } });
         // The kubelet must know the digest before anybody can find it under the tag.
         let digest = self.push_image(repository, version, "amd64", &config, &[]).await?;
-        PUSHED.lock().unwrap_or_else(PoisonError::into_inner).extend([
-            (format!("{repository}:{tag}"), digest.clone()),
-            (digest, version.to_owned()),
-        ]);
+        let folder = versions()?;
+        let note = || {
+            fs::create_dir_all(&folder)?;
+            // Another test may read the same digest's file meanwhile.
+            let file = tempfile::NamedTempFile::new_in(&folder)?;
+            fs::write(&file, version)?;
+            Ok(file.persist(folder.join(&digest))?)
+        };
+        note().map_err(TestbedError::file("write in", &folder))?;
+        let name = format!("{repository}:{tag}");
+        PUSHED.lock().unwrap_or_else(PoisonError::into_inner).insert(name, digest);
         self.push_image(repository, tag, "amd64", &config, &[]).await
     }
 

@@ -9,7 +9,7 @@ const LOOPBACK: &str = "127.0.0.1:";
 const TRANSIENT_PHASES: [&str; 3] = ["Pending", "Queued", "DeploymentTriggered"];
 
 /// Name prefixes of the services' pods, Releases and Rollbacks.
-const SERVICES: [&str; 2] = ["web-", "api-"];
+const SERVICES: [&str; 3] = ["web-", "api-", "docs-"];
 
 /// The tag suffix of the release whose image crashes.
 const BROKEN: &str = "crash-loop";
@@ -54,10 +54,12 @@ fn mask(line: &str) -> Option<String> {
             "TIME".clone_into(&mut words[at - 1]);
         }
     }
-    let is_row = words.first().is_some_and(|name| name == "web-HASH");
-    if is_row && words.len() > 5 {
+    let is_row = words.first().is_some_and(|name| name.ends_with("-HASH"));
+    // A digest is followed by its label.
+    let when = if words.get(2).is_some_and(|word| word.starts_with('(')) { 4 } else { 3 };
+    if is_row && words.len() > when + 2 {
         // The columns WHEN and TOOK. A duration under one second is not shown.
-        for column in &mut words[3..5] {
+        for column in &mut words[when..when + 2] {
             "TIME".clone_into(column);
         }
     }
@@ -65,9 +67,13 @@ fn mask(line: &str) -> Option<String> {
         words.drain(took..words.len().min(took + 2));
     }
     // The broken release fails by a crash or by the deadline, whichever happens first.
-    if words.iter().any(|word| word.ends_with(BROKEN)) {
+    if words.iter().any(|word| word.trim_end_matches(')').ends_with(BROKEN)) {
         let cause = words.iter().position(|word| word == "pod" || word == "no");
         words.truncate(cause.unwrap_or(words.len()));
+    }
+    // Which timer is next depends on when the line is printed.
+    if let Some(timer) = words.windows(2).position(|pair| pair == ["In", "TIME:"]) {
+        words.truncate(timer);
     }
     // A rollout's progress depends on when the line is printed.
     if words.get(1).is_some_and(|word| word == "health") {
@@ -161,6 +167,11 @@ mod tests {
         "web-9e47826  web:1.2.0_crash-loop  blocked  43s  -  GitHub v1.2.0+crash-loop  pod web-79b6c68b88-ckqdg app",
         "web-HASH web:1.2.0_crash-loop blocked TIME TIME GitHub v1.2.0+crash-loop"
     )]
+    #[case::digest_row(
+        "docs-e6c8028  docs:main  (43-crash-loop)  blocked  9s  -  registry  pod docs-769d7c549f-rn6bg",
+        "docs-HASH docs:main (43-crash-loop) blocked TIME TIME registry"
+    )]
+    #[case::timer("Cause: a revert. In 59s: Belay reapplies it.", "Cause: a revert.")]
     #[case::deadline(
         "✖ rollout  RolledBack: 1.2.0_crash-loop failed: no progress for 1m: 1 of 3 pods",
         "✖ rollout RolledBack: 1.2.0_crash-loop failed:"
