@@ -33,11 +33,13 @@ pub(crate) fn checks(cargo: &Cargo) -> Result<[(&'static str, Command); 2]> {
     check.env("CARGO_TARGET_DIR", components.cache().root().join("cross-target"));
     check.env("RUSTFLAGS", "--deny=warnings").env_remove("CARGO_ENCODED_RUSTFLAGS");
     let library = aws_lc_library(cargo)?;
-    let xtask = env::current_exe().context("find xtask")?;
+    let xtask = env::current_exe().context("find xtask")?.display().to_string();
+    // Linux adds this once the build of the tests has replaced the running file.
+    let xtask = xtask.trim_end_matches(" (deleted)");
     for target in TARGETS {
         // Nothing is linked, so C and assembly need not be compiled.
         check.env(format!("CC_{target}"), "true");
-        check.env(format!("AR_{target}"), format!("{} empty-archive", xtask.display()));
+        check.env(format!("AR_{target}"), format!("{xtask} empty-archive"));
         // These replace the output of AWS-LC's build script, which would probe the C compiler.
         let script = format!("--config=target.{target}.{library}");
         check.arg(format!("{script}.rustc-cfg=['{}']", target.replace('-', "_")));
