@@ -25,8 +25,8 @@ pub(crate) fn status(target: &Target<'_>, keep_stored: bool) -> Option<PauseStat
 }
 
 /// Reports expired claims on the target, because KEDA's conditions look as during any other pause.
+/// An operator that was down tries to drop them first, so that the only event has the cause.
 pub(crate) fn report_overdue(target: &Target<'_>, findings: &mut Findings) {
-    let mut overdue = Vec::new();
     for facts in &target.observed.claims {
         let Some(expires) = facts.expires else { continue };
         let name = &facts.scaled_object;
@@ -35,17 +35,20 @@ pub(crate) fn report_overdue(target: &Target<'_>, findings: &mut Findings) {
             Some(format!("it cannot be {verb}: {answer}"))
         };
         let cause = refused(Write::Drop, "dropped").or_else(|| refused(Write::Claim, "renewed"));
+        let Some(cause) = cause else { continue };
         if expires <= target.now {
-            let cause = cause.as_deref().unwrap_or("it is still there");
-            overdue.push(format!(
-                "the pause of the ScaledObject {name} ended at {expires}, and {cause}"
-            ));
-        } else if cause.is_some() {
-            findings.wake(expires);
+            let message =
+                format!("the pause of the ScaledObject {name} ended at {expires}, and {cause}");
+            let event = EventReason::PauseOverdue;
+            return note_with_event(target, Note::PauseOverdue, event, &message, findings);
         }
+        findings.wake(expires);
     }
-    if !overdue.is_empty() {
-        let message = overdue.join("; ");
-        note_with_event(target, Note::PauseOverdue, EventReason::PauseOverdue, &message, findings);
+    // The note stays while Belay tries again.
+    let mut expiries = target.observed.claims.iter().filter_map(|facts| facts.expires);
+    if let Some(stored) = target.was.note(Note::PauseOverdue)
+        && expiries.any(|expires| expires <= target.now)
+    {
+        findings.note(Note::PauseOverdue, stored.message);
     }
 }

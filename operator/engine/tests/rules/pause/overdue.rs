@@ -59,6 +59,25 @@ fn nothing_is_told(#[case] mut case: Case, #[case] seconds: i64) {
     assert!(!case.event_reasons.contains("PauseOverdue"));
 }
 
+/// The claim expired while the operator was down.
+#[rstest]
+#[case::dropped(1, None)]
+#[case::refused(3, Some("and it cannot be dropped: no"))]
+fn an_operator_that_starts_tries_before_it_tells(#[case] drops: usize, #[case] told: Option<&str>) {
+    let mut case = refused(drops);
+    case.reconcile_until_idle();
+    assert_eq!(case.pauses().len(), 1);
+    case.wait(HOUR);
+    let mut messages = Vec::new();
+    for _ in 0..20 {
+        let (decided, _) = case.reconcile();
+        messages.extend(decided.notices.into_iter().filter(|one| one.reason == "PauseOverdue"));
+    }
+    let causes: Vec<_> =
+        messages.iter().map(|one| one.message.split_once(", ").unwrap().1).collect();
+    assert_eq!(causes, Vec::from_iter(told));
+}
+
 /// The API server refuses to renew the claim of a running rollout.
 #[test]
 fn a_renewal_that_is_refused_is_told_when_the_time_is_over() {
