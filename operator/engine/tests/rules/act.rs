@@ -110,9 +110,9 @@ impl Case {
         }
     }
 
-    fn named<'r>(all: &'r mut [Arc<Release>], wanted: &str) -> &'r mut Release {
+    pub(crate) fn named<'r>(all: &'r mut [Arc<Release>], wanted: &str) -> &'r mut Release {
         let found = all.iter_mut().find(|one| one.metadata.name.as_deref() == Some(wanted));
-        Arc::make_mut(found.unwrap())
+        Arc::make_mut(found.unwrap_or_else(|| panic!("there is no Release {wanted}")))
     }
 
     fn named_rollback<'r>(all: &'r mut [Rollback], wanted: &str) -> &'r mut Rollback {

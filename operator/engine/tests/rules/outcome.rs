@@ -1,7 +1,5 @@
 //! Helpers that read the results of a test.
 
-use std::sync::Arc;
-
 use belay_api::{
     Release, Rollback, conditions::find, gates::Verdict, release::Activation, target::Gate,
 };
@@ -11,10 +9,7 @@ use crate::case::{Case, name_of};
 
 impl Case {
     pub(crate) fn release_mut(&mut self, tag: &str) -> &mut Release {
-        let name = name_of(tag);
-        let found =
-            self.releases().iter_mut().find(|one| one.metadata.name.as_ref() == Some(&name));
-        Arc::make_mut(found.unwrap_or_else(|| panic!("there is no Release of {tag}")))
+        Self::named(self.releases(), &name_of(tag))
     }
 
     pub(crate) fn has_release(&mut self, tag: &str) -> bool {
