@@ -27,6 +27,8 @@ fn needs(program: &str) -> &'static [&'static str] {
 #[derive(Debug)]
 pub(crate) struct Cargo {
     root: PathBuf,
+    /// This program. Linux no longer tells its path once a build has replaced the file.
+    xtask: PathBuf,
     components: Components,
     /// The value of `--kubernetes`, which is passed to every child.
     kubernetes: Option<String>,
@@ -84,7 +86,8 @@ struct ArtifactProfile {
 impl Cargo {
     pub(crate) fn new(root: &Path, kubernetes: Option<String>) -> Result<Self> {
         let components = Components::for_kubernetes(kubernetes.as_deref())?;
-        Ok(Self { root: root.to_owned(), components, kubernetes, target: None })
+        let xtask = std::env::current_exe().context("find xtask")?;
+        Ok(Self { root: root.to_owned(), xtask, components, kubernetes, target: None })
     }
 
     /// Switches to the target folder that clones share, unless the user has chosen one.
@@ -97,6 +100,10 @@ impl Cargo {
 
     pub(crate) fn root(&self) -> &Path {
         &self.root
+    }
+
+    pub(crate) fn xtask(&self) -> &Path {
+        &self.xtask
     }
 
     pub(crate) fn components(&self) -> &Components {

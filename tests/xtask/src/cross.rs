@@ -1,7 +1,7 @@
 //! `cargo xtask cross` checks on Linux that the release compiles for macOS and Windows.
 
 use std::{
-    env, fs,
+    fs,
     process::{Command, ExitCode},
 };
 
@@ -33,9 +33,7 @@ pub(crate) fn checks(cargo: &Cargo) -> Result<[(&'static str, Command); 2]> {
     check.env("CARGO_TARGET_DIR", components.cache().root().join("cross-target"));
     check.env("RUSTFLAGS", "--deny=warnings").env_remove("CARGO_ENCODED_RUSTFLAGS");
     let library = aws_lc_library(cargo)?;
-    let xtask = env::current_exe().context("find xtask")?.display().to_string();
-    // Linux adds this once the build of the tests has replaced the running file.
-    let xtask = xtask.trim_end_matches(" (deleted)");
+    let xtask = cargo.xtask().display();
     for target in TARGETS {
         // Nothing is linked, so C and assembly need not be compiled.
         check.env(format!("CC_{target}"), "true");
