@@ -127,7 +127,7 @@ async fn three_alone(stage: &Stage) -> Result<String> {
     ensure!(live == web.image("1.0.0"), "{live} is live");
     tell::fact("Helm 3 has put 1.0.0 back, and says nothing");
     web.wait_for_reason("ImageReverted").await?;
-    web.ready(3, "1.0.0").await?;
+    web.wait_for_reason("ReassertBackoff").await?;
     stage.kubectl("release why web").await?;
     tell::say(
         "Belay says who did it, and will apply 1.1.0 again after a minute: three times a day at most. (Within an hour \

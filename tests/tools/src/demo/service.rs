@@ -145,13 +145,15 @@ impl<'s> Service<'s> {
             .await
     }
 
-    /// Waits until one of Belay's conditions for the workload has this reason.
+    /// Waits until one of Belay's conditions for the workload, or its next timer, has this reason.
     pub(super) async fn wait_for_reason(self, reason: &str) -> Result<()> {
         self.stage
             .wait(&format!("Belay to say {reason}"), || async {
                 let status = self.status().await?.status.unwrap_or_default();
-                let reasons: Vec<_> = status.conditions.iter().map(|one| &one.reason).collect();
-                ensure!(reasons.iter().any(|it| *it == reason), "it says {reasons:?}");
+                let conditions = status.conditions.iter().map(|one| one.reason.as_str());
+                let timer = status.waiting.as_ref().map(|waiting| waiting.reason.as_str());
+                let reasons: Vec<_> = conditions.chain(timer).collect();
+                ensure!(reasons.contains(&reason), "it says {reasons:?}");
                 Ok(())
             })
             .await

@@ -71,10 +71,6 @@ fn mask(line: &str) -> Option<String> {
         let cause = words.iter().position(|word| word == "pod" || word == "no");
         words.truncate(cause.unwrap_or(words.len()));
     }
-    // Which timer is next depends on when the line is printed.
-    if let Some(timer) = words.windows(2).position(|pair| pair == ["In", "TIME:"]) {
-        words.truncate(timer);
-    }
     // A rollout's progress depends on when the line is printed.
     if words.get(1).is_some_and(|word| word == "health") {
         words.pop();
@@ -171,7 +167,6 @@ mod tests {
         "docs-e6c8028  docs:main  (43-crash-loop)  blocked  9s  -  registry  pod docs-769d7c549f-rn6bg",
         "docs-HASH docs:main (43-crash-loop) blocked TIME TIME registry"
     )]
-    #[case::timer("Cause: a revert. In 59s: Belay reapplies it.", "Cause: a revert.")]
     #[case::deadline(
         "✖ rollout  RolledBack: 1.2.0_crash-loop failed: no progress for 1m: 1 of 3 pods",
         "✖ rollout RolledBack: 1.2.0_crash-loop failed:"
