@@ -20,6 +20,8 @@ async fn a_pause_while_keda_is_dead_has_no_effect_until_it_is_back() -> Result<(
     assert_ne!(scale_down(&hpa), Some("Disabled"));
     scene.keda.start_again().await?;
     scene.until_frozen(WEB).await?;
+    // Before Kubernetes 1.37, the HPA does not show that its controller has seen the pause.
+    scene.passes(WEB).await?;
     scene.metric(WEB, 5);
     scene.passes(WEB).await?;
     assert_eq!(scene.replicas(WEB).await?, 2);

@@ -10,6 +10,8 @@ async fn while_scale_in_is_paused_it_scales_out() -> Result<()> {
     let scene = Scene::at(35).await?;
     let at = scene.claim(WEB, MANAGER, Some((SCALE_IN, "true"))).await?;
     scene.until_frozen(WEB).await?;
+    // Before Kubernetes 1.37, the HPA does not show that its controller has seen the pause.
+    scene.passes(WEB).await?;
     scene.metric(WEB, 5);
     scene.passes(WEB).await?;
     assert_eq!(scene.replicas(WEB).await?, 4);
