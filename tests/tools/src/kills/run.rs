@@ -29,9 +29,6 @@ use super::{
 
 /// How long a pause may remain after the operator's last start.
 const UNPAUSE_TIMEOUT: Duration = Duration::from_mins(1);
-/// The operator's start on a quiet machine. If the last one took longer, the next life is longer by
-/// the same factor, or the operator would be killed before its first write every time.
-const QUIET_START: Duration = Duration::from_secs(1);
 /// Limit on concurrent creation of namespaces and workloads.
 const CONCURRENCY: usize = 8;
 
@@ -158,16 +155,12 @@ impl Soak {
         mut is_over: watch::Receiver<bool>,
         mut random: SplitMix64,
     ) -> Result<usize> {
-        let (mut kills, mut start) = (0, QUIET_START);
+        let mut kills = 0;
         loop {
             let more = random.below(self.life.len());
             let life = u64::try_from(self.life.start + more).context("a time")?;
-            let life = Duration::from_millis(life).mul_f64(start.div_duration_f64(QUIET_START));
-            let started = Instant::now();
-            let is_ready = matches!(tokio::time::timeout(life, operator.ready()).await, Ok(Ok(())));
-            start = started.elapsed().max(if is_ready { QUIET_START } else { start });
             let over = is_over.wait_for(|is_over| *is_over);
-            if tokio::time::timeout(life.saturating_sub(started.elapsed()), over).await.is_ok() {
+            if tokio::time::timeout(Duration::from_millis(life), over).await.is_ok() {
                 return Ok(kills);
             }
             if let Some(status) = operator.ended()? {

@@ -22,6 +22,10 @@ use crate::{
 /// With more timeouts than this, chance is not the cause, and retrying each would take too long.
 const MAX_RETRIES: usize = 5;
 
+/// Executables whose exhaustive tests run after all others, one at a time. The first keeps the machine so
+/// busy that its neighbours miss their deadlines, and the second gives the operator only seconds to live.
+const ALONE: [&str; 2] = ["tests/suite:post_renderer", "tests/tools:kills"];
+
 /// Seconds that each fuzz target gets at least.
 const FUZZ_SECONDS: &str = "20";
 
@@ -72,7 +76,11 @@ pub(crate) fn run(cargo: &Cargo, selection: &Selection) -> Result<ExitCode> {
     provide(cargo, groups)?;
     let binaries = cargo.test_binaries()?;
     let logs = components.cache().root().join("test-output");
-    let mut finished = run_all(jobs(cargo, &binaries, selection)?, lanes(groups), &logs)?;
+    let is_alone = |job: &Job| job.group == Group::Exhaustive && ALONE.contains(&&*job.name);
+    let (alone, shared) = jobs(cargo, &binaries, selection)?.into_iter().partition(is_alone);
+    report::heading();
+    let mut finished = run_all(shared, lanes(groups), &logs)?;
+    finished.extend(run_all(alone, 1, &logs)?);
     retry(cargo, &binaries, &mut finished, &logs.join("retries"))?;
     report::summary(&finished, groups);
     if finished.iter().any(|job| !job.failures.is_empty()) {
@@ -128,7 +136,6 @@ fn lanes(groups: &[Group]) -> usize {
 
 /// Takes jobs from the end, so that the short unit tests run beside the last long job.
 fn run_all(jobs: Vec<Job>, lanes: usize, logs: &Path) -> Result<Vec<Finished>> {
-    report::heading();
     let queue = Mutex::new(jobs);
     let lane = || -> Result<Vec<_>> {
         let jobs = std::iter::from_fn(|| queue.lock().ok()?.pop());
