@@ -7,6 +7,7 @@ use belay_components::Binary;
 use belay_suite::helms::{Major, WEB};
 use belay_testkit::{
     Cluster,
+    cluster::Options,
     tool::{Finished, Tool},
 };
 use serde_json::json;
@@ -54,10 +55,27 @@ impl Release {
         static CRD: OnceCell<()> = OnceCell::const_new();
         let cluster = Cluster::shared().await?;
         CRD.get_or_try_init(|| define_pools(cluster)).await?;
+        Self::on(cluster, mode).await
+    }
+
+    /// The same on an API server where only the test and Helm write.
+    pub(crate) async fn without_controllers(mode: Mode) -> Result<Self> {
+        static BARE: OnceCell<Cluster> = OnceCell::const_new();
+        let start = async || {
+            let cluster = Cluster::start(Options::server_alone()).await?;
+            define_pools(&cluster).await.map(|()| cluster)
+        };
+        let release = Self::on(BARE.get_or_try_init(start).await?, mode).await?;
+        // The pod of `HOOK` needs it.
+        release.kubectl("create serviceaccount default").await?;
+        Ok(release)
+    }
+
+    async fn on(cluster: &'static Cluster, mode: Mode) -> Result<Self> {
         let chart = tempfile::tempdir()?;
         fs::create_dir(chart.path().join("templates"))?;
         fs::write(chart.path().join("Chart.yaml"), "{apiVersion: v2, name: shop, version: 0.1.0}")?;
-        let helm = Helm::new(if mode == Mode::Helm3 { Major::Three } else { Major::Four }).await?;
+        let helm = Helm::on(cluster, if mode == Mode::Helm3 { Major::Three } else { Major::Four })?;
         let namespace = cluster.namespace("fields").await?;
         Ok(Self { cluster, helm, namespace, name: WEB, mode, driver: "secret", chart })
     }

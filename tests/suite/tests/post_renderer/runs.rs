@@ -271,7 +271,10 @@ pub(crate) struct Helm {
 impl Helm {
     /// A Helm for the shared cluster.
     pub(crate) async fn new(major: Major) -> Result<Self> {
-        let cluster = Cluster::shared().await?;
+        Self::on(Cluster::shared().await?, major)
+    }
+
+    pub(crate) fn on(cluster: &'static Cluster, major: Major) -> Result<Self> {
         Ok(Self { cluster, major, state: tempfile::tempdir().context("make a state folder")? })
     }
 

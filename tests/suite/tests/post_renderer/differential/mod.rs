@@ -3,6 +3,9 @@
 //! A history is what happens to one object. Several share a release, and so its upgrades, failures and
 //! rollbacks, which saves runs of Helm. After each run, every difference from plain Helm must be a
 //! value that `belay` promises to keep, or must have been announced on Helm's standard error.
+//!
+//! The test plays the controllers itself. Real ones write a status at any time, and one that falls
+//! between Helm's read and write makes `--force-replace` fail, with or without `belay`.
 
 mod actions;
 mod side;
@@ -421,8 +424,8 @@ impl Game {
 /// Returns how many histories were played, and how many of those to their end.
 async fn play(mode: Mode, seed: usize) -> Result<[usize; 2]> {
     let mut game = Game {
-        plain: Side { release: Release::new(mode).await?, flags: "" },
-        belay: Side { release: Release::new(mode).await?, flags: ALL },
+        plain: Side { release: Release::without_controllers(mode).await?, flags: "" },
+        belay: Side { release: Release::without_controllers(mode).await?, flags: ALL },
         random: SplitMix64::new(seed as u64),
         last_number: 0,
         chart: Objects::new(),
