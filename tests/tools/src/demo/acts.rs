@@ -80,6 +80,7 @@ async fn roll(stage: &Stage) -> Result<String> {
     }
     only_the_image(before, &web.deployment().await?)?;
     tell::fact("only the image moved, by server-side apply; v1.1.0 is healthy");
+    web.wait_for_reason("Ready").await?;
     stage.kubectl("release history web").await?;
     Ok(if stage.with_keda { "paused, rolled, resumed" } else { "rolled out, and healthy" }
         .to_owned())
@@ -141,6 +142,7 @@ async fn three_kept(stage: &Stage) -> Result<String> {
     let web = stage.web();
     tell::say("The minute since Helm 3 has put 1.0.0 back passes.");
     web.healthy("1.1.0").await?;
+    web.wait_for_reason("Ready").await?;
     tell::fact("Belay has applied v1.1.0 again");
     tell::say("Without belay the next upgrade would do the same once more:");
     stage.kubectl("release doctor").await?;
@@ -233,6 +235,7 @@ async fn person(stage: &Stage) -> Result<String> {
     web.publish("1.3.0").await?;
     web.healthy("1.3.0").await?;
     tell::fact(&format!("a later release is free: v1.3.0 runs in {SHOP}"));
+    web.wait_for_reason("Ready").await?;
     stage.kubectl("release history web").await?;
     Ok("stays back; the next release is free".to_owned())
 }
