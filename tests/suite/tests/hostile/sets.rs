@@ -12,8 +12,9 @@ use crate::{neighbours::Neighbours, panics, targets::Targets};
 
 /// The API server's limit on the total size of an object's annotations, keys included.
 const MAX_ANNOTATION_BYTES: usize = 256 * 1024;
-/// A set needs about four reconciles. An operator that reconciles in a loop needs more.
-const RECONCILES_PER_SET: usize = 12;
+/// A set needs 9 to 13 reconciles, with its share of the neighbour's. An operator that reconciles in a
+/// loop needs hundreds.
+const RECONCILES_PER_SET: usize = 25;
 /// The API server accepts all of these. `HOST` stands for the test bed's registry.
 const ODD_IMAGES: [&str; 10] = [
     "HOST/UPPER/Case:1",
