@@ -7,8 +7,11 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
-use belay_testkit::{Cluster, cluster::identity::Access, tool::Tool};
-use k8s_openapi::api::rbac::v1::{Role, RoleBinding};
+use belay_testkit::{Cluster, cluster::identity::Access, tool::Tool, wait};
+use k8s_openapi::api::{
+    authorization::v1::{ResourceRule, SelfSubjectRulesReview},
+    rbac::v1::{Role, RoleBinding},
+};
 use kube::{Api, api::PostParams};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -95,7 +98,7 @@ pub async fn helm(cluster: &Cluster, major: Major, state: &Path) -> Result<Tool>
     })
 }
 
-/// Creates a ServiceAccount with only these permissions in its namespace.
+/// Creates a ServiceAccount with only these permissions in its namespace, and waits until they apply.
 pub async fn account(
     cluster: &Cluster,
     namespace: &str,
@@ -114,7 +117,17 @@ pub async fn account(
     roles.create(&params, &serde_json::from_value(role)?).await?;
     let bindings: Api<RoleBinding> = Api::namespaced(client, namespace);
     bindings.create(&params, &serde_json::from_value(binding)?).await?;
-    Ok(Access { namespace: namespace.to_owned(), ..access })
+    let wanted: Vec<ResourceRule> = serde_json::from_value(rules.clone())?;
+    let reviews: Api<SelfSubjectRulesReview> = Api::all(cluster.client(&access)?);
+    let review = serde_json::from_value(json!({ "spec": { "namespace": namespace } }))?;
+    // The authorizer learns of roles and bindings through a watch.
+    wait::until(&format!("the permissions of {namespace}/{name}"), wait::SOON, || async {
+        let has = reviews.create(&params, &review).await?.status.unwrap_or_default().resource_rules;
+        ensure!(wanted.iter().all(|rule| has.contains(rule)), "it has {has:?}");
+        Ok(())
+    })
+    .await?;
+    Ok(access)
 }
 
 /// The path of the report that `belay` writes under `$XDG_STATE_HOME`.
