@@ -22,9 +22,10 @@ use crate::{
 /// With more timeouts than this, chance is not the cause, and retrying each would take too long.
 const MAX_RETRIES: usize = 5;
 
-/// Executables whose exhaustive tests run after all others, one at a time. The first keeps the machine so
-/// busy that its neighbours miss their deadlines, and the second gives the operator only seconds to live.
-const ALONE: [&str; 2] = ["tests/suite:post_renderer", "tests/tools:kills"];
+/// Executables whose exhaustive tests run after all others, one at a time. The post-renderer's keep the
+/// machine so busy that neighbours miss their deadlines. The others give the operator only seconds, to
+/// renew its Lease or to live.
+const ALONE: [&str; 3] = ["tests/suite:post_renderer", "tests/suite:crashes", "tests/tools:kills"];
 
 /// Seconds that each fuzz target gets at least.
 const FUZZ_SECONDS: &str = "20";
