@@ -67,7 +67,7 @@ impl Release {
         };
         let release = Self::on(BARE.get_or_try_init(start).await?, mode).await?;
         // The pod of `HOOK` needs it.
-        release.kubectl("create serviceaccount default").await?;
+        release.cluster.service_account(&release.namespace, "default").await?;
         Ok(release)
     }
 
