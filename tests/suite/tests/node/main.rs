@@ -132,10 +132,11 @@ async fn play(node: &RealNode, images: &Images<'_>, scenario: &Scenario) -> Resu
     app.release(images, scenario.fate, scenario.deadline()).await?;
     if scenario.name == "evicted" {
         app.condition("Healthy", |one| one.reason == "Baking").await?;
-        for pod in app.pods().list(&ListParams::default()).await? {
-            let name = pod.metadata.name.context("a pod without a name")?;
-            app.pods().evict(&name, &EvictParams::default()).await?;
-        }
+        // The old pod may still be listed, and be gone a moment later.
+        let mut pods = app.pods().list(&ListParams::default()).await?.into_iter();
+        let pod = pods.find(|pod| pod.metadata.deletion_timestamp.is_none());
+        let name = pod.and_then(|pod| pod.metadata.name).context("no pod to evict")?;
+        app.pods().evict(&name, &EvictParams::default()).await?;
     }
     let verdict = app.condition("Healthy", |one| one.status != "Unknown").await?;
     println!("{}: {} {}", scenario.name, verdict.reason, verdict.message);
