@@ -7,14 +7,8 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
-use belay_testkit::{Cluster, cluster::identity::Access, tool::Tool, wait};
-use k8s_openapi::api::{
-    authorization::v1::{ResourceRule, SelfSubjectRulesReview},
-    rbac::v1::{Role, RoleBinding},
-};
-use kube::{Api, api::PostParams};
+use belay_testkit::{Cluster, tool::Tool};
 use serde::Deserialize;
-use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
 use crate::programs::beside_test;
@@ -96,38 +90,6 @@ pub async fn helm(cluster: &Cluster, major: Major, state: &Path) -> Result<Tool>
         Major::Three => tool,
         Major::Four => tool.env("HELM_PLUGINS", &installed.plugins),
     })
-}
-
-/// Creates a ServiceAccount with only these permissions in its namespace, and waits until they apply.
-pub async fn account(
-    cluster: &Cluster,
-    namespace: &str,
-    name: &str,
-    rules: &Value,
-) -> Result<Access> {
-    let access = cluster.service_account(namespace, name).await?;
-    let role = json!({ "metadata": { "name": name }, "rules": rules });
-    let binding = json!({
-        "metadata": { "name": name },
-        "roleRef": { "apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": name },
-        "subjects": [{ "kind": "ServiceAccount", "name": name, "namespace": namespace }],
-    });
-    let (client, params) = (cluster.admin()?, PostParams::default());
-    let roles: Api<Role> = Api::namespaced(client.clone(), namespace);
-    roles.create(&params, &serde_json::from_value(role)?).await?;
-    let bindings: Api<RoleBinding> = Api::namespaced(client, namespace);
-    bindings.create(&params, &serde_json::from_value(binding)?).await?;
-    let wanted: Vec<ResourceRule> = serde_json::from_value(rules.clone())?;
-    let reviews: Api<SelfSubjectRulesReview> = Api::all(cluster.client(&access)?);
-    let review = serde_json::from_value(json!({ "spec": { "namespace": namespace } }))?;
-    // The authorizer learns of roles and bindings through a watch.
-    wait::until(&format!("the permissions of {namespace}/{name}"), wait::SOON, || async {
-        let has = reviews.create(&params, &review).await?.status.unwrap_or_default().resource_rules;
-        ensure!(wanted.iter().all(|rule| has.contains(rule)), "it has {has:?}");
-        Ok(())
-    })
-    .await?;
-    Ok(access)
 }
 
 /// The path of the report that `belay` writes under `$XDG_STATE_HOME`.

@@ -15,14 +15,7 @@ use belay_engine::{
     plan::{IntendedImage, Intent, Precondition, Step},
 };
 use belay_testkit::{Cluster, TestbedError, cluster::identity::Access, objects::Workload, wait};
-use k8s_openapi::{
-    NamespaceResourceScope,
-    api::{
-        apps::v1::Deployment,
-        authorization::v1::SelfSubjectAccessReview,
-        rbac::v1::{Role, RoleBinding},
-    },
-};
+use k8s_openapi::{NamespaceResourceScope, api::apps::v1::Deployment};
 use kube::{
     Api, Client, Resource, ResourceExt as _,
     api::{ObjectMeta, Patch, PatchParams, PostParams},
@@ -142,7 +135,6 @@ impl Bed {
     pub(crate) async fn with_rights(&self, rights: &[(&str, &str)]) -> Result<Access> {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let name = format!("robot-{}", NEXT.fetch_add(1, Ordering::Relaxed));
-        let access = self.cluster.service_account(&self.namespace, &name).await?;
         let rules: Vec<_> = rights
             .iter()
             .map(|(verbs, resource)| {
@@ -151,35 +143,7 @@ impl Bed {
                 json!({ "apiGroups": [group], "resources": [resource], "verbs": verbs })
             })
             .collect();
-        let group = "rbac.authorization.k8s.io";
-        let role = json!({ "metadata": { "name": name }, "rules": rules });
-        let binding = json!({
-            "metadata": { "name": name },
-            "roleRef": { "apiGroup": group, "kind": "Role", "name": name },
-            "subjects": [
-                { "kind": "ServiceAccount", "name": name, "namespace": self.namespace },
-            ],
-        });
-        self.create::<Role>("test", &role).await?;
-        self.create::<RoleBinding>("test", &binding).await?;
-        let reviews: Api<SelfSubjectAccessReview> = Api::all(client(&access)?);
-        for (verbs, resource) in rights {
-            let (group, resource) = resource.split_once('/').unwrap_or(("", resource));
-            let review = json!({ "spec": { "resourceAttributes": {
-                "namespace": self.namespace, "verb": verbs.split(',').next(),
-                "group": group, "resource": resource,
-            } } });
-            let review = serde_json::from_value(review)?;
-            wait::until("the rights to take effect", wait::SOON, || async {
-                let answer = reviews.create(&PostParams::default(), &review).await;
-                match answer.map(|answer| answer.status) {
-                    Ok(Some(status)) if status.allowed => Ok(()),
-                    other => Err(format!("{other:?}")),
-                }
-            })
-            .await?;
-        }
-        Ok(access)
+        self.cluster.account(&self.namespace, &name, &json!(rules)).await
     }
 
     /// Sends a merge patch as `manager`.

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use anyhow::{Context as _, Result};
 use belay_suite::{
     folders::copy,
-    helms::{Major, WEB, account, suite},
+    helms::{Major, WEB, suite},
 };
 use belay_testkit::{Cluster, tool::Finished};
 use kube::{
@@ -123,7 +123,7 @@ impl Scene {
     /// The kubeconfig of a user who may read and write Helm's storage, but no Deployment.
     pub(crate) async fn without_deployments(&self) -> Result<PathBuf> {
         let secrets = json!([{ "apiGroups": [""], "resources": ["secrets"], "verbs": ["*"] }]);
-        let access = account(self.cluster, &self.namespace, "releaser", &secrets).await?;
+        let access = self.cluster.account(&self.namespace, "releaser", &secrets).await?;
         Ok(self.cluster.write_kubeconfig(&format!("releaser-{}", self.namespace), &access)?)
     }
 }

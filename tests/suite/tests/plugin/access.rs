@@ -6,7 +6,6 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail};
-use belay_suite::helms::account;
 use belay_testkit::cluster::identity::{Access, Credential};
 use kubectl_release::Exit;
 use serde_json::{Value, json};
@@ -16,7 +15,7 @@ use crate::{run::Shell, scene::Scene, shown::shown, status::healthy};
 
 /// Somebody who may read these resources in the scene's namespace, and nothing else.
 async fn reader(scene: &Scene, rules: Value) -> Result<Shell> {
-    let access = account(scene.cluster, &scene.namespace, "reader", &rules).await?;
+    let access = scene.cluster.account(&scene.namespace, "reader", &rules).await?;
     Shell::of(scene.cluster, &format!("reader-{}", scene.namespace), &access)
 }
 

@@ -129,7 +129,7 @@ async fn compare(cluster: &Cluster, born: Major, then: Major) -> Result<()> {
     let flags = fix["fix"].as_str().and_then(|fix| fix.split_once(&namespace)).context("no fix")?.1;
     let before = change().await?;
     let rules = json!([{ "apiGroups": ["*"], "resources": ["*"], "verbs": ["get", "list"] }]);
-    let reader = helms::account(cluster, &namespace, "reader", &rules).await?;
+    let reader = cluster.account(&namespace, "reader", &rules).await?;
     let reader = cluster.write_kubeconfig(&namespace, &reader)?;
     let unknown = doctor("doctor --release web").kubeconfig(&reader).run().await.ok()?;
     has(&unknown, &["Deployment web: unknown: its dry run failed", "cannot patch"])?;

@@ -49,7 +49,7 @@ impl Scene {
 
     /// The kubeconfig of a ServiceAccount that has these rights in the namespace, and no others.
     pub(crate) async fn reader(&self, rules: &Value) -> Result<PathBuf> {
-        let access = helms::account(self.cluster, &self.namespace, "reader", rules).await?;
+        let access = self.cluster.account(&self.namespace, "reader", rules).await?;
         Ok(self.cluster.write_kubeconfig(&format!("reader-{}", self.namespace), &access)?)
     }
 

@@ -4,7 +4,6 @@ use std::fs;
 
 use anyhow::Result;
 use belay_components::Binary;
-use belay_suite::helms;
 use belay_testkit::Cluster;
 use rstest::rstest;
 use serde_json::{Value, json};
@@ -64,7 +63,7 @@ async fn what_is_kept_depends_on_the_fields_and_on_what_can_be_read() -> Result<
     for (name, resource) in [("narrow", "statefulsets"), ("reader", "*")] {
         let rules =
             json!([{ "apiGroups": ["*"], "resources": [resource], "verbs": ["get", "list"] }]);
-        let access = helms::account(cluster, &namespace, name, &rules).await?;
+        let access = cluster.account(&namespace, name, &rules).await?;
         kubeconfigs.push(cluster.write_kubeconfig(&format!("{name}-{namespace}"), &access)?);
     }
     let (narrow, reader, admin) = (&kubeconfigs[0], &kubeconfigs[1], &cluster.admin_kubeconfig());
@@ -126,7 +125,7 @@ mod exhaustive {
         kubectl("apply --server-side --field-manager=helm -f -", GROUP).await?;
         kubectl("set image cronjob/report app=report:2 --field-manager=belay-operator", "").await?;
         let rules = json!([{ "apiGroups": ["apps"], "resources": ["*"], "verbs": ["get"] }]);
-        let access = helms::account(cluster, &namespace, "narrow", &rules).await?;
+        let access = cluster.account(&namespace, "narrow", &rules).await?;
         let narrow = cluster.write_kubeconfig(&format!("narrow-{namespace}"), &access)?;
         let admin = cluster.admin_kubeconfig();
         let run = async |kubeconfig, chart: &str| {

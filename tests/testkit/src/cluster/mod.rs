@@ -5,6 +5,7 @@ mod control_plane;
 pub mod identity;
 mod nodes;
 pub mod pki;
+mod rbac;
 pub mod real_node;
 
 use std::{
