@@ -3,8 +3,14 @@
 use std::{collections::BTreeMap, io::Read as _};
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
-use flate2::bufread::GzDecoder;
+use flate2::{
+    Compression,
+    bufread::{GzDecoder, GzEncoder},
+};
 use serde::de::DeserializeOwned;
+
+/// How many bytes a Secret or a ConfigMap holds.
+pub const MAX_STORED_BYTES: usize = 1 << 20;
 
 /// Size limit of a decompressed record. A Secret holds at most 1 MiB of compressed data.
 const MAX_BYTES: u64 = 64 << 20;
@@ -69,6 +75,13 @@ pub fn decode<T: DeserializeOwned>(release: &[u8]) -> Result<T, &'static str> {
     serde_json::from_slice(&json).map_err(|_| "it is not a record of Helm")
 }
 
+/// Estimates how many bytes a manifest takes in a stored record.
+pub fn stored_size(manifest: &str) -> usize {
+    let (json, mut packed) = (serde_json::Value::from(manifest).to_string(), Vec::new());
+    let size = GzEncoder::new(json.as_bytes(), Compression::default()).read_to_end(&mut packed);
+    size.unwrap_or(json.len()) / 3 * 4
+}
+
 fn unpack(packed: &[u8], limit: u64) -> Result<Vec<u8>, &'static str> {
     let (mut json, mut reader) = (Vec::new(), GzDecoder::new(packed).take(limit));
     reader.read_to_end(&mut json).map_err(|_| "it cannot be unpacked")?;
@@ -77,8 +90,6 @@ fn unpack(packed: &[u8], limit: u64) -> Result<Vec<u8>, &'static str> {
 
 #[cfg(test)]
 mod tests {
-    use flate2::{Compression, bufread::GzEncoder};
-
     use super::*;
 
     #[rstest::rstest]

@@ -11,7 +11,7 @@ use belay_engine::{
     },
     workload::{Spec, may_be_followed},
 };
-use belay_ownership::{Operation, Ownership};
+use belay_ownership::{FieldPath, Operation, Ownership};
 use bytes::Bytes;
 use http::StatusCode;
 use serde::Deserialize;
@@ -23,7 +23,7 @@ use crate::{
         path::{collection, rule, segment},
         status::check_not_found,
     },
-    scan::{ContainerList, WorkloadKind},
+    scan::WorkloadKind,
 };
 
 /// Identifies a workload.
@@ -171,34 +171,52 @@ impl Found {
         })
     }
 
-    /// Converts the workload and one of its containers into the engine's input.
-    pub fn about(&self, list: ContainerList, container: &str) -> Live {
+    pub(crate) fn annotation(&self, key: AnnotationKey) -> Option<&str> {
+        self.annotations.get(&self.prefix.key(key)).map(String::as_str)
+    }
+
+    /// The field managers of one of Belay's annotations.
+    pub(crate) fn annotators(&self, key: AnnotationKey) -> Vec<Owner> {
+        self.owners(&FieldPath::of_fields(["metadata", "annotations", &self.prefix.key(key)]))
+    }
+
+    /// Converts the workload and one of its containers into the engine's input. `upcoming` returns an
+    /// annotation as it is after this upgrade.
+    pub fn about<'a>(
+        &self,
+        name: &ContainerName,
+        upcoming: impl Fn(AnnotationKey) -> Option<&'a str>,
+    ) -> Live {
         let own = |key: String| self.annotations.get(&key).cloned();
-        let followed = Followed::of(
-            own(self.prefix.key(AnnotationKey::Release)).is_some(),
-            own(self.prefix.key(AnnotationKey::Repo)).is_some(),
-        );
-        let is_init = list == ContainerList::InitContainers;
-        let name = ContainerName { is_init, name: container.to_owned() };
-        let named = own(self.prefix.key(AnnotationKey::Container));
-        let live = self.containers.iter().find(|live| live.name == name);
+        let owners = self.owners(&self.kind.image_path(name));
+        let is_named = |annotation| may_be_followed(annotation, name);
+        let has = |key| self.annotation(key).is_some();
+        let followed = if upcoming(AnnotationKey::Repo).is_none() {
+            let was = has(AnnotationKey::Release) || has(AnnotationKey::Repo);
+            if was { Followed::Formerly } else { Followed::No }
+        } else if is_named(upcoming(AnnotationKey::Container)) {
+            let was = has(AnnotationKey::Release)
+                && has(AnnotationKey::Repo)
+                && is_named(self.annotation(AnnotationKey::Container));
+            if was { Followed::Yes } else { Followed::No }
+        } else {
+            // Another operator may own the image of a container that Belay leaves out.
+            let is_belays =
+                self.annotators(AnnotationKey::Release).iter().any(|it| owners.contains(it));
+            if is_belays { Followed::Formerly } else { Followed::No }
+        };
+        let live = self.containers.iter().find(|live| live.name == *name);
         Live::Found(LiveObject {
-            followed: match followed {
-                Followed::Yes if !may_be_followed(named.as_deref(), &name) => Followed::No,
-                followed => followed,
-            },
+            followed,
             release_name: self.release_name().map(str::to_owned),
             release_namespace: own("meta.helm.sh/release-namespace".to_owned()),
             image_annotation: own(self.prefix.key(AnnotationKey::Image)),
-            container: live.map(|live| LiveContainer {
-                image: live.image.clone(),
-                owners: self.owners(&name),
-            }),
+            container: live.map(|live| LiveContainer { image: live.image.clone(), owners }),
         })
     }
 
-    fn owners(&self, container: &ContainerName) -> Vec<Owner> {
-        let answer = self.ownership.at(&self.kind.image_path(container));
+    fn owners(&self, path: &FieldPath) -> Vec<Owner> {
+        let answer = self.ownership.at(path);
         answer.owners.iter().map(|owner| owner.entry.identity().into()).collect()
     }
 }

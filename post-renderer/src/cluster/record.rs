@@ -84,7 +84,9 @@ fn decode(driver: Driver, object: &[u8]) -> Result<Record, String> {
         Driver::Secret => BASE64_STANDARD.decode(release).map_err(|_| "it is not base64")?,
         Driver::ConfigMap => release.into(),
     };
-    Ok(helm_record::decode(&release)?)
+    let mut record: Record = helm_record::decode(&release)?;
+    record.stored_size = release.len();
+    Ok(record)
 }
 
 #[cfg(test)]

@@ -54,6 +54,8 @@ pub enum Meaning {
     /// Helm rolls back a failed upgrade.
     RollbackOnFailure,
     NoHooks,
+    ForceConflicts,
+    IsUpgrade,
     GenerateName,
     NameTemplate,
 }
@@ -177,7 +179,7 @@ pub const FLAGS: &[Flag] = &[
     switch("enable-dns", ALL),
     switch("force", ALL).only_in(HELM_3).means(Meaning::ForceReplace),
     switch("force", ALL).only_in(HELM_4).hidden(RENAMED).means(Meaning::ForceReplace),
-    switch("force-conflicts", ALL).only_in(HELM_4),
+    switch("force-conflicts", ALL).only_in(HELM_4).means(Meaning::ForceConflicts),
     switch("force-replace", ALL).only_in(HELM_4).means(Meaning::ForceReplace),
     switch("help", ALL).short('h'),
     switch("insecure-skip-tls-verify", ALL),
@@ -236,7 +238,7 @@ pub const FLAGS: &[Flag] = &[
     switch("reuse-values", UPGRADE),
     value("api-versions", TEMPLATE).short('a'),
     switch("include-crds", TEMPLATE),
-    switch("is-upgrade", TEMPLATE),
+    switch("is-upgrade", TEMPLATE).means(Meaning::IsUpgrade),
     value("kube-version", TEMPLATE),
     value("output-dir", TEMPLATE),
     switch("release-name", TEMPLATE),

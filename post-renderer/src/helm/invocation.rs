@@ -115,7 +115,10 @@ pub struct Invocation {
     pub dry_run: Option<DryRun>,
     /// `--force-replace`, or `--force` in Helm 3.
     pub force_replace: bool,
+    pub force_conflicts: bool,
     pub take_ownership: bool,
+    /// `helm template --is-upgrade`, with which helm-diff previews an upgrade.
+    pub is_upgrade: bool,
     /// `--rollback-on-failure`, or `--atomic` in Helm 3.
     pub rollback_on_failure: bool,
     pub no_hooks: bool,

@@ -128,6 +128,11 @@ pub struct Cli {
     #[arg(long, env = "BELAY_QUIET", help_heading = RUN, value_parser = BoolishValueParser::new())]
     pub quiet: bool,
 
+    /// Turn each warning into a failure, before Helm changes anything. Use it with a tool that hides
+    /// the output of a Helm that succeeds
+    #[arg(long, env = "BELAY_STRICT", help_heading = RUN, value_parser = BoolishValueParser::new())]
+    pub strict: bool,
+
     /// The options that select the cluster, with whether each came from a flag or a variable.
     #[arg(skip)]
     given: Options,
@@ -265,9 +270,17 @@ impl Cli {
             text.take_if(|text| text.is_empty());
         }
         for path in [&mut kube.kubeconfig, &mut kube.kube_ca_file] {
-            *path = path.take().map(|path| std::path::absolute(&path).unwrap_or(path));
+            *path = path.take().map(absolute);
         }
         Options { kube, release, variables }
+    }
+}
+
+/// No shell expands the `~` in `--kubeconfig=~/…`, but OpenTofu's provider does in its own settings.
+fn absolute(path: PathBuf) -> PathBuf {
+    match (path.strip_prefix("~"), env::home_dir()) {
+        (Ok(rest), Some(home)) if !path.exists() => home.join(rest),
+        _ => std::path::absolute(&path).unwrap_or(path),
     }
 }
 

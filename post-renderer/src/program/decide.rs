@@ -1,8 +1,7 @@
 //! Reads what the engine's rules need, asks it about each image and field, and reports its answers.
 
 use belay_engine::post_render::{
-    self, Apply, Decision, FieldDecision, FieldVerdict, Live, Question, Role, Settings, Verdict,
-    jobs::KeptImage,
+    Apply, Decision, FieldDecision, FieldVerdict, Settings, Verdict, kept::KeptImage, memo::Memo,
 };
 
 use crate::{
@@ -10,25 +9,24 @@ use crate::{
     program::{
         Context, apply,
         cli::Fields,
-        fields::{Decided, Facts},
+        fields::{Decided, Facts, may_be_a_job},
         hooks::Hooks,
+        images::{ContainerIndex, Images, Verdicts},
         observe::{Observed, is_always_read, observe},
+        way_back,
     },
     report::{Line, Report},
     scan::{Container, Manifest, Target},
 };
 
-/// The index of a target, and of a container in it.
-type ContainerIndex = (usize, usize);
-
-type Images = Vec<(ContainerIndex, Verdict)>;
-
 /// The decisions of a run, and what they were made from.
 pub(super) struct Decisions {
     /// One verdict per container of each workload.
-    pub(super) images: Images,
+    pub(super) images: Verdicts,
     pub(super) fields: Vec<Decided>,
     pub(super) kept: Vec<KeptImage>,
+    /// The comments to add, each with the index of its document.
+    pub(super) memos: Vec<(usize, Memo)>,
     pub(super) observed: Observed,
     pub(super) settings: Settings,
 }
@@ -50,23 +48,23 @@ pub(super) fn decide(
     if reads {
         method = apply::known_method(context, manifest)?;
         live = observe(context, manifest, &named, report)?;
-        settings.release.clone_from(&live.release);
-        settings.release_namespace = context.parent.helm().map(|_| live.namespace.clone());
+    } else if !cli.offline && cli.live.is_none() {
+        live = without_workloads(context, manifest, is_helm_4, report)?;
     }
+    settings.release.clone_from(&live.release);
+    settings.release_namespace = context.parent.helm().map(|_| live.namespace.clone());
+    settings.cluster_flags.clone_from(&live.cluster_flags);
+    let containers = Images { context, manifest, observed: &live };
     let images = |settings: &Settings| {
-        if cli.keeps(Fields::Image) {
-            image_verdicts(manifest, &live, settings)
-        } else {
-            Vec::new()
-        }
+        if cli.keeps(Fields::Image) { containers.decide(settings) } else { Vec::new() }
     };
     // Which images are kept does not depend on the apply method. Read the release record only if
     // another decision does.
     let server_side = Settings { apply: Apply::ServerSide, ..settings.clone() };
     let trial = images(&server_side);
-    let (mut facts, kept) = (Facts::default(), kept(manifest, &live, &trial));
-    if reads && failures(&trial, &[]).is_none() {
-        facts = Facts::read(context, manifest, &live, &kept, &settings)?;
+    let (mut facts, has_failed) = (Facts::default(), failures(&trial, &[]).is_some());
+    if (reads || live.connection.is_some()) && !has_failed {
+        facts = Facts::read(context, manifest, &live, &containers.kept(&trial), &settings)?;
     }
     let decide = |settings: &Settings| facts.decide(context, &live, settings);
     if method.is_none() && (facts.has_shared_fields() || strips(&trial, &decide(&server_side))) {
@@ -88,8 +86,14 @@ pub(super) fn decide(
         secrets.for_each(|one| one.change(FieldVerdict::concealed));
     }
     let mut warnings = std::mem::take(&mut facts.warnings);
-    warnings.extend(fields.iter().flat_map(Decided::warnings));
-    merge_image_verdicts(manifest, &mut verdicts, &mut fields);
+    warnings.extend(fields.iter().flat_map(|one| one.warnings(&settings)));
+    // A job's image has a warning of its own, so it is merged only after the others are collected.
+    merge_image_verdicts(manifest, &mut verdicts, &mut fields, false);
+    let kept = if has_failed { Vec::new() } else { containers.kept(&verdicts) };
+    warnings.extend(kept.iter().filter_map(|one| one.warning(&settings)));
+    merge_image_verdicts(manifest, &mut verdicts, &mut fields, true);
+    let mut memos = containers.memos(&verdicts);
+    memos.extend(fields.iter().filter_map(|one| Some((one.at.0, one.verdict.memo.clone()?))));
     report.fields.extend(fields.iter().map(|one| one.line.clone()));
     report.notes.append(&mut facts.notes);
     drop(facts);
@@ -118,7 +122,10 @@ pub(super) fn decide(
         report.decisions.push(line);
     }
     if let (None, Some(missing)) = (context.parent.helm(), live.missing_workload()) {
-        warnings.push(format!(
+        // A program that embeds Helm is never visible, so `--strict` would refuse all its installs.
+        let lines =
+            if cli.strict && context.is_embedded() { &mut report.notes } else { &mut warnings };
+        lines.push(format!(
             "warning: {missing} was not found, and no Helm is visible to confirm the place; \
              unless this is a first install, this may be the wrong namespace or cluster"
         ));
@@ -133,32 +140,45 @@ pub(super) fn decide(
         warnings.extend(helm.problem.filter(|_| reads).map(ParseProblem::explained));
     }
     report.warn(warnings);
-    Ok(Decisions { images: verdicts, fields, kept, observed: live, settings })
+    Ok(Decisions { images: verdicts, fields, kept, memos, observed: live, settings })
 }
 
-fn strips(images: &Images, fields: &[Decided]) -> bool {
+/// Connects for a chart without workloads, if the deployed revision or `--expect-server` matters.
+/// Only that option turns a failure to connect into a failure of the run.
+fn without_workloads(
+    context: &Context,
+    manifest: &Manifest<'_>,
+    is_helm_4: bool,
+    report: &mut Report,
+) -> Result<Observed, String> {
+    if context.is_deploying() && context.cli.expect_server.is_some() {
+        return observe(context, manifest, &[], report);
+    }
+    let has_job = || manifest.documents.iter().any(|it| may_be_a_job(it.body(manifest.input)));
+    let nothing = Observed::default();
+    if way_back::matters(context, &nothing, is_helm_4) || context.is_deploying() && has_job() {
+        return Ok(observe(context, manifest, &[], report).unwrap_or_else(Observed::unreachable));
+    }
+    Ok(nothing)
+}
+
+pub(super) fn strips(images: &Verdicts, fields: &[Decided]) -> bool {
     images.iter().any(|(_, verdict)| matches!(verdict.decision, Decision::Strip { .. }))
         || fields.iter().any(|one| one.verdict.decision == FieldDecision::Strip)
 }
 
-fn kept(manifest: &Manifest<'_>, observed: &Observed, images: &Images) -> Vec<KeptImage> {
-    let kept = |((target, container), verdict): &(ContainerIndex, Verdict)| {
-        let target = &manifest.targets[*target];
-        Some(KeptImage {
-            live: verdict.decision.image()?.to_owned(),
-            chart: target.containers[*container].image.clone()?,
-            workload: subject(target, observed),
-            namespace: observed.namespace_of(target).to_owned(),
-            container: target.containers[*container].name.clone()?,
-        })
-    };
-    images.iter().filter_map(kept).collect()
-}
-
 /// Merges a field verdict about a container's image (a hook's, for example) into that container's
-/// verdict, where it replaces a pass.
-fn merge_image_verdicts(manifest: &Manifest<'_>, images: &mut Images, fields: &mut Vec<Decided>) {
+/// verdict, where it replaces a pass. `of_jobs` selects the verdicts of that rule, or the others.
+fn merge_image_verdicts(
+    manifest: &Manifest<'_>,
+    images: &mut Verdicts,
+    fields: &mut Vec<Decided>,
+    of_jobs: bool,
+) {
     fields.retain(|field| {
+        if field.verdict.container.is_some() != of_jobs || !field.verdict.decision.keeps() {
+            return true;
+        }
         let same = images.iter_mut().find(|((target, container), _)| {
             let target = &manifest.targets[*target];
             target.document == field.at.0
@@ -185,6 +205,7 @@ fn settings(context: &Context) -> Settings {
         mode: cli.mode.into(),
         apply: Apply::Unknown,
         force: helm.is_some_and(|helm| helm.force_replace),
+        force_conflicts: helm.is_some_and(|helm| helm.force_conflicts),
         may_vanish: false,
         owners: cli.owner.clone(),
         keep_owners: cli.keep_owner.clone(),
@@ -198,34 +219,8 @@ fn settings(context: &Context) -> Settings {
         accept_repository: cli.accept_repository,
         take_ownership: helm.is_some_and(|helm| helm.take_ownership),
         offline: cli.offline,
+        cluster_flags: String::new(),
     }
-}
-
-fn image_verdicts(manifest: &Manifest<'_>, observed: &Observed, settings: &Settings) -> Images {
-    let mut verdicts = Vec::new();
-    let targets = manifest.targets.iter().enumerate();
-    for (index, target) in targets.filter(|(_, target)| observed.covers(target)) {
-        for (place, container) in target.containers.iter().enumerate() {
-            let live = if target.hook || settings.offline {
-                Live::NotFound
-            } else {
-                observed.live(target, container)
-            };
-            let question = Question {
-                kind: target.kind.as_str(),
-                namespace: observed.namespace_of(target),
-                name: target.name.as_deref().unwrap_or("(no name)"),
-                container: container.name.as_deref().unwrap_or("(no name)"),
-                role: if target.hook { Role::Hook } else { Role::Workload },
-                chart_image: container.image.as_deref(),
-                has_image: container.has_image,
-                chart_annotation: target.annotations.get("image").map(String::as_str),
-                live,
-            };
-            verdicts.push(((index, place), post_render::decide(&question, settings)));
-        }
-    }
-    verdicts
 }
 
 fn subject(target: &Target, observed: &Observed) -> String {

@@ -8,12 +8,16 @@ pub mod exit;
 mod fields;
 mod guard;
 mod hooks;
+mod images;
 mod input;
 mod newline;
 mod observe;
 mod output;
+mod pod_annotations;
+mod record_size;
 mod render;
 mod reporter;
+mod signature;
 mod way_back;
 
 use std::{
@@ -22,6 +26,7 @@ use std::{
     process::ExitCode,
 };
 
+use belay_engine::post_render::is_helm;
 use cli::{Cli, Reporting};
 use exit::Exit;
 use guard::{Guard, Signals};
@@ -29,7 +34,7 @@ pub use output::FAILURE_LINE;
 use reporter::Reporter;
 
 use crate::{
-    helm::{Environment, Parent, environment, parent},
+    helm::{Command, Environment, Parent, environment, parent},
     report::Report,
 };
 
@@ -40,6 +45,19 @@ pub(crate) struct Context {
     environment: Environment,
     parent: Parent,
     reporter: Reporter,
+}
+
+impl Context {
+    /// Whether Helm is known to install or upgrade with the output, be it as a dry run.
+    fn is_deploying(&self) -> bool {
+        let command = self.parent.helm().map(|helm| &helm.command);
+        self.is_embedded() || matches!(command, Some(Command::Install | Command::Upgrade))
+    }
+
+    /// Whether the parent is a program that embeds Helm, such as OpenTofu's provider.
+    fn is_embedded(&self) -> bool {
+        matches!(&self.parent, Parent::Other { program } if is_helm(program))
+    }
 }
 
 pub fn main() -> ExitCode {
@@ -100,6 +118,13 @@ fn run(context: &Context, report: &mut Report) -> Result<(), String> {
     report.input.bytes = input.len();
     context.reporter.save_progress(report);
     let manifests = render::render(context, &input, report)?;
+    if context.cli.strict && !report.alerts.is_empty() {
+        return Err(format!(
+            "--strict refuses this run, and nothing was changed: {}. To go on all the same, run it \
+             once without --strict",
+            report.alerts.join(". Also: ")
+        ));
+    }
     report.succeeded = true;
     if context.cli.explain {
         return Ok(());

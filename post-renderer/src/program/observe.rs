@@ -6,22 +6,23 @@ use std::{
     path::Path,
 };
 
-use belay_api::{NamedValue as _, annotations::AnnotationKey};
+use belay_api::{NamedValue as _, annotations::AnnotationKey, shell::quote};
 use belay_connect::{error_chain, file};
 use belay_engine::post_render::{
     FetchError, Live,
     history::{History, Previous, UnknownPrevious},
-    hooks,
+    hooks, is_helm,
     memo::MARK,
     record::Record,
     replicas::Replicas,
 };
-use serde_json::Value;
+use belay_ownership::FieldPath;
+use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 use crate::{
     cluster::{self, Cluster, Fetched, Located, ObjectKey, Reference},
-    locate::{self, Source, Sourced},
+    locate::{self, Access, Source, Sourced},
     program::{Context, cli::Fields},
     report::{Fact, Report},
     scan::{Container, Manifest, Object, Target, WorkloadKind},
@@ -44,6 +45,10 @@ pub(super) struct Observed {
     pub(super) namespace: String,
     pub(super) release: Option<String>,
     pub(super) connection: Option<(Cluster, Runtime)>,
+    /// Why there is no connection, in a run that can do without.
+    unreachable: Option<String>,
+    /// What `kubectl` needs to reach the same cluster.
+    pub(super) cluster_flags: String,
     objects: BTreeMap<ObjectKey, Fetched>,
     /// All objects in the `--live` file.
     saved: Vec<Value>,
@@ -54,6 +59,10 @@ pub(super) struct Observed {
 }
 
 impl Observed {
+    pub(super) fn unreachable(why: String) -> Self {
+        Self { unreachable: Some(why), ..Self::default() }
+    }
+
     pub(super) fn namespace_of<'a>(&'a self, target: &'a Target) -> &'a str {
         target.namespace.as_deref().filter(|own| !own.is_empty()).unwrap_or(&self.namespace)
     }
@@ -121,8 +130,10 @@ impl Observed {
     /// Returns the newest and the deployed release record, reading them on first use.
     fn records(&self, context: &Context) -> Result<&[(String, Record)], String> {
         let records = self.records.get_or_init(|| {
-            let (cluster, runtime) =
-                self.connection.as_ref().ok_or("--live has no release record")?;
+            let (cluster, runtime) = self
+                .connection
+                .as_ref()
+                .ok_or(self.unreachable.as_deref().unwrap_or("--live has no release record"))?;
             let release = self.release.as_ref().ok_or("the release is unknown")?;
             let read = cluster.records(context.environment.driver?, &self.namespace, release);
             runtime.block_on(read).map_err(|error| format!("its record could not be read: {error}"))
@@ -163,7 +174,7 @@ impl Observed {
             let has = |word: &str| document.contains(word);
             // A CRD can be megabytes long, and mentions all sorts of things.
             let may_matter = !has("\nkind: CustomResourceDefinition")
-                && ["apps/v1", "CronJob", "scaleTargetRef"].into_iter().any(has);
+                && ["apps/v1", "batch/v1", "scaleTargetRef"].into_iter().any(has);
             context.cli.keeps(Fields::All) || has(MARK) || may_matter
         };
         self.history
@@ -180,6 +191,18 @@ impl Observed {
         object: &Value,
     ) -> Result<Previous<'_>, UnknownPrevious> {
         self.history(context).map_err(UnknownPrevious::NoRecord)?.of(object)
+    }
+
+    /// Returns a rendered object as the deployed revision has it, and then a failed one after it.
+    pub(super) fn revisions(&self, context: &Context, object: &Value) -> Vec<Previous<'_>> {
+        self.history(context).iter().flat_map(|history| history.each(object)).collect()
+    }
+
+    /// Builds an object that has only a workload's type, namespace and name.
+    pub(super) fn named(&self, target: &Target) -> Value {
+        let metadata = json!({ "namespace": self.namespace_of(target), "name": target.name });
+        let (api_version, kind) = (target.kind.api_version(), target.kind.as_str());
+        json!({ "apiVersion": api_version, "kind": kind, "metadata": metadata })
     }
 
     /// Reads objects of any kind, reusing those already read.
@@ -242,11 +265,38 @@ impl Observed {
         Ok(self.saved.iter().filter(is_it).cloned().collect())
     }
 
-    pub(super) fn live(&self, target: &Target, container: &Container) -> Live {
+    pub(super) fn found(&self, target: &Target) -> Option<&cluster::Found> {
+        self.objects.get(&self.key(target)?)?.as_ref().ok()?.as_ref()
+    }
+
+    /// Returns one of Belay's annotations as it is after this upgrade: the chart's, or else a live one
+    /// that did not come from the chart.
+    pub(super) fn upcoming<'a>(
+        &'a self,
+        context: &Context,
+        target: &'a Target,
+        key: AnnotationKey,
+    ) -> Option<&'a str> {
+        if let Some(value) = target.annotations.get(key.as_str()) {
+            return Some(value);
+        }
+        let found = self.found(target)?;
+        let value = found.annotation(key)?;
+        let name = context.cli.annotation_prefix.key(key);
+        let path = FieldPath::of_fields(["metadata", "annotations", &name]);
+        let previous = self.previous(context, &self.named(target));
+        // The owners tell where the record does not, as in a take-over or after a failed revision.
+        let is_dropped = previous.is_ok_and(|it| !it.stored(&path).is_null())
+            || context.is_deploying()
+                && found.annotators(key).iter().any(|it| is_helm(&it.manager));
+        (!is_dropped).then_some(value)
+    }
+
+    pub(super) fn live(&self, context: &Context, target: &Target, container: &Container) -> Live {
         let Some(key) = self.key(target) else { return Live::Unnamed };
         match self.objects.get(&key) {
             Some(Ok(Some(found))) => {
-                found.about(container.list, container.name.as_deref().unwrap_or_default())
+                found.about(&container.full_name(), |key| self.upcoming(context, target, key))
             }
             Some(Ok(None)) => Live::NotFound,
             Some(Err(error)) => Live::Unknown { why: error.to_string() },
@@ -312,7 +362,13 @@ fn from_cluster(
     let cluster = cluster.map_err(|error| error_chain(&error))?;
     observed
         .read(targets, |keys| runtime.block_on(cluster.workloads(keys, &cli.annotation_prefix)));
-    Ok(Observed { connection: Some((cluster, runtime)), ..observed })
+    let Access { kubeconfig, context, .. } = place.access;
+    let flags = [
+        kubeconfig.map(|path| format!("--kubeconfig={}", path.value.display())),
+        context.map(|name| format!("--context={}", name.value)),
+    ];
+    let cluster_flags = flags.iter().flatten().flat_map(|flag| [" ".into(), quote(flag)]).collect();
+    Ok(Observed { connection: Some((cluster, runtime)), cluster_flags, ..observed })
 }
 
 fn from_file(

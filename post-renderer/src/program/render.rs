@@ -9,10 +9,10 @@ use crate::{
     helm::{Command, DryRun, Parent},
     program::{
         Context, apply,
-        decide::{Decisions, decide, failures},
+        decide::{Decisions, decide, failures, strips},
         newline,
-        observe::{is_always_read, observe},
-        way_back,
+        observe::is_always_read,
+        pod_annotations, record_size, signature, way_back,
     },
     report::{FieldLine, Report, outcome_note},
     scan::{self, Manifest},
@@ -28,35 +28,46 @@ pub(super) fn render<'i>(
     input: &'i [u8],
     report: &mut Report,
 ) -> Result<Cow<'i, [u8]>, String> {
-    let manifest = scan::read(input, context.cli.annotation_prefix.as_str().to_owned())
-        .map_err(|error| error_chain(&error))?;
+    let prefix = context.cli.annotation_prefix.as_str();
+    let manifest = scan::read(input, prefix.to_owned()).map_err(|error| error_chain(&error))?;
+    if !context.cli.offline
+        && let Cow::Owned(annotated) = pod_annotations::copy(&manifest, report)?
+    {
+        let manifest = scan::read(&annotated, prefix).map_err(|error| error_chain(&error))?;
+        return Ok(keep_fields(context, &manifest, report)?.into_owned().into());
+    }
+    keep_fields(context, &manifest, report)
+}
+
+fn keep_fields<'i>(
+    context: &Context,
+    manifest: &Manifest<'i>,
+    report: &mut Report,
+) -> Result<Cow<'i, [u8]>, String> {
     report.input.documents = split::count(&manifest.documents);
     report.input.workloads = manifest.targets.iter().filter(|one| is_always_read(one)).count();
-    let is_empty = input.trim_ascii().is_empty() && is_fed_by_helm_4(context);
-    let is_helm_4 = is_empty || apply::is_marked(&manifest);
+    let is_empty = manifest.input.trim_ascii().is_empty() && is_fed_by_helm_4(context);
+    let is_helm_4 = is_empty || apply::is_marked(manifest);
     if !is_empty {
         refuse_without_cluster(context)?;
     }
-    let mut decided = decide(context, &manifest, is_helm_4, report)?;
+    let decided = decide(context, manifest, is_helm_4, report)?;
     if let Some(failures) = failures(&decided.images, &decided.fields) {
         return Err(failures);
     }
     // Output that is just a comment deletes the whole release, so it is only for a chart without
     // documents.
     let output =
-        if is_empty { NO_DOCUMENT.into() } else { edit(context, &manifest, &decided, report)? };
-    if decided.observed.connection.is_none()
-        && way_back::matters(context, &decided.observed, is_helm_4)
-    {
-        // Nothing had to be read so far, but the deployed revision may have had workloads.
-        decided.observed = observe(context, &manifest, &[], report).unwrap_or_default();
-    }
-    let Decisions { observed, settings, kept, .. } = &decided;
+        if is_empty { NO_DOCUMENT.into() } else { edit(context, manifest, &decided, report)? };
+    let Decisions { observed, settings, kept, memos, fields, .. } = &decided;
     if way_back::matters(context, observed, is_helm_4) {
-        way_back::Check { context, observed, settings, kept, is_helm_4 }.run(&output, report)?;
+        let strips = strips(&decided.images, fields);
+        way_back::Check { context, observed, settings, kept, memos, strips, is_helm_4 }
+            .run(&output, report)?;
     }
+    report.warn(record_size::warning(context, observed, fields, &output));
     if is_helm_4 {
-        report.warn(newline::warnings(context, &manifest, observed));
+        report.warn(newline::warnings(context, manifest, observed));
     }
     Ok(output)
 }
@@ -65,7 +76,7 @@ pub(super) fn render<'i>(
 fn edit<'i>(
     context: &Context,
     manifest: &Manifest<'i>,
-    Decisions { images: verdicts, fields, .. }: &Decisions,
+    Decisions { images: verdicts, fields, memos, .. }: &Decisions,
     report: &mut Report,
 ) -> Result<Cow<'i, [u8]>, String> {
     let images = verdicts.iter().filter_map(|((target, container), verdict)| {
@@ -94,13 +105,15 @@ fn edit<'i>(
             }
         }
     }
-    let memos =
-        fields.iter().filter_map(|one| Some((one.at.0, one.verdict.memo.as_ref()?.comment())));
+    let memos = memos.iter().map(|(document, memo)| (*document, memo.comment()));
     let (memos, mut output): (Vec<_>, _) = (memos.collect(), spliced.bytes);
     if !memos.is_empty() {
         let commented = splice::add_comments(&output, &memos);
         verify::same_values(&output, &commented).map_err(|error| error_chain(&error) + advice)?;
         output = commented.into();
+    }
+    if let Some(signed) = signature::sign(context, &output) {
+        output = signed.into();
     }
     // Borrowed output is the unchanged input.
     if let Cow::Owned(output) = &output {

@@ -5,8 +5,10 @@ use belay_engine::post_render::{
     Apply, Settings,
     history::Previous,
     hooks::is_hook,
-    jobs::{self, KeptImage},
-    way_back::{self, Upgrade},
+    jobs,
+    kept::KeptImage,
+    memo::Memo,
+    way_back::{self, LeftBehind, Upgrade},
 };
 use memchr::memmem::Finder;
 
@@ -39,6 +41,8 @@ pub(super) struct Check<'a> {
     pub(super) observed: &'a Observed,
     pub(super) settings: &'a Settings,
     pub(super) kept: &'a [KeptImage],
+    pub(super) memos: &'a [(usize, Memo)],
+    pub(super) strips: bool,
     pub(super) is_helm_4: bool,
 }
 
@@ -63,6 +67,15 @@ impl Check<'_> {
         let deployed = || history.current().filter(|it| it.record().status == "deployed");
         let stripped: Vec<_> =
             deployed().filter(|it| !way_back::stripped(*it).is_empty()).collect();
+        if let Some(last) = deployed().next().filter(|_| self.strips && stripped.is_empty()) {
+            let first = way_back::FIRST_STRIP.to_owned();
+            // Such a rollback is one flag away only for a release that was applied client-side.
+            if last.record().apply == Apply::ClientSide {
+                report.warn([first]);
+            } else {
+                report.notes.push(first);
+            }
+        }
         let references: Vec<_> =
             stripped.iter().map(|it| Reference::of(it.object(), &observed.namespace)).collect();
         let words: Vec<_> =
@@ -77,6 +90,7 @@ impl Check<'_> {
             .objects(|body| words.iter().any(|both| both.iter().all(|it| it.find(body).is_some())));
         // Helm deletes an object that has become a hook.
         next.retain(|object| !is_hook(&object.value));
+        let memos: Vec<_> = self.memos.iter().map(|(_, memo)| memo).collect();
         let mut refusals = Vec::new();
         for (&previous, live) in stripped.iter().zip(observed.objects(&references)) {
             let upgrade = Upgrade {
@@ -89,6 +103,10 @@ impl Check<'_> {
                 rolls_back_client_side: settings.apply == Apply::ClientSide
                     && (is_automatic || !self.is_helm_4),
             };
+            let path = live.as_ref().ok().and_then(|live| live.as_ref()?.path.as_deref());
+            let left =
+                upgrade.left_behind(&memos, settings).filter(|it| self.is_in_the_way(path, it));
+            report.warn(left.map(|it| it.sentence));
             match upgrade.danger(settings) {
                 Some(danger) if danger.is_certain && is_automatic => refusals.push(danger.sentence),
                 Some(danger) => {
@@ -115,12 +133,20 @@ impl Check<'_> {
         Ok(())
     }
 
+    fn is_in_the_way(&self, path: Option<&str>, left: &LeftBehind) -> bool {
+        let Some(((cluster, runtime), path)) = self.observed.connection.as_ref().zip(path) else {
+            return false;
+        };
+        let accepts = |object| runtime.block_on(cluster.accepts(path, object, &left.manager));
+        accepts(&left.with) == Some(false) && accepts(&left.without) == Some(true)
+    }
+
     /// Returns a warning if the revision has an image that is no longer the live one.
     fn conflict(&self, previous: Previous<'_>) -> Option<String> {
         let Reference { kind, namespace, name, .. } =
             Reference::of(previous.object(), &self.observed.namespace);
         let workload = format!("{kind} {namespace}/{name}");
-        let mut kept = self.kept.iter().filter(|it| it.workload == workload);
+        let mut kept = self.kept.iter().filter(|it| it.workload() == workload);
         let images = jobs::images(previous.object());
         let is_outdated = |kept: &KeptImage| {
             images.iter().any(|it| it.container == kept.container && it.image != kept.live)

@@ -1,6 +1,6 @@
 //! Extracts the targets from a tree, following aliases and merge keys without expanding them.
 
-use std::cell::Cell;
+use std::{cell::Cell, collections::BTreeMap};
 
 use belay_ownership::{Element, FieldPath};
 use granit_parser::ScalarStyle;
@@ -120,17 +120,34 @@ impl<'t, 'a> Extractor<'t, 'a> {
             namespace: of_metadata("namespace")?,
             hook: false,
             filename: None,
-            annotations: std::collections::BTreeMap::new(),
+            annotations: BTreeMap::new(),
+            has_annotations: false,
+            pod_annotations: BTreeMap::new(),
             replicas: self
                 .path(object, &["spec", "replicas"])?
                 .map(|found| text_of(&self.tree.nodes[found.node]).unwrap_or_default().to_owned()),
             containers: Vec::new(),
             items: items.to_vec(),
         };
-        if let Some(metadata) = metadata
-            && let Some(annotations) = self.get(metadata, "annotations")?
+        let own = |key: &str| Some(key.strip_prefix(self.prefix)?.strip_prefix('/')?.to_owned());
+        if let Some(annotations) = self.path(object, &["metadata", "annotations"])? {
+            target.has_annotations = matches!(
+                &self.tree.nodes[annotations.node].kind,
+                Kind::Mapping { entries, .. } if !entries.is_empty()
+            );
+            self.annotations(annotations, 0, &mut |key, value| match key {
+                HOOK_ANNOTATION => target.hook = true,
+                FILENAME_ANNOTATION => target.filename = Some(value.to_owned()),
+                _ => target.annotations.extend(own(key).map(|key| (key, value.to_owned()))),
+            })?;
+        }
+        if let Some((_, template)) = kind.pod_spec_path().split_last()
+            && let Some(template) = self.path(object, template)?
+            && let Some(annotations) = self.path(template, &["metadata", "annotations"])?
         {
-            self.annotations(annotations, 0, &mut target)?;
+            self.annotations(annotations, 0, &mut |key, value| {
+                target.pod_annotations.extend(own(key).map(|key| (key, value.to_owned())));
+            })?;
         }
         let pod = self.path(object, kind.pod_spec_path())?;
         for list in [ContainerList::Containers, ContainerList::InitContainers] {
@@ -143,7 +160,12 @@ impl<'t, 'a> Extractor<'t, 'a> {
         Ok(target)
     }
 
-    fn annotations(&self, map: Found, depth: usize, target: &mut Target) -> Result<(), ParseError> {
+    fn annotations(
+        &self,
+        map: Found,
+        depth: usize,
+        visit: &mut dyn FnMut(&str, &str),
+    ) -> Result<(), ParseError> {
         let Kind::Mapping { entries, .. } = &self.tree.nodes[map.node].kind else {
             return Ok(());
         };
@@ -152,21 +174,14 @@ impl<'t, 'a> Extractor<'t, 'a> {
         for &(key, value) in entries {
             if self.is_merge(key) && depth < MAX_FOLLOWED {
                 for source in self.sources(value) {
-                    self.annotations(source, depth + 1, target)?;
+                    self.annotations(source, depth + 1, visit)?;
                 }
             }
         }
         for &(key, value) in entries {
             let Some(key) = text_of(&self.tree.nodes[key]) else { continue };
             let value = text_of(&self.tree.nodes[self.resolve(value).node]).unwrap_or_default();
-            let own = key.strip_prefix(self.prefix).and_then(|rest| rest.strip_prefix('/'));
-            if key == HOOK_ANNOTATION {
-                target.hook = true;
-            } else if key == FILENAME_ANNOTATION {
-                target.filename = Some(value.to_owned());
-            } else if let Some(name) = own {
-                target.annotations.insert(name.to_owned(), value.to_owned());
-            }
+            visit(key, value);
         }
         Ok(())
     }

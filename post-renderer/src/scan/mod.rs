@@ -14,6 +14,7 @@ mod tree;
 use std::{borrow::Cow, collections::BTreeMap, fmt};
 
 use belay_connect::dialect::{Keep, to_standard_yaml};
+use belay_engine::annotations::ContainerName;
 pub use belay_engine::workload::WorkloadKind;
 use memchr::memmem::Finder;
 
@@ -70,6 +71,10 @@ pub struct Target {
     pub filename: Option<String>,
     /// Belay's annotations, without the prefix: `image`, `repo`, …
     pub annotations: BTreeMap<String, String>,
+    /// Whether it has any annotation, Belay's or not.
+    pub has_annotations: bool,
+    /// Belay's annotations on the pod template.
+    pub pod_annotations: BTreeMap<String, String>,
     /// The text of `spec.replicas`. Empty for null.
     pub replicas: Option<String>,
     /// The containers, then the init containers.
@@ -112,6 +117,12 @@ pub struct Container {
 }
 
 impl Container {
+    /// Its name as the annotation `container` spells it.
+    pub fn full_name(&self) -> ContainerName {
+        let is_init = self.list == ContainerList::InitContainers;
+        ContainerName { is_init, name: self.name.clone().unwrap_or_default() }
+    }
+
     /// How the effective image is written. `None` if the container has no `image` key of its own.
     pub fn form(&self) -> Option<Form> {
         self.layout.entry().map(|entry| entry.form)

@@ -38,7 +38,7 @@ impl Place {
             // A merge key keeps the place, since it adds entries to the same mapping.
             (Self::Items | Self::Containers | Self::Value | Self::Elsewhere, _) => Self::Elsewhere,
             (_, "<<") => self,
-            (Self::Object, "metadata") => Self::Metadata,
+            (Self::Object | Self::Template, "metadata") => Self::Metadata,
             (Self::Object | Self::JobTemplate, "spec") => Self::Spec,
             (Self::Spec, "jobTemplate") => Self::JobTemplate,
             (Self::Object, "items") => Self::Items,

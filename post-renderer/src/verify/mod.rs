@@ -100,8 +100,9 @@ pub fn same_values(input: &[u8], output: &[u8]) -> Result<(), VerifyError> {
         return Err(VerifyError::Count { input: before.len(), output: after.len() });
     }
     let bodies = before.iter().zip(&after).map(|(old, new)| (old.body(input), new.body(output)));
-    let mut changed = bodies.enumerate().filter(|(_, (old, new))| old != new);
-    changed.try_for_each(|(index, bodies)| check_values(index, &ExpectedValues::new(), bodies))
+    let changed: Vec<_> = bodies.enumerate().filter(|(_, (old, new))| old != new).collect();
+    let check = |&(index, bodies): &_| check_values(index, &ExpectedValues::new(), bodies);
+    map_chunks(&changed, |chunk| chunk.iter().try_for_each(check)).map(drop)
 }
 
 fn check_documents(

@@ -90,7 +90,11 @@ impl FieldVerdict {
     }
 
     /// Formats the warnings about this field. They never show a value of a Secret.
-    pub fn warnings(&self, kind: &str, namespace: &str, name: &str) -> Vec<String> {
+    pub fn warnings(
+        &self,
+        (kind, namespace, name): (&str, &str, &str),
+        settings: &Settings,
+    ) -> Vec<String> {
         let slash = if namespace.is_empty() { "" } else { "/" };
         let object = format!("{kind} {namespace}{slash}{name}");
         let own = self.warning.iter().map(|warning| format!("{} of {object} {warning}", self.path));
@@ -99,7 +103,7 @@ impl FieldVerdict {
             && self.live == 0
             && self.chart != 0;
         let stopped = stays_stopped.then(|| {
-            let start = replicas::how_to_start((kind, namespace, name), &self.chart);
+            let start = replicas::how_to_start((kind, namespace, name), &self.chart, settings);
             format!("{object} stays at 0 replicas ({}); {start}", self.reason)
         });
         own.chain(stopped).collect()
@@ -160,6 +164,11 @@ impl Settings {
         } else {
             FieldDecision::Preserve
         }
+    }
+
+    /// Whether Helm may fail on a field that another manager owns.
+    pub(super) fn may_conflict(&self) -> bool {
+        self.apply != Apply::ClientSide && !self.force_conflicts
     }
 
     pub(super) fn may_strip(&self) -> bool {

@@ -10,6 +10,7 @@ use super::{
     comparison::{leaves, ownership},
     history::{CurrentField, Previous},
     item_index,
+    jobs::is_immutable,
 };
 
 /// The built-in API groups under `.k8s.io` whose types Helm knows, without that suffix.
@@ -69,7 +70,8 @@ impl Comparison {
     pub fn restore(&mut self, previous: Previous<'_>, settings: &Settings) -> Vec<Drift> {
         let mut hidden = Vec::new();
         let server_side = settings.apply == Apply::ServerSide;
-        for (path, memo) in previous.memos() {
+        // No dry run can change a Job's image.
+        for (path, memo) in previous.memos().iter().filter(|_| !is_immutable(previous.object())) {
             let chart = match memo.value() {
                 Ok(Value::Null) => Value::Null,
                 Ok(chart) => {

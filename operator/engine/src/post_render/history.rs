@@ -27,6 +27,8 @@ pub struct History {
 struct Revision {
     record: Record,
     has_memos: bool,
+    /// Whether it has the [signature](Memo::signature), and so a comment for each edited image too.
+    is_signed: bool,
     objects: BTreeMap<Key, Stored>,
 }
 
@@ -66,6 +68,16 @@ pub enum UnknownPrevious {
     Failed(u64),
 }
 
+/// Whether the chart has changed an image since a revision.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum Change {
+    #[default]
+    No,
+    Yes,
+    /// Holds the reason, as part of a sentence.
+    Unknown(String),
+}
+
 /// A field's current state.
 #[derive(Debug, Clone, Copy)]
 pub struct CurrentField<'a> {
@@ -84,11 +96,12 @@ impl History {
         read: impl Fn(&str) -> Vec<Value>,
     ) -> Self {
         let revision = |record: Record| {
-            let (mut objects, mut has_memos) = (BTreeMap::new(), false);
+            let (mut objects, mut has_memos, mut is_signed) = (BTreeMap::new(), false, false);
             for document in record.manifest.split("\n---") {
                 let comments = document.lines().filter_map(|line| line.strip_prefix(MARK));
                 let memos: Vec<_> = comments.map(Memo::parse).collect();
                 has_memos |= !memos.is_empty();
+                is_signed |= memos.iter().flatten().any(|memo| *memo == Memo::signature());
                 let source = document.lines().find_map(|line| line.strip_prefix("# Source: "));
                 for object in read(document) {
                     let key = key(&object, namespace);
@@ -102,7 +115,7 @@ impl History {
                     objects.insert(key, stored);
                 }
             }
-            Revision { record, has_memos, objects }
+            Revision { record, has_memos, is_signed, objects }
         };
         Self {
             namespace: namespace.to_owned(),
@@ -213,6 +226,29 @@ impl<'h> Previous<'h> {
         }
     }
 
+    /// Whether the chart, which now renders `image`, rendered another one in this revision.
+    ///
+    /// Older versions of `belay` replaced images without a comment. The record's templates and values
+    /// then tell whether the chart is unchanged, but never prove a change.
+    pub fn change_of(self, path: &FieldPath, image: &str) -> Change {
+        let (Revision { record, is_signed, .. }, stored) = (self.revision, self.stored(path));
+        let known = |is_same| if is_same { Change::No } else { Change::Yes };
+        if let Some(memo) = self.memos().get(path) {
+            return known(memo.is(&image.into()));
+        }
+        if self.stored.has_damaged_memo {
+            return Change::Unknown(UnknownPrevious::Damaged(record.revision).to_string());
+        }
+        let is_charts = stored.as_str().is_some_and(|stored| record.suggests(stored));
+        if *is_signed || record.revision == 1 || is_charts {
+            known(stored == image)
+        } else if record.suggests(image) {
+            Change::No
+        } else {
+            Change::Unknown(format!("revision {} has no comment on it", record.revision))
+        }
+    }
+
     /// Whether an older `belay`, rather than the chart, may have written a stored value that has no
     /// comment.
     fn may_be_edited(self, field: CurrentField<'_>, settings: &Settings) -> bool {
@@ -256,6 +292,7 @@ mod tests {
     #[case::preserved_then_changed("csa", json!(5), comment("a", 2), 3, Ok(false))]
     #[case::stripped("ssa", json!(null), comment("a", 2), 2, Ok(true))]
     #[case::added_beside_a_comment("ssa", json!(null), comment("b", 2), 2, Ok(false))]
+    #[case::changed_after_a_run_without_edits("csa", json!(2), Memo::signature().comment(), 8, Ok(false))]
     #[case::preserved_without_a_comment("csa", json!(5), String::new(), 2, UNMARKED)]
     #[case::stripped_without_a_comment("ssa", json!(null), String::new(), 2, UNMARKED)]
     #[case::unsettled("csa", json!(5), unknown(), 2, Err(UnknownPrevious::Unsettled(4)))]
@@ -278,5 +315,36 @@ mod tests {
         let field = CurrentField { path: &path, chart: &chart, owners: &[] };
         let rendered = history.of(&object).unwrap().rendered(field, &Settings::default());
         assert_eq!(rendered.map(|memo| memo.is(&chart)), expected);
+    }
+
+    /// The chart's default is 3.0.0. `set` is the user's tag in the revision. `expected` is `None` in
+    /// doubt.
+    #[rstest]
+    #[case::signed(true, Some("a:3.1.0"), None, "a:3.1.0", Some(false))]
+    #[case::signed_and_changed(true, Some("a:3.1.0"), None, "a:3.0.0", Some(true))]
+    #[case::plain_helm(false, Some("a:3.0.0"), None, "a:2.0.0", Some(true))]
+    #[case::preserved(false, Some("a:3.4.0"), None, "a:3.0.0", Some(false))]
+    #[case::stripped(false, None, Some("3.1.0"), "a:3.1.0", Some(false))]
+    #[case::back_to_what_was_preserved(false, Some("a:3.4.0"), None, "a:3.4.0", None)]
+    #[case::back_to_the_default(false, None, Some("3.1.0"), "a:3.0.0", None)]
+    fn a_revision_without_a_comment_on_the_image_tells_what_it_can(
+        #[case] is_signed: bool,
+        #[case] stored: Option<&str>,
+        #[case] set: Option<&str>,
+        #[case] chart: &str,
+        #[case] expected: Option<bool>,
+    ) {
+        let object = json!({ "kind": "Pool", "metadata": { "name": "a" }, "image": stored });
+        let record = json!({
+            "name": "web", "version": 4, "chart": { "metadata": { "appVersion": "3.0.0" } },
+            "config": { "image": { "tag": set }, "color": "red" },
+            "manifest": if is_signed { Memo::signature().comment() } else { comment("b", 2) },
+        });
+        let records = [serde_json::from_value(record).unwrap()];
+        let history = History::new("shop", records, |_| vec![object.clone()]);
+        let change =
+            history.of(&object).unwrap().change_of(&FieldPath::of_fields(["image"]), chart);
+        let is_known = !matches!(change, Change::Unknown(_));
+        assert_eq!(is_known.then_some(change == Change::Yes), expected);
     }
 }

@@ -1,21 +1,21 @@
 //! Gives hooks, Jobs and CronJobs the same image as their workload, so that a release runs one
-//! version.
+//! version. Where that could be worse than the chart's image, they get the chart's.
+
+use std::cmp::Ordering;
 
 use belay_ownership::{Element, FieldPath};
 use serde_json::Value;
 
-use super::{FetchError, FieldDecision, FieldVerdict, hooks::is_hook, reference, version_of};
-
-/// A workload's live image that is kept instead of the chart's.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KeptImage {
-    /// For example `Deployment shop/web`.
-    pub workload: String,
-    pub namespace: String,
-    pub container: String,
-    pub chart: String,
-    pub live: String,
-}
+use super::{
+    FetchError, FieldDecision, FieldVerdict,
+    field::kind_and_name,
+    history::{Change, Previous},
+    hooks::is_hook,
+    kept::{KeptImage, compare, is_pinned, leader},
+    memo::Memo,
+    reference,
+};
+use crate::version::Version;
 
 /// The image of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,65 +59,124 @@ pub fn images(object: &Value) -> Vec<Image<'_>> {
     images
 }
 
-/// Decides each container whose rendered image equals that of a kept workload. Images are never
-/// stripped here, since Helm is their only owner. `live` is the live object if it [is
-/// immutable](is_immutable).
-pub fn decide(
-    object: &Value,
-    namespace: &str,
-    live: Result<Option<&Value>, &FetchError>,
-    kept: &[KeptImage],
-) -> Vec<FieldVerdict> {
-    let verdict = |Image { path, container, image, .. }| {
-        let (live_image, reason) = live_image(image, namespace, kept)?;
-        let warning = match live {
-            Ok(None) => {
-                kept.iter().find(|one| one.chart == image && one.live != live_image).map(|other| {
-                    format!("gets {live_image}, but {} runs {}", other.workload, other.live)
-                })
-            }
-            Err(FetchError::Forbidden(why)) => Some(format!("may not run {live_image}: {why}")),
-            _ => None,
-        };
-        let (decision, value, reason) = match live {
-            Ok(None) => (FieldDecision::Preserve, live_image.into(), reason),
-            Ok(Some(job)) => {
-                let reason = "the Job exists, and its template cannot change".to_owned();
-                (FieldDecision::Preserve, path.value_in(job)?.clone(), reason)
-            }
-            Err(FetchError::Forbidden(why)) => {
-                let reason = format!("warning: it may not run {live_image}: {why}");
-                (FieldDecision::Pass, Value::Null, reason)
-            }
-            Err(FetchError::Failed(why)) => {
-                (FieldDecision::Fail, Value::Null, format!("the Job could not be read: {why}"))
-            }
-        };
-        let verdict = FieldVerdict::new(decision, path, (image.into(), value), reason);
-        Some(FieldVerdict { container: Some(container.to_owned()), warning, ..verdict })
-    };
-    images(object).into_iter().filter_map(verdict).collect()
+/// A hook, a Job or a CronJob in the manifest.
+#[derive(Debug, Clone, Copy)]
+pub struct Follower<'a> {
+    pub object: &'a Value,
+    pub namespace: &'a str,
+    /// The object in the deployed revision, and then in a failed one after it.
+    pub revisions: &'a [Previous<'a>],
+    pub kept: &'a [KeptImage],
 }
 
-/// Returns the live image that replaces a rendered one, and the workload that it comes from.
-/// Workloads in the same namespace are preferred. Among those the lowest version wins, so that a
-/// migration never runs ahead of the code.
-fn live_image<'k>(
-    image: &str,
-    namespace: &str,
-    kept: &'k [KeptImage],
-) -> Option<(&'k str, String)> {
-    let mut same = kept.iter().filter(|one| one.chart == image);
-    let version = |image: &str| version_of(reference(image)?.tag()?);
-    let first = same.clone().min_by_key(|one| (one.namespace != namespace, version(&one.live)))?;
-    let reason = match same.find(|one| one.live != first.live) {
-        Some(other) => {
-            format!("as {}; warning: {} runs {}", first.workload, other.workload, other.live)
+impl Follower<'_> {
+    /// Whether there may be something to decide: it has the image of a kept workload, or it is a Job
+    /// that may have got another image than the chart's.
+    pub fn matters(self) -> bool {
+        images(self.object).iter().any(|Image { path, image, .. }| {
+            leader(image, self.namespace, self.kept).is_some()
+                || is_immutable(self.object)
+                    && (self.revisions.is_empty()
+                        || self.revisions.iter().any(|it| it.stored(path) != *image))
+        })
+    }
+
+    /// Images are never stripped here, since Helm is their only owner. `live` is the live object if
+    /// it [is immutable](is_immutable).
+    pub fn decide(self, live: Result<Option<&Value>, &FetchError>) -> Vec<FieldVerdict> {
+        let (kind, name) = kind_and_name(self.object);
+        let verdict = |Image { path, container, image, .. }| {
+            let has_own_verdict = self.kept.iter().any(|it| {
+                [&it.kind, &it.namespace, &it.name, &it.container]
+                    == [kind, self.namespace, name, container]
+            });
+            let leader = leader(image, self.namespace, self.kept).filter(|_| !has_own_verdict);
+            let row = match live {
+                Ok(job) => job
+                    .and_then(|job| self.existing(&path, image, path.value_in(job)?.as_str()?))
+                    .or_else(|| Some(self.following(&path, image, leader?)))?,
+                Err(FetchError::Forbidden(why)) => {
+                    let warning = format!("may not run {}: {why}", leader?.live);
+                    (FieldDecision::Pass, None, format!("warning: it {warning}"), Some(warning))
+                }
+                Err(FetchError::Failed(why)) => {
+                    (FieldDecision::Fail, None, format!("the Job could not be read: {why}"), None)
+                }
+            };
+            let (decision, value, reason, warning) = row;
+            let is_edited = value.is_some_and(|value| value != image) && !is_hook(self.object);
+            Some(FieldVerdict {
+                container: Some(container.to_owned()),
+                memo: is_edited.then(|| Memo::of(self.object, &path, &image.into())),
+                warning,
+                ..FieldVerdict::new(decision, path, (image.into(), value.into()), reason)
+            })
+        };
+        images(self.object).into_iter().filter_map(verdict).collect()
+    }
+
+    /// Keeps the image of a Job that exists, unless the chart has changed it. Helm then fails as it does
+    /// without `belay`, or a hook deletes the Job and it must not come back with its old image.
+    fn existing<'j>(self, path: &FieldPath, image: &str, own: &'j str) -> Option<Row<'j>> {
+        let follows = leader(image, self.namespace, self.kept).is_some();
+        let gave_it =
+            |it: &Previous<'_>| it.stored(path) == own && it.change_of(path, image) == Change::No;
+        let change = self.revisions.first().map(|it| it.change_of(path, image));
+        let is_unchanged = self.revisions.iter().any(gave_it);
+        let stays = if own == image {
+            follows
+        } else {
+            is_unchanged || change.as_ref().is_none_or(|change| follows && *change != Change::Yes)
+        };
+        let is_in_doubt = own != image && !is_unchanged && change != Some(Change::No);
+        let warning = (is_in_doubt || compare(own, image) == Some(Ordering::Less)).then(|| {
+            format!(
+                "stays {own} although the chart says {image}, because a Job cannot change; to run it \
+                 again, delete the Job and upgrade"
+            )
+        });
+        let reason = "the Job exists, and its template cannot change".to_owned();
+        stays.then_some((FieldDecision::Preserve, Some(own), reason, warning))
+    }
+
+    fn following<'k>(self, path: &FieldPath, image: &str, leader: &'k KeptImage) -> Row<'k> {
+        let (live, workload) = (&leader.live, leader.workload());
+        let change = self.revisions.first().map(|it| it.change_of(path, image));
+        let change = change.as_ref().unwrap_or(&leader.change);
+        let pass = |reason: String| (FieldDecision::Pass, None, reason, None);
+        let is_same = is_pinned(image, live) || image == live;
+        match compare(image, live) {
+            // It pulls the tag for each run, and a digest would stay until Helm runs again.
+            _ if is_pinned(image, live)
+                && self.object["kind"] == "CronJob"
+                && !is_hook(self.object) =>
+            {
+                return pass("a CronJob outside a group keeps its bare tag".to_owned());
+            }
+            Some(Ordering::Greater) => return pass(format!("{workload} runs the lower {live}")),
+            None if !is_same && *change == Change::Yes => {
+                return pass(format!("the chart changed it, and {workload} may run an older one"));
+            }
+            _ => {}
         }
-        None => format!("as {}", first.workload),
-    };
-    Some((&first.live, reason))
+        if let Some(other) = self.kept.iter().find(|it| it.chart == image && it.live != *live) {
+            let other = format!("{} runs {}", other.workload(), other.live);
+            let (reason, warning) =
+                (format!("as {workload}; warning: {other}"), format!("gets {live}, but {other}"));
+            return (FieldDecision::Preserve, Some(live), reason, Some(warning));
+        }
+        let warning = (!is_same && *change != Change::No).then(|| {
+            format!(
+                "gets {live} instead of the chart's {image}; each upgrade gives it the image that \
+                 {workload} runs"
+            )
+        });
+        (FieldDecision::Preserve, Some(live), format!("as {workload}"), warning)
+    }
 }
+
+/// A decision, the image to write, the reason and a warning.
+type Row<'i> = (FieldDecision, Option<&'i str>, String, Option<String>);
 
 /// Whether a hook that bypasses the post-renderer runs a different version than its workload. If
 /// the release record does not show the workload's rendered image, any version in the same
@@ -127,7 +186,9 @@ pub fn is_skewed(hook: &str, chart: Option<&str>, live: &str) -> bool {
         reference(hook).zip(reference(live)).is_some_and(|(hook, live)| {
             hook.repository() == live.repository()
                 && hook.tag().is_none_or(|tag| {
-                    tag == "latest" || live.tag() == Some(tag) || version_of(tag).is_some()
+                    tag == "latest"
+                        || live.tag() == Some(tag)
+                        || Version::parse(tag.split('_').next().unwrap_or(tag)).is_some()
                 })
         })
     };
@@ -137,33 +198,73 @@ pub fn is_skewed(hook: &str, chart: Option<&str>, live: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use rstest::rstest;
+    use serde_json::json;
 
     use super::*;
+    use crate::post_render::history::History;
 
-    #[test]
-    fn a_hook_with_a_fixed_tag_gets_its_digest_or_is_skewed() {
-        let (chart, live) = ("web:main".to_owned(), format!("web:main@sha256:{}", "a".repeat(64)));
-        assert!(is_skewed(&chart, None, &live));
-        let (workload, namespace, container) = Default::default();
-        let kept = [KeptImage { workload, namespace, container, chart, live }];
-        assert_eq!(live_image("web:main", "", &kept).unwrap().0, kept[0].live);
+    const PINNED: &str =
+        "main@sha256:7777777777777777777777777777777777777777777777777777777777777777";
+
+    fn object(kind: &str, tag: &str) -> Value {
+        let containers = json!([{ "name": "run", "image": format!("till:{tag}") }]);
+        let mut spec = json!({ "template": { "spec": { "containers": containers } } });
+        let mut metadata = json!({ "name": "tidy" });
+        match kind {
+            "CronJob" => spec = json!({ "jobTemplate": { "spec": spec } }),
+            "hook" => metadata["annotations"] = json!({ "helm.sh/hook": "pre-upgrade" }),
+            _ => {}
+        }
+        let kind = if kind == "hook" { "Job" } else { kind };
+        json!({ "apiVersion": "batch/v1", "kind": kind, "metadata": metadata, "spec": spec })
     }
 
+    #[test]
+    fn a_hook_that_lacks_the_digest_of_a_fixed_tag_is_skewed() {
+        assert!(is_skewed("till:main", None, &format!("till:{PINNED}")));
+    }
+
+    /// `chart` holds the tag in the deployed revision, and now. `own` is the tag that the object got in
+    /// that revision, and `runs` that of a kept workload. `expected` holds the tag and whether it warns.
     #[rstest]
-    #[case::the_lowest_version("shop", "web:1.9.0")]
-    #[case::its_own_namespace("stage", "web:2.0.0")]
-    fn of_workloads_that_differ_one_leads(#[case] namespace: &str, #[case] expected: &str) {
-        let kept =
-            [("shop", "1.10.0"), ("stage", "2.0.0"), ("shop", "1.9.0")].map(|(namespace, tag)| {
-                KeptImage {
-                    workload: String::new(),
-                    container: String::new(),
-                    namespace: namespace.to_owned(),
-                    chart: "web:1.0.0".to_owned(),
-                    live: format!("web:{tag}"),
-                }
-            });
-        let (image, reason) = live_image("web:1.0.0", namespace, &kept).unwrap();
-        assert_eq!((image, reason.contains("warning")), (expected, true));
+    #[case::follows("hook", ["4.0.0", "4.0.0"], None, Some("4.3.0"), ("4.3.0", false))]
+    #[case::a_lowered_chart("hook", ["4.1.0", "4.0.0"], None, Some("4.3.0"), ("4.3.0", true))]
+    #[case::never_lower("Job", ["4.0.0", "5.0.0"], None, Some("4.3.0"), ("5.0.0", false))]
+    #[case::never_lower_later("hook", ["5.0.0", "5.0.0"], None, Some("4.3.0"), ("5.0.0", false))]
+    #[case::a_new_commit("Job", ["9be01fa", "e1d07c3"], None, Some("c3d1e07"), ("e1d07c3", false))]
+    #[case::the_same_commit("hook", ["9be01fa", "9be01fa"], None, Some("c3d1e07"), ("c3d1e07", false))]
+    #[case::a_hook_is_pinned("hook", ["main", "main"], None, Some(PINNED), (PINNED, false))]
+    #[case::a_cron_job_is_not("CronJob", ["main", "main"], Some(PINNED), Some(PINNED), ("main", false))]
+    #[case::a_cron_job_follows("CronJob", ["4.0.0", "4.0.0"], Some("4.2.0"), Some("4.3.0"), ("4.3.0", false))]
+    #[case::immutable("Job", ["4.0.0", "4.0.0"], Some("4.2.0"), Some("4.3.0"), ("4.2.0", false))]
+    #[case::its_workload_is_gone("Job", ["4.0.0", "4.0.0"], Some("4.2.0"), None, ("4.2.0", false))]
+    #[case::left_behind("Job", ["5.0.0", "5.0.0"], Some("4.2.0"), Some("5.0.0"), ("4.2.0", true))]
+    #[case::a_hook_may_delete_it("Job", ["4.0.0", "5.0.0"], Some("4.2.0"), Some("4.3.0"), ("5.0.0", false))]
+    fn a_job_is_never_worse_off_than_with_the_charts_image(
+        #[case] kind: &str,
+        #[case] chart: [&str; 2],
+        #[case] own: Option<&str>,
+        #[case] runs: Option<&str>,
+        #[case] expected: (&str, bool),
+    ) {
+        let [before, now] = chart.map(|tag| format!("till:{tag}"));
+        let change = if before == now { Change::No } else { Change::Yes };
+        let (rendered, stored) = (object(kind, chart[1]), own.map(|tag| object(kind, tag)));
+        let memo = Memo::of(&rendered, &images(&rendered)[0].path, &before.into());
+        let record = json!({ "name": "till", "version": 6, "manifest": memo.comment() });
+        let records = [serde_json::from_value(record).unwrap()];
+        let history = History::new("shop", records, |_| Vec::from_iter(stored.clone()));
+        let kept = Vec::from_iter(runs.map(|tag| KeptImage {
+            chart: now.clone(),
+            live: format!("till:{tag}"),
+            change,
+            ..KeptImage::default()
+        }));
+        let revisions = &history.each(&rendered).collect::<Vec<_>>();
+        let follower = Follower { object: &rendered, namespace: "shop", revisions, kept: &kept };
+        assert!(follower.matters());
+        let verdicts = follower.decide(Ok(stored.as_ref().filter(|it| is_immutable(it))));
+        let image = verdicts[0].live.as_str().unwrap_or(&now);
+        assert_eq!((&image["till:".len()..], verdicts[0].warning.is_some()), expected);
     }
 }

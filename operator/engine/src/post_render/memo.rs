@@ -54,6 +54,13 @@ impl Memo {
         Self { object, path, chart, always: false }
     }
 
+    /// The comment by which `belay` recognises its own revision, even if it edited nothing. It has the
+    /// form of the others, so that earlier versions read it too.
+    pub fn signature() -> Self {
+        let chart = Stored::Value("as stored, unless another comment names it".into());
+        Self { object: "*".to_owned(), path: "*".to_owned(), chart, always: false }
+    }
+
     pub(super) fn of(object: &Value, path: &FieldPath, chart: &Value) -> Self {
         let (kind, name) = kind_and_name(object);
         Self::new(kind, name, path, chart)
@@ -87,7 +94,7 @@ impl Memo {
     }
 
     /// Returns the value, or what to show in its place as the error.
-    pub(super) fn value(&self) -> Result<&Value, String> {
+    pub fn value(&self) -> Result<&Value, String> {
         match &self.chart {
             Stored::Value(value) => Ok(value),
             Stored::Sha256(digest) => Err(format!("sha256:{digest}")),
@@ -96,7 +103,7 @@ impl Memo {
     }
 
     /// Returns the field's path, if the memo is about this object.
-    pub(super) fn path_in(&self, kind: &str, name: &str) -> Option<FieldPath> {
+    pub fn path_in(&self, kind: &str, name: &str) -> Option<FieldPath> {
         let query: Query = self.path.parse().ok()?;
         let elements = query.segments().iter().map(|segment| match segment {
             Segment::One(element) => Some(element.clone()),
@@ -120,7 +127,7 @@ impl Memo {
     }
 
     /// Parses the text after [`MARK`]. Returns `None` if it was edited or a newer version wrote it.
-    pub(super) fn parse(rest: &str) -> Option<Self> {
+    pub fn parse(rest: &str) -> Option<Self> {
         let (sum, json) = rest.trim().strip_prefix(VERSION)?.strip_prefix(' ')?.split_once(' ')?;
         serde_json::from_str(json).ok().filter(|_| sum == checksum(json))
     }
@@ -156,6 +163,13 @@ mod tests {
         let memo = Memo::new(kind, "web", &FieldPath::of_fields(["spec", "size"]), &value);
         assert_eq!(memo.comment(), format!("# belay-chart-value: {line}"));
         assert!(Memo::parse(line).unwrap().is(&value));
+    }
+
+    #[test]
+    fn the_signature_is_fixed() {
+        let json =
+            r#"{"object":"*","path":"*","value":"as stored, unless another comment names it"}"#;
+        assert_eq!(Memo::parse(&format!("v1 42e313bd {json}")), Some(Memo::signature()));
     }
 
     #[rstest]

@@ -6,7 +6,8 @@
 //! first. [`way_back`] says when an upgrade breaks the rollback to a stripped revision.
 //!
 //! Other fields have their own rules: [`jobs`], [`replicas`], and [`Comparison::decide`] for any
-//! field. The last two use [`history`] to see whether the chart changed the field.
+//! field. They use [`history`] to see whether the chart changed the field, and so does [`kept`] for
+//! an image.
 
 mod comparison;
 mod field;
@@ -14,6 +15,7 @@ pub mod forecast;
 pub mod history;
 pub mod hooks;
 pub mod jobs;
+pub mod kept;
 pub mod memo;
 mod owned;
 pub mod owners;
@@ -33,10 +35,7 @@ pub use self::{
     },
     report::{Decision, Verdict, one_line},
 };
-use crate::{
-    image::{ImageRef, is_writable},
-    version::Version,
-};
+use crate::image::{ImageRef, is_writable};
 
 /// Whether a field manager is Helm. Programs that embed Helm use their own file name, and Helm
 /// before 3.7 used the name of Go's HTTP client.
@@ -143,12 +142,11 @@ fn with_container(
     let ownership = Ownership::of(container, settings);
     let followed = object.followed == Followed::Yes;
     let server_side = settings.apply == Apply::ServerSide;
-    let mut overridden = None;
     if followed && let Some(chart) = question.chart_image {
         match repository_change(question, settings, object, container, chart) {
             Some(Ok(warning)) => return warn(question, warnings, &warning),
             Some(Err(why)) => return fail(question, &why),
-            None => overridden = overridden_version(chart, &container.image),
+            None => {}
         }
     }
     let keep = || {
@@ -162,19 +160,20 @@ fn with_container(
         let owner = ownership.other.map(|owner| format!(": {owner}")).unwrap_or_default();
         (Decision::Pass { warning: warning.map(str::to_owned) }, format!("{reason}{owner}"))
     };
+    let differs = question.chart_image != Some(&container.image);
     let row = match object.followed {
         Followed::Yes => keep(),
         Followed::Formerly if ownership.listed => pass(
             "Belay follows it no longer",
-            (settings.apply != Apply::ClientSide).then_some(
-                "its operator still owns the image, so Helm conflicts until `kubectl release \
-                 leave`",
+            (settings.may_conflict() && differs).then_some(
+                "its operator still owns the image, so Helm conflicts until you add \
+                 --force-conflicts once",
             ),
         ),
         _ if ownership.listed => keep(),
         _ if ownership.other.is_some() => pass(
             "owned by a manager that is not listed",
-            (question.chart_image != Some(&container.image)).then_some(if server_side {
+            differs.then_some(if server_side {
                 "Helm will conflict with it, and should"
             } else {
                 "Helm may take the image from it"
@@ -184,7 +183,7 @@ fn with_container(
     };
     let operator = ownership.other.filter(|_| ownership.listed || followed);
     let row = operator.and_then(|owner| forced(settings, owner, &container.image)).unwrap_or(row);
-    finish(question, settings, container, row, warnings, overridden)
+    finish(question, settings, container, row, warnings)
 }
 
 /// Applies `--mode preserve` or `--mode strip` to an image that an operator owns.
@@ -219,7 +218,6 @@ fn finish(
     container: &LiveContainer,
     (decision, reason): Row,
     mut warnings: Vec<String>,
-    overridden: Option<String>,
 ) -> Verdict {
     let edits = decision.image().is_some();
     if edits && container.image.is_empty() {
@@ -240,14 +238,14 @@ fn finish(
     if edits && settings.force && settings.apply == Apply::ServerSide {
         warnings.push("Helm refuses to replace by force under server-side apply".to_owned());
     }
-    let mut notes = Vec::from_iter(overridden.filter(|_| edits));
+    let mut notes = Vec::new();
     let decision = match decision {
         Decision::Pass { warning } => {
             warnings.extend(warning);
             Decision::Pass { warning: (!warnings.is_empty()).then(|| warnings.join("; ")) }
         }
         other => {
-            notes.splice(0..0, warnings);
+            notes = warnings;
             other
         }
     };
@@ -285,19 +283,6 @@ fn repository_change(
 
 fn reference(image: &str) -> Option<ImageRef> {
     image.trim().parse().ok()
-}
-
-/// In an image tag, `_` stands for the `+` before build metadata.
-fn version_of(tag: &str) -> Option<impl Ord + use<>> {
-    Version::parse(tag.split('_').next()?)
-}
-
-/// Returns a note if the chart's version is higher than the live one that is kept.
-fn overridden_version(chart: &str, live: &str) -> Option<String> {
-    let (chart, live) = (reference(chart)?, reference(live)?);
-    let (wanted, running) = (chart.tag()?, live.tag()?);
-    (chart.repository().is_copy_of(live.repository()) && version_of(wanted)? > version_of(running)?)
-        .then(|| format!("the chart's version {wanted} is overridden by the live {running}"))
 }
 
 #[cfg(test)]

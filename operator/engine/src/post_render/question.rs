@@ -59,15 +59,15 @@ pub struct LiveObject {
     pub container: Option<LiveContainer>,
 }
 
-/// Whether Belay follows an object, judging by its `<prefix>/release` and `<prefix>/repo`
-/// annotations.
+/// Whether Belay follows a container, judging by the annotations `<prefix>/release`, `<prefix>/repo`
+/// and `<prefix>/container`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Followed {
-    /// It has both annotations.
+    /// Belay has updated the workload, and follows the container before and after this upgrade.
     Yes,
-    /// It has `release`, but `repo` was removed.
+    /// `repo` is removed, or `container` leaves out an image that Belay has set.
     Formerly,
-    /// It has no `release`.
+    /// Belay has not updated it yet.
     No,
 }
 
@@ -132,6 +132,8 @@ pub struct Settings {
     pub apply: Apply,
     /// Whether Helm replaces objects: `--force` in Helm 3, `--force-replace` in Helm 4.
     pub force: bool,
+    /// Helm 4's `--force-conflicts`.
+    pub force_conflicts: bool,
     /// Whether an object may be deleted or changed before Helm applies it, as by a hook. A stripped
     /// field would then be missing.
     pub may_vanish: bool,
@@ -151,6 +153,8 @@ pub struct Settings {
     /// Helm's `--take-ownership`.
     pub take_ownership: bool,
     pub offline: bool,
+    /// What a suggested `kubectl` needs to reach Helm's cluster, such as ` --context=prod`.
+    pub cluster_flags: String,
 }
 
 impl Default for Settings {
@@ -159,6 +163,7 @@ impl Default for Settings {
             mode: Mode::Auto,
             apply: Apply::Unknown,
             force: false,
+            force_conflicts: false,
             may_vanish: false,
             owners: vec!["belay-operator".to_owned()],
             keep_owners: vec![CONTROLLERS.to_owned()],
@@ -169,6 +174,7 @@ impl Default for Settings {
             accept_repository: false,
             take_ownership: false,
             offline: false,
+            cluster_flags: String::new(),
         }
     }
 }

@@ -44,8 +44,12 @@ pub struct Record {
     pub hooks: Vec<String>,
     /// The manifests of all hooks that run before or after an upgrade.
     pub upgrade_hooks: Vec<String>,
+    /// How many bytes it takes in its Secret or ConfigMap, or 0 if the reader did not say.
+    pub stored_size: usize,
     /// All text that the manifests are rendered from: templates, values and versions.
     sources: Vec<String>,
+    /// The user's own values whose key speaks of an image, a tag, a digest or a version.
+    overrides: Vec<String>,
     /// The index in `sources` of each template, by `CHART/TEMPLATE`.
     templates: BTreeMap<String, usize>,
 }
@@ -54,6 +58,14 @@ impl Record {
     /// Whether the chart's templates, values or versions contain this text as a whole word.
     pub fn mentions(&self, word: &str) -> bool {
         self.sources.iter().any(|source| has_word(source, word))
+    }
+
+    /// Whether the chart probably rendered this image's tag or digest. A default does not count if the
+    /// user's values may override it.
+    pub(super) fn suggests(&self, image: &str) -> bool {
+        let sources = if self.overrides.is_empty() { &self.sources } else { &self.overrides };
+        let word = image.rsplit(':').next().unwrap_or(image);
+        sources.iter().any(|source| has_word(source, word))
     }
 
     /// Whether a template looks up a live workload's containers. A record omits the templates of
@@ -162,8 +174,15 @@ impl From<Raw> for Record {
             templates.insert(path, sources.len());
             sources.push(source);
         }
-        scalars(&raw.chart.values, &mut sources);
-        scalars(&raw.config, &mut sources);
+        let mut overrides = Vec::new();
+        scalars("", &raw.chart.values, &mut |_, text| sources.push(text));
+        scalars("", &raw.config, &mut |key, text| {
+            let key = key.to_lowercase();
+            if ["image", "tag", "digest", "version"].iter().any(|word| key.ends_with(word)) {
+                overrides.push(text.clone());
+            }
+            sources.push(text);
+        });
         Self {
             name: raw.name,
             namespace: raw.namespace,
@@ -184,19 +203,22 @@ impl From<Raw> for Record {
             manifest: raw.manifest.unwrap_or_default(),
             hooks: hooks.into_iter().map(|hook| hook.manifest).collect(),
             upgrade_hooks,
+            stored_size: 0,
             sources,
+            overrides,
             templates,
         }
     }
 }
 
-/// Collects the strings and numbers in a value. serde_json's depth limit bounds the recursion.
-fn scalars(value: &Value, into: &mut Vec<String>) {
+/// Visits the strings and numbers in a value, each with its key. serde_json's depth limit bounds the
+/// recursion.
+fn scalars(key: &str, value: &Value, visit: &mut impl FnMut(&str, String)) {
     match value {
-        Value::String(text) => into.push(text.clone()),
-        Value::Number(number) => into.push(number.to_string()),
-        Value::Array(items) => items.iter().for_each(|item| scalars(item, into)),
-        Value::Object(fields) => fields.values().for_each(|field| scalars(field, into)),
+        Value::String(text) => visit(key, text.clone()),
+        Value::Number(number) => visit(key, number.to_string()),
+        Value::Array(items) => items.iter().for_each(|item| scalars(key, item, visit)),
+        Value::Object(fields) => fields.iter().for_each(|(key, field)| scalars(key, field, visit)),
         Value::Null | Value::Bool(_) => {}
     }
 }

@@ -1,9 +1,9 @@
 //! The rule for the replicas of a workload that an autoscaler targets.
 //!
 //! The rule looks for the autoscaler itself, not the field's owner: scaling to 0 erases the owner,
-//! and later scaling does not restore it. The live count wins, unless the chart stops the workload
-//! or starts one that it had stopped. An HPA does neither. An autoscaler that the upgrade deletes does
-//! not count.
+//! and later scaling does not restore it. The live count wins, unless the chart says 0 or starts a
+//! workload that it had stopped. An HPA does neither. An autoscaler that the upgrade deletes does not
+//! count.
 
 use belay_api::shell::quote;
 use belay_ownership::{FieldPath, Identity};
@@ -13,6 +13,7 @@ use super::{
     Apply, FetchError, FieldDecision, FieldVerdict, Settings,
     history::{CurrentField, History, Previous, UnknownPrevious},
     memo::Memo,
+    owners::is_controller,
     way_back::survives,
 };
 
@@ -68,7 +69,8 @@ impl Replicas {
         self.chart == 0 || self.live == 0
     }
 
-    /// Whether the chart changed its count to 0, or from 0 for a workload that is still stopped.
+    /// Whether the chart says 0 and KEDA has not started the workload since, or has changed its count
+    /// from 0 for a workload that is still stopped.
     /// `previous` starts with the deployed revision. A failed one after it counts too, since Helm
     /// may have applied it.
     fn starts_or_stops(
@@ -79,6 +81,11 @@ impl Replicas {
     ) -> Result<bool, UnknownPrevious> {
         let field = CurrentField { path: &path(), chart: &self.chart, owners: &self.owners };
         let stops = self.chart == 0;
+        let is_by_hand = !self.owners.is_empty()
+            && self.owners.iter().all(|owner| !is_controller(owner.manager()));
+        if stops && (!autoscaler.is_keda || is_by_hand) {
+            return Ok(true);
+        }
         let deployed = previous.iter().flatten().next();
         // Helm wrote the live count in a revision whose record is not at hand.
         let is_helms_alone =
@@ -95,17 +102,7 @@ impl Replicas {
                 Err(why) => unknown = unknown.or(Some(why)),
             }
         }
-        let skips_revisions = matches!(
-            previous.as_deref(),
-            Ok([deployed, failed]) if failed.record().revision.abs_diff(deployed.record().revision) > 1
-        );
-        match unknown {
-            // With a plain HPA, the workload would not be running if the chart had already rendered
-            // 0 all along.
-            _ if stops && !autoscaler.is_keda && (unknown.is_some() || skips_revisions) => Ok(true),
-            Some(why) => Err(why),
-            None => Ok(false),
-        }
+        unknown.map_or(Ok(false), Err)
     }
 
     fn is_helms(&self, settings: &Settings) -> bool {
@@ -192,13 +189,18 @@ pub fn either(one: Search, other: Search) -> Search {
 }
 
 /// No autoscaler may start a workload that is at 0, so a person has to.
-pub(super) fn how_to_start((kind, namespace, name): (&str, &str, &str), chart: &Value) -> String {
+pub(super) fn how_to_start(
+    (kind, namespace, name): (&str, &str, &str),
+    chart: &Value,
+    settings: &Settings,
+) -> String {
     let (workload, count) =
         (format!("{}/{name}", kind.to_lowercase()), chart.as_i64().unwrap_or(1));
     format!(
-        "to start it, run `kubectl scale {} -n {} --replicas={count}`",
+        "to start it, run `kubectl scale {} -n {}{} --replicas={count}`",
         quote(&workload),
-        quote(namespace)
+        quote(namespace),
+        settings.cluster_flags
     )
 }
 
@@ -231,7 +233,7 @@ pub fn decide<'h>(
                 && settings.apply == Apply::ClientSide
                 && deployed().is_some_and(|it| it.stored(&path()).is_null()) =>
         {
-            let start = how_to_start((kind, namespace, name), &replicas.chart);
+            let start = how_to_start((kind, namespace, name), &replicas.chart, settings);
             warning =
                 Some(format!("stays at 0 from a failed revision, as the chart sets none; {start}"));
             (FieldDecision::Pass, format!("a failed revision stopped it, despite {}", found.names))

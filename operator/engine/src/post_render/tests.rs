@@ -210,23 +210,6 @@ fn another_repository_is_no_matter_where_belay_does_not_follow() {
 }
 
 #[rstest]
-#[case("ghcr.io/acme/web:1.5.0", true)]
-#[case("ghcr.io/acme/web:1.4.2", false)]
-#[case("ghcr.io/acme/web:1.0.0", false)]
-#[case("ghcr.io/acme/web:latest", false)]
-fn an_overridden_version_is_always_logged(
-    #[case] chart: &str,
-    #[case] noted: bool,
-    #[values((CSA, "preserve"), (SSA, "strip"))] column: (Apply, &str),
-) {
-    let found = Live::Found(live(Followed::Yes, &["belay-operator"]));
-    let verdict = decide(&ask(chart, found), &settings(column.0));
-    assert_eq!(short(&verdict), column.1);
-    let expected = noted.then_some("the chart's version 1.5.0 is overridden by the live 1.4.2");
-    assert_eq!(verdict.notes.first().map(String::as_str), expected);
-}
-
-#[rstest]
 #[case::owned(Followed::Yes, &["belay-operator"], "preserve")]
 #[case::another_operator(Followed::No, &["belay-operator"], "preserve")]
 #[case::only_helm(Followed::No, &["helm"], "pass")]

@@ -5,20 +5,25 @@
 
 use belay_api::shell::quote;
 use belay_ownership::{Element, FieldPath};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{
-    Apply, Comparison, FetchError, Settings, field::kind_and_name, history::Previous,
-    record::Record,
+    Apply, Comparison, FetchError, Settings, field::kind_and_name, forecast::put,
+    history::Previous, item_index, memo::Memo, record::Record,
 };
 use crate::workload::WorkloadKind;
+
+/// What to say when a release gets its first stripped revision.
+pub const FIRST_STRIP: &str = "this revision lacks the fields that belay strips, so a rollback to it \
+    fails with --force-replace, with Helm 3, or after a forced rollback to an older one. Upgrade to its \
+    values instead, or give belay --mode=preserve";
 
 /// Whether Helm leaves this live object in place when a release drops it.
 pub(super) fn survives(live: &Value) -> bool {
     live["metadata"]["annotations"]["helm.sh/resource-policy"] == "keep"
 }
 
-/// The fields that `belay` stripped from an object. Images have no comment.
+/// The fields that `belay` stripped from an object. Older versions wrote no comment on an image.
 pub fn stripped(previous: Previous<'_>) -> Vec<FieldPath> {
     let memos = previous.memos().iter();
     let memos =
@@ -34,7 +39,7 @@ pub fn stripped(previous: Previous<'_>) -> Vec<FieldPath> {
             containers.filter(|it| it["image"].is_null()).filter_map(|it| it["name"].as_str());
         let image =
             |name| list.clone().join(Element::item("name", name)).join(Element::field("image"));
-        paths.extend(names.map(image));
+        paths.extend(names.map(image).filter(|path| !previous.memos().contains_key(path)));
     }
     paths
 }
@@ -44,6 +49,18 @@ pub fn stripped(previous: Previous<'_>) -> Vec<FieldPath> {
 pub struct Danger {
     /// False if it depends on what a hook does, or on something that could not be read.
     pub is_certain: bool,
+    pub sentence: String,
+}
+
+/// Two dry runs that show whether [fields that stay](Upgrade::left_behind) make an upgrade fail.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LeftBehind {
+    /// What Helm applies.
+    pub with: Value,
+    /// The same, but it clears those fields.
+    pub without: Value,
+    pub manager: String,
+    /// The warning, if the API server accepts only the second.
     pub sentence: String,
 }
 
@@ -83,6 +100,47 @@ impl Upgrade<'_> {
         Some(Danger { is_certain, sentence })
     }
 
+    /// Finds the stripped fields that the chart now drops, and that are not `kept` again. They stay on the object, because Helm does
+    /// not own them, and may not fit what replaces them: a variable's `value` beside a new `valueFrom`.
+    pub fn left_behind(self, kept: &[&Memo], settings: &Settings) -> Option<LeftBehind> {
+        let comparison = Comparison::new(self.next?, self.live.ok()??.clone()).ok()?;
+        let (kind, name) = kind_and_name(&comparison.live);
+        let (mut without, mut pointers, mut fields) =
+            (comparison.body.clone(), Vec::new(), Vec::new());
+        for (path, memo) in self.previous.memos() {
+            let is_dropped = self.previous.stored(path).is_null()
+                && !memo.is(&Value::Null)
+                && path.value_in(&comparison.body).is_none()
+                && !kept.iter().any(|it| it.path_in(kind, name).as_ref() == Some(path));
+            if is_dropped
+                && let Some(pointer) = pointer(&comparison.live, path)
+                && put(&mut without, path.elements(), Value::Null).is_some()
+            {
+                pointers.push(json!({ "op": "remove", "path": pointer }));
+                fields.push(path.to_string());
+            }
+        }
+        let namespace = comparison.live["metadata"]["namespace"].as_str();
+        let namespace = namespace.unwrap_or(&self.previous.record().namespace);
+        let sentence = format!(
+            "Helm will fail on {kind} {namespace}/{name}: the chart drops {}, which belay had left to \
+             another owner, and the API server refuses the chart's new fields beside it. Run `kubectl \
+             patch {} -n {}{} --type=json -p {}`, and upgrade again",
+            fields.join(" and "),
+            quote(&format!("{}/{name}", kind.to_lowercase())),
+            quote(namespace),
+            settings.cluster_flags,
+            quote(&json!(pointers).to_string()),
+        );
+        let manager = comparison.helm_manager(settings).to_owned();
+        (!fields.is_empty()).then_some(LeftBehind {
+            with: comparison.body,
+            without,
+            manager,
+            sentence,
+        })
+    }
+
     /// Narrows `lost` to the fields that the rollback would lose, and returns why.
     fn cause(
         self,
@@ -120,6 +178,21 @@ impl Upgrade<'_> {
             "this upgrade gives it back to Helm"
         }))
     }
+}
+
+/// Returns the JSON pointer to a field, if the object has it.
+fn pointer(mut value: &Value, path: &FieldPath) -> Option<String> {
+    let step = |element: &Element| {
+        Some(if let Element::Field(key) = element {
+            value = value.get(&**key)?;
+            format!("/{}", key.replace('~', "~0").replace('/', "~1"))
+        } else {
+            let at = item_index(value, element)?;
+            value = &value[at];
+            format!("/{at}")
+        })
+    };
+    path.elements().iter().map(step).collect()
 }
 
 /// The way back to a revision that always works.

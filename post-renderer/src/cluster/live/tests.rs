@@ -2,6 +2,7 @@ use rstest::rstest;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::scan::ContainerList;
 
 fn key() -> ObjectKey {
     ObjectKey::new(WorkloadKind::Deployment, "shop", "web")
@@ -36,7 +37,9 @@ fn found(annotations: &Value) -> Found {
 }
 
 fn about(found: &Found, list: ContainerList, container: &str) -> LiveObject {
-    match found.about(list, container) {
+    let name =
+        ContainerName { is_init: list == ContainerList::InitContainers, name: container.into() };
+    match found.about(&name, |key| found.annotation(key)) {
         Live::Found(object) => object,
         other => panic!("{other:?}"),
     }

@@ -151,6 +151,8 @@ impl<'a> Draft<'a> {
             Meaning::ForceReplace => invocation.force_replace = on,
             Meaning::TakeOwnership => invocation.take_ownership = on,
             Meaning::RollbackOnFailure => invocation.rollback_on_failure = on,
+            Meaning::ForceConflicts => invocation.force_conflicts = on,
+            Meaning::IsUpgrade => invocation.is_upgrade = on,
             Meaning::NoHooks => invocation.no_hooks = on,
             Meaning::GenerateName => self.generate_name = on,
             Meaning::NameTemplate => self.name_template = !text.is_empty(),

@@ -8,12 +8,13 @@ use belay_engine::post_render::{
     Comparison, FetchError, FieldDecision, FieldVerdict, Settings, SharedFields,
     hooks::is_hook,
     is_secret,
-    jobs::{self, KeptImage},
+    jobs::{self, Follower},
+    kept::KeptImage,
     replicas::{self, AUTOSCALERS, Replicas, Search},
 };
 use belay_ownership::{FieldPath, conflict::ReportedConflict};
-use memchr::memmem::Finder;
-use serde_json::{Value, json};
+use memchr::memmem::{self, Finder};
+use serde_json::Value;
 
 use crate::{
     cluster::{Reference, concurrently},
@@ -71,9 +72,9 @@ impl Decided {
         is_secret(&self.line.kind) && decision.keeps() && chart != live
     }
 
-    pub(super) fn warnings(&self) -> Vec<String> {
+    pub(super) fn warnings(&self, settings: &Settings) -> Vec<String> {
         let FieldLine { kind, namespace, name, .. } = &self.line;
-        self.verdict.warnings(kind, namespace, name)
+        self.verdict.warnings((kind, namespace, name), settings)
     }
 
     pub(super) fn edit(&self, manifest: &Manifest<'_>) -> Option<Edit> {
@@ -128,8 +129,8 @@ impl<'m> Facts<'m> {
         settings: &Settings,
     ) -> Result<Self, String> {
         let (cli, mut facts) = (&context.cli, Self::default());
-        if cli.keeps(Fields::Jobs) && !kept.is_empty() {
-            facts.read_jobs(manifest, observed, kept);
+        if cli.keeps(Fields::Jobs) {
+            facts.read_jobs(context, manifest, observed, kept);
         }
         if cli.keeps(Fields::Replicas) {
             facts.read_autoscalers(context, manifest, observed, settings)?;
@@ -149,25 +150,46 @@ impl<'m> Facts<'m> {
         Ok(facts)
     }
 
-    fn read_jobs(&mut self, manifest: &Manifest<'_>, observed: &Observed, kept: &[KeptImage]) {
+    fn read_jobs(
+        &mut self,
+        context: &Context,
+        manifest: &Manifest<'_>,
+        observed: &Observed,
+        kept: &[KeptImage],
+    ) {
         let words = ["batch/v1", HOOK_ANNOTATION].map(Finder::new);
         let images: Vec<_> = kept.iter().map(|image| Finder::new(&image.chart)).collect();
         let (mut objects, unreadable) = manifest.objects(|body| {
             words.iter().any(|word| word.find(body).is_some())
-                && images.iter().any(|image| image.find(body).is_some())
+                && (images.iter().any(|image| image.find(body).is_some()) || may_be_a_job(body))
         });
-        self.warnings
-            .extend(unreadable.iter().map(|why| format!("{why}; its images are the chart's")));
+        if !kept.is_empty() {
+            self.warnings
+                .extend(unreadable.iter().map(|why| format!("{why}; its images are the chart's")));
+        }
         objects.retain(|object| jobs::follows(&object.value));
-        let reference = |object| observed.reference(object);
-        let immutable = objects.iter().filter(|object| jobs::is_immutable(&object.value));
-        let mut read = observed.objects(&immutable.map(reference).collect::<Vec<_>>()).into_iter();
-        for object in &objects {
+        let revisions = |object: &Object| {
+            if is_hook(&object.value) {
+                Vec::new()
+            } else {
+                observed.revisions(context, &object.value)
+            }
+        };
+        let revisions: Vec<_> = objects.iter().map(revisions).collect();
+        let followers = objects.iter().zip(&revisions).map(|(object, revisions)| {
+            let namespace = observed.reference(object).namespace;
+            (object, Follower { object: &object.value, namespace, revisions, kept })
+        });
+        let followers: Vec<_> = followers.filter(|(_, follower)| follower.matters()).collect();
+        let immutable = followers.iter().filter(|(object, _)| jobs::is_immutable(&object.value));
+        let immutable: Vec<_> = immutable.map(|(object, _)| observed.reference(object)).collect();
+        let mut read = observed.objects(&immutable).into_iter();
+        for (object, follower) in followers {
             let live = if jobs::is_immutable(&object.value) { read.next() } else { None };
             let live = live.unwrap_or(Ok(None));
-            let live = live.as_ref().map(|job| job.as_ref().map(|job| &job.value));
-            let reference = reference(object);
-            let verdicts = jobs::decide(&object.value, reference.namespace, live, kept);
+            let verdicts =
+                follower.decide(live.as_ref().map(|job| job.as_ref().map(|job| &job.value)));
+            let reference = observed.reference(object);
             self.jobs.extend(verdicts.into_iter().map(|it| Decided::within(object, reference, it)));
         }
     }
@@ -188,7 +210,7 @@ impl<'m> Facts<'m> {
             let name = target.name.as_deref().unwrap_or_default();
             let reference = Reference { api_version: "apps/v1", kind, namespace, name };
             let had_none = || {
-                let previous = observed.previous(context, &named(reference));
+                let previous = observed.previous(context, &observed.named(target));
                 previous.is_ok_and(|it| it.stored(&replicas::path()).is_null())
             };
             if replicas.is_untouched(settings, had_none) {
@@ -285,9 +307,8 @@ impl<'m> Facts<'m> {
                 settled.push(at.clone());
             }
             let previous = || {
-                let (history, object) = (observed.history(context), named(*reference));
-                observed.previous(context, &object)?;
-                Ok(history.iter().flat_map(|history| history.each(&object)).collect())
+                let object = observed.named(target);
+                observed.previous(context, &object).map(|_| observed.revisions(context, &object))
             };
             let workload = (reference.kind, reference.namespace, reference.name);
             let verdict = replicas::decide(workload, replicas, autoscaler, previous, settings);
@@ -313,7 +334,12 @@ impl<'m> Facts<'m> {
     }
 }
 
-/// Builds an object that has only its type, namespace and name.
-fn named(Reference { api_version, kind, namespace, name }: Reference<'_>) -> Value {
-    json!({ "apiVersion": api_version, "kind": kind, "metadata": { "namespace": namespace, "name": name } })
+/// Whether a document may hold a Job that is no hook. An earlier upgrade may have given it a workload's
+/// image, which it must keep even if that workload is gone.
+pub(super) fn may_be_a_job(body: &[u8]) -> bool {
+    let has = |word: &str| memmem::find(body, word.as_bytes()).is_some();
+    has("batch/v1")
+        && !has(HOOK_ANNOTATION)
+        && memmem::find_iter(body, "Job").any(|at| !body[..at].ends_with(b"Cron"))
+        && has("containers")
 }

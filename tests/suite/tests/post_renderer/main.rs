@@ -2,6 +2,7 @@
 
 mod agreement;
 mod alerts;
+mod arrivals;
 mod charts;
 mod dialect;
 mod differential;

@@ -159,7 +159,8 @@ async fn no_other_server_than_the_expected_one_is_connected_to() -> Result<()> {
     for same in [url.clone(), format!("{url}/"), url.replace("http", "HTTP")] {
         run(&same)?.run().await?.passed();
     }
-    assert_eq!(server.connections(), 3);
+    // Each run asks for the workload, and for the release's records.
+    assert_eq!(server.connections(), 6);
     Ok(())
 }
 

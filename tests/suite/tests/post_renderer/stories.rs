@@ -116,7 +116,7 @@ const SERVICE: Chart = (
 ])]
 #[case::an_image_needs_a_named_owner(IMAGE, &[
     Upgrade("", ALL, "till:3"), Kubectl("set image deployment/till app=till:4 --field-manager=updater"),
-    Doctor("--owner=belay-operator,updater", "till:4"), Without("belay-chart-value"), Conflicts("", ALL, "till:3"),
+    Doctor("--owner=belay-operator,updater", "till:4"), Conflicts("", ALL, "till:3"),
 ])]
 #[case::a_list_that_an_operator_respelled(POOL, &[
     Upgrade("1", "", "1/1024Mi"), RESPELL, Upgrade("1", ALL, "1/1Gi"), Upgrade("1", ALL, "1/1Gi"),

@@ -13,8 +13,8 @@ use crate::{
     runs,
 };
 use Step::{
-    Client, Conflicts, Doctor, Driver, Earlier, Fails, Helm, Hooked, Kubectl, Live, Name, Plain,
-    Prints, Restore, Says, Server, Silent, Upgrade, Warns, Without,
+    Client, Conflicts, Doctor, Driver, Earlier, Fails, Helm, Hooked, Kubectl, Live, Name, Paste,
+    Plain, Prints, Restore, Says, Server, Silent, Upgrade, Warns, Without,
 };
 
 pub(crate) const DEFAULT: &str = "--post-renderer belay";
@@ -50,6 +50,8 @@ pub(crate) enum Step {
     Live(&'static str),
     /// Exactly one of the lines that `belay` wrote to the last Helm's standard error has these words.
     Warns(&'static str),
+    /// Pastes the command that starts with these words, from those lines, into a shell.
+    Paste(&'static str),
     /// There is no such line.
     Silent,
     /// Whether the last Helm's standard output has these words.
@@ -145,6 +147,11 @@ async fn play(
         Warns(words) => {
             ensure!(said.iter().filter(|line| line.contains(words)).count() == 1, "{last:?}");
         }
+        Paste(words) => {
+            let command = said.iter().flat_map(|it| it.split('`')).find(|it| it.starts_with(words));
+            let words = split(command.with_context(|| format!("{said:?}"))?).await?;
+            release.cluster.tool(Binary::Kubectl)?.args(&words[1..]).ok().await?;
+        }
         Silent => ensure!(said.is_empty(), "{said:?}"),
         Prints(words, is) => {
             ensure!(last.is_some_and(|it| it.stdout.contains(words) == is), "{last:?}");
@@ -183,9 +190,15 @@ async fn follow_doctor(release: &Release, words: &str) -> Result<()> {
     ensure!(commands.len() == 1 || commands.is_empty() && words.is_empty(), "{text}");
     let Some((_, command)) = commands.first() else { return Ok(()) };
     let chart = fs::canonicalize(&release.chart)?.display().to_string();
-    let script = format!(r"printf '%s\0' {}", command.replace("CHART", &chart));
-    let words = String::from_utf8(Command::new("sh").args(["-c", &script]).output().await?.stdout)?;
+    let words = split(&command.replace("CHART", &chart)).await?;
     let helm = release.helm.tool().await?.env("HELM_DRIVER", release.driver);
-    helm.args(words.split_terminator('\0')).ok().await.with_context(|| text)?;
+    helm.args(words).ok().await.with_context(|| text)?;
     Ok(())
+}
+
+/// Lets a shell split a command into its words.
+async fn split(command: &str) -> Result<Vec<String>> {
+    let script = format!(r"printf '%s\0' {command}");
+    let words = String::from_utf8(Command::new("sh").args(["-c", &script]).output().await?.stdout)?;
+    Ok(words.split_terminator('\0').map(str::to_owned).collect())
 }

@@ -220,6 +220,9 @@ impl<'a> Upgrade<'a> {
         );
         match autoscaler {
             Some(Ok(Some(_))) if is_changed && drift.chart == 0 => return Remedy::Delivered,
+            Some(Ok(Some(found))) if drift.chart == 0 && !found.is_keda => {
+                return Remedy::Overwritten;
+            }
             Some(Ok(Some(_))) => return Remedy::Kept,
             Some(search) if replicas::is_left_over(&drift.owners, search) => {
                 return Remedy::Overwritten;
