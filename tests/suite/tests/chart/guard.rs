@@ -196,6 +196,53 @@ async fn only_helms_change_of_an_image_that_belay_keeps_is_refused() -> Result<(
     Ok(())
 }
 
+#[tokio::test]
+async fn the_annotations_that_helm_writes_count() -> Result<()> {
+    let bed = guarded("deny").await?;
+    let api = kube::Api::<k8s_openapi::api::apps::v1::Deployment>::namespaced(
+        bed.client.clone(),
+        &bed.namespace,
+    );
+    let by = |manager: &str| kube::api::PostParams {
+        field_manager: Some(manager.to_owned()),
+        dry_run: false,
+    };
+    let (repo, none) = (json!({ "belay.dev/repo": "a/b" }), json!({}));
+    let (patched, narrowed) = (
+        json!({ "belay.dev/release": "r" }),
+        json!({ "belay.dev/release": "r", "belay.dev/repo": "a/b", "belay.dev/container": "other" }),
+    );
+    // Who set `repo`; the annotations of the workload and its pods, and the tag, that Helm writes; and
+    // whether that is refused. A replacement also removes `release`.
+    let rows = [
+        ("helm", &patched, &none, "1", false),
+        ("helm", &none, &none, "1", false),
+        ("helm", &narrowed, &none, "1", false),
+        ("kubectl-annotate", &none, &none, "1", true),
+        ("helm", &patched, &repo, "1", true),
+        ("helm", &patched, &repo, "2", true),
+        ("helm", &repo, &repo, "2", false),
+    ];
+    for (number, (annotator, own, of_pods, tag, is_refused)) in rows.into_iter().enumerate() {
+        let name = format!("d{number}");
+        let deployment = |own: &Value, tag: &str| {
+            serde_json::from_value(json!({
+                "metadata": { "name": name, "annotations": own },
+                "spec": { "replicas": 0, "selector": { "matchLabels": { "a": name } }, "template": {
+                    "metadata": { "labels": { "a": name }, "annotations": of_pods },
+                    "spec": { "containers": [{ "name": "app", "image": format!("web:{tag}") }] },
+                }},
+            }))
+        };
+        let followed = json!({ "belay.dev/repo": "a/b", "belay.dev/release": "r" });
+        api.create(&by(annotator), &deployment(&followed, "2")?).await?;
+        let error = api.replace(&name, &by("helm"), &deployment(own, tag)?).await.err();
+        let asks = error.as_ref().map(|error| error.to_string().contains("--post-renderer belay"));
+        assert_eq!(asks, is_refused.then_some(true), "row {number}: {error:?}");
+    }
+    Ok(())
+}
+
 #[rstest]
 #[tokio::test]
 async fn it_is_off_by_default_and_names_a_missing_api(
