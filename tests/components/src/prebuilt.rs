@@ -52,6 +52,7 @@ impl<'v> Package<'v> {
             Component::Tools => (
                 &[
                     "helmfile",
+                    "ansible==13.4.0",
                     "kustomize==5.8.1",
                     "opentofu==1.11.5",
                     "terraform-provider-helm==3.1.2",

@@ -27,7 +27,7 @@ pub enum Component {
     Yq,
     /// krew, which installs the plugin, and the validator of its manifests.
     Krew,
-    /// helmfile, kustomize, and OpenTofu with its Helm provider. Only prebuilt.
+    /// helmfile, kustomize, Ansible, and OpenTofu with its Helm provider. Only prebuilt.
     Tools,
     /// A Rust compiler with the standard libraries of macOS and Windows, and actionlint. Only prebuilt.
     Cross,
@@ -62,6 +62,8 @@ pub enum Binary {
     Kustomize,
     /// `tofu`; its providers are in `../plugins`
     Tofu,
+    /// `python3`, which has Ansible. Ansible's own scripts do not survive the move into the cache.
+    Python,
     Rustc,
     Actionlint,
     CargoDeny,
@@ -156,7 +158,7 @@ impl Component {
             Self::ArgoCd => &[Binary::ArgoCd, Binary::Redis],
             Self::Yq => &[Binary::Yq],
             Self::Krew => &[Binary::Krew, Binary::ValidateKrewManifest],
-            Self::Tools => &[Binary::Helmfile, Binary::Kustomize, Binary::Tofu],
+            Self::Tools => &[Binary::Helmfile, Binary::Kustomize, Binary::Tofu, Binary::Python],
             Self::Cross => &[Binary::Rustc, Binary::Actionlint],
             Self::Linters => &[Binary::CargoDeny, Binary::Lychee],
         }
@@ -269,6 +271,7 @@ impl Binary {
             Self::Helmfile => "helmfile",
             Self::Kustomize => "kustomize",
             Self::Tofu => "tofu",
+            Self::Python => "python3",
             Self::Rustc => "rustc",
             Self::Actionlint => "actionlint",
             Self::CargoDeny => "cargo-deny",
@@ -291,7 +294,7 @@ impl Binary {
             Self::ArgoCd | Self::Redis => Component::ArgoCd,
             Self::Yq => Component::Yq,
             Self::Krew | Self::ValidateKrewManifest => Component::Krew,
-            Self::Helmfile | Self::Kustomize | Self::Tofu => Component::Tools,
+            Self::Helmfile | Self::Kustomize | Self::Tofu | Self::Python => Component::Tools,
             Self::Rustc | Self::Actionlint => Component::Cross,
             Self::CargoDeny | Self::Lychee => Component::Linters,
         }

@@ -1,5 +1,5 @@
 //! The recipes of `helm.md`, with the real tools. Each installs a release, then upgrades it after the
-//! operator has changed the image.
+//! operator has changed the image, and then with another tag, whose warning its user must see.
 
 use std::fs;
 
@@ -15,12 +15,13 @@ use super::{
 };
 
 /// Files of a recipe, each with words that only its block in the page has.
-const FILES: [(&str, &str); 5] = [
+const FILES: [(&str, &str); 6] = [
     ("helmfile.yaml", "helmDefaults:"),
     ("kustomized/run.sh", "kustomize build"),
     ("kustomized/kustomization.yaml", "resources: [all.yaml]"),
     ("kustomized/plugin.yaml", "type: postrenderer/v1"),
     ("main.tf", "resource \"helm_release\""),
+    ("deploy.yaml", "kubernetes.core.helm:"),
 ];
 
 /// conda-forge files the provider under Terraform's registry.
@@ -33,6 +34,12 @@ const PROVIDER: &str = r#"terraform {
 #[rstest]
 #[case::helmfile_3(Major::Three, "true", "helmfile sync")]
 #[case::helmfile_4(Major::Four, "belay install-plugin", "helmfile sync")]
+#[case::helmfile_live(
+    Major::Four,
+    "belay install-plugin && sed -i /strict/d helmfile.yaml",
+    "helmfile sync --enable-live-output"
+)]
+#[case::ansible(Major::Three, "true", "python3 -m ansible playbook deploy.yaml")]
 #[case::kustomize_3(
     Major::Three,
     "chmod +x kustomized/run.sh",
@@ -46,10 +53,10 @@ const PROVIDER: &str = r#"terraform {
 #[case::opentofu(
     Major::Three,
     "kubectl config rename-context $(kubectl config current-context) prod && tofu init -plugin-dir=$PROVIDERS",
-    "tofu apply -auto-approve -var kubeconfig=$KUBECONFIG"
+    "tofu apply -no-color -auto-approve -var 'kubeconfig=~/kubeconfig'"
 )]
 #[tokio::test]
-async fn a_recipe_keeps_the_operators_image(
+async fn a_recipe_keeps_the_operators_image_and_shows_a_warning(
     #[case] major: Major,
     #[case] prepare: &str,
     #[case] deploy: &str,
@@ -67,6 +74,9 @@ async fn a_recipe_keeps_the_operators_image(
     fs::write(work.join("provider.tf"), PROVIDER)?;
     std::os::unix::fs::symlink(top("tests/suite/charts/guide"), work.join("chart"))?;
     let label = if deploy.contains("kustomized") { "payments" } else { "" };
+    // The recipes of the tools that hide Helm's output have `--strict`.
+    let is_refused = !deploy.starts_with("helm ") && !deploy.contains("live");
+    let replicas = if is_refused { 2 } else { 3 };
     let commands = format!(
         "```console
 $ {prepare}
@@ -77,8 +87,16 @@ $ echo 'replicas: 2' > values.yaml
 $ {deploy}
 $ kubectl -n shop get deployment web -o jsonpath='{{..image}} {{.spec.replicas}} {{.metadata.labels.team}}'
 registry.example/web:1.4.2 2 {label}
+$ echo '{{replicas: 3, image: {{tag: 1.2.0}}}}' > values.yaml
+$ {deploy} >> log 2>&1; test $? = 0; echo failed $?
+failed {}
+$ tr -s ' \\n' ' ' < log | grep -o -m1 'is overridden by the live 1.4.2' | uniq
+is overridden by the live 1.4.2
+$ kubectl -n shop get deployment web -o jsonpath='{{..image}} {{.spec.replicas}}'
+registry.example/web:1.4.2 {replicas}
 ```
-"
+",
+        u8::from(is_refused)
     );
     let component = |binary| cluster.components().binary(binary);
     let providers = component(Binary::Tofu)?.with_file_name("../plugins");
@@ -92,9 +110,11 @@ registry.example/web:1.4.2 2 {label}
             ("helmfile", component(Binary::Helmfile)?),
             ("kustomize", component(Binary::Kustomize)?),
             ("tofu", component(Binary::Tofu)?),
+            ("python3", component(Binary::Python)?),
         ],
         variables: vec![
             ("PROVIDERS", providers.display().to_string()),
+            ("LC_ALL", "C.UTF-8".to_owned()),
             ("HELMFILE_UPGRADE_NOTICE_DISABLED", "true".to_owned()),
         ],
         kubeconfig: cluster.admin_kubeconfig(),
