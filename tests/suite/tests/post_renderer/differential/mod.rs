@@ -1,8 +1,9 @@
 //! Random histories on the real API server, each played with plain Helm and with `belay`.
 //!
 //! A history is what happens to one object. Several share a release, and so its upgrades, failures and
-//! rollbacks, which saves runs of Helm. After each run, every difference from plain Helm must be a
-//! value that `belay` promises to keep, or must have been announced on Helm's standard error.
+//! rollbacks, which saves runs of Helm. After each run, every difference from plain Helm must have
+//! been announced on Helm's standard error. The only excuse is a value that `belay` promises to keep,
+//! in a field that the chart has not changed, or an autoscaler's count.
 //!
 //! The test plays the controllers itself. Real ones write a status at any time, and one that falls
 //! between Helm's read and write makes `--force-replace` fail, with or without `belay`.
@@ -25,7 +26,7 @@ use self::{
 };
 use crate::{
     release::{HOOK, Mode, Release, alerts},
-    story::ALL,
+    story::{ALL, DEFAULT},
 };
 
 /// Histories in a release, by its seed.
@@ -86,9 +87,21 @@ impl Game {
 
     fn add(&mut self, kind: Kind) {
         let number = self.number();
-        self.chart.insert(format!("object-{number}x"), (kind, Some(number)));
+        let first = if kind == Kind::FixedTag { 0 } else { number };
+        self.set(&format!("object-{number}x"), kind, first);
         if kind == Kind::Count {
             self.chart.insert(format!("object-{number}x-hpa"), (Kind::Autoscaler, Some(9999)));
+        }
+    }
+
+    /// Puts an object into the chart, with the Job or CronJob that shares its image.
+    fn set(&mut self, name: &str, kind: Kind, number: u16) {
+        self.chart.insert(name.to_owned(), (kind, Some(number)));
+        if kind == Kind::FixedTag {
+            self.chart.insert(format!("{name}-cron"), (Kind::CronJob, Some(number)));
+        } else if Kind::VERSIONED.contains(&kind) {
+            self.chart.retain(|other, _| !other.starts_with(&format!("{name}-")));
+            self.chart.insert(format!("{name}-{number}x"), (Kind::Job, Some(number)));
         }
     }
 
@@ -102,8 +115,8 @@ impl Game {
         for (name, (kind, _)) in live.iter().filter(|(name, _)| in_plain.contains_key(*name)) {
             let (kind, number) = (*kind, self.number());
             let (writer, manager, number) = match (kind, self.random.below(16)) {
-                (Kind::Autoscaler, _) => continue,
-                (Kind::Image, 0..=6) => (Writer::Controller, "belay-operator", number),
+                _ if kind.is_companion() => continue,
+                (_, 0..=6) if kind.is_followed() => (Writer::Controller, "belay-operator", number),
                 (Kind::Count, 0..=5) if live.contains_key(&format!("{name}-hpa")) => {
                     (Writer::Controller, "kube-controller-manager", number)
                 }
@@ -114,8 +127,11 @@ impl Game {
                     self.writers.insert(name.clone(), Writer::Restorer);
                     continue;
                 }
-                (Kind::Image | Kind::Count, _) | (_, 9..) => continue,
-                (_, 0..=5) => (Writer::Controller, "some-controller", number),
+                _ if kind.is_followed() => continue,
+                (Kind::Unfollowed | Kind::Count, _) | (_, 9..) => continue,
+                // In doubt, `belay` keeps the values of this one.
+                (_, 0..=1) => (Writer::Controller, "cert-manager-cainjector", number),
+                (_, 2..=5) => (Writer::Controller, "some-controller", number),
                 (_, _) => (Writer::Person, "kubectl-edit", number),
             };
             let (plain, belay) = (&self.plain, &self.belay);
@@ -128,14 +144,14 @@ impl Game {
         Ok(())
     }
 
-    /// Changes values. In every other round it also renames and deletes objects.
+    /// Changes values and annotations. In every other round it also renames and deletes objects.
     async fn edit_chart(&mut self) -> Result<()> {
         let (live, reshapes) = (self.belay.live().await?, self.random.below(2) == 0);
-        for (name, (kind, _)) in self.chart.clone() {
+        for (name, (mut kind, _)) in self.chart.clone() {
             let (fresh, autoscaler) = (Some(self.number()), format!("{name}-hpa"));
             let of = |objects: &Objects| objects.get(&name).and_then(|it| it.1);
             let number = match (kind, self.random.below(16)) {
-                (Kind::Autoscaler, _) => continue,
+                _ if kind.is_companion() => continue,
                 (_, 0..=2) => fresh,
                 (_, 3) => of(&self.deployed.chart),
                 (_, 4) => of(&live),
@@ -146,7 +162,12 @@ impl Game {
                     }
                     continue;
                 }
-                (Kind::Count, 7 | 8) => Some(0),
+                (Kind::Count | Kind::FixedTag, 7 | 8) => Some(0),
+                (_, 7 | 8) if Kind::VERSIONED.contains(&kind) => of(&live).map(|it| it.max(2) - 1),
+                (_, choice @ 9..=11) if Kind::VERSIONED.contains(&kind) => {
+                    kind = Kind::VERSIONED[choice - 9];
+                    of(&self.chart)
+                }
                 (Kind::Count, 9..=11) => {
                     if self.chart.remove(&autoscaler).is_none() {
                         self.chart.insert(autoscaler, (Kind::Autoscaler, Some(9999)));
@@ -155,13 +176,14 @@ impl Game {
                 }
                 _ => continue,
             };
-            self.chart.extend(number.map(|number| (name, (kind, Some(number)))));
+            if let Some(number) = number {
+                self.set(&name, kind, number);
+            }
         }
         Ok(())
     }
 
-    /// Plays one action. Returns false if the histories cannot go on.
-    async fn act(&mut self, action: Action) -> Result<bool> {
+    async fn act(&mut self, action: Action) -> Result<()> {
         let mode = self.belay.release.mode;
         let mut server_side = mode == Mode::ServerSide;
         self.disturb().await?;
@@ -198,10 +220,8 @@ impl Game {
         // Each of these flags is for one apply method only.
         let unfit = |server_side| if server_side { "--force-replace" } else { "--force-conflicts" };
         let target = self.deployed.clone();
-        if !self.upgrade(&flags.replace(unfit(server_side), ""), &more, server_side, run).await? {
-            return Ok(false);
-        }
-        let Action::Rollback(flags) = action else { return Ok(true) };
+        self.upgrade(&flags.replace(unfit(server_side), ""), &more, server_side, run).await?;
+        let Action::Rollback(flags) = action else { return Ok(()) };
         let force = if target.server_side { "--force-conflicts" } else { "" };
         let flags = format!("{} {force}", flags.replace(unfit(target.server_side), ""));
         let (before, (plain, belay)) = (self.live().await?, &target.revisions);
@@ -221,12 +241,7 @@ impl Game {
                 }
                 _ => side.release.name = "heir",
             }
-            // What the new release lacks would be in its way later.
-            for (name, (kind, _)) in side.live().await? {
-                if !self.chart.contains_key(&name) {
-                    side.delete(&name, kind).await?;
-                }
-            }
+            side.delete_all_but(&self.chart).await?;
         }
         self.deployed = Deployed::default();
         Ok(())
@@ -238,7 +253,7 @@ impl Game {
         more: &str,
         server_side: bool,
         run: Run,
-    ) -> Result<bool> {
+    ) -> Result<()> {
         let before = self.live().await?;
         let mut doomed = before.1.clone();
         doomed.retain(|_, (kind, _)| {
@@ -274,13 +289,14 @@ impl Game {
             ensure!(
                 flags.contains("--rollback-on-failure") && self.belay.live().await? == before.1
             );
-            return Ok(true);
+            return Ok(());
         }
         let plain = helm(&self.plain).await?;
         if !self.has_failed {
             self.said.clear();
         }
         self.said += &alerts(&ended).join("\n");
+        ensure!(!self.said.contains("an earlier belay"), "it disowns its revision: {}", self.said);
         for ended in [&plain, &ended] {
             let is_as_planned = if run == Run::Failure {
                 ended.stderr.contains("is invalid")
@@ -291,7 +307,7 @@ impl Game {
         }
         if flags.contains("--dry-run") {
             ensure!(self.live().await? == before, "a dry run changed something");
-            return Ok(true);
+            return Ok(());
         }
         if flags.contains("--rollback-on-failure") {
             let worked = [&plain, &ended].map(|it| it.stderr.contains("has been rolled back"));
@@ -301,12 +317,16 @@ impl Game {
         self.writers.retain(|name, _| !doomed.contains_key(name));
         self.has_failed = run == Run::Failure;
         if run == Run::Upgrade {
-            let revisions =
-                try_join!(self.plain.deployed_revision(), self.belay.deployed_revision())?;
-            let (chart, kept) = (self.chart.clone(), self.belay.live().await?);
-            self.deployed = Deployed { revisions, server_side, chart, kept };
+            self.note_deployed(server_side).await?;
         }
-        Ok(true)
+        Ok(())
+    }
+
+    async fn note_deployed(&mut self, server_side: bool) -> Result<()> {
+        let revisions = try_join!(self.plain.deployed_revision(), self.belay.deployed_revision())?;
+        let (chart, kept) = (self.chart.clone(), self.belay.live().await?);
+        self.deployed = Deployed { revisions, server_side, chart, kept };
+        Ok(())
     }
 
     /// `worked` is for plain Helm and for `belay`.
@@ -315,32 +335,31 @@ impl Game {
         before: &(Objects, Objects),
         worked: [bool; 2],
         ended: &Finished,
-    ) -> Result<bool> {
+    ) -> Result<()> {
         self.chart = self.deployed.chart.clone();
         if worked == [true; 2] {
             self.compare(Run::Rollback, before, ended).await?;
             self.deployed.revisions =
                 try_join!(self.plain.deployed_revision(), self.belay.deployed_revision())?;
             self.has_failed = false;
-            return Ok(true);
+            return Ok(());
         }
-        if worked[0] {
-            ensure!(
-                self.said.contains("a rollback to revision"),
-                "a silent failure: {}",
-                ended.stderr
-            );
-            // The way back that the warning names.
-            self.belay.write_chart(&self.chart, "")?;
-            let force = self.deployed.server_side.then_some("--force-conflicts");
-            self.belay.upgrade("", self.deployed.server_side).await?.args(force).ok().await?;
-            let live = self.belay.live().await?;
-            ensure!(
-                self.chart.keys().all(|name| live.get(name).is_some_and(|it| it.1.is_some())),
-                "{live:?}"
-            );
+        let is_announced = self.said.contains("a rollback to revision");
+        ensure!(!worked[0] || is_announced, "a silent failure: {}", ended.stderr);
+        // The way back that the warning names. It also lets the histories go on.
+        let server_side = self.deployed.server_side;
+        for side in [&self.plain, &self.belay] {
+            side.write_chart(&self.chart, "")?;
+            let force = server_side.then_some("--force-conflicts");
+            side.upgrade("", server_side).await?.args(force).ok().await?;
+            side.delete_all_but(&self.chart).await?;
         }
-        Ok(false)
+        let live = self.belay.live().await?;
+        let is_whole = |name| live.get(name).is_some_and(|it| it.1.is_some());
+        ensure!(self.chart.keys().all(is_whole), "{live:?}");
+        self.writers.retain(|name, _| live.get(name) == before.1.get(name));
+        self.has_failed = false;
+        self.note_deployed(server_side).await
     }
 
     async fn compare(
@@ -353,7 +372,7 @@ impl Game {
         let said = if run == Run::Rollback { self.said.clone() } else { alerts(ended).join("\n") };
         for name in after.0.keys().chain(after.1.keys()).collect::<BTreeSet<_>>() {
             let of = |objects: &Objects| objects.get(name).map(|it| it.1);
-            let (kind, _) = *after.0.get(name).or(after.1.get(name)).context("no kind")?;
+            let (kind, _) = *after.1.get(name).or(after.0.get(name)).context("no kind")?;
             let [chart, earlier, kept] =
                 [&self.chart, &self.deployed.chart, &self.deployed.kept].map(of);
             let [plain_before, was, plain, now] =
@@ -366,6 +385,10 @@ impl Game {
             if now != was {
                 self.writers.remove(name);
             }
+            // No warning excuses these.
+            let is_lower = kind == Kind::Job && now.is_some() && now < chart;
+            let is_frozen = kind == Kind::CronJob && chart == Some(Some(0)) && now != plain;
+            ensure!(!is_lower && !is_frozen, "a job is worse off; {story}");
             // A warning about the way back excuses nothing but the rollback.
             let names_it = |line: &&str| {
                 line.contains(&format!("/{name} ")) || line.contains(&format!("/{name}:"))
@@ -386,14 +409,17 @@ impl Game {
             let is_unchanged =
                 chart == earlier && matches!(writer, Some(Writer::Controller | Writer::Restorer));
             let (may_keep, must_keep) = match kind {
-                Kind::Image => (true, is_controllers),
+                _ if kind.is_followed() => (chart == earlier, is_controllers),
+                Kind::Job | Kind::CronJob => (chart == earlier, false),
+                Kind::Unfollowed => (false, false),
                 Kind::Count if is_scaled => {
-                    let stops = chart == Some(Some(0)) && earlier != chart;
-                    (was != Some(Some(0)) && !stops, runs && is_controllers)
+                    (![chart, was].contains(&Some(Some(0))), runs && is_controllers)
                 }
                 Kind::Count => (is_unchanged && !is_controllers, false),
                 _ => (is_unchanged, is_unchanged && is_controllers),
             };
+            let workload = name.split_inclusive('x').next().unwrap_or(name);
+            let workloads = before.1.get(workload).map(|it| it.1);
             let is_rendered = chart.is_some() && was.is_some();
             ensure!(
                 run == Run::Rollback || !(must_keep && is_rendered) || now == was,
@@ -404,7 +430,7 @@ impl Game {
                     Run::Rollback => {
                         now == kept || now == was && (writer.is_some() || kept != chart)
                     }
-                    _ => now == was && may_keep,
+                    _ => (now == was || kind.is_companion() && now == workloads) && may_keep,
                 };
             // Helm's client-side patch of a custom resource ignores the live object, so whether it
             // overwrites an edit depends on the stored manifests.
@@ -421,8 +447,9 @@ impl Game {
     }
 }
 
-/// Returns how many histories were played, and how many of those to their end.
-async fn play(mode: Mode, seed: usize) -> Result<[usize; 2]> {
+/// Returns how many histories were played. None ends early: after a failed rollback, an upgrade to the
+/// old chart repairs both releases.
+async fn play(mode: Mode, seed: usize) -> Result<usize> {
     let mut game = Game {
         plain: Side { release: Release::without_controllers(mode).await?, flags: "" },
         belay: Side { release: Release::without_controllers(mode).await?, flags: ALL },
@@ -436,16 +463,20 @@ async fn play(mode: Mode, seed: usize) -> Result<[usize; 2]> {
     };
     let width = WIDTHS[seed % WIDTHS.len()];
     for index in 0..width {
-        game.add(Kind::ALL[(seed + index) % (Kind::ALL.len() - 1)]);
+        game.add(Kind::FIRST[(seed + index) % Kind::FIRST.len()]);
     }
-    game.upgrade("", "", mode == Mode::ServerSide, Run::Upgrade).await?;
+    // Every other release comes to `belay` later, by a run that has nothing to edit.
+    let first_runs: &[_] = if seed % 2 == 1 { &["", DEFAULT] } else { &[ALL] };
+    for flags in first_runs {
+        game.belay.flags = flags;
+        game.upgrade("", "", mode == Mode::ServerSide, Run::Upgrade).await?;
+    }
+    game.belay.flags = ALL;
     // The number of actions is prime, so each comes up in releases of every width.
     for action in ACTIONS.iter().cycle().skip(seed * ROUNDS).take(ROUNDS) {
-        if !game.act(*action).await.with_context(|| format!("{action:?}"))? {
-            return Ok([width, 0]);
-        }
+        game.act(*action).await.with_context(|| format!("{action:?}"))?;
     }
-    Ok([width; 2])
+    Ok(width)
 }
 
 /// Three seeds are 50 histories.
@@ -463,10 +494,6 @@ async fn belay_is_never_worse_than_plain_helm(
     let failures: Vec<_> =
         played.iter().filter_map(|it| Some(format!("{:#}", it.as_ref().err()?))).collect();
     ensure!(failures.is_empty(), "{}", failures.join("\n\n"));
-    let [all, whole] = [0, 1].map(|at| played.iter().flatten().map(|it| it[at]).sum::<usize>());
-    println!(
-        "{mode:?}: {all} histories, of which {} ended early at a failed rollback",
-        all - whole
-    );
+    println!("{mode:?}: {} histories", played.iter().flatten().sum::<usize>());
     Ok(())
 }

@@ -25,22 +25,59 @@ pub(super) enum Kind {
     AtomicMap,
     CustomList,
     Image,
+    /// An [`Kind::Image`] whose annotation is on the pod template.
+    PodImage,
+    /// An [`Kind::Image`] without the annotation.
+    Unfollowed,
+    /// The number is the digest of a fixed tag, or 0 for the bare tag.
+    FixedTag,
     Count,
     /// The HPA of a [`Kind::Count`].
     Autoscaler,
+    /// Has the image of a [`Kind::Image`], and its version in the name.
+    Job,
+    /// Has the image of a [`Kind::FixedTag`].
+    CronJob,
 }
 
 impl Kind {
-    pub(super) const ALL: [Self; 8] = [
+    /// The kinds that a history starts with.
+    pub(super) const FIRST: [Self; 8] = [
         Self::MapEntry,
         Self::Secret,
         Self::KeyedList,
         Self::AtomicMap,
         Self::CustomList,
         Self::Image,
+        Self::FixedTag,
         Self::Count,
-        Self::Autoscaler,
     ];
+
+    /// The kinds between which a chart's annotations move a workload.
+    pub(super) const VERSIONED: [Self; 3] = [Self::Image, Self::PodImage, Self::Unfollowed];
+
+    const OTHERS: [Self; 5] =
+        [Self::PodImage, Self::Unfollowed, Self::Autoscaler, Self::Job, Self::CronJob];
+
+    /// Whether Belay's operator sets its image.
+    pub(super) fn is_followed(self) -> bool {
+        matches!(self, Self::Image | Self::PodImage | Self::FixedTag)
+    }
+
+    /// Whether it comes and goes with another object, and only Helm writes it.
+    pub(super) fn is_companion(self) -> bool {
+        matches!(self, Self::Autoscaler | Self::Job | Self::CronJob)
+    }
+
+    /// Each history has its own repository, so that a Job matches only its own workload.
+    fn image(self, name: &str, number: u16) -> String {
+        let repository = name.split_inclusive('x').next().unwrap_or(name);
+        match (self, number) {
+            (Self::FixedTag | Self::CronJob, 0) => format!("{repository}:edge"),
+            (Self::FixedTag | Self::CronJob, _) => format!("{repository}:edge@sha256:{number:064}"),
+            _ => format!("{repository}:{number}.0.0"),
+        }
+    }
 
     /// The object with this number, and where that is. The names of objects end with a letter, so
     /// that none is a part of another.
@@ -56,8 +93,13 @@ impl Kind {
                 "template": { "metadata": { "labels": labels }, "spec": pod },
             })
         };
+        let job = || {
+            let (labels, image) = (json!({ "job": name }), self.image(name, number));
+            let pod = json!({ "restartPolicy": "Never", "containers": [{ "name": "app", "image": image }] });
+            json!({ "template": { "metadata": { "labels": labels }, "spec": pod } })
+        };
         let env = |value: &str| json!([{ "name": "A", "value": value }]);
-        let (api_version, kind, key, content, at) = match self {
+        let (api_version, kind, key, mut content, at) = match self {
             Self::MapEntry => ("v1", "ConfigMap", "data", json!({ "a.b": value }), "/data/a.b"),
             Self::Secret => ("v1", "Secret", "data", json!({ "a": value }), "/data/a"),
             Self::AtomicMap => {
@@ -69,8 +111,20 @@ impl Kind {
                 let at = "/spec/template/spec/containers/0/env/0/value";
                 ("apps/v1", "Deployment", "spec", deployment(1, "app:1", env(&value)), at)
             }
-            Self::Image => {
-                let spec = deployment(1, &format!("app:{value}"), env("a"));
+            Self::Job => {
+                // Helm cannot replace a Job whose selector the API server has generated.
+                let mut spec = job();
+                spec["manualSelector"] = true.into();
+                spec["selector"] = json!({ "matchLabels": { "job": name } });
+                ("batch/v1", "Job", "spec", spec, "/spec/template/spec/containers/0/image")
+            }
+            Self::CronJob => {
+                let spec = json!({ "schedule": "0 0 1 1 *", "jobTemplate": { "spec": job() } });
+                let at = "/spec/jobTemplate/spec/template/spec/containers/0/image";
+                ("batch/v1", "CronJob", "spec", spec, at)
+            }
+            Self::Image | Self::PodImage | Self::Unfollowed | Self::FixedTag => {
+                let spec = deployment(1, &self.image(name, number), env("a"));
                 ("apps/v1", "Deployment", "spec", spec, "/spec/template/spec/containers/0/image")
             }
             Self::Count => (
@@ -87,8 +141,11 @@ impl Kind {
             }
         };
         let mut metadata = json!({ "name": name, "labels": { "kind": format!("{self:?}") } });
-        if self == Self::Image {
-            metadata["annotations"] = json!({ "belay.dev/repo": "acme/app" });
+        let annotations = json!({ "belay.dev/repo": "acme/app" });
+        if self == Self::PodImage {
+            content["template"]["metadata"]["annotations"] = annotations;
+        } else if self.is_followed() {
+            metadata["annotations"] = annotations;
         }
         (json!({ "apiVersion": api_version, "kind": kind, "metadata": metadata, key: content }), at)
     }
@@ -112,12 +169,17 @@ impl Side {
 
     pub(super) async fn live(&self) -> Result<Objects> {
         let mut objects = Objects::new();
-        for kind in Kind::ALL {
+        for kind in Kind::FIRST.into_iter().chain(Kind::OTHERS) {
             let params = ListParams::default().labels(&format!("kind={kind:?}"));
             for object in self.api(kind)?.list(&params).await? {
                 let value = object.data.pointer(kind.object("a", 0).1).map(Value::to_string);
-                let digits = value.unwrap_or_default().replace(|c: char| !c.is_ascii_digit(), "");
-                objects.insert(object.name_any(), (kind, digits.parse().ok()));
+                // An image ends with a version, a digest or the bare tag.
+                let number =
+                    value.and_then(|value| match value.trim_matches('"').rsplit(':').next()? {
+                        "edge" => Some(0),
+                        last => last.split('.').next()?.parse().ok(),
+                    });
+                objects.insert(object.name_any(), (kind, number));
             }
         }
         Ok(objects)
@@ -137,8 +199,8 @@ impl Side {
                 let scale = Patch::Merge(json!({ "spec": { "replicas": number } }));
                 api.patch_scale(name, &params, &scale).await?;
             }
-            Kind::Image => {
-                let containers = json!([{ "name": "app", "image": format!("app:{number:04}") }]);
+            _ if kind.is_followed() => {
+                let containers = json!([{ "name": "app", "image": kind.image(name, number) }]);
                 object["spec"] = json!({ "template": { "spec": { "containers": containers } } });
                 object["metadata"] =
                     json!({ "name": name, "annotations": { "belay.dev/release": "a" } });
@@ -155,6 +217,16 @@ impl Side {
             Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
             other => Ok(other.map(drop)?),
         }
+    }
+
+    /// Deletes what Helm has lost track of, which would be in its way later.
+    pub(super) async fn delete_all_but(&self, chart: &Objects) -> Result<()> {
+        for (name, (kind, _)) in self.live().await? {
+            if !chart.contains_key(&name) {
+                self.delete(&name, kind).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Deletes an object and creates it again, as a backup tool does.
