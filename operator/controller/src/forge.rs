@@ -8,9 +8,7 @@ use belay_engine::{
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RepoAccess {
-    /// Whether the repository is allowed if it is public.
-    pub(crate) public: bool,
-    /// Whether the repository is allowed if it is private.
+    /// Whether the repository is allowed if it is private. A public one always is.
     pub(crate) private: bool,
     /// Whether GitHub is read without a credential.
     pub(crate) is_anonymous: bool,
@@ -24,9 +22,7 @@ pub(crate) fn fact(
 ) -> Option<Fact<SourceAnswer>> {
     let read = view.reading.at;
     let answer = match &view.reading.identity {
-        Ok(identity) if !(if identity.private { access.private } else { access.public }) => {
-            Ok(SourceAnswer::NotAllowed)
-        }
+        Ok(identity) if identity.private && !access.private => Ok(SourceAnswer::NotAllowed),
         Ok(identity) => view.reading.versions(&query.wants)?.map(|releases| SourceAnswer::Found {
             repository_id: Some(i64::try_from(identity.id).unwrap_or(i64::MAX)),
             releases,

@@ -62,7 +62,9 @@ impl PullIdentity {
 
 /// Only the administrator learns the reason, because it would reveal the network to a tenant.
 pub(crate) fn refused_host(host: &str, why: &Refusal) {
-    tracing::warn!("{why}; to permit that, add {host} to allowHosts");
+    let list =
+        if matches!(why, Refusal::Notifications { .. }) { "registry.allow" } else { "allowHosts" };
+    tracing::warn!("{why}; to permit that, add {host} to {list}");
 }
 
 impl Images {

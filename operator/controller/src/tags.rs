@@ -1,6 +1,8 @@
 //! Polls the tags of image repositories. Each repository has one task, which lists it, or asks for a
 //! fixed tag, once for each distinct set of credentials. So a tenant sees only what its own show.
 
+mod hints;
+
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -23,6 +25,7 @@ use tokio::{
     time::{Instant, sleep, timeout, timeout_at},
 };
 
+use self::hints::Hints;
 use crate::{
     images::{Images, PullIdentity, refused_host},
     key::{Key, TargetId},
@@ -37,8 +40,6 @@ const DEBOUNCE: Duration = Duration::from_millis(250);
 const MAX_SKIPPED: u32 = 4;
 /// When a list has waited and run for this long, the one before it is no longer recent.
 const OVERDUE: Duration = Duration::from_mins(5);
-/// The minimum interval between two polls of a repository that hints trigger.
-const MIN_HINT_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct TagRequest {
@@ -66,10 +67,7 @@ struct State {
 struct Polled {
     subscriptions: Vec<Subscription>,
     wake: Arc<Notify>,
-    /// When the poll that a hint has asked for is due.
-    hint_due: Option<Instant>,
-    /// When the last such poll began.
-    last_hint: Option<Instant>,
+    hints: Hints,
 }
 
 struct Subscription {
@@ -104,19 +102,19 @@ impl TagLists {
         self.state().followed.contains_key(target)
     }
 
-    /// Polls one repository now, or all. Hints in quick succession share one later poll.
+    /// Polls one repository now, or all.
     pub(crate) fn hint(&self, only: Option<&Repository>) {
         let now = Instant::now();
         for (repository, polled) in &mut self.state().repositories {
-            if only.is_none_or(|only| only == repository) && polled.hint_due.is_none() {
-                polled.hint_due = Some(polled.last_hint.map_or(now, |at| at + MIN_HINT_INTERVAL));
+            if only.is_none_or(|only| only == repository) {
+                polled.hints.receive(now);
                 polled.wake.notify_one();
             }
         }
     }
 
     fn hint_due(&self, repository: &Repository) -> Option<Instant> {
-        self.state().repositories.get(repository)?.hint_due
+        self.state().repositories.get(repository)?.hints.due
     }
 
     /// Returns a repository that now needs a task.
@@ -169,11 +167,7 @@ impl TagLists {
             state.repositories.remove(repository);
             return None;
         }
-        let now = Instant::now();
-        let is_hinted = polled.hint_due.take_if(|due| *due <= now).is_some();
-        if is_hinted {
-            polled.last_hint = Some(now);
-        }
+        let is_hinted = polled.hints.take(Instant::now(), is_poll);
         let mut due = Vec::new();
         for one in &mut polled.subscriptions {
             // A hint must not try a wrong password more often than polls do.
@@ -204,7 +198,16 @@ impl TagLists {
         }
         let is_same = one.answer.as_ref().is_some_and(|before| before.get() == answer.get());
         one.answer = Some(answer);
-        if is_same { BTreeSet::new() } else { one.targets.clone() }
+        if is_same {
+            return BTreeSet::new();
+        }
+        let targets = one.targets.clone();
+        if let Some(polled) = state.repositories.get_mut(&request.query.repository)
+            && !is_failure
+        {
+            polled.hints.found_news();
+        }
+        targets
     }
 
     fn slots(&self, registry: &str) -> Arc<Semaphore> {

@@ -4,12 +4,14 @@
 use std::{
     fmt,
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
+    path::PathBuf,
     str::FromStr,
 };
 
 use reqwest::Url;
 
 use super::Stage;
+use crate::credential_file;
 
 /// A host that the operator's configuration allows, as `HOST[:PORT]`. The default port is 443. The
 /// prefix `http://` allows plain HTTP and makes the default port 80.
@@ -59,6 +61,9 @@ pub enum Refusal {
     /// The policy is closed, and does not list the host.
     #[error("behind the proxy only named hosts are asked, and {host} is not named")]
     Unnamed { host: String },
+    /// The host is listed, but for the sake of a webhook.
+    #[error("{host} receives notifications, and is not named as a registry")]
+    Notifications { host: String },
     /// The URL is not HTTP or HTTPS, or contains user information.
     #[error("the URL must use HTTP or HTTPS and contain no user name")]
     Form,
@@ -70,11 +75,15 @@ pub struct HostPolicy {
     allowed: Vec<AllowedHost>,
     /// If set, only these hosts and those in `allowed` may be contacted.
     only: Option<Vec<AllowedHost>>,
+    /// The files with the addresses of the webhooks for notifications.
+    webhooks: Vec<PathBuf>,
+    /// The hosts that the administrator has named as registries.
+    registries: Vec<AllowedHost>,
 }
 
 impl HostPolicy {
     pub fn new(allowed: impl IntoIterator<Item = AllowedHost>) -> Self {
-        Self { allowed: allowed.into_iter().collect(), only: None }
+        Self { allowed: allowed.into_iter().collect(), ..Self::default() }
     }
 
     /// Forbids all hosts but the allowed ones and `registries`. A proxy resolves names itself, so
@@ -84,14 +93,33 @@ impl HostPolicy {
         Self { only: Some(registries), ..self }
     }
 
-    /// Like [`HostPolicy::check`], but also enforces the list of a closed policy. A token may come
-    /// from anywhere in a listed registry's domain, because only that registry can have named the
-    /// realm.
+    /// Closes the listed hosts that receive notifications, unless they are among `registries`. A tenant's
+    /// registry could otherwise name any path there as its token server, and read the answer.
+    #[must_use]
+    pub fn without_webhooks(self, webhooks: Vec<PathBuf>, registries: Vec<AllowedHost>) -> Self {
+        Self { webhooks, registries, ..self }
+    }
+
+    /// A Secret can change at any time, so its file is read for each request. The kubelet keeps it in memory.
+    fn is_for_webhook(&self, url: &Url) -> bool {
+        let address =
+            |file: &PathBuf| credential_file::read_blocking(file).ok()?.parse::<Url>().ok();
+        let mut webhooks = self.webhooks.iter().filter_map(address);
+        self.lists_endpoint(url)
+            && !lists(&self.registries, url)
+            && webhooks.any(|webhook| host_and_port(&webhook) == host_and_port(url))
+    }
+
+    /// Like [`HostPolicy::check`], for a request to a registry. It also enforces the list of a closed
+    /// policy. A token may come from anywhere in a listed registry's domain, because only that registry
+    /// can have named the realm.
     pub(crate) fn check_at(&self, url: &Url, stage: Stage) -> Result<(), Refusal> {
         self.check(url)?;
-        let (Some(only), Some((host, port))) = (&self.only, host_and_port(url)) else {
-            return Ok(());
-        };
+        let (host, port) = host_and_port(url).ok_or(Refusal::Form)?;
+        if self.is_for_webhook(url) {
+            return Err(Refusal::Notifications { host });
+        }
+        let Some(only) = &self.only else { return Ok(()) };
         let is_listed = only.iter().chain(&self.allowed).any(|one| {
             let is_hub = one.host == "docker.io"
                 && ["index.docker.io", "registry-1.docker.io"].contains(&&*host);
@@ -140,9 +168,7 @@ impl HostPolicy {
 
     /// Whether this exact host and port are listed, which permits fetching tokens there.
     pub(crate) fn lists_endpoint(&self, url: &Url) -> bool {
-        host_and_port(url).is_some_and(|(host, port)| {
-            self.allowed.iter().any(|it| it.host == host && it.port == port)
-        })
+        lists(&self.allowed, url)
     }
 
     /// Returns the URL scheme to use for the registry `HOST[:PORT]`.
@@ -165,6 +191,11 @@ impl HostPolicy {
     fn names(&self, host: &str) -> bool {
         self.allowed.iter().any(|it| it.host == host)
     }
+}
+
+fn lists(hosts: &[AllowedHost], url: &Url) -> bool {
+    host_and_port(url)
+        .is_some_and(|(host, port)| hosts.iter().any(|it| it.host == host && it.port == port))
 }
 
 /// Returns the URL's canonical host and its port.
@@ -357,6 +388,7 @@ mod tests {
             Err(Refusal::Port { .. }) => "port",
             Err(Refusal::Plain { .. }) => "plain",
             Err(Refusal::Unnamed { .. }) => "unnamed",
+            Err(Refusal::Notifications { .. }) => "notifications",
             Err(Refusal::Form) => "form",
         };
         assert_eq!(word, expected);

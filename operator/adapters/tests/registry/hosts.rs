@@ -107,6 +107,31 @@ async fn a_redirect_is_followed_without_the_credential() {
     assert_eq!(other.lines(), ["HEAD /elsewhere"]);
 }
 
+#[rstest]
+#[case::only_for_notifications(false, "not-allowed Token", 0)]
+#[case::also_a_registry(true, "unreadable Token", 1)]
+#[tokio::test]
+async fn a_registry_cannot_name_the_chat_server_as_its_token_server(
+    #[case] is_registry: bool,
+    #[case] expected: &str,
+    #[case] requests: usize,
+) {
+    let chat = Fake::start(|_| answer(200, &[], "{}")).await;
+    let challenge = format!(r#"Bearer realm="http://{}/api/session""#, chat.address);
+    let fake = Fake::start(move |_| demands(&challenge)).await;
+    let named = [fake.address, chat.address].map(|it| format!("http://{it}"));
+    let (mut settings, folder) = (settings(&[&named[0], &named[1]]), tempfile::tempdir().unwrap());
+    let registries = is_registry.then(|| chat.address.to_string().parse().unwrap());
+    let file = folder.path().join("url");
+    settings.hosts =
+        settings.hosts.without_webhooks(vec![file.clone()], Vec::from_iter(registries));
+    let client = Registry::new(settings).unwrap();
+    // The Secret may arrive after the operator's start.
+    std::fs::write(file, format!("{}/hooks/abc\n", named[1])).unwrap();
+    assert_eq!(word(&client.head(&fake.image(), None).await), expected);
+    assert_eq!(chat.lines().len(), requests);
+}
+
 #[tokio::test]
 async fn a_circle_of_redirects_ends() {
     let fake =

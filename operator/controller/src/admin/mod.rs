@@ -56,7 +56,7 @@ pub async fn serve_admin(
 }
 
 /// Receives webhooks until `stop` completes. Calls `hint` for each signed release event of GitHub, and
-/// for each request to `/registry/SECRET`.
+/// for each request to `/registry/SECRET` that may report a push.
 pub async fn serve_webhook(
     listener: TcpListener,
     secret_file: PathBuf,

@@ -1,5 +1,4 @@
-//! Receives the webhooks of GitHub and of registries. Only a repository's name is taken from a delivery,
-//! as a hint to poll now.
+//! Receives the webhooks of GitHub and of registries. A delivery is only a hint to poll now.
 
 use std::path::PathBuf;
 
@@ -19,7 +18,8 @@ use super::{
 
 const MAX_BYTES: usize = 1 << 20;
 const SIGNATURE: &str = "x-hub-signature-256";
-/// The secret follows in the path, because many registries can neither sign nor set a header.
+/// The secret follows in the path, because many registries can neither sign nor set a header. A
+/// repository may follow the secret, because Harbor removes the query from a webhook's address.
 const REGISTRY_PATH: &str = "/registry/";
 
 /// What to poll now.
@@ -39,9 +39,11 @@ const TOO_LARGE: Refusal =
 const NO_SECRET: Refusal =
     (StatusCode::SERVICE_UNAVAILABLE, "the operator's webhook secret is empty or cannot be read");
 const WRONG_PATH: Refusal =
-    (StatusCode::UNAUTHORIZED, "the path does not end with a webhook secret of the operator");
-const NO_REPOSITORY: Refusal =
-    (StatusCode::BAD_REQUEST, "the only parameter is repository=HOST/PATH");
+    (StatusCode::UNAUTHORIZED, "no webhook secret of the operator follows /registry/");
+const NO_REPOSITORY: Refusal = (
+    StatusCode::BAD_REQUEST,
+    "name the repository as /HOST/PATH after the secret, or as repository=HOST/PATH",
+);
 
 pub(super) struct Receiver<F> {
     pub(super) secret_file: PathBuf,
@@ -50,8 +52,11 @@ pub(super) struct Receiver<F> {
 
 impl<F: Fn(Hint) + Send + Sync + 'static> Handler for Receiver<F> {
     async fn answer(&self, request: Request<Incoming>) -> Sent {
-        if request.method() != Method::POST {
-            return answer::missing();
+        match (request.method(), request.uri().path()) {
+            (&Method::POST, _) => {}
+            // Load balancers, such as GKE's, send nothing to a port that does not answer this.
+            (&Method::GET | &Method::HEAD, "/") => return answer::line(StatusCode::OK, "ok"),
+            _ => return answer::missing(),
         }
         let is_delivery = request.headers().contains_key("x-github-delivery");
         match self.receive(request).await {
@@ -70,11 +75,13 @@ impl<F: Fn(Hint) + Send + Sync + 'static> Handler for Receiver<F> {
 impl<F: Fn(Hint) + Sync> Receiver<F> {
     async fn receive(&self, request: Request<Incoming>) -> Result<(), Refusal> {
         let (head, body) = request.into_parts();
-        if let Some(secret) = head.uri.path().strip_prefix(REGISTRY_PATH) {
-            // Comparing signatures takes the same time however much of a guess is right.
-            let guess = hmac::sign(&key(secret), REGISTRY_PATH.as_bytes());
-            if self.is_signed(REGISTRY_PATH.as_bytes(), guess.as_ref()).await? {
-                (self.hint)(Hint::Registry(image_repository(head.uri.query())?));
+        if let Some(rest) = head.uri.path().strip_prefix(REGISTRY_PATH) {
+            if let Some(path) = self.after_secret(rest).await? {
+                let repository = image_repository(path, head.uri.query())?;
+                let body = Limited::new(body, MAX_BYTES).collect().await;
+                if !body.is_ok_and(|body| moves_no_tag(&body.to_bytes())) {
+                    (self.hint)(Hint::Registry(repository));
+                }
                 return Ok(());
             }
             // GitHub may deliver to any path.
@@ -100,12 +107,29 @@ impl<F: Fn(Hint) + Sync> Receiver<F> {
         Ok(())
     }
 
-    /// The file may hold several secrets, one per line, so that they can be rotated without a gap.
+    /// The rest of a path that begins with a secret, which may itself have slashes.
+    async fn after_secret<'p>(&self, path: &'p str) -> Result<Option<&'p str>, Refusal> {
+        let rest = |secret: &String| {
+            let (guess, rest) = path.split_at_checked(secret.len())?;
+            // Comparing signatures takes the same time however much of a guess is right.
+            let guess = hmac::sign(&key(guess), REGISTRY_PATH.as_bytes());
+            hmac::verify(&key(secret), REGISTRY_PATH.as_bytes(), guess.as_ref()).ok()?;
+            if rest.is_empty() { Some(rest) } else { rest.strip_prefix('/') }
+        };
+        Ok(self.secrets().await?.iter().find_map(rest))
+    }
+
     async fn is_signed(&self, message: &[u8], signature: &[u8]) -> Result<bool, Refusal> {
+        let secrets = self.secrets().await?;
+        Ok(secrets.iter().any(|secret| hmac::verify(&key(secret), message, signature).is_ok()))
+    }
+
+    /// The file may hold several secrets, one per line, so that they can be rotated without a gap.
+    async fn secrets(&self) -> Result<Vec<String>, Refusal> {
         let text = credential_file::read(&self.secret_file).await.map_err(|_| NO_SECRET)?;
-        let mut secrets = text.lines().map(str::trim).filter(|line| !line.is_empty()).peekable();
-        secrets.peek().ok_or(NO_SECRET)?;
-        Ok(secrets.any(|secret| hmac::verify(&key(secret), message, signature).is_ok()))
+        let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
+        let secrets: Vec<_> = lines.map(str::to_owned).collect();
+        if secrets.is_empty() { Err(NO_SECRET) } else { Ok(secrets) }
     }
 }
 
@@ -113,13 +137,48 @@ fn key(secret: &str) -> hmac::Key {
     hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes())
 }
 
-/// Reads the parameter `repository`. It may be spelled as an image or as the annotation `repo`.
-fn image_repository(query: Option<&str>) -> Result<Option<Repository>, Refusal> {
-    let mut parameters = form_urlencoded::parse(query.unwrap_or_default().as_bytes());
-    let Some((name, value)) = parameters.next() else { return Ok(None) };
-    let image = value.trim_start_matches("oci://").parse::<ImageRef>().ok();
-    let image = image.filter(|it| name == "repository" && it.repository().has_host());
+/// Reads the repository from the parameter `repository`, or else from the path after the secret. It may be
+/// spelled as an image or as the annotation `repo`.
+fn image_repository(path: &str, query: Option<&str>) -> Result<Option<Repository>, Refusal> {
+    let text = match form_urlencoded::parse(query.unwrap_or_default().as_bytes()).next() {
+        Some((name, value)) if name == "repository" => value,
+        Some(_) => return Err(NO_REPOSITORY),
+        None if path.is_empty() => return Ok(None),
+        None => path.trim_end_matches('/').into(),
+    };
+    let image = text.trim_start_matches("oci://").parse::<ImageRef>().ok();
+    let image = image.filter(|it| it.repository().has_host());
     Ok(Some(image.ok_or(NO_REPOSITORY)?.repository().clone()))
+}
+
+/// Whether a registry reports only pulls, or uploads that have no tag yet. Distribution reports each of
+/// Belay's polls as a pull, so a poll in answer to that would never end. An unknown format may be a push.
+fn moves_no_tag(body: &[u8]) -> bool {
+    #[derive(Deserialize)]
+    struct Delivery {
+        /// Distribution's and GitLab's.
+        events: Option<Vec<Event>>,
+        /// Harbor's.
+        #[serde(rename = "type")]
+        kind: Option<String>,
+    }
+    #[derive(Deserialize)]
+    struct Event {
+        action: String,
+        #[serde(default)]
+        target: Target,
+    }
+    #[derive(Deserialize, Default)]
+    struct Target {
+        digest: Option<String>,
+        tag: Option<String>,
+    }
+    let Ok(Delivery { events, kind }) = serde_json::from_slice(body) else { return false };
+    let is_idle = |Event { action, target }: &Event| {
+        action == "pull" || (target.digest.is_some() && target.tag.is_none())
+    };
+    events.is_some_and(|events| !events.is_empty() && events.iter().all(is_idle))
+        || matches!(kind.as_deref(), Some("PULL_ARTIFACT" | "harbor.artifact.pulled"))
 }
 
 /// Extracts the repository from a JSON body, or from the form encoding that GitHub uses by default.

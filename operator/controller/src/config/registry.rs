@@ -84,17 +84,18 @@ impl RegistryConfig {
 /// Builds the host policy. A registry that the administrator gives credentials for is trusted, so
 /// it may have a private address, as it does behind a private endpoint.
 fn hosts(run: &Run) -> Result<HostPolicy, ConfigError> {
-    let trusted =
-        run.registry_credentials_for.iter().filter_map(|rule| rule.images.registry.parse().ok());
-    let hosts = HostPolicy::new(run.allow_host.iter().cloned().chain(trusted));
-    if run.proxy.is_none() {
-        return Ok(hosts);
-    }
+    let trusted = run.registry_credentials_for.iter().map(|rule| rule.images.registry.as_str());
+    let listed = trusted.clone().filter_map(|host| host.parse().ok());
+    let mut hosts = HostPolicy::new(run.allow_host.iter().cloned().chain(listed));
     let mirrors = run.registry_mirror.iter().filter_map(|(_, mirror)| mirror.split('/').next());
     let named = run.allow_registry.iter().map(|rule| rule.registry.as_str()).chain(mirrors);
-    let named: Vec<_> = named.filter_map(|host| host.parse().ok()).collect();
-    if named.is_empty() && hosts == HostPolicy::default() {
-        return Err(ConfigError::ProxyWithoutHosts);
+    let named: Vec<_> = named.chain(trusted).filter_map(|host| host.parse().ok()).collect();
+    if run.proxy.is_some() {
+        if named.is_empty() && hosts == HostPolicy::default() {
+            return Err(ConfigError::ProxyWithoutHosts);
+        }
+        hosts = hosts.closed(named.clone());
     }
-    Ok(hosts.closed(named))
+    let webhooks = run.notify_dir.iter().map(|folder| folder.join("url"));
+    Ok(hosts.without_webhooks(webhooks.collect(), named))
 }

@@ -39,7 +39,7 @@ pub(super) async fn releases(
         reading = github.read(&query.repo, &query.wants).await;
     }
     let repo = &query.repo;
-    let access = RepoAccess { public: true, private: true, is_anonymous };
+    let access = RepoAccess { private: true, is_anonymous };
     let view = View { next: reading.at, reading, is_low: false };
     match (fact(&view, &query, access), view.reading.identity) {
         (Some(Fact::Known { value: SourceAnswer::Found { releases, .. }, .. }), Ok(identity)) => {

@@ -1,5 +1,6 @@
 //! What a target needs from its source, and what the pollers have for it.
 
+use belay_adapters::forge::View;
 use belay_engine::{
     Timestamp,
     observed::{Fact, SourceAnswer},
@@ -20,7 +21,8 @@ pub(crate) enum SourceRequest {
     /// The target has no workload, or invalid annotations.
     None,
     NotAllowed,
-    Releases(ReleaseQuery, RepoAccess),
+    /// With the namespace that asks.
+    Releases(ReleaseQuery, String),
     Tags(Box<TagRequest>),
 }
 
@@ -34,13 +36,7 @@ impl Operator {
                 None => return SourceRequest::None,
                 Some(Query::Releases(query)) => {
                     let query = query.with_peers(&snapshot.peers);
-                    let repo = query.repo.as_str();
-                    let may = |is_private| self.allow.may_follow(key.namespace(), repo, is_private);
-                    let is_anonymous = self.poller.forge().client().is_anonymous();
-                    let access =
-                        RepoAccess { public: may(false), private: may(true), is_anonymous };
-                    (access.public || access.private)
-                        .then_some(SourceRequest::Releases(query, access))
+                    Some(SourceRequest::Releases(query, key.namespace().to_owned()))
                 }
                 Some(Query::Tags(mut query)) => {
                     let checked = self.memory.with(key, |state| state.images.answers().len());
@@ -55,13 +51,25 @@ impl Operator {
         request.unwrap_or(SourceRequest::NotAllowed)
     }
 
+    /// GitHub redirects a repository's old name, even after a transfer to another team. So a rule must
+    /// cover both the annotated name and the present one.
+    fn access(&self, namespace: &str, query: &ReleaseQuery, view: &View) -> RepoAccess {
+        let present = view.reading.identity.iter().map(|identity| &*identity.full_name);
+        let mut names = present.chain([query.repo.as_str()]);
+        RepoAccess {
+            private: names.all(|name| self.allow.may_follow(namespace, name, true)),
+            is_anonymous: self.poller.forge().client().is_anonymous(),
+        }
+    }
+
     /// When the source last gave a complete list.
     pub(crate) fn source_read(&self, request: &SourceRequest) -> Option<Timestamp> {
         match request {
             SourceRequest::None | SourceRequest::NotAllowed => None,
             // The time would tell a tenant that a private repository exists.
-            SourceRequest::Releases(query, access) => {
+            SourceRequest::Releases(query, namespace) => {
                 let (read, is_private) = self.poller.last_read(&query.repo)?;
+                let access = self.access(namespace, query, &*self.poller.view(&query.repo)?);
                 (access.private || !is_private).then_some(read)
             }
             SourceRequest::Tags(request) => self.tags.last_read(request),
@@ -76,8 +84,9 @@ impl Operator {
                 Some(Fact::Unknown { why: "no repository is followed".to_owned(), read })
             }
             SourceRequest::NotAllowed => Some(Fact::known(SourceAnswer::NotAllowed, read)),
-            SourceRequest::Releases(query, access) => {
-                forge::fact(&*self.poller.view(&query.repo)?, query, *access)
+            SourceRequest::Releases(query, namespace) => {
+                let view = self.poller.view(&query.repo)?;
+                forge::fact(&view, query, self.access(namespace, query, &view))
             }
             SourceRequest::Tags(request) => self.tags.answer(request),
         }

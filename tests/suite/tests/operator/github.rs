@@ -5,6 +5,7 @@ use belay_api::{
     gates::{ForgeBudget, WaitReason},
     target::{Gate, StalledReason},
 };
+use belay_operator::config::Allow;
 use belay_suite::operator::{Bed, Wiring, condition};
 use belay_testkit::github::{LimitSettings, Matching, Reply, Rights, Times};
 use rstest::rstest;
@@ -135,6 +136,26 @@ async fn a_repository_that_was_renamed_is_followed_under_its_old_name() -> Resul
     bed.wait_for_image("web", &bed.image("1.1.0")).await?;
     bed.wait_for_healthy("web", "v1.1.0").await?;
     wait_until_unstalled(&bed, "web").await?;
+    operator.stop().await
+}
+
+#[tokio::test]
+async fn a_private_repository_is_followed_only_while_a_rule_covers_its_present_name() -> Result<()>
+{
+    let bed = Bed::new("transferred").await?;
+    bed.github.set_private(REPO, true)?;
+    let allow = Allow::new(true, vec![format!("{}=acme/web*", bed.namespace).parse()?], Vec::new());
+    let operator = bed.following(Wiring { allow, ..Wiring::default() }).await?;
+    bed.github.rename_repository(REPO, "acme/payroll")?;
+    bed.push("v1.1.0").await?;
+    bed.github.publish("acme/payroll", belay_testkit::github::NewRelease::new("v1.1.0"))?;
+    stalled(&bed, "web", StalledReason::NotAllowed).await?;
+    let status = format!("{:?}", target(&bed, "web").await?);
+    assert!(!status.contains("payroll") && !status.contains("v1.1.0"), "{status}");
+    bed.github.rename_repository("acme/payroll", "acme/website")?;
+    bed.push("v1.2.0").await?;
+    bed.github.publish("acme/website", belay_testkit::github::NewRelease::new("v1.2.0"))?;
+    bed.wait_for_image("web", &bed.image("1.2.0")).await?;
     operator.stop().await
 }
 

@@ -1,0 +1,89 @@
+//! Decides when a webhook's hint causes a poll of a repository.
+//!
+//! A registry may report a poll itself, in a format that the webhook does not know. So the gap doubles for
+//! as long as hints follow polls that found nothing new, until only the regular polls are left.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// The least time between two polls that hints cause. A later hint is no echo of the poll before it.
+const MIN_GAP: Duration = Duration::from_secs(5);
+/// Makes the gap longer than any sensible poll interval.
+const MAX_DOUBLINGS: u32 = 16;
+
+#[derive(Default)]
+pub(super) struct Hints {
+    /// When the poll that a hint has asked for is due.
+    pub(super) due: Option<Instant>,
+    /// When the last such poll began.
+    last: Option<Instant>,
+    /// How many of them in a row have found nothing new.
+    in_vain: u32,
+}
+
+impl Hints {
+    /// Hints in quick succession share one later poll.
+    pub(super) fn receive(&mut self, now: Instant) {
+        if self.due.is_some() {
+            return;
+        }
+        let recent = self.last.filter(|last| now < *last + MIN_GAP);
+        if recent.is_none() {
+            self.in_vain = 0;
+        }
+        let gap = MIN_GAP * (1 << self.in_vain.saturating_sub(1).min(MAX_DOUBLINGS));
+        self.due = Some(recent.map_or(now, |last| last + gap));
+    }
+
+    /// Whether a poll that begins now answers a hint. A regular poll answers it early.
+    pub(super) fn take(&mut self, now: Instant, is_regular: bool) -> bool {
+        let is_hinted = self.due.take_if(|due| is_regular || *due <= now).is_some();
+        if is_hinted {
+            (self.last, self.in_vain) = (Some(now), self.in_vain.saturating_add(1));
+        }
+        is_hinted
+    }
+
+    pub(super) fn found_news(&mut self) {
+        self.in_vain = 0;
+        self.due = self.due.zip(self.last).map(|(due, last)| due.min(last + MIN_GAP)).or(self.due);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    /// The seconds at which a repository is polled in five minutes, with a regular poll in each minute.
+    #[rstest]
+    #[case::at_rest(false, &[], &[], &[0, 60, 120, 180, 240])]
+    #[case::echoes_die_down(true, &[], &[], &[0, 1, 6, 16, 36, 60, 120, 180, 240])]
+    #[case::a_push_is_polled_at_once(false, &[10, 20, 30], &[], &[0, 10, 20, 30, 60, 120, 180, 240])]
+    #[case::a_quiet_time_ends_the_delay(false, &[1, 2, 7, 22], &[], &[0, 1, 6, 16, 22, 60, 120, 180, 240])]
+    #[case::pushes_keep_the_pace(false, &[1, 2, 7, 12], &[1, 6, 11], &[0, 1, 6, 11, 16, 60, 120, 180, 240])]
+    fn hints_cannot_keep_the_polls_going(
+        #[case] echoes: bool,
+        #[case] hints_at: &[u64],
+        #[case] news_at: &[u64],
+        #[case] expected: &[u64],
+    ) {
+        let (start, mut hints, mut polls) = (Instant::now(), Hints::default(), Vec::new());
+        for second in 0..300 {
+            let (now, is_regular) = (start + Duration::from_secs(second), second % 60 == 0);
+            let is_echo = echoes && polls.last().is_some_and(|last| last + 1 == second);
+            if is_echo || hints_at.contains(&second) {
+                hints.receive(now);
+            }
+            if hints.take(now, is_regular) || is_regular {
+                polls.push(second);
+            }
+            if news_at.contains(&second) {
+                hints.found_news();
+            }
+        }
+        assert_eq!(polls, expected);
+    }
+}
