@@ -54,6 +54,8 @@ rbac:
   aggregateToPeople: true
   # Lets the role edit create Rollbacks and AutomatedRollbackPolicies.
   editCanRollback: false
+  # With aggregateToPeople: the groups that may read the operator's Lease, from which `kubectl release` learns whether it runs.
+  leaseReaders: ["system:authenticated"]
 
 admissionPolicy:
   # Installs policies that let the operator change only images, its own annotations and KEDA's pause. null: on Kubernetes

@@ -39,3 +39,39 @@ rules:
   verbs: [create]
 {{- end }}
 {{- end }}
+{{- /* `helm upgrade --reuse-values` from a chart without this value brings no default for it. */}}
+{{- $readers := ternary .Values.rbac.leaseReaders (list "system:authenticated") (hasKey .Values.rbac "leaseReaders") }}
+{{- if and .Values.rbac.aggregateToPeople $readers }}
+---
+# A status counts only while its operator runs. Those who read one may have no role in this namespace.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ include "belay.fullname" . }}-lease-reader
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "belay.labels" . | nindent 4 }}
+rules:
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  resourceNames: [{{ include "belay.fullname" . | quote }}]
+  verbs: [get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ include "belay.fullname" . }}-lease-reader
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "belay.labels" . | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: {{ include "belay.fullname" . }}-lease-reader
+subjects:
+{{- range $readers }}
+- apiGroup: rbac.authorization.k8s.io
+  kind: Group
+  name: {{ . | quote }}
+{{- end }}
+{{- end }}

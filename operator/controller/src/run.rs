@@ -185,7 +185,10 @@ pub async fn operate(
     }
     let instance = parts.settings.instance.clone();
     let (namespace, name) = instance.split_once('/').unwrap_or_default();
+    let interval = belay_api::Duration::from_secs(parts.poll.interval.as_secs().max(1));
+    let key = parts.settings.prefix.key(belay_api::annotations::AnnotationKey::PollInterval);
     let terms = LeaseSettings {
+        annotations: [(key, interval.to_string())].into(),
         namespace: namespace.to_owned(),
         name: name.to_owned(),
         holder: parts.options.holder.clone(),

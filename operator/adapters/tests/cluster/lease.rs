@@ -18,6 +18,7 @@ fn terms(bed: &Bed, holder: &str, duration: Duration) -> LeaseSettings {
         name: "op".to_owned(),
         holder: holder.to_owned(),
         duration,
+        annotations: [].into(),
     }
 }
 

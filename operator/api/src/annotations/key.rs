@@ -152,6 +152,9 @@ table! {
         Migration = "migration", Place::Own,
         /// On a ReleaseTarget: since when Belay has seen each tag that waits for `min-age`.
         Sightings = "sightings", Place::Own,
+        /// On the operator's Lease: how often it polls. `kubectl release status --for` learns from it when
+        /// a push must have been seen.
+        PollInterval = "poll-interval", Place::Own,
     }
 }
 

@@ -43,14 +43,7 @@ impl Summary {
         let conditions = status.map(|status| status.conditions.as_slice()).unwrap_or_default();
         let condition = |kind: TargetCondition| find(conditions, kind.as_str());
         let Some(ready) = condition(TargetCondition::Ready) else {
-            return Self {
-                word: TargetReadyReason::Unknown.as_str().to_owned(),
-                reason: Some(TargetReadyReason::Unknown),
-                since: None,
-                message: "the operator has not written a status yet".to_owned(),
-                stalled: None,
-                progressing: None,
-            };
+            return Self::unknown("the operator has not written a status yet");
         };
         let reason = parse::<TargetReadyReason>(&ready.reason).ok();
         // The transition time of `Ready` does not change when only its reason does, so prefer the
@@ -70,6 +63,17 @@ impl Summary {
             message: ready.message.clone(),
             stalled: condition(TargetCondition::Stalled).filter(is_true).map(Cause::of),
             progressing: condition(TargetCondition::Progressing).filter(is_true).map(Cause::of),
+        }
+    }
+
+    pub fn unknown(why: &str) -> Self {
+        Self {
+            word: TargetReadyReason::Unknown.as_str().to_owned(),
+            reason: Some(TargetReadyReason::Unknown),
+            since: None,
+            message: why.to_owned(),
+            stalled: None,
+            progressing: None,
         }
     }
 

@@ -75,17 +75,19 @@ impl Cluster {
         let status = status.and_then(|object: &Object<ReleaseTarget>| object.value.status.as_ref());
         let declared = status.and_then(|status| status.workload.clone());
         let instance = status.and_then(|status| status.instance.clone());
+        let lease = self.operators_of(status.filter(|_| parts.lease));
         // A pipeline's target has only these objects.
         let parts = match target {
             Ok(None) => Parts { releases: true, rollbacks: true, policies: true, ..parts },
             _ => parts,
         };
-        let (behind, releases, rollbacks, policies, operator) = join!(
+        let (behind, releases, rollbacks, policies, operator, lease) = join!(
             self.workload_and_below(namespace, name, declared, parts),
             self.records::<Release>(namespace, name, "config.targetName", parts.releases),
             self.records::<Rollback>(namespace, name, "spec.toReleaseRef.target", parts.rollbacks),
             self.records(namespace, name, "spec.targetName", parts.policies),
             self.operator(instance.as_deref(), parts.operator),
+            lease,
         );
         let releases = releases.map(|all| keep(all, &mut unread));
         let rollbacks = rollbacks.map(|all| keep(all, &mut unread));
@@ -97,6 +99,7 @@ impl Cluster {
             rollbacks: rollbacks.map(newest_first),
             policies: policies.map(|all| keep(all, &mut unread)),
             operator,
+            lease,
             unread,
             ..behind
         }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use belay_api::{AnnotationPrefix, ReleaseTarget};
+use belay_api::{AnnotationPrefix, ReleaseTarget, target::TargetStatus};
 use futures::future::join_all;
 use kube::{
     ResourceExt as _,
@@ -12,9 +12,14 @@ use kube::{
 use super::{
     api::kind_of,
     fact::{Fact, Why},
+    lease::Operators,
     snapshot::Object,
 };
-use crate::{Cluster, error::Error, facts::live::Live};
+use crate::{
+    Cluster,
+    error::Error,
+    facts::{live::Live, summary::Summary},
+};
 
 /// The page size of lists.
 const PAGE_SIZE: u32 = 500;
@@ -31,12 +36,31 @@ pub struct Member {
     pub live: Fact<Option<Live>>,
 }
 
+impl Member {
+    pub fn status(&self) -> Option<&TargetStatus> {
+        self.target.value.status.as_ref()
+    }
+}
+
 #[derive(Debug, Clone, Default)]
 pub struct Fleet {
     /// Sorted by namespace and name.
     pub members: Vec<Member>,
     /// An error for each listed object that this version cannot parse.
     pub unread: Vec<String>,
+    /// Empty until [`Cluster::check_operators`] has run.
+    pub operators: Operators,
+}
+
+impl Fleet {
+    /// A member's summary, which is `Unknown` while nobody keeps its status.
+    pub fn summary(&self, member: &Member) -> Summary {
+        let summary = Summary::of(member.status());
+        match self.operators.outage(member.status()) {
+            Some(outage) => Summary::unknown(&outage.fact),
+            None => summary,
+        }
+    }
 }
 
 /// How much of each target to read.
@@ -72,6 +96,12 @@ impl Cluster {
             self.workloads(namespace, &mut fleet.members, prefix).await;
         }
         Ok(fleet)
+    }
+
+    /// Reads the Leases of a fleet's operators, and returns the notes about what has changed.
+    pub async fn check_operators(&self, fleet: &mut Fleet) -> Vec<String> {
+        let read = self.operators_of(fleet.members.iter().filter_map(Member::status)).await;
+        fleet.operators.update(read)
     }
 
     /// Lists a kind page by page.

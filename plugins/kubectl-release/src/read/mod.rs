@@ -7,6 +7,7 @@ pub mod fact;
 pub mod fleet;
 pub mod group;
 pub mod helm_release;
+pub mod lease;
 pub mod snapshot;
 mod surroundings;
 pub mod unsupported;

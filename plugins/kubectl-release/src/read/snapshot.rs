@@ -15,6 +15,7 @@ use serde_json::Value;
 use super::{
     fact::{Fact, Why},
     group::Group,
+    lease::{Operators, Outage},
     surroundings::MigrationJob,
 };
 use crate::{
@@ -53,6 +54,8 @@ pub struct Parts {
     pub group: bool,
     /// The migration's Job, and the workloads that it has left behind.
     pub surroundings: bool,
+    /// Whether its operator runs.
+    pub lease: bool,
 }
 
 /// The objects of one target.
@@ -79,6 +82,8 @@ pub struct Snapshot {
     /// The operator's Deployments in all namespaces, or only in the operator's if the user may not
     /// list them all.
     pub operator: Fact<Vec<Deployment>>,
+    /// What the Lease of its operator says.
+    pub lease: Operators,
     /// Its group, if it has one and that was asked for.
     pub group: Option<Group>,
     /// The migration's Job that the status names, if that exists.
@@ -98,6 +103,11 @@ impl Snapshot {
     /// Returns the ReleaseTarget's status.
     pub fn status(&self) -> Option<&TargetStatus> {
         self.target()?.status.as_ref()
+    }
+
+    /// Set if it is known that nobody keeps the status.
+    pub fn outage(&self) -> Option<&Outage> {
+        self.lease.outage(self.status())
     }
 
     /// Returns the ReleaseTarget. It fails if that is unreadable or missing, or if Belay is not

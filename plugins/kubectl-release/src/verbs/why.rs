@@ -2,7 +2,7 @@
 
 use belay_api::{
     annotations::AnnotationKey,
-    target::{Note, TargetStatus},
+    target::{Note, TargetStatus, UpdateStep},
 };
 use belay_engine::{
     annotations,
@@ -46,6 +46,7 @@ pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Erro
         policies: true,
         helm: true,
         surroundings: true,
+        lease: true,
         ..Parts::default()
     };
     let snapshot = cluster.snapshot(&cluster.namespace, &args.name, parts).await;
@@ -71,6 +72,18 @@ pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Erro
     let schema = snapshot.status().and_then(history::newer_schema);
     rows.extend(schema.map(|text| warning("Schema", text.to_owned())));
     rows.extend(snapshot.left_behind.iter().map(|one| warning("Behind", one.to_string())));
+    if let Some(outage) = snapshot.outage() {
+        let (namespace, name, fact) = (&snapshot.namespace, &snapshot.name, &outage.fact);
+        chain.title = format!("{namespace}/{name} is Unknown: {fact}.");
+        chain.cause = Some(
+            "no operator runs, so nothing moves and these steps may be out of date.".to_owned(),
+        );
+        chain.next = vec![outage.command.clone(), format!("kubectl release doctor -n {namespace}")];
+        // Nobody has looked for a newer release.
+        for link in chain.links.iter_mut().filter(|link| link.step == UpdateStep::Policy) {
+            (link.icon, link.text) = (Icon::Warn, format!("when it last ran: {}", link.text));
+        }
+    }
     // The name `policy` is taken by the selection step.
     let name = |row: &Row| {
         if row.label == "Policy" { "trigger".to_owned() } else { row.label.to_lowercase() }
@@ -85,6 +98,7 @@ pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Erro
         }
         None => print(&snapshot, &chain, &links, session)?,
     }
+    snapshot.lease.unchecked().try_for_each(|line| session.out.note(line))?;
     Ok(Exit::Done)
 }
 

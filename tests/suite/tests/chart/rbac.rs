@@ -37,7 +37,8 @@ fn subjects(objects: &[Value], kind: &str, name: &str) -> Result<String> {
     let subjects = first["subjects"].as_array().context("no subjects")?;
     let subjects = subjects.iter().map(|subject| {
         let word = |key: &str| subject[key].as_str().unwrap_or("?").to_owned();
-        format!("{} {}/{}", word("kind"), word("namespace"), word("name"))
+        let namespace = subject["namespace"].as_str().map(|name| format!("{name}/"));
+        format!("{} {}{}", word("kind"), namespace.unwrap_or_default(), word("name"))
     });
     Ok(subjects.collect::<Vec<_>>().join(", "))
 }

@@ -44,6 +44,9 @@ async fn a_pipeline_learns_what_became_of_its_push_and_a_person_goes_back_by_lab
     let event = webhook.heard(&bed, "rollback.succeeded").await?;
     assert_eq!([&event["to"], &event["toLabel"]], [&second_name, "build-2"]);
 
+    let late = plugin(&bed, &format!("status web --until ready --for {first} --timeout 1m")).await;
+    ensure!(late.contains("was replaced by main@"), "{late}");
+
     shows(&bed, "status web", "build-2").await?;
     shows(&bed, "history web", "build-1").await?;
     let shown = plugin(&bed, "rollback web --to build-1 --reason test --yes").await;

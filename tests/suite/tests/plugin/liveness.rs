@@ -1,4 +1,4 @@
-//! A watch reports once that its operator is gone, and continues.
+//! A status that no operator keeps is unknown. A watch says so once, and continues.
 
 use anyhow::{Result, ensure};
 use belay_testkit::wait;
@@ -12,6 +12,7 @@ use serde_json::json;
 use tokio::io::AsyncReadExt as _;
 
 use crate::{
+    run::Shell,
     scene::{Scene, condition},
     shown::has,
     terminal::{Terminal, becomes, ready},
@@ -44,6 +45,52 @@ async fn orphaned(prefix: &str) -> Result<(Scene, Api<Lease>)> {
     Ok((scene, leases))
 }
 
+async fn renew(leases: &Api<Lease>) -> Result<()> {
+    let renewed = format!("{:.6}", jiff::Timestamp::now());
+    let renewed = json!({"spec": {"renewTime": renewed, "leaseDurationSeconds": 300}});
+    leases.patch("operator", &PatchParams::default(), &Patch::Merge(renewed)).await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_ready_target_of_a_stopped_operator_is_no_success() -> Result<()> {
+    let (scene, leases) = orphaned("orphan-ready").await?;
+    becomes(&scene, ready()?).await?;
+    let shell = scene.shell()?;
+    let since = format!("was not renewed since {RENEWED}");
+    let commands = [
+        ("status web", Exit::Done),
+        ("why web", Exit::Done),
+        ("status web --exit-code", Exit::Bad),
+        ("status web --exit-code -o json", Exit::Bad),
+        ("status --exit-code", Exit::Bad),
+        ("status --exit-code --status-selector status=Stalled", Exit::Bad),
+        ("status web --until ready --timeout 1s", Exit::Timeout),
+    ];
+    for (words, exit) in commands {
+        let ran = shell.run(words).await?;
+        let first = ran.stderr.lines().next().filter(|line| line.contains("Lease"));
+        let first = first.or(ran.stdout.lines().next()).unwrap_or_default();
+        ensure!(ran.exit == exit && first.contains(&since), "{words}: {ran:?}");
+        ensure!(!ran.stdout.contains("up to date") && !ran.stdout.contains(" Ready "), "{ran:?}");
+    }
+    has(&shell.run("doctor").await?.ended(Exit::Bad)?, &["RL003", &since])?;
+
+    // Only the API server's clock counts.
+    renew(&leases).await?;
+    let late = Shell { now: "2100-01-01T00:00:00Z".parse()?, ..shell };
+    late.run("status web --exit-code").await?.answer()?;
+
+    let rules =
+        json!([{ "apiGroups": ["belay.dev"], "resources": ["releasetargets"], "verbs": ["get"] }]);
+    let access = scene.cluster.account(&scene.namespace, "reader", &rules).await?;
+    let reader = Shell::of(scene.cluster, &format!("reader-{}", scene.namespace), &access)?;
+    has(
+        &reader.run("why web").await?.stderr,
+        &["could not check whether the operator runs", "rbac.leaseReaders"],
+    )
+}
+
 #[tokio::test]
 async fn a_log_says_it_once_and_goes_on() -> Result<()> {
     let (scene, leases) = orphaned("orphan").await?;
@@ -60,10 +107,7 @@ async fn a_log_says_it_once_and_goes_on() -> Result<()> {
         Ok(said.clone())
     };
     hear("hint: kubectl get pods -n ").await?;
-    let renewed = format!("{:.6}", jiff::Timestamp::now());
-    let renewed = json!({"spec": {"renewTime": renewed, "leaseDurationSeconds": 300}});
-    let renewed = Patch::Merge(renewed);
-    leases.patch("operator", &PatchParams::default(), &renewed).await?;
+    renew(&leases).await?;
     let said = hear("is renewed again\n").await?;
     let lease = format!("Lease {}/operator", scene.namespace);
     let lost = format!(
@@ -80,16 +124,15 @@ async fn a_log_says_it_once_and_goes_on() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_frame_has_it_below_its_header() -> Result<()> {
+async fn a_frame_has_it_first() -> Result<()> {
     let (scene, leases) = orphaned("orphan-frame").await?;
     let shell = scene.shell()?;
     let mut terminal = Terminal::run(&shell.kubeconfig, &["status", "web", "-w"], 24, 120)?;
     terminal.shows("was not renewed since 2026-11-30T02:10:04Z").await?;
     let text = terminal.text();
-    let second = text.lines().nth(1).unwrap_or_default();
-    ensure!(second.starts_with("Operator:    the operator's Lease "), "{text}");
+    ensure!(text.starts_with("Operator:    the operator's Lease "), "{text}");
     ensure!(text.contains("See:         kubectl get pods -n "), "{text}");
-    leases.delete("operator", &kube::api::DeleteParams::default()).await?;
+    renew(&leases).await?;
     becomes(&scene, ready()?).await?;
     assert_eq!(terminal.ends().await?, Some(0), "{}", terminal.text());
     ensure!(!terminal.text().contains("Operator:"), "{}", terminal.text());
@@ -99,7 +142,7 @@ async fn a_frame_has_it_below_its_header() -> Result<()> {
 #[tokio::test]
 async fn a_list_says_it_of_each_operator() -> Result<()> {
     let (scene, _) = orphaned("orphan-list").await?;
-    let ran = scene.shell()?.run("status -w --timeout 5s").await?;
+    let ran = scene.shell()?.run("status -w --timeout 1s").await?;
     assert_eq!(ran.exit, Exit::Timeout, "{ran:?}");
     has(&ran.stderr, &["/operator was not renewed since 2026-11-30T02:10:04Z"])?;
     assert_eq!(ran.stderr.matches("not renewed").count(), 1, "{ran:?}");

@@ -4,7 +4,7 @@
 //! one. The leader therefore stops before a standby takes over, whatever their nodes' wall clocks
 //! say.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use belay_connect::error_chain;
 use jiff::Timestamp;
@@ -43,6 +43,8 @@ pub struct LeaseSettings {
     pub holder: String,
     /// The lease duration, in whole seconds. The leader renews three times per duration.
     pub duration: Duration,
+    /// What the holder tells the Lease's readers about itself.
+    pub annotations: BTreeMap<String, String>,
 }
 
 /// A running leader election. Dropping it leaves the Lease to expire.
@@ -173,6 +175,7 @@ impl Candidate {
 /// Returns the Lease as renewed at `now`.
 fn renewed(lease: &Lease, settings: &LeaseSettings, now: Timestamp) -> Lease {
     let mut lease = lease.clone();
+    lease.metadata.annotations.get_or_insert_default().extend(settings.annotations.clone());
     let spec = lease.spec.get_or_insert_with(LeaseSpec::default);
     if spec.holder_identity.as_ref() != Some(&settings.holder) {
         let before = spec.lease_transitions;
@@ -211,6 +214,7 @@ mod tests {
             name: "op".to_owned(),
             holder: "pod-2".to_owned(),
             duration: Duration::from_secs(30),
+            annotations: BTreeMap::new(),
         }
     }
 

@@ -49,6 +49,7 @@ impl Server {
             name: "op".to_owned(),
             holder: holder.to_owned(),
             duration: Duration::from_secs(15),
+            annotations: [].into(),
         };
         Pod { election: Election::start(client.clone(), Clock::system(), settings), client, plan }
     }

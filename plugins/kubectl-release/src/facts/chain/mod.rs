@@ -80,7 +80,7 @@ struct Break {
 }
 
 /// Returns the best candidate that the policy does not exclude.
-pub(super) fn selected(status: &TargetStatus) -> Option<&CandidateStatus> {
+pub fn selected(status: &TargetStatus) -> Option<&CandidateStatus> {
     status.candidates.iter().find(|one| {
         let gate = one.known_gate();
         gate.is_none_or(|gate| gate.step().is_some_and(|step| step > Step::Policy))

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use belay_api::{AnnotationPrefix, ReleaseTarget, annotations::AnnotationKey};
+use belay_api::{
+    AnnotationPrefix, ReleaseTarget, annotations::AnnotationKey, target::TargetStatus,
+};
 use belay_engine::annotations::target_name;
 use futures::{StreamExt as _, stream};
 use jiff::Timestamp;
@@ -17,7 +19,11 @@ use crate::{
         doctor::{Check, Finding, Guards, Level, TargetInputs, check_target},
         summary::Summary,
     },
-    read::{Parts, api::kind_of, unsupported::Unsupported},
+    read::{
+        Parts,
+        api::{kind_of, typed},
+        unsupported::Unsupported,
+    },
 };
 
 /// How many targets are read concurrently.
@@ -86,6 +92,12 @@ pub(super) async fn findings(
         (findings, snapshot.workload().and_then(|one| one.metadata.uid.clone()), release)
     });
     let mut fleet = Fleet::default();
+    let statuses: Vec<TargetStatus> =
+        targets.iter().filter_map(|one| typed(&one.data["status"]).ok()).collect();
+    for outage in cluster.operators_of(&statuses).await.outages() {
+        let finding = Finding::new(Check::Operator, Level::Error, "", &outage.fact);
+        fleet.findings.push(finding.fix(&outage.command));
+    }
     for (findings, uid, release) in
         stream::iter(reads).buffered(CONCURRENCY).collect::<Vec<_>>().await
     {

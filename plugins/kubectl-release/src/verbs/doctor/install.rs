@@ -164,6 +164,8 @@ fn operator(operators: &Fact<Vec<Deployment>>) -> Vec<Finding> {
         let finding = Finding::new(Check::Operator, level, "", message);
         findings.push(if level == Level::Ok {
             finding
+        } else if wanted == 0 {
+            finding.fix(format!("kubectl scale deploy/{name} -n {space} --replicas=1"))
         } else {
             finding.fix(format!("kubectl logs deploy/{name} -n {space}"))
         });

@@ -9,7 +9,7 @@ use belay_api::{
     Release,
     annotations::AnnotationKey,
     reasons::TargetReadyReason,
-    target::{CandidateStatus, Gate, StalledReason, TargetStatus, UpdateStep},
+    target::{CandidateStatus, Gate, Note, StalledReason, TargetStatus, UpdateStep},
 };
 use belay_engine::{
     annotations::Source,
@@ -17,6 +17,8 @@ use belay_engine::{
     image::ImageRef,
     version::{TagPattern, VersionId},
 };
+use kube::ResourceExt as _;
+use tokio::time::Instant;
 
 use super::{
     args::{StatusArgs, Until},
@@ -24,11 +26,20 @@ use super::{
 };
 use crate::{
     Error,
-    facts::{chain::is_same, plan::image_tag, summary::Summary},
+    facts::{
+        chain::{is_same, selected},
+        obstacle::selection_note,
+        plan::image_tag,
+        summary::Summary,
+    },
 };
 
 /// A poll from just before the push may reach the status this long after the wait began.
 const LATE_POLL: Duration = Duration::from_secs(5);
+/// How long a poll may take, and a push that was still under way when the wait began.
+const SLOW_POLL: Duration = Duration::from_secs(30);
+/// The chart's `pollInterval`, for an operator whose Lease does not say.
+const DEFAULT_POLL_INTERVAL: Duration = Duration::from_mins(1);
 
 #[derive(Default)]
 pub(super) struct Awaited {
@@ -37,11 +48,24 @@ pub(super) struct Awaited {
     until_rolled_out: bool,
     is_fixed_tag: bool,
     is_in_group: bool,
+    has_range: bool,
     pattern: TagPattern,
     /// Whether it has run, or been the fixed tag's digest, during this wait.
     was_there: bool,
     /// The fixed tag's digest before the operator could know of the push.
     before: Option<String>,
+    /// Since when the operator has been running and able to read the source, during this wait.
+    polled_since: Option<Instant>,
+}
+
+/// How far a wait has come.
+#[derive(Clone, Copy)]
+struct Waited {
+    /// For how long the operator has been polling.
+    elapsed: Duration,
+    poll_interval: Duration,
+    /// Whether `--timeout` has passed.
+    is_over: bool,
 }
 
 impl Awaited {
@@ -76,6 +100,7 @@ impl Awaited {
             until_rolled_out: args.until == Some(Until::RolledOut),
             is_fixed_tag: fixed.is_some(),
             is_in_group: annotation(AnnotationKey::Group).is_some(),
+            has_range: annotation(AnnotationKey::Range).is_some(),
             pattern: pattern.unwrap_or_default(),
             ..Self::default()
         }))
@@ -85,11 +110,76 @@ impl Awaited {
     pub(super) fn verdict(
         &mut self,
         view: &TargetView<'_>,
-        elapsed: Duration,
+        now: Instant,
+        is_over: bool,
     ) -> Option<Result<(), String>> {
-        let releases: Vec<_> = view.snapshot.releases.values().collect();
-        let verdict = self.judge(&view.status, &releases, elapsed)?;
+        let (snapshot, status) = (view.snapshot, &view.status);
+        if snapshot.outage().is_some() || selection_note(status, Note::SourceUnread).is_some() {
+            self.polled_since = None;
+        }
+        let operator = snapshot.lease.of(Some(status)).and_then(|one| one.value());
+        let waited = Waited {
+            elapsed: now - *self.polled_since.get_or_insert(now),
+            poll_interval: operator
+                .and_then(|it| it.poll_interval)
+                .unwrap_or(DEFAULT_POLL_INTERVAL),
+            is_over,
+        };
+        let releases: Vec<_> = snapshot.releases.values().collect();
+        let members = snapshot.group.iter().flat_map(|group| group.members.items());
+        let others = members.filter_map(|one| Some((one.target.value.name_any(), one.status()?)));
+        let others: Vec<_> = others.filter(|(name, _)| *name != snapshot.name).collect();
+        let verdict = self.judge(status, &releases, &others, waited)?;
         Some(verdict.map_err(|why| format!("{} {why}", self.text)))
+    }
+
+    /// What keeps the version from being ready, for the message at a timeout.
+    pub(super) fn waits_for(&self, view: &TargetView<'_>) -> String {
+        let (status, summary) = (&view.status, &view.summary);
+        let release = view.snapshot.releases.values().find(|one| self.is_release(one));
+        let candidate = self.candidate(status, release);
+        let gated =
+            candidate.filter(|one| one.known_gate().is_none_or(|gate| gate.step().is_some()));
+        if let Some((gate, one)) = gated.and_then(|one| Some((one.gate()?, one))) {
+            return format!("it waits at {gate}: {}", one.message.as_deref().unwrap_or_default());
+        }
+        if candidate.is_some() || release.is_some() {
+            return super::list::message(summary);
+        }
+        let newest = status.candidates.first().map(|one| format!("the newest is {}", one.tag));
+        let why = selection_note(status, Note::SourceUnread).map(str::to_owned).or(newest);
+        format!("Belay has not seen it{}", why.map(|why| format!("; {why}")).unwrap_or_default())
+    }
+
+    fn is_release(&self, release: &Release) -> bool {
+        self.is_version(history::tag(release))
+            || self.is_version(&image_tag(release))
+            || images(release).iter().any(|image| self.is_digest(image.digest.as_ref()))
+    }
+
+    /// Whether `tag` is the awaited version, whose Release may know it by another name.
+    fn is_tag(&self, tag: &str, release: Option<&Release>) -> bool {
+        self.is_version(tag) || release.is_some_and(|release| history::tag(release) == tag)
+    }
+
+    fn candidate<'s>(
+        &self,
+        status: &'s TargetStatus,
+        release: Option<&Release>,
+    ) -> Option<&'s CandidateStatus> {
+        status.candidates.iter().find(|one| self.is_tag(&one.tag, release))
+    }
+
+    /// Why a target has blocked the version. While that is a candidate, only its gate knows of an `allow`.
+    fn block(&self, status: &TargetStatus, release: Option<&Release>) -> Option<String> {
+        if let Some(candidate) = self.candidate(status, release) {
+            return refusal(candidate).filter(|_| candidate.known_gate() == Some(Gate::Blocked));
+        }
+        let current = status.current.as_ref().and_then(|current| current.tag.as_deref());
+        let block = status.blocked.iter().find(|one| self.is_tag(&one.from, release))?;
+        current
+            .is_none_or(|tag| !is_same(tag, &block.from))
+            .then(|| format!("is blocked: {}", block.reason))
     }
 
     fn is_version(&self, version: &str) -> bool {
@@ -105,16 +195,20 @@ impl Awaited {
         &mut self,
         status: &TargetStatus,
         releases: &[&Release],
-        elapsed: Duration,
+        others: &[(String, &TargetStatus)],
+        waited: Waited,
     ) -> Option<Result<(), String>> {
         let summary = Summary::of(Some(status));
-        let mut own = releases.iter().copied().filter(|one| {
-            self.is_version(history::tag(one))
-                || self.is_version(&image_tag(one))
-                || images(one).iter().any(|image| self.is_digest(image.digest.as_ref()))
-        });
+        let mut own = releases.iter().copied().filter(|one| self.is_release(one));
         let is_active = |one: &&Release| status.active.as_deref() == Some(history::name(one));
         let (active, release) = (own.clone().find(is_active), own.next());
+        for (name, member) in others {
+            let hold = self.candidate(member, release).filter(|_| active.is_none());
+            let hold = hold.filter(|one| one.known_gate() == Some(Gate::Hold)).and_then(refusal);
+            if let Some(why) = self.block(member, release).or(hold) {
+                return Some(Err(format!("{why} (on {name}, a member of its group)")));
+            }
+        }
         let current = status.current.clone().unwrap_or_default();
         let running = current.tag.unwrap_or_default();
         if active.is_some() || self.is_version(&running) || self.is_digest(current.digest.as_ref())
@@ -123,30 +217,44 @@ impl Awaited {
             return self.judge_rollout(&summary, active);
         }
         let version = release.map_or(&*self.text, history::tag);
-        let is_it = |one: &&CandidateStatus| one.tag == version || self.is_version(&one.tag);
-        let candidate = status.candidates.iter().find(is_it);
-        if let Some(why) = candidate.and_then(refusal).or_else(|| stall(&summary, candidate)) {
+        let candidate = self.candidate(status, release);
+        let refused = candidate.and_then(refusal).or_else(|| self.block(status, release));
+        if let Some(why) = refused.or_else(|| stall(&summary, candidate)) {
             return Some(Err(why));
         }
-        let is_replaced = if self.is_fixed_tag {
-            // The operator may still finish an update that the tag has left.
-            let wanted = status.wanted.as_ref().and_then(|wanted| wanted.tag.as_deref());
-            let is_coming = candidate.is_some() || wanted.is_some_and(|it| self.is_version(it));
+        // The operator may still finish an update that the tag has left.
+        let wanted = status.wanted.as_ref().and_then(|wanted| wanted.tag.as_deref());
+        let is_coming = candidate.is_some() || wanted.is_some_and(|it| self.is_version(it));
+        // `instead` is what Belay found at its last poll, if that rules the awaited version out.
+        let (is_replaced, instead) = if self.is_fixed_tag {
             let named = status.candidates.first().map(|one| one.tag.clone());
             self.was_there |= is_coming;
-            if elapsed < LATE_POLL || self.before.is_none() {
+            if waited.elapsed < LATE_POLL || self.before.is_none() {
                 self.before.clone_from(&named);
             }
-            !is_coming && (self.was_there || (named.is_some() && named != self.before))
+            (!is_coming && (self.was_there || (named.is_some() && named != self.before)), named)
         } else {
             let active = releases.iter().copied().find(is_active).map(history::tag);
             let rank = |tag| VersionId::of(tag).rank(&self.pattern, None);
-            let is_passed = !version.starts_with("sha256:")
-                && rank(active.unwrap_or(&running)).is_above(&rank(version));
-            self.was_there || is_passed
+            let is_above =
+                |tag| !version.starts_with("sha256:") && rank(tag).is_above(&rank(version));
+            // Without a range, Belay looks no further than the latest release.
+            let latest = selected(status).filter(|one| !self.has_range && is_above(&one.tag));
+            (
+                self.was_there || is_above(active.unwrap_or(&running)),
+                latest.map(|it| it.tag.clone()),
+            )
         };
         if !is_replaced {
-            return None;
+            // Even an image that has run may just have been pushed again, so only a poll can tell.
+            let needed = match (release, waited.is_over) {
+                (Some(_), true) => Duration::ZERO,
+                (Some(_), false) | (None, true) => waited.poll_interval + LATE_POLL,
+                (None, false) => waited.poll_interval + SLOW_POLL,
+            };
+            let instead = instead.filter(|_| !is_coming && waited.elapsed >= needed)?;
+            let or = if release.is_some() { "" } else { ", or has not reached the source" };
+            return Some(Err(format!("was replaced by {instead} before this wait began{or}")));
         }
         let failed = release.filter(|one| must_roll_back(one));
         let what = if failed.is_some() { "failed" } else { "was replaced" };
@@ -207,7 +315,8 @@ mod tests {
 
     use super::*;
 
-    /// `RUNNING READY[:STALL] CANDIDATE[:GATE]…`. A capital letter stands for a digest of `main`.
+    /// `RUNNING READY[:STALL] CANDIDATE[:GATE]…`. A capital letter stands for a digest of `main`, and
+    /// the gate `!` for a block of a version that need not be a candidate.
     fn status(words: &str) -> TargetStatus {
         let version = |word: &str| match word.len() {
             1 => format!("main@sha256:{}", word.to_lowercase().repeat(12)),
@@ -224,14 +333,18 @@ mod tests {
         let mut conditions = vec![condition("Ready", ready)];
         conditions.extend((!stall.is_empty()).then(|| condition(ready, stall)));
         let candidate = |(tag, gate): (&str, &str)| json!({ "tag": version(tag), "gate": Some(gate).filter(|gate| !gate.is_empty()) });
-        let candidates: Vec<_> = words.map(candidate).collect();
+        let (blocked, candidates): (Vec<_>, Vec<_>) = words.partition(|(_, gate)| *gate == "!");
+        let candidates: Vec<_> = candidates.into_iter().map(candidate).collect();
+        let block =
+            |(tag, _): &(&str, &str)| json!({ "from": version(tag), "reason": "RolloutFailed" });
+        let blocked: Vec<_> = blocked.iter().map(block).collect();
         let current = json!({ "tag": version(running) });
-        let status =
-            json!({ "current": current, "candidates": candidates, "conditions": conditions });
+        let status = json!({ "current": current, "candidates": candidates, "blocked": blocked, "conditions": conditions });
         serde_json::from_value(status).unwrap()
     }
 
-    /// The statuses are ten seconds apart, and only the last may end the wait.
+    /// The statuses are ten seconds apart, as the polls are, and only the last may end the wait. `=` repeats
+    /// one, and `|` adds that of another member.
     #[rstest]
     #[case::arrives(
         "1.1.0",
@@ -266,6 +379,27 @@ mod tests {
     )]
     #[case::not_yet("bbbbbbb", "A RolledBack C:Blocked, A RolledBack C:Blocked", None)]
     #[case::never_seen("bbbbbbb", "A Ready A:Lower, A Ready C", Some(false))]
+    #[case::blocked_and_left("bbbbbbb", "A Ready B:! C:Approval", Some(false))]
+    #[case::replaced_before("bbbbbbb", "C Ready C:Lower, =, =, =, =", Some(false))]
+    #[case::pushed_just_in_time("bbbbbbb", "C Ready C:Lower, =, =, =, C Ready B", None)]
+    #[case::no_longer_the_latest("1.1.0", "1.0.0 Ready 1.2.0:Approval, =, =, =, =", Some(false))]
+    #[case::not_yet_the_latest("1.3.0", "1.0.0 Ready 1.2.0:Approval, =, =, =, =", None)]
+    #[case::blocked_on_a_member(
+        "1.1.0",
+        "1.0.0 Ready 1.1.0:WaitingForGroup | 1.0.0 Ready 1.1.0:WaitingForImage, 1.0.0 Ready 1.1.0:WaitingForGroup | 1.0.0 RolledBack 1.1.0:Blocked",
+        Some(false)
+    )]
+    #[case::runs_here_only("1.1.0", "1.1.0 Ready | 1.0.0 RolledBack 1.1.0:!", Some(false))]
+    #[case::held_on_a_member(
+        "1.1.0",
+        "1.0.0 Ready 1.1.0:WaitingForGroup | 1.0.0 Held 1.1.0:Hold",
+        Some(false)
+    )]
+    #[case::retried_on_a_member(
+        "1.1.0",
+        "1.1.0 Ready | 1.1.0 Ready 1.1.0:Lower 1.1.0:!",
+        Some(true)
+    )]
     #[case::left_while_waiting("bbbbbbb", "A Ready B:InFlight, A Ready C:InFlight", Some(false))]
     fn only_the_awaited_version_ends_the_wait(
         #[case] text: &str,
@@ -274,10 +408,15 @@ mod tests {
     ) {
         let is_fixed_tag = !text.contains('.');
         let mut awaited = Awaited { text: text.to_owned(), is_fixed_tag, ..Awaited::default() };
-        let mut verdict = None;
+        let (mut verdict, mut last) = (None, "");
         for (second, words) in (0..).step_by(10).zip(statuses.split(", ")) {
             assert_eq!(verdict, None, "before {words}");
-            verdict = awaited.judge(&status(words), &[], Duration::from_secs(second));
+            last = if words == "=" { last } else { words };
+            let statuses: Vec<_> = last.split(" | ").map(status).collect();
+            let others: Vec<_> = statuses[1..].iter().map(|one| (String::new(), one)).collect();
+            let [elapsed, poll_interval] = [second, 10].map(Duration::from_secs);
+            let waited = Waited { elapsed, poll_interval, is_over: false };
+            verdict = awaited.judge(&statuses[0], &[], &others, waited);
         }
         assert_eq!(verdict.as_ref().map(Result::is_ok), expected, "{verdict:?}");
     }

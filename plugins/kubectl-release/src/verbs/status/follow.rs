@@ -1,10 +1,7 @@
 //! `status -w` without a name. Like kubectl, it appends changed rows with the first list's column
 //! widths. With `--refresh` it redraws the table in place.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 
 use kube::{ResourceExt as _, runtime::watcher};
 use tokio::time::Instant;
@@ -12,7 +9,6 @@ use tokio::time::Instant;
 use super::{
     args::StatusArgs,
     list::{self, StatusSelector},
-    liveness::OperatorLiveness,
     notes, nothing, options,
     refresh::{Rate, Refresh, Tick, changes},
     screen::Screen,
@@ -20,7 +16,7 @@ use super::{
 use crate::{
     Error, Exit, Session,
     cli::output::Format,
-    print::{Line, object},
+    print::object,
     read::{
         api::kind_of,
         fleet::{Depth, Fleet, Member},
@@ -51,56 +47,45 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
     let depth = if is_json { Depth::Target } else { Depth::Workload };
     let prefix = session.global.annotation_prefix.clone();
     let mut is_first = true;
-    let mut liveness = OperatorLiveness::default();
-    let mut instances = BTreeSet::new();
+    let mut all = Fleet::default();
     loop {
         let read = Instant::now();
-        let labels = args.selector.as_deref();
-        match cluster.fleet(scope, labels, depth, prefix.as_ref()).await {
-            Ok(mut fleet) => {
-                if let Some(selector) = &selector {
-                    let word = |one: &Member| list::summary(&one.target.value).word;
-                    fleet.members.retain(|member| selector.shows(&word(member)));
-                }
-                if is_first {
+        match cluster.fleet(scope, args.selector.as_deref(), depth, prefix.as_ref()).await {
+            Ok(fleet) => all = Fleet { operators: all.operators, ..fleet },
+            // After the first read, keep the last output until a read succeeds again.
+            Err(error) if is_first => return Err(installed(error)),
+            Err(_) => refresh.poll_if(true),
+        }
+        let mut is_read = true;
+        loop {
+            let news = cluster.check_operators(&mut all).await;
+            let is_changed = std::mem::take(&mut is_read) || !news.is_empty();
+            if !refreshes {
+                news.into_iter().try_for_each(|line| session.out.note(line))?;
+            }
+            if is_changed {
+                let mut fleet = all.clone();
+                list::select(&mut fleet, selector.as_ref());
+                if std::mem::take(&mut is_first) {
                     notes(&fleet, session)?;
                     if fleet.members.is_empty() {
                         session.out.note(nothing(scope))?;
                     }
                 }
-                instances = operators(&fleet);
                 if refreshes {
-                    show.refresh(&fleet, &liveness, args, session)?;
+                    show.refresh(&fleet, args, session)?;
                 } else {
                     show.append(&fleet, args, session)?;
                 }
             }
-            // After the first read, keep the last output until a read succeeds again.
-            Err(error) if is_first => return Err(installed(error)),
-            Err(_) => refresh.poll_if(true),
-        }
-        is_first = false;
-        loop {
-            let news = liveness.check(&cluster, instances.clone(), session.out.now()).await;
-            if !news.is_empty() && refreshes {
-                // The redrawn table will show it.
-                break;
-            }
-            news.into_iter().try_for_each(|line| session.out.note(line))?;
-            match refresh.next().await {
+            match refresh.next_for_lease().await {
                 Tick::Timeout => return Ok(Exit::Timeout),
-                Tick::Interval => {}
                 Tick::Read => break,
+                Tick::Lease | Tick::Interval => {}
             }
         }
         refresh.throttle(read).await;
     }
-}
-
-/// Returns the Leases of the operators that follow these targets.
-fn operators(fleet: &Fleet) -> BTreeSet<String> {
-    let instance = |member: &Member| member.target.value.status.as_ref()?.instance.clone();
-    fleet.members.iter().filter_map(instance).collect()
 }
 
 struct Rows {
@@ -121,11 +106,11 @@ impl Rows {
     ) -> Result<(), Error> {
         let options = options(args, session);
         let style = options.style;
-        let mut changed = Fleet::default();
+        let mut changed = Fleet { operators: fleet.operators.clone(), ..Fleet::default() };
         for member in &fleet.members {
             let target = &member.target.value;
             let key = (target.namespace().unwrap_or_default(), target.name_any());
-            let text = self.text(member, args, session);
+            let text = self.text(fleet, member, args, session);
             if self.seen.get(&key) != Some(&text) {
                 self.seen.insert(key, text);
                 changed.members.push(member.clone());
@@ -158,26 +143,31 @@ impl Rows {
     }
 
     /// Returns the text by which changes are detected: the row without its age.
-    fn text(&self, member: &Member, args: &StatusArgs, session: &Session<'_>) -> String {
+    fn text(
+        &self,
+        fleet: &Fleet,
+        member: &Member,
+        args: &StatusArgs,
+        session: &Session<'_>,
+    ) -> String {
         if self.is_json {
             return member.target.raw.to_string();
         }
         let mut options = options(args, session);
         options.absolute_time = true;
-        let cells = list::row(member, &options);
+        let cells = list::row(fleet, member, &options);
         cells.iter().map(|cell| cell.plain_text(options.style)).collect::<Vec<_>>().join("\u{0}")
     }
 
     fn refresh(
         &mut self,
         fleet: &Fleet,
-        liveness: &OperatorLiveness,
         args: &StatusArgs,
         session: &mut Session<'_>,
     ) -> Result<(), Error> {
         let options = options(args, session);
         let table = list::table(fleet, args.all_namespaces, &options);
-        let mut lines: Vec<Line> = liveness.lines(&options);
+        let mut lines = options.outages(&fleet.operators);
         lines.extend(table.lines(options.style, &table.widths(options.style), !args.no_headers));
         Ok(self.screen.draw(&lines, session.out)?)
     }

@@ -29,7 +29,10 @@ impl TargetView<'_> {
         for member in members {
             let target = &member.target.value;
             let status = target.status.clone().unwrap_or_default();
-            let summary = list::summary(target);
+            let summary = match self.snapshot.lease.outage(Some(&status)) {
+                Some(outage) => Summary::unknown(&outage.fact),
+                None => Summary::of(Some(&status)),
+            };
             let current = status.current.clone().unwrap_or_default();
             let tag = current.tag.unwrap_or_default();
             table.row([

@@ -6,7 +6,7 @@ use super::{
     tree,
     view::{Options, TargetView, seconds},
 };
-use crate::print::Line;
+use crate::{facts::summary::Summary, print::Line};
 
 /// The width of the longest common status, `Progressing`.
 const STATUS_WIDTH: usize = 11;
@@ -21,8 +21,10 @@ pub(super) struct Lines {
 impl Lines {
     /// Returns the next line, unless it repeats the previous one.
     pub(super) fn next(&mut self, view: &TargetView<'_>, options: &Options) -> Option<Line> {
-        let change = view.change();
-        let text = text(view);
+        let unknown = view.snapshot.outage().map(|outage| Summary::unknown(&outage.fact));
+        let change = view.change().filter(|_| unknown.is_none());
+        let summary = unknown.as_ref().unwrap_or(&view.summary);
+        let text = text(view, summary);
         let key = format!("{} {text}", change.as_deref().unwrap_or_default());
         if self.last.as_ref() == Some(&key) {
             return None;
@@ -34,7 +36,7 @@ impl Lines {
             None => text,
         };
         let snapshot = view.snapshot;
-        let word = &view.summary.word;
+        let word = &summary.word;
         let line = format!(
             "{} {}/{} {word:STATUS_WIDTH$} {shown}",
             seconds(options.now),
@@ -43,13 +45,12 @@ impl Lines {
         );
         self.last = Some(key);
         self.change = change;
-        Some(Line::new().with(view.summary.icon().paint(), line.trim_end().to_owned()))
+        Some(Line::new().with(summary.icon().paint(), line.trim_end().to_owned()))
     }
 }
 
 /// Describes the progress or the problem, without anything that changes merely with time.
-fn text(view: &TargetView<'_>) -> String {
-    let summary = &view.summary;
+fn text(view: &TargetView<'_>, summary: &Summary) -> String {
     let mut text = String::new();
     if let Some(cause) = &summary.stalled {
         text = cause.sentence();

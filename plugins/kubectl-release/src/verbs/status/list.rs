@@ -1,9 +1,6 @@
 //! The table of targets, one row each.
 
-use belay_api::{
-    ReleaseTarget,
-    target::{Attention, TargetStatus},
-};
+use belay_api::target::{Attention, TargetStatus};
 use belay_ownership::Identity;
 use kube::ResourceExt as _;
 
@@ -65,8 +62,11 @@ impl StatusSelector {
     }
 }
 
-pub(super) fn summary(target: &ReleaseTarget) -> Summary {
-    Summary::of(target.status.as_ref())
+/// Keeps the members that the selector shows.
+pub(super) fn select(fleet: &mut Fleet, selector: Option<&StatusSelector>) {
+    let mut members = std::mem::take(&mut fleet.members);
+    members.retain(|member| selector.is_none_or(|it| it.shows(&fleet.summary(member).word)));
+    fleet.members = members;
 }
 
 /// Builds the table. `with_namespace` adds the column for `-A`.
@@ -75,7 +75,7 @@ pub(super) fn table(fleet: &Fleet, with_namespace: bool, options: &Options) -> T
     let wide = if options.wide { WIDE_COLUMNS } else { &[] };
     let mut table = Table::of(&[&COLUMNS[skip..], wide].concat());
     for member in &fleet.members {
-        table.row(row(member, options).into_iter().skip(skip));
+        table.row(row(fleet, member, options).into_iter().skip(skip));
     }
     table
 }
@@ -100,10 +100,10 @@ pub(super) fn stuck(fleet: &Fleet) -> impl Iterator<Item = String> {
 }
 
 /// Returns all cells of a target's row, including the wide ones.
-pub(super) fn row(member: &Member, options: &Options) -> Vec<Line> {
+pub(super) fn row(fleet: &Fleet, member: &Member, options: &Options) -> Vec<Line> {
     let target = &member.target.value;
     let status = target.status.clone().unwrap_or_default();
-    let summary = summary(target);
+    let summary = fleet.summary(member);
     let prefix = prefix_of(target, options.prefix.as_ref());
     let live = member.live.value().and_then(Option::as_ref);
     let container =

@@ -8,7 +8,6 @@ mod group;
 mod helm;
 mod line;
 mod list;
-mod liveness;
 mod page;
 mod pipelines;
 mod refresh;
@@ -29,7 +28,8 @@ use crate::{
     print::object,
     read::{
         Parts, Snapshot, Why,
-        fleet::{Depth, Fleet, Member},
+        fleet::{Depth, Fleet},
+        lease::{Operators, Outage},
         snapshot::installed,
     },
 };
@@ -45,6 +45,7 @@ pub const PARTS: Parts = Parts {
     operator: false,
     group: true,
     surroundings: false,
+    lease: true,
 };
 
 pub async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
@@ -76,7 +77,7 @@ pub fn options(args: &StatusArgs, session: &Session<'_>) -> Options {
 async fn one(args: &StatusArgs, name: &str, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
     let parts = if args.output.machine_format().is_some() {
-        Parts::default()
+        Parts { lease: true, ..Parts::default() }
     } else {
         Parts { operator: true, policies: true, surroundings: true, ..PARTS }
     };
@@ -87,6 +88,8 @@ async fn one(args: &StatusArgs, name: &str, session: &mut Session<'_>) -> Result
     cluster.require_target(&snapshot, session.global.annotation_prefix.as_ref()).await?;
     let view = TargetView::of(&snapshot, session.global.annotation_prefix.as_ref());
     if let Some(format) = args.output.machine_format() {
+        let mut notes = snapshot.outage().into_iter().flat_map(Outage::notes);
+        notes.try_for_each(|line| session.out.note(line))?;
         object::print_one(raw_target(&snapshot), format, session.out)?;
     } else {
         for line in view.lines(&options(args, session)) {
@@ -98,7 +101,9 @@ async fn one(args: &StatusArgs, name: &str, session: &mut Session<'_>) -> Result
         session.out.note(format!("note: skipped an object that cannot be parsed: {why}"))?;
     }
     warn_of_skew(&snapshot, session)?;
-    let is_bad = view.summary.is_bad() || (args.exit_code && !view.summary.is_ready());
+    warn_unchecked(&snapshot.lease, args, session)?;
+    let is_ready = view.summary.is_ready() && snapshot.outage().is_none();
+    let is_bad = view.summary.is_bad() || (args.exit_code && !is_ready);
     Ok(if is_bad { Exit::Bad } else { Exit::Done })
 }
 
@@ -112,9 +117,11 @@ async fn all(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error
     let labels = args.selector.as_deref();
     let mut fleet =
         cluster.fleet(scope, labels, depth, prefix.as_ref()).await.map_err(installed)?;
-    if let Some(selector) = &selector {
-        fleet.members.retain(|member| selector.shows(&list::summary(&member.target.value).word));
-    }
+    let outages = cluster.check_operators(&mut fleet).await;
+    outages.into_iter().try_for_each(|line| session.out.note(line))?;
+    // A selector must not turn an outage into success.
+    let is_down = fleet.operators.outages().next().is_some();
+    list::select(&mut fleet, selector.as_ref());
     let pipelines = pipelines::table(args, &cluster, session).await?;
     if let Some(format) = args.output.machine_format() {
         let items: Vec<_> = fleet.members.iter().map(|member| &member.target.raw).collect();
@@ -146,9 +153,19 @@ async fn all(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error
             }
         }
     }
-    let is_bad = |member: &Member| !list::summary(&member.target.value).is_ready();
-    let is_bad = args.exit_code && fleet.members.iter().any(is_bad);
-    Ok(if is_bad { Exit::Bad } else { Exit::Done })
+    warn_unchecked(&fleet.operators, args, session)?;
+    let is_ready = !is_down && fleet.members.iter().all(|one| fleet.summary(one).is_ready());
+    Ok(if args.exit_code && !is_ready { Exit::Bad } else { Exit::Done })
+}
+
+/// Says that an exit code rests on a status that may be old.
+fn warn_unchecked(
+    operators: &Operators,
+    args: &StatusArgs,
+    session: &mut Session<'_>,
+) -> Result<(), Error> {
+    let mut notes = operators.unchecked().filter(|_| args.exit_code || args.until.is_some());
+    Ok(notes.try_for_each(|line| session.out.note(line))?)
 }
 
 /// Returns the message for an empty list.

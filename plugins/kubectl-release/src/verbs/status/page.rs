@@ -8,7 +8,8 @@ use crate::print::Line;
 
 impl TargetView<'_> {
     pub fn lines(&self, options: &Options) -> Vec<Line> {
-        let mut lines = vec![self.header(options), self.target(options)];
+        let mut lines = options.outages(&self.snapshot.lease);
+        lines.extend([self.header(options), self.target(options)]);
         lines.extend(self.images(options));
         lines.extend(self.pause(options));
         let is_at_rest = !self.summary.is_bad() && self.summary.progressing.is_none();

@@ -13,6 +13,9 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep_until};
 /// How often ages are updated.
 const TICK: Duration = Duration::from_secs(1);
 
+/// How many ticks pass between two reads of a Lease.
+const LEASE_TICKS: u32 = 3;
+
 /// An object changed, or a watch failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Signal {
@@ -27,6 +30,8 @@ pub(super) enum Tick {
     Timeout,
     /// Read again.
     Read,
+    /// Read only the operator's Lease, which runs out without any event.
+    Lease,
     /// Update the ages.
     Interval,
 }
@@ -87,7 +92,23 @@ impl Refresh {
             _ = self.tick.tick() => {
                 self.ticks = self.ticks.wrapping_add(1);
                 let is_due = self.polls && self.ticks.is_multiple_of(self.rate.poll);
-                if is_due { Tick::Read } else { Tick::Interval }
+                if is_due {
+                    Tick::Read
+                } else if self.ticks.is_multiple_of(LEASE_TICKS) {
+                    Tick::Lease
+                } else {
+                    Tick::Interval
+                }
+            }
+        }
+    }
+
+    /// Like `next`, for output that has no ages to update.
+    pub(super) async fn next_for_lease(&mut self) -> Tick {
+        loop {
+            match self.next().await {
+                Tick::Interval => {}
+                tick => return tick,
             }
         }
     }

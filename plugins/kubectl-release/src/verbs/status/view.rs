@@ -20,7 +20,7 @@ use crate::{
         summary::Summary,
     },
     print::{Icon, Line, Paint, Style, width},
-    read::{Fact, Snapshot},
+    read::{Fact, Snapshot, lease::Operators},
 };
 
 /// The column of a line's second part, if the first part leaves room.
@@ -65,6 +65,17 @@ impl Options {
             line = line.plain(" ".repeat(SECOND_COLUMN.saturating_sub(at).max(3))).and(second);
         }
         line
+    }
+
+    /// The lines about operators that do not run.
+    pub(super) fn outages(&self, operators: &Operators) -> Vec<Line> {
+        let lines = operators.outages().flat_map(|outage| {
+            [
+                ("Operator", Line::from((Paint::Warn, &*outage.fact))),
+                ("See", outage.command.clone().into()),
+            ]
+        });
+        lines.map(|(label, text)| self.line(label, text, Line::new())).collect()
     }
 }
 
@@ -119,6 +130,11 @@ impl<'s> TargetView<'s> {
 
     pub(super) fn header(&self, options: &Options) -> Line {
         let summary = &self.summary;
+        let first = Line::from(format!("{}/{}", self.snapshot.namespace, self.snapshot.name));
+        if self.snapshot.outage().is_some() {
+            let word = Line::from((Paint::Warn, "Unknown ⚠"));
+            return options.line("Target", first, word.plain(format!("  it was {}", summary.word)));
+        }
         let reverted = self.reverted();
         let icon =
             if reverted.is_some() && summary.is_ready() { Icon::Warn } else { summary.icon() };
@@ -128,7 +144,6 @@ impl<'s> TargetView<'s> {
             Some(reverted) => format!("{}  {}", self.detail(options), reverted.line),
             None => self.detail(options),
         };
-        let first = Line::from(format!("{}/{}", self.snapshot.namespace, self.snapshot.name));
         let second = if detail.is_empty() { word } else { word.plain(format!("  {detail}")) };
         options.line("Target", first, second)
     }

@@ -13,12 +13,11 @@ use super::{
     PARTS,
     args::{StatusArgs, Until},
     awaited::Awaited,
-    line,
-    liveness::OperatorLiveness,
-    options, raw_target,
+    line, list, options, raw_target,
     refresh::{Rate, Refresh, Signal, Tick, changes},
     screen::Screen,
     view::TargetView,
+    warn_unchecked,
 };
 use crate::{
     Cluster, Error, Exit, Session,
@@ -26,7 +25,7 @@ use crate::{
     error::Class,
     facts::summary::Summary,
     print::object,
-    read::{Fact, Parts, Snapshot, api::kind_of, collect::selector_of},
+    read::{Fact, Parts, Snapshot, api::kind_of, collect::selector_of, lease::Outage},
 };
 
 /// At most five frames a second.
@@ -46,9 +45,10 @@ pub(super) async fn run(
 ) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
     let namespace = cluster.namespace.clone();
-    let parts = Parts { helm: false, group: false, ..PARTS };
+    let parts = Parts { helm: false, group: args.awaited.is_some(), ..PARTS };
     let mut snapshot = cluster.snapshot(&namespace, name, parts).await;
     snapshot.required_target()?;
+    warn_unchecked(&snapshot.lease, args, session)?;
     let mut show = match args.output.machine_format() {
         Some(Format::Json) => Show::Json { last: None },
         Some(_) => return Err(Error::usage("-w supports only -o json and -o wide")),
@@ -57,27 +57,31 @@ pub(super) async fn run(
     };
     let prefix = session.global.annotation_prefix.as_ref();
     let mut awaited = Awaited::of(args, &TargetView::of(&snapshot, prefix))?;
-    let began = Instant::now();
     let signals = signals(&cluster, &namespace, name, &snapshot);
     let mut refresh = Refresh::new(signals, RATE, args.timeout);
     refresh.poll_if(snapshot.workload().is_none());
     let mut read = Instant::now();
-    let mut liveness = OperatorLiveness::default();
+    let mut news: Vec<_> = snapshot.outage().into_iter().flat_map(Outage::notes).collect();
+    let mut is_last = false;
     loop {
-        let instance = snapshot.status().and_then(|status| status.instance.clone());
-        let news =
-            liveness.check(&cluster, instance.into_iter().collect(), session.out.now()).await;
         let view = TargetView::of(&snapshot, session.global.annotation_prefix.as_ref());
-        // Do not end on a status that describes a previous image.
         let (verdict, why) = match &mut awaited {
+            // Do not end on a status that describes a previous image.
             _ if view.stale_note().is_some() => (None, None),
             None => (verdict(&view.summary, args.until), None),
-            Some(awaited) => match awaited.verdict(&view, began.elapsed()) {
+            Some(awaited) => match awaited.verdict(&view, Instant::now(), is_last) {
                 Some(Ok(())) => (Some(Exit::Done), None),
                 Some(Err(why)) => (Some(Exit::Bad), Some(why)),
                 None => (None, None),
             },
         };
+        // The operator may only be restarting, so the wait goes on.
+        let asks = args.until.is_some() || args.exit_code;
+        let is_unknown = asks && snapshot.outage().is_some();
+        let verdict = verdict.filter(|exit| *exit != Exit::Done || !is_unknown);
+        if is_last && verdict.is_none() {
+            return Err(timed_out(args, &view, awaited.as_ref()));
+        }
         if verdict.is_some() && matches!(show, Show::Frames(_)) {
             // The final frame includes the parts that earlier frames skip.
             let whole = cluster.snapshot(&namespace, name, PARTS).await;
@@ -85,18 +89,27 @@ pub(super) async fn run(
                 snapshot = whole;
             }
         }
-        display(&mut show, &snapshot, &liveness, verdict.is_some(), args, session)?;
-        if verdict.is_none() && !matches!(show, Show::Frames(_)) {
-            news.into_iter().try_for_each(|line| session.out.note(line))?;
+        if !matches!(show, Show::Frames(_)) {
+            news.drain(..).try_for_each(|line| session.out.note(line))?;
         }
+        display(&mut show, &snapshot, verdict.is_some(), args, session)?;
         if let Some(exit) = verdict {
             why.into_iter().try_for_each(|why| session.out.note(why))?;
             return Ok(exit);
         }
         match refresh.next().await {
-            Tick::Timeout => return Err(timed_out(args, &snapshot)),
+            Tick::Timeout => {
+                is_last = true;
+                continue;
+            }
             Tick::Interval => continue,
-            Tick::Read => {}
+            // No watch reports what happens to the other members of a group.
+            Tick::Lease if snapshot.group.is_none() => {
+                let later = cluster.operators_of(snapshot.status()).await;
+                news = snapshot.lease.update(later);
+                continue;
+            }
+            Tick::Lease | Tick::Read => {}
         }
         refresh.throttle(read).await;
         read = Instant::now();
@@ -104,7 +117,8 @@ pub(super) async fn run(
         match &next.target {
             Fact::Known(Some(_)) => {
                 refresh.poll_if(next.workload().is_none());
-                snapshot = next;
+                news = snapshot.lease.update(next.lease);
+                snapshot = Snapshot { lease: snapshot.lease, ..next };
             }
             Fact::Known(None) => {
                 return Err(Error::new(Class::NotFound, format!("{namespace}/{name} was deleted")));
@@ -118,7 +132,6 @@ pub(super) async fn run(
 fn display(
     show: &mut Show,
     snapshot: &Snapshot,
-    liveness: &OperatorLiveness,
     is_last: bool,
     args: &StatusArgs,
     session: &mut Session<'_>,
@@ -127,12 +140,10 @@ fn display(
     let options = options(args, session);
     match show {
         Show::Frames(screen) => {
-            let mut lines = view.lines(&options);
+            let lines = view.lines(&options);
             if is_last {
                 screen.finish(&lines, session.out)?;
             } else {
-                // Put it below the header, where a small terminal still shows it.
-                lines.splice(1..1, liveness.lines(&options));
                 screen.draw(&lines, session.out)?;
             }
         }
@@ -169,19 +180,26 @@ pub(super) fn verdict(summary: &Summary, until: Option<Until>) -> Option<Exit> {
     }
 }
 
-fn timed_out(args: &StatusArgs, snapshot: &Snapshot) -> Error {
-    let limit = args.timeout.unwrap_or_default();
-    let summary = Summary::of(snapshot.status());
-    let (namespace, name) = (&snapshot.namespace, &snapshot.name);
-    let (word, seconds) = (summary.word, limit.as_secs());
-    let runs = snapshot.status().and_then(|status| status.current.as_ref()?.tag.as_ref());
+fn timed_out(args: &StatusArgs, view: &TargetView<'_>, awaited: Option<&Awaited>) -> Error {
+    let Snapshot { namespace, name, .. } = view.snapshot;
+    let outage = view.snapshot.outage();
+    let word = if outage.is_some() { "Unknown" } else { &view.summary.word };
+    let seconds = args.timeout.unwrap_or_default().as_secs();
+    let runs = view.status.current.as_ref().and_then(|current| current.tag.as_ref());
     let message = match args.awaited.as_ref().zip(runs) {
         Some((awaited, runs)) => {
             format!("waited {seconds}s for {awaited}; {namespace}/{name} is {word} at {runs}")
         }
         None => format!("{namespace}/{name} is still {word} after {seconds}s"),
     };
-    Error::new(Class::Timeout, message)
+    let cause = match (outage, awaited) {
+        (Some(outage), _) => outage.fact.clone(),
+        (None, Some(awaited)) => awaited.waits_for(view),
+        (None, None) => list::message(&view.summary),
+    };
+    let error = Error::new(Class::Timeout, message);
+    let error = if cause.is_empty() { error } else { error.cause(cause) };
+    error.hint(format!("kubectl release why {name} -n {namespace}"))
 }
 
 fn signals(

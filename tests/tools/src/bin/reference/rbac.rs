@@ -125,7 +125,13 @@ const OPTIONAL: [Purpose; 9] = [
 ];
 
 /// What the rights of people are for.
-const PEOPLE: [Purpose; 7] = [
+const PEOPLE: [Purpose; 8] = [
+    (
+        "leases.coordination.k8s.io",
+        "get",
+        true,
+        "see whether the operator runs: for the groups in `rbac.leaseReaders`, by default everyone who has signed in",
+    ),
     ("releases.belay.dev", "get list watch", false, "see what runs and ran"),
     ("rollbacks.belay.dev", "get list watch", false, "see who rolled back, and how it ended"),
     ("releasetargets.belay.dev", "get list watch", false, "see a workload's status"),
@@ -182,7 +188,7 @@ pub(crate) fn page() -> Result<String> {
          ## Optional features\n\n\
          With `scope: namespace`, the rules for namespaced resources go into the Role.\n\n{}\n\
          ## Users\n\n\
-         With `rbac.aggregateToPeople` and `rbac.clusterWide`, both on by default, these rules extend \
+         With `rbac.aggregateToPeople` and `rbac.clusterWide`, both on by default, the ClusterRoles extend \
          the default role of the same name and those above it. `kubectl release` runs with its \
          user's permissions.\n\n{}",
         table(&INSTALLATIONS, &OPERATOR)?,

@@ -1,0 +1,214 @@
+//! Reads the Leases of operators. A status that no operator keeps says nothing about the present.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use belay_api::{NamedValue as _, annotations::AnnotationKey, shell::quote, target::TargetStatus};
+use futures::future::join_all;
+use jiff::{SignedDuration, Timestamp, fmt::rfc2822::DateTimeParser};
+use k8s_openapi::api::coordination::v1::Lease;
+use kube::{
+    Resource as _, ResourceExt as _,
+    api::GetParams,
+    client::Body,
+    core::{Request, Status},
+};
+
+use super::{Fact, Why};
+use crate::Cluster;
+
+/// The operators of some targets, by their Leases as `NAMESPACE/NAME`.
+#[derive(Debug, Clone, Default)]
+pub struct Operators(BTreeMap<String, Fact<Operator>>);
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Operator {
+    pub outage: Option<Outage>,
+    /// `None` for an operator that is too old to say.
+    pub poll_interval: Option<Duration>,
+}
+
+/// An operator that does not run.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Outage {
+    /// What its Lease shows, and since when.
+    pub fact: String,
+    pub command: String,
+}
+
+impl Operators {
+    /// `None` if the status names no operator.
+    pub fn of(&self, status: Option<&TargetStatus>) -> Option<&Fact<Operator>> {
+        self.0.get(status?.instance.as_ref()?)
+    }
+
+    /// Set if it is known that nobody keeps this status.
+    pub fn outage(&self, status: Option<&TargetStatus>) -> Option<&Outage> {
+        self.of(status)?.value()?.outage.as_ref()
+    }
+
+    pub fn outages(&self) -> impl Iterator<Item = &Outage> {
+        self.0.values().filter_map(|one| one.value()?.outage.as_ref())
+    }
+
+    /// The notes about the Leases that could not be read.
+    pub fn unchecked(&self) -> impl Iterator<Item = String> {
+        self.0.values().filter_map(Fact::why).map(|why| {
+            let remedy = match why {
+                Why::Forbidden(_) => "; the chart's rbac.leaseReaders grants that",
+                _ => "",
+            };
+            format!("note: could not check whether the operator runs: {}{remedy}", why.describe())
+        })
+    }
+
+    /// Takes a later read, and returns the notes about what has changed. After a failed read, the last
+    /// answer stands.
+    pub fn update(&mut self, later: Self) -> Vec<String> {
+        let mut news = Vec::new();
+        for (instance, now) in later.0 {
+            let before = self.0.get(&instance);
+            let was_down = before.and_then(Fact::value).is_some_and(|one| one.outage.is_some());
+            match now.value().map(|one| &one.outage) {
+                None if before.is_some() => continue,
+                Some(Some(outage)) if !was_down => news.extend(outage.notes()),
+                Some(None) if was_down => {
+                    news.push(format!("note: the operator's Lease {instance} is renewed again"));
+                }
+                _ => {}
+            }
+            self.0.insert(instance, now);
+        }
+        news
+    }
+}
+
+impl Outage {
+    pub fn notes(&self) -> [String; 2] {
+        let fact = format!("note: {}: nothing moves while no operator runs", self.fact);
+        [fact, format!("hint: {}", self.command)]
+    }
+}
+
+impl Operator {
+    /// `now` is the API server's time, which the operator writes too.
+    fn of(instance: &str, lease: Option<&Lease>, now: Timestamp) -> Self {
+        let namespace = quote(instance.split('/').next().unwrap_or_default());
+        let command = format!("kubectl get pods -n {namespace} -l app.kubernetes.io/name=belay");
+        let outage = |fact| Some(Outage { fact, command });
+        let name = format!("the operator's Lease {instance}");
+        let Some(lease) = lease else {
+            return Self { outage: outage(format!("{name} does not exist")), poll_interval: None };
+        };
+        let spec = lease.spec.clone().unwrap_or_default();
+        // An operator that shuts down removes its time, but the API server notes that write.
+        let written =
+            lease.managed_fields().iter().filter_map(|entry| Some(entry.time.as_ref()?.0));
+        let renewed = spec.renew_time.map(|time| time.0).or(written.max());
+        let since = renewed.map(|time| format!(" since {time:.0}")).unwrap_or_default();
+        let lasts = SignedDuration::from_secs(spec.lease_duration_seconds.unwrap_or(0).into());
+        let outage = if spec.holder_identity.is_none_or(|holder| holder.is_empty()) {
+            outage(format!("nobody has held {name}{since}"))
+        } else if renewed.is_none_or(|renewed| now.duration_since(renewed) > lasts) {
+            outage(format!("{name} was not renewed{since}"))
+        } else {
+            None
+        };
+        let key = format!("/{}", AnnotationKey::PollInterval.as_str());
+        let interval = lease.annotations().iter().find(|(name, _)| name.ends_with(&key));
+        let interval = interval.and_then(|(_, text)| text.parse::<belay_api::Duration>().ok());
+        Self { outage, poll_interval: interval.map(|it| Duration::from_secs(it.as_secs())) }
+    }
+}
+
+impl Cluster {
+    /// Reads the Lease of each operator that these statuses name, once.
+    pub async fn operators_of<'s>(
+        &self,
+        statuses: impl IntoIterator<Item = &'s TargetStatus>,
+    ) -> Operators {
+        let instances: BTreeSet<_> =
+            statuses.into_iter().flat_map(|it| it.instance.clone()).collect();
+        let reads = instances.into_iter().map(async |instance| {
+            let attempt = format!("get the Lease {instance}");
+            let operator = self.within(&attempt, self.lease(&instance)).await;
+            (instance, operator.into())
+        });
+        Operators(join_all(reads).await.into_iter().collect())
+    }
+
+    /// Sends the request itself to get the header `Date`, because this machine's clock may be wrong.
+    async fn lease(&self, instance: &str) -> kube::Result<Operator> {
+        let (namespace, name) = instance.split_once('/').unwrap_or_default();
+        let path = Request::new(Lease::url_path(&(), Some(namespace)));
+        let request = path.get(name, &GetParams::default()).map_err(kube::Error::BuildRequest)?;
+        let (head, body) = self.client.send(request.map(Body::from)).await?.into_parts();
+        let body = body.collect_bytes().await?;
+        let lease = match head.status.as_u16() {
+            200 => Some(serde_json::from_slice(&body).map_err(kube::Error::SerdeError)?),
+            404 => None,
+            code => {
+                let status = Status { code, ..serde_json::from_slice(&body).unwrap_or_default() };
+                return Err(kube::Error::Api(status.into()));
+            }
+        };
+        let date = head.headers.get(http::header::DATE);
+        let now = date.and_then(|date| DateTimeParser::new().parse_timestamp(date.as_bytes()).ok());
+        Ok(Operator::of(instance, lease.as_ref(), now.unwrap_or_else(Timestamp::now)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn operator(spec: &Value) -> Operator {
+        let lease = json!({
+            "metadata": {
+                "annotations": { "other.example/poll-interval": "2m" },
+                "managedFields": [{ "time": "2026-03-01T11:59:58Z" }],
+            },
+            "spec": spec,
+        });
+        let lease = serde_json::from_value(lease).unwrap();
+        Operator::of("ops/belay", Some(&lease), "2026-03-01T12:00:00Z".parse().unwrap())
+    }
+
+    fn renewed(time: &str) -> Value {
+        let time = format!("2026-03-01T{time}.000000Z");
+        json!({ "holderIdentity": "pod", "leaseDurationSeconds": 15, "renewTime": time })
+    }
+
+    #[rstest]
+    #[case::running(renewed("11:59:45"), None)]
+    #[case::killed(
+        renewed("11:59:44"),
+        Some("the operator's Lease ops/belay was not renewed since 2026-03-01T11:59:44Z")
+    )]
+    #[case::shut_down(
+        json!({ "leaseDurationSeconds": 15 }),
+        Some("nobody has held the operator's Lease ops/belay since 2026-03-01T11:59:58Z")
+    )]
+    fn a_lease_says_since_when_no_operator_runs(#[case] spec: Value, #[case] fact: Option<&str>) {
+        let operator = operator(&spec);
+        assert_eq!(operator.outage.map(|outage| outage.fact).as_deref(), fact);
+        assert_eq!(operator.poll_interval, Some(Duration::from_mins(2)));
+    }
+
+    #[test]
+    fn an_outage_and_its_end_are_told_once_and_a_failed_read_is_neither() {
+        let (up, down) = (operator(&renewed("11:59:59")), operator(&renewed("11:00:00")));
+        let failed = Fact::Unknown(Why::Failed("no answer".to_owned()));
+        let [up, down] = [up, down].map(Fact::Known);
+        let mut known = Operators::default();
+        let counts = [&failed, &up, &down, &failed, &down, &up, &up].map(|read| {
+            known.update(Operators([("ops/belay".to_owned(), read.clone())].into())).len()
+        });
+        assert_eq!(counts, [0, 0, 2, 0, 0, 1, 0]);
+    }
+}
