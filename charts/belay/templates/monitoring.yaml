@@ -42,6 +42,9 @@ spec:
 {{- /* Seconds: half an hour more than from one poll to the next. */}}
 {{- $now := now }}
 {{- $patience := sub (mustDateModify .Values.pollInterval $now | unixEpoch) (unixEpoch $now) | add 1800 }}
+{{- /* What Prometheus replaces with the namespace of an alert. */}}
+{{- $namespace := "{{ $labels.namespace }}" }}
+{{- $behind := ternary "-A" (print "-n " .Release.Namespace) (eq .Values.scope "cluster") | printf "`kubectl release status %s --behind`" }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
@@ -62,21 +65,21 @@ spec:
       labels: {severity: warning}
       annotations:
         summary: Belay stopped updating an image, because another field manager keeps reverting it
-        description: "`kubectl release why` names the workload and the manager; with Helm, use the post-renderer."
+        description: "{{ $behind }} names the workload. With Helm, use the post-renderer."
     - alert: BelayImageReverted
       expr: max(belay_targets_reverted) > 0
       for: 5m
       labels: {severity: warning}
       annotations:
         summary: Helm or a person put an older image back, and the newer release is blocked
-        description: "`kubectl release status -A` names the workload. If that was an accident, run `kubectl release resume NAME --allow TAG`, and use the post-renderer with Helm."
+        description: "{{ $behind }} names the workload. If that was an accident, allow the release again, and use the post-renderer with Helm."
     - alert: BelayStalePause
       expr: max(belay_pauses_overdue) > 0
       for: 5m
       labels: {severity: critical}
       annotations:
         summary: Belay's pause of a ScaledObject has expired but is still in place
-        description: "The workload cannot scale in. `kubectl get scaledobjects -A` shows pauses; `belay-operator release-pauses` removes Belay's."
+        description: "The workload cannot scale in. {{ $behind }} names it. The operator must be allowed to patch its ScaledObject."
     - alert: BelayApiBudgetLow
       expr: belay_forge_budget_remaining / belay_forge_budget_limit < 0.1
       for: 10m
@@ -84,27 +87,51 @@ spec:
       annotations:
         summary: Less than a tenth of GitHub's rate limit is left
         description: "New releases are seen later. A token raises the limit; a longer pollInterval uses less of it."
-    # Fires only if polls were attempted. Both sides need the same labels to match.
+    # Fires only if a running operator has attempted polls. All parts need the same labels to match.
     - alert: BelayNoSuccessfulPoll
-      expr: sum by (namespace) (increase(belay_forge_polls_total[{{ $patience }}s])) > 0 unless max by (namespace) (belay_forge_last_success_timestamp_seconds) > time() - {{ $patience }}
+      expr: sum by (namespace) (increase(belay_forge_polls_total[{{ $patience }}s])) > 0 and max by (namespace) (belay_leader) == 1 unless max by (namespace) (belay_forge_last_success_timestamp_seconds) > time() - {{ $patience }}
       for: 5m
       labels: {severity: warning}
       annotations:
         summary: Belay cannot read any repository on GitHub
-        description: "No new releases are deployed. The operator's log and `kubectl release why` show GitHub's response."
+        description: "No new releases are deployed. The operator's log shows GitHub's response, and {{ $behind }} the workloads."
     - alert: BelayBreakerOpen
       expr: max(belay_targets_stalled{reason="BreakerOpen"}) > 0
       labels: {severity: warning}
       annotations:
         summary: Updates of a workload have stopped, because two were rolled back within a day
-        description: "`kubectl release status` names it; `kubectl release resume NAME --allow TAG` tries a release anyway."
+        description: "{{ $behind }} names it, and its status shows how to try a release anyway."
+    # An operator that is gone has no series at all. A scrape without the ServiceMonitor may add no namespace.
     - alert: BelayNoLeader
-      expr: max by (namespace) (belay_leader) < 1
+      expr: absent(belay_leader{namespace=~"{{ .Release.Namespace }}|"} == 1)
       for: 5m
+      labels: {severity: critical, namespace: {{ .Release.Namespace | quote }}}
+      annotations:
+        summary: No operator of Belay runs in namespace {{ .Release.Namespace }}, so nothing is rolled out or rolled back
+        description: "Or Prometheus cannot reach it. Run `kubectl get deployments,pods -n {{ .Release.Namespace }} -l app.kubernetes.io/name=belay`."
+    # Without the reason, so that a stall that changes it still lasts.
+    - alert: BelayTargetStalled
+      expr: sum by (namespace) (belay_namespace_targets_stalled) > 0
+      for: 5m
+      labels: {severity: warning}
+      annotations:
+        summary: Updates of a workload in namespace {{ $namespace }} have stopped
+        description: "Run `kubectl release status -n {{ $namespace }} --behind -o wide`."
+    # The counter also covers pipelines, and an automatic rollback with no way back. Its series begin at 1, which
+    # `increase` misses. The stall outlasts it.
+    {{- $failures := list "status=~\"DeploymentFailed|DeadlineExceeded\"" "status=\"Rejected\",initiator_type=\"system\"" }}
+    - alert: BelayRollbackFailed
+      expr: >-
+        sum by (namespace) (
+        {{- range $failures }}
+        {{- $series := printf "belay_rollback_terminal_total{%s}" . }}
+        increase({{ $series }}[15m]) > 0 or ({{ $series }} unless last_over_time({{ $series }}[1d] offset 15m)) or
+        {{- end }}
+        belay_namespace_targets_stalled{reason="RollbackFailed"}) > 0
       labels: {severity: critical}
       annotations:
-        summary: No replica of the operator holds its Lease, so nothing is rolled out or rolled back
-        description: "The operator's log says why it cannot renew the Lease."
+        summary: A rollback in namespace {{ $namespace }} has failed, so a broken version may still run
+        description: "Run `kubectl get rollbacks.belay.dev -n {{ $namespace }}` to find the target, and `kubectl release status -n {{ $namespace }}`."
 {{- end }}
 {{- if .Values.dashboard.install }}
 ---

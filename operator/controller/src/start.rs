@@ -161,9 +161,9 @@ impl Handle {
             let is_over = held.expires.is_some_and(|expires| expires <= now);
             sample.pauses_overdue += u64::from(is_over);
         }
-        for reason in operator.stores.stalled() {
+        for (namespace, reason) in operator.stores.stalled() {
             if let Ok(reason) = reason.parse::<StalledReason>() {
-                *sample.stalled.entry(reason).or_default() += 1;
+                *sample.stalled.entry((namespace, reason)).or_default() += 1;
             }
         }
         sample

@@ -9,6 +9,7 @@
 pub mod argo;
 pub mod cloud;
 pub mod cluster;
+pub mod debian;
 pub mod error;
 pub mod fate;
 pub mod fault;

@@ -124,6 +124,11 @@ pub(super) const LEADER: Definition =
 pub(super) const TARGETS: Definition = gauge("belay_targets", &[], "Followed targets");
 pub(super) const STALLED: Definition =
     gauge("belay_targets_stalled", &["reason"], "Stalled targets, by reason");
+pub(super) const STALLED_BY_NAMESPACE: Definition = gauge(
+    "belay_namespace_targets_stalled",
+    &["namespace", "reason"],
+    "Stalled targets, by namespace and reason; absent where there are none",
+);
 pub(super) const REVERTED: Definition = gauge(
     "belay_targets_reverted",
     &[],
@@ -160,13 +165,14 @@ pub(super) const FORGE_SUCCESS: Definition = gauge(
 );
 
 /// All metrics, in the order of the reference.
-pub const ALL: [&Definition; 26] = [
+pub const ALL: [&Definition; 27] = [
     &RELEASES,
     &ROLLBACKS,
     &ROLLBACK_DURATION,
     &ROLLBACK_RETRIES,
     &TARGETS,
     &STALLED,
+    &STALLED_BY_NAMESPACE,
     &REVERTED,
     &TUGS_OF_WAR,
     &PAUSES,

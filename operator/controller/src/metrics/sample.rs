@@ -23,8 +23,8 @@ pub struct Sample {
     /// Whether this replica may write.
     pub leads: bool,
     pub targets: u64,
-    /// Stalled targets by reason. A missing reason means zero.
-    pub stalled: BTreeMap<StalledReason, u64>,
+    /// Stalled targets by namespace and reason.
+    pub stalled: BTreeMap<(String, StalledReason), u64>,
     /// Targets on an older image that Helm or a person put back.
     pub reverted: u64,
     /// Pauses that this operator claims.
@@ -110,15 +110,24 @@ impl Out<'_, '_> {
     }
 
     /// Emits every reason, so that an alert sees a series go from 0 to 1 instead of appearing.
-    fn stalled(&mut self, stalled: &BTreeMap<StalledReason, u64>) -> fmt::Result {
+    fn stalled(&mut self, stalled: &BTreeMap<(String, StalledReason), u64>) -> fmt::Result {
         let definition = &definitions::STALLED;
         let help = format!("{}.", definition.help);
         let name = definition.stem();
         let mut family = self.0.encode_descriptor(name, &help, None, MetricType::Gauge)?;
         for reason in StalledReason::ALL.iter().copied() {
-            let value = stalled.get(&reason).copied().unwrap_or_default();
+            let value: u64 =
+                stalled.iter().filter(|(key, _)| key.1 == reason).map(|(_, it)| it).sum();
             let labels = [("reason", reason.as_str())];
             ConstGauge::new(value).encode(family.encode_family(&labels)?)?;
+        }
+        let definition = &definitions::STALLED_BY_NAMESPACE;
+        let help = format!("{}.", definition.help);
+        let mut family =
+            self.0.encode_descriptor(definition.stem(), &help, None, MetricType::Gauge)?;
+        for ((namespace, reason), value) in stalled {
+            let labels = [("namespace", namespace.as_str()), ("reason", reason.as_str())];
+            ConstGauge::new(*value).encode(family.encode_family(&labels)?)?;
         }
         Ok(())
     }

@@ -29,7 +29,10 @@ fn full() -> Metrics {
     metrics.sample_with(|| Sample {
         leads: true,
         targets: 7,
-        stalled: BTreeMap::from([(StalledReason::TugOfWar, 3)]),
+        stalled: BTreeMap::from([
+            (("shop".to_owned(), StalledReason::TugOfWar), 1),
+            (("pay".to_owned(), StalledReason::TugOfWar), 2),
+        ]),
         reverted: 4,
         pauses: 2,
         pauses_overdue: 1,
@@ -97,6 +100,7 @@ fn values_are_those_that_were_told() {
         "belay_targets 7",
         "belay_targets_stalled{reason=\"TugOfWar\"} 3",
         "belay_targets_stalled{reason=\"Broken\"} 0",
+        "belay_namespace_targets_stalled{namespace=\"pay\",reason=\"TugOfWar\"} 2",
         "belay_forge_not_modified_total 19",
         "belay_forge_budget_remaining 4000",
         "belay_forge_last_success_timestamp_seconds 1772366400",

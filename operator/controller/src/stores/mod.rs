@@ -266,13 +266,14 @@ impl Stores {
         self.inner().workloads.len()
     }
 
-    /// The reason of each stalled target.
-    pub(crate) fn stalled(&self) -> Vec<String> {
+    /// The namespace and reason of each stalled target.
+    pub(crate) fn stalled(&self) -> Vec<(String, String)> {
         let inner = self.inner();
         let stalled = inner.targets.all().filter_map(|target| {
             let conditions = &target.status.as_ref()?.conditions;
             let stalled = belay_api::conditions::find(conditions, "Stalled")?;
-            (stalled.status == "True").then(|| stalled.reason.clone())
+            let namespace = target.metadata.namespace.as_ref()?;
+            (stalled.status == "True").then(|| (namespace.clone(), stalled.reason.clone()))
         });
         stalled.collect()
     }

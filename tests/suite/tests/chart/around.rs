@@ -50,51 +50,14 @@ fn ensure_sound(expression: &str) -> Result<()> {
     Ok(())
 }
 
-/// The labels of the series on one side of a PromQL operator.
-fn labels(side: &str) -> &str {
-    match side.split_once(" by (") {
-        Some((_, rest)) => rest.split(')').next().unwrap_or_default(),
-        None if side.contains("max(") || side.contains("sum(") => "",
-        None => "those of the scrape",
-    }
-}
-
-/// Checks that both sides of a PromQL operator have the same labels. Otherwise no series would
-/// match.
-fn ensure_matching(expression: &str) -> Result<()> {
-    let operators = [" and ", " or ", " unless ", " / "].into_iter();
-    let sides = operators.fold(expression.to_owned(), |text, word| text.replace(word, "\n"));
-    let labels: BTreeSet<_> = sides.lines().map(labels).collect();
-    ensure!(labels.len() == 1, "{expression}: its sides have the labels {labels:?}");
-    Ok(())
-}
-
 #[tokio::test]
-async fn alerts_ask_for_metrics_that_there_are_and_say_what_to_do() -> Result<()> {
+async fn alerts_ask_for_metrics_that_there_are() -> Result<()> {
     let objects = everything().await?;
-    let rules = one(&objects, "PrometheusRule")?["spec"]["groups"][0]["rules"].clone();
-    let rules = rules.as_array().context("no rules")?;
-    let names: Vec<&str> = rules.iter().filter_map(|rule| rule["alert"].as_str()).collect();
-    assert_eq!(
-        names,
-        [
-            "BelayTugOfWar",
-            "BelayImageReverted",
-            "BelayStalePause",
-            "BelayApiBudgetLow",
-            "BelayNoSuccessfulPoll",
-            "BelayBreakerOpen",
-            "BelayNoLeader"
-        ]
-    );
-    for rule in rules {
-        let expression = rule["expr"].as_str().context("no expression")?;
-        ensure_sound(expression)?;
-        ensure_matching(expression)?;
-        for key in ["summary", "description"] {
-            ensure!(rule["annotations"][key].as_str().is_some_and(|it| it.len() > 20), "{rule}");
-        }
-        ensure!(rule["labels"]["severity"].is_string(), "{rule}");
+    let rules = &one(&objects, "PrometheusRule")?["spec"]["groups"][0]["rules"];
+    for rule in rules.as_array().context("no rules")? {
+        let used = metrics(rule["expr"].as_str().context("no expression")?);
+        let exists = |name: &&str| ALL.iter().any(|known| known.name == *name);
+        ensure!(!used.is_empty() && used.iter().all(exists), "{rule}");
     }
     Ok(())
 }

@@ -25,6 +25,8 @@ pub(crate) enum Group {
     Keda,
     /// `belay` and Helm as in a pod. Needs `unshare` and user namespaces.
     Pod,
+    /// The chart's alerts under the real Prometheus. Needs Debian's apt.
+    Alerts,
     /// The real Argo Rollouts and Argo CD. Needs Go, git and a package manager for conda-forge.
     Argo,
     /// The chart's operator and real pods on a real kubelet. Needs root, cgroups v1 and Debian's apt.
@@ -55,6 +57,7 @@ const MEMBERS: &[(&str, Group)] = &[
     ("tests/suite:packages", Group::Packages),
     ("tests/testkit:github_openapi", Group::Openapi),
     ("operator/adapters:cluster pauses::", Group::Keda),
+    ("tests/suite:chart alerts::", Group::Alerts),
     ("tests/suite:chart admission::", Group::Keda),
     ("tests/suite:chart uninstall::", Group::Keda),
     ("tests/suite:guide examples::", Group::Keda),

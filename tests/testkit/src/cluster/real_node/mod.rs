@@ -5,7 +5,6 @@
 //! namespaces.
 
 mod isolation;
-mod runtime;
 
 use std::{
     env, fs,
@@ -68,7 +67,9 @@ pub async fn isolated(test: &str, body: impl AsyncFnOnce(&RealNode) -> Result<()
     let components = Components::from_env()?;
     // There is no network inside.
     components.ensure(&Component::CLUSTER)?;
-    let runtime = runtime::ensure(components.cache()).await?;
+    let packages = ["containerd", "runc", "containernetworking-plugins"];
+    let runtime =
+        crate::debian::unpacked(components.cache(), "container-runtime", &packages).await?;
     let Some(inside) = Inside::check()? else { return isolation::run(&components, test).await };
     body(&RealNode::start(&inside, &runtime).await?).await?;
     inside.passed()
