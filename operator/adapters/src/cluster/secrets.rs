@@ -12,6 +12,9 @@ use crate::{
     registry::{Keyring, PullSecret, UnreadableSecret},
 };
 
+const NO_PERMISSION: &str =
+    "the operator lacks the permission, which a RoleBinding to its role pull-secrets grants";
+
 /// Why a workload's pull secrets could not be read. It never includes a Secret's content.
 #[derive(Debug, thiserror::Error)]
 pub enum SecretsError {
@@ -25,7 +28,7 @@ pub enum SecretsError {
 
 /// Returns the credentials that a kubelet would use for a pod in `namespace` with these pull
 /// secrets and this ServiceAccount (empty means `default`). Like the kubelet, it skips missing
-/// Secrets.
+/// Secrets. It also skips a ServiceAccount that it may not read.
 ///
 /// Nothing is cached, because a Secret can change at any time.
 ///
@@ -43,7 +46,11 @@ pub async fn keyring(
     let pod = PodSpec { image_pull_secrets: Some(named.collect()), ..PodSpec::default() };
     let account: Option<ServiceAccount> = if Keyring::secrets(&pod, None).is_empty() {
         let name = if service_account.is_empty() { "default" } else { service_account };
-        get(&sender, namespace, name).await?
+        match get(&sender, namespace, name).await {
+            // A namespace that has not opted in must not lose the updates of its public images.
+            Err(SecretsError::Unread { why: NO_PERMISSION, .. }) => None,
+            read => read?,
+        }
     } else {
         None
     };
@@ -66,7 +73,7 @@ async fn get<K: Namespaced>(
     sender.get_opt(namespace, name).await.map_err(|error| SecretsError::Unread {
         attempt: error.to_string(),
         why: match error.class() {
-            Class::Denied => "the operator lacks the permission",
+            Class::Denied => NO_PERMISSION,
             _ => error.category(),
         },
     })
@@ -146,9 +153,12 @@ mod tests {
         assert_eq!(secrets_for(&keyring.unwrap(), "r.example/web:1"), ["a"]);
     }
 
+    #[rstest]
+    #[case::missing(missing())]
+    #[case::not_granted(Answer::refusal(403, "Forbidden", "forbidden", json!({ "name": "robot" })))]
     #[tokio::test]
-    async fn without_a_service_account_there_are_none() {
-        let (keyring, asked) = read(vec![missing()], &[], "robot").await;
+    async fn without_a_service_account_there_are_none(#[case] answer: Answer) {
+        let (keyring, asked) = read(vec![answer], &[], "robot").await;
         assert_eq!(asked.len(), 1);
         assert!(secrets_for(&keyring.unwrap(), "r.example/web:1").is_empty());
     }
@@ -156,7 +166,7 @@ mod tests {
     #[rstest]
     #[case::forbidden(
         Answer::refusal(403, "Forbidden", "secrets \"a\" is forbidden", json!({ "name": "a" })),
-        "read Secret shop/a: the operator lacks the permission"
+        "read Secret shop/a: the operator lacks the permission, which a RoleBinding to its role pull-secrets grants"
     )]
     #[case::unavailable(
         Answer::refusal(503, "", "", json!({})),

@@ -71,7 +71,7 @@ async fn a_secret_that_may_not_be_read_is_named() -> Result<()> {
     let error = keyring(&robot, &bed.namespace, &["one".to_owned()], "").await.err();
     let Some(SecretsError::Unread { attempt, why }) = &error else { bail!("{error:?}") };
     assert_eq!(*attempt, format!("read Secret {}/one", bed.namespace));
-    assert_eq!(*why, "the operator lacks the permission");
+    assert!(why.starts_with("the operator lacks the permission") && why.contains("RoleBinding"));
     // No permissions are needed if the pod names no pull secret.
     keyring(&robot, &bed.namespace, &[], "").await?;
     Ok(())
