@@ -54,6 +54,8 @@ rbac:
   aggregateToPeople: true
   # Lets the role edit create Rollbacks and AutomatedRollbackPolicies.
   editCanRollback: false
+  # Lets the role edit freeze a namespace. It needs the admission policies, which keep it from changing anything else there.
+  editCanFreeze: false
   # With aggregateToPeople: the groups that may read the operator's Lease, from which `kubectl release` learns whether it runs.
   leaseReaders: ["system:authenticated"]
 
@@ -233,7 +235,7 @@ serviceMonitor:
   # Labels that your Prometheus selects ServiceMonitors by.
   labels: {}
 
-# Alerts for the Prometheus Operator: reverted images, expired pauses, GitHub's rate limit, failing polls, repeated rollbacks, no leader.
+# Alerts for the Prometheus Operator: see docs/guide/availability.md. They need the operator's metrics, as from serviceMonitor.
 prometheusRule:
   install: false
   labels: {}

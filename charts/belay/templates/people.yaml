@@ -38,6 +38,12 @@ rules:
   resources: [rollbacks]
   verbs: [create]
 {{- end }}
+{{- if .Values.rbac.editCanFreeze }}
+# The verb "freeze" only tells an admission policy whose patches to limit.
+- apiGroups: [""]
+  resources: [namespaces]
+  verbs: [patch, freeze]
+{{- end }}
 {{- end }}
 {{- /* `helm upgrade --reuse-values` from a chart without this value brings no default for it. */}}
 {{- $readers := ternary .Values.rbac.leaseReaders (list "system:authenticated") (hasKey .Values.rbac "leaseReaders") }}

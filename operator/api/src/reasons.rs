@@ -294,7 +294,8 @@ named_values! {
         /// A GitOps controller owns the image and would revert the change.
         ManagedByGitOps = "ManagedByGitOps" => ["roll back in the GitOps repository", OWNERS],
         /// The operator's configuration does not permit it, or the thing named does not exist.
-        NotAllowed = "NotAllowed" => ["ask the cluster admin"],
+        NotAllowed = "NotAllowed"
+            => ["ask the cluster admin to check the chart's `registry.allow`, `allowDeployments` or `argocd.url`"],
         /// The driver is `native` and no workload that Belay follows has this target.
         NotFollowed = "NotFollowed"
             => ["annotate the workload with `repo`"],

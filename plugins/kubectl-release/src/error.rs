@@ -103,6 +103,7 @@ impl Error {
         let reason = Some(&status.reason).filter(|reason| !reason.is_empty()).cloned();
         let reason = reason.unwrap_or_else(|| status.code.to_string());
         let mut error = Self::new(class, said).reason(reason);
+        error.hints.extend(missing_right(&status.message).map(str::to_owned));
         error.names_object = status.details.as_ref().is_some_and(|one| !one.name.is_empty());
         error
     }
@@ -173,6 +174,31 @@ impl Error {
         }
         lines
     }
+}
+
+/// Says what grants the right that RBAC has refused with this message.
+pub fn missing_right(message: &str) -> Option<&'static str> {
+    let (verb, rest) = message.split_once(" cannot ")?.1.split_once(" resource \"")?;
+    let is_ours = rest.contains(&format!("API group \"{}\"", belay_api::GROUP));
+    Some(match (verb, rest.split('"').next()?) {
+        ("create", "rollbacks") => {
+            "the role edit may roll back once an administrator sets the chart's rbac.editCanRollback"
+        }
+        ("patch", "namespaces") => {
+            "the role edit may freeze a namespace once an administrator sets the chart's rbac.editCanFreeze"
+        }
+        ("create", "releases") => {
+            "a pipeline needs a Role and a RoleBinding to create and patch releases.belay.dev"
+        }
+        ("get" | "list" | "watch", _) if rest.contains("at the cluster scope") => {
+            "all namespaces need a ClusterRoleBinding to the role view; or name one with -n"
+        }
+        ("get" | "list" | "watch", _) if is_ours => {
+            "you need a RoleBinding to the role view, which covers Belay unless the chart's rbac.aggregateToPeople is false"
+        }
+        ("patch", _) => "you need a RoleBinding to the role edit in this namespace",
+        _ => return None,
+    })
 }
 
 impl Deref for Error {

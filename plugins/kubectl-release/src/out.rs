@@ -146,15 +146,24 @@ impl Out {
 
     /// Prints a line of the result on standard output.
     pub fn line(&mut self, line: impl Into<Line>) -> io::Result<()> {
-        let text = line.into().render(self.style);
+        let text = self.fitted(&line.into(), self.style, self.terminal.stdout);
         writeln!(self.stdout, "{text}")
     }
 
     /// Prints a warning, hint or note on standard error.
     pub fn note(&mut self, line: impl Into<Line>) -> io::Result<()> {
         self.stdout.flush()?;
-        let text = line.into().render(self.error_style);
+        let text = self.fitted(&line.into().hanging(2), self.error_style, self.terminal.stderr);
         writeln!(self.stderr, "{text}")
+    }
+
+    /// Wraps only on a terminal, so that logs and pipes get whole lines.
+    fn fitted(&self, line: &Line, style: Style, is_terminal: bool) -> String {
+        let Some(columns) = self.terminal.width.filter(|_| is_terminal) else {
+            return line.render(style);
+        };
+        let lines = line.wrapped(style, columns.into());
+        lines.iter().map(|line| line.render(style)).collect::<Vec<_>>().join("\n")
     }
 
     /// Prompts on standard error and reads a line from standard input. Returns `None` at end of

@@ -56,7 +56,7 @@ pub async fn run(arguments: Vec<OsString>, out: &mut Out) -> Exit {
     let parsed = command
         .try_get_matches_from(&arguments)
         .and_then(|matches| Cli::from_arg_matches(&matches));
-    let cli = match parsed {
+    let mut cli = match parsed {
         Ok(cli) => cli,
         Err(error) => return usage(&error, out),
     };
@@ -66,7 +66,7 @@ pub async fn run(arguments: Vec<OsString>, out: &mut Out) -> Exit {
         tokio::select! {
             biased;
             () = interrupted() => Ok(Exit::Interrupted),
-            result = dispatch(&cli.verb, &mut session) => result,
+            result = dispatch(&mut cli.verb, &mut session) => result,
         }
     };
     let result = result.and_then(|exit| Ok(out.flush().map(|()| exit)?));
@@ -82,12 +82,13 @@ async fn interrupted() {
     }
 }
 
-async fn dispatch(verb: &Verb, session: &mut Session<'_>) -> Result<Exit, Error> {
-    match verb {
+async fn dispatch(verb: &mut Verb, session: &mut Session<'_>) -> Result<Exit, Error> {
+    Box::pin(verbs::names::resolve(verb, session)).await?;
+    match &*verb {
         Verb::Status(args) => verbs::status::run(args, session).await,
         Verb::History(args) => verbs::history::run(args, session).await,
         Verb::Rollback(args) => Box::pin(verbs::rollback::run(args, session)).await,
-        Verb::Hold(args) => verbs::hold::run(args, session).await,
+        Verb::Hold(args) => Box::pin(verbs::hold::run(args, session)).await,
         Verb::Approve(args) => Box::pin(verbs::approve::run(args, session)).await,
         Verb::Reject(args) => Box::pin(verbs::reject::run(args, session)).await,
         Verb::Resume(args) => Box::pin(verbs::resume::run(args, session)).await,

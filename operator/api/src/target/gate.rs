@@ -7,8 +7,7 @@ use self::{
 use super::UpdateStep::{self, Image, Policy, Release};
 use crate::{
     commands::{
-        ALLOW, APPROVE, APPROVE_NOW, DESCRIBE_JOB, JOB_LOGS, REJECT, RESUME, ROLLBACK_TO_TAG,
-        STATUS, WATCH,
+        ALLOW, APPROVE, APPROVE_NOW, DESCRIBE_JOB, HISTORY, JOB_LOGS, REJECT, RESUME, STATUS, WATCH,
     },
     values::table,
 };
@@ -56,7 +55,7 @@ table! {
         Range = "Range", (Some(Policy), Ignored, Waits)
             => ["widen the `range` annotation if it should count"],
         /// The version is not higher than the running one.
-        Lower = "Lower", (None, Quiet, Waits) => [ROLLBACK_TO_TAG],
+        Lower = "Lower", (None, Quiet, Waits) => [HISTORY],
         /// `tag-template` does not produce a valid image tag for it, or is needed and not set.
         InvalidTag = "InvalidTag", (Some(Policy), Ignored, Waits)
             => ["correct the `tag-template` annotation"],
@@ -66,15 +65,15 @@ table! {
         /// The release is younger than `min-age`, or a fixed tag has only just returned to its digest.
         Age = "Age", (Some(Release), Mentioned, Waits),
         /// The target is on hold.
-        Hold = "Hold", (Some(Release), Quiet, Waits) => [RESUME],
+        Hold = "Hold", (Some(Release), Shown, Waits) => [RESUME],
         /// The update waits until a person approves it.
         Approval = "Approval", (Some(Release), Requested, Waits) => [APPROVE, REJECT],
         /// The update waits for the next `window`.
         Window = "Window", (Some(Release), Shown, Waits) => [APPROVE_NOW],
         /// A better candidate passes every gate, or waits before it.
         Outranked = "Outranked", (None, Quiet, Waits),
-        /// A rollout or a Rollback must finish first.
-        InFlight = "InFlight", (Some(Release), Quiet, Waits) => [WATCH],
+        /// A rollout, a Rollback or a restore from backup must finish first, or the workload is paused.
+        InFlight = "InFlight", (Some(Release), Shown, Waits) => [WATCH],
         /// The release failed on another target of the namespace.
         FailedElsewhere = "FailedElsewhere", (Some(Release), Needed, Waits) => [ALLOW],
         /// The registry does not have the image yet.
@@ -82,7 +81,7 @@ table! {
             => ["check that the build pushed the image"],
         /// The registry denies access.
         RegistryDenied = "RegistryDenied", (Some(Image), Needed, Waits)
-            => ["check the pull secret that the message names"],
+            => ["check the pull secret, the chart's `registry.readPullSecrets`, and the namespace's RoleBinding for it"],
         /// The registry is unreachable, failing or rate-limiting requests.
         RegistryUnavailable = "RegistryUnavailable", (Some(Image), Needed, Waits),
         /// The image lacks the platform of a node that the pods can run on.
@@ -94,7 +93,7 @@ table! {
         /// This target could take the release, but another member of its group cannot yet.
         WaitingForGroup = "WaitingForGroup", (Some(Release), Shown, GoesOn) => [STATUS],
         /// The operator has reached `maxConcurrentRollouts`.
-        ConcurrencyLimit = "ConcurrencyLimit", (Some(Release), Quiet, GoesOn),
+        ConcurrencyLimit = "ConcurrencyLimit", (Some(Release), Shown, GoesOn),
         /// The migration that `before` names has not succeeded for this release yet.
         WaitingForMigration = "WaitingForMigration", (Some(Release), Shown, GoesOn)
             => [DESCRIBE_JOB, JOB_LOGS],

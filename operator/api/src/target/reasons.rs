@@ -3,7 +3,8 @@
 use self::UpdateStep::{Apply, Health, Image, Policy, Release, Rollout};
 use crate::{
     commands::{
-        ALLOW, DESCRIBE_JOB, HISTORY, JOB_LOGS, OTHER_RELEASE, OWNERS, ROLLBACK, STATUS, WATCH, WHY,
+        ALLOW, DESCRIBE_JOB, HISTORY, JOB_LOGS, OTHER_RELEASE, OWNERS, RESUME, ROLLBACK, STATUS,
+        WATCH, WHY,
     },
     conditions::{State, TargetCondition, note_state, states},
     reasons::{HeldReason, TargetReadyReason},
@@ -102,7 +103,7 @@ table! {
             => ["check the `repo` annotation", "kubectl release leave {t}"],
         /// GitHub or the registry has no such repository, or the operator has no access to it.
         RepositoryNotFound = "RepositoryNotFound", Policy
-            => ["check the `repo` annotation, and the GitHub credential or pull secret"],
+            => ["check the `repo` annotation, and the chart's `github.tokenSecret` or `registry.readPullSecrets`"],
         /// The running image's tag does not tell which release or image follows it.
         CannotCompare = "CannotCompare", Policy
             => ["set the annotation that the message names, or roll out a release by hand once"],
@@ -122,7 +123,7 @@ table! {
         TugOfWar = "TugOfWar", Apply => ["run Helm with --post-renderer belay", OWNERS],
         /// A person changed the image, and Belay leaves it alone.
         ChangedByPerson = "ChangedByPerson", Apply
-            => ["kubectl release resume {t} --dry-run", "kubectl release hold {t}"],
+            => [RESUME],
         /// Another manager owns the image, and Belay does not force it.
         FieldConflict = "FieldConflict", Apply => ["kubectl release adopt {t}", OWNERS],
         /// The API server does not permit the operator to read or write what it must.
@@ -177,7 +178,7 @@ named_values! {
         /// Admission changed the image that Belay applied; Belay accepts the result.
         ChangedByAdmission = "ChangedByAdmission",
         /// The operator has no GitHub credentials, so it finds new releases later.
-        Unauthenticated = "Unauthenticated" => ["give the operator a GitHub token or App"],
+        Unauthenticated = "Unauthenticated" => ["set the chart's `github.tokenSecret.name` or `github.app`"],
         /// The repository has more releases than Belay reads; the oldest are ignored.
         ListTruncated = "ListTruncated" => ["remove old releases"],
         /// The running tag now points to another image; Belay changes nothing.

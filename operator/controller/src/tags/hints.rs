@@ -73,7 +73,7 @@ mod tests {
         let (start, mut hints, mut polls) = (Instant::now(), Hints::default(), Vec::new());
         for second in 0..300 {
             let (now, is_regular) = (start + Duration::from_secs(second), second % 60 == 0);
-            let is_echo = echoes && polls.last().is_some_and(|last| last + 1 == second);
+            let is_echo = echoes && polls.last().is_some_and(|last: &u64| last + 1 == second);
             if is_echo || hints_at.contains(&second) {
                 hints.receive(now);
             }

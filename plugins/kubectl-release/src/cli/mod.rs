@@ -39,7 +39,7 @@ Read:
   owners       who owns each field of an object
 Change:
   rollback     go back to an earlier Release
-  hold         stop updates
+  hold         stop updates of a target, or freeze a namespace
   resume       follow new releases again
   approve      let a version start that waits for a person or a window
   reject       block one version
@@ -53,10 +53,12 @@ Diagnose:
   completion   completion for shells
 
 Examples:
-  kubectl release status -A
-  kubectl release status web -n shop -w
-  kubectl release rollback web
-  kubectl release owners web --path image
+  kubectl release status -A --behind        what waits or needs a person, in all namespaces
+  kubectl release status web -n shop -w     watch one target
+  kubectl release rollback web --hold       go back, and stay there until `resume web`
+  kubectl release hold --all -A             freeze every namespace until `resume --all -A`
+  kubectl release doctor                    find what the setup lacks, such as access to a registry
+  kubectl release owners web --path image   who owns the image
 ";
 
 /// The verb groups, examples and exit codes of the top-level help.
@@ -71,7 +73,6 @@ fn after_help() -> String {
 #[command(
     name = "kubectl-release",
     version,
-    disable_version_flag = true,
     after_help = after_help(),
     subcommand_required = true,
     arg_required_else_help = true,
@@ -121,17 +122,44 @@ pub enum Verb {
     /// Roll back to an earlier Release; shows the plan and asks for confirmation
     #[command(alias = "undo")]
     Rollback(RollbackArgs),
-    /// Stop updates of a target
+    /// Stop updates of a target, or of all targets of a namespace
+    #[command(aliases = ["suspend", "freeze"])]
+    #[command(after_help = "\
+Examples:
+  kubectl release hold web         stop updates of one target
+  kubectl release hold web 1.9.2   also record the version that you expect
+  kubectl release hold --all       freeze the namespace
+  kubectl release hold --all -A    freeze every namespace that has a target")]
     Hold(HoldArgs),
     /// Follow new releases again
+    #[command(after_help = "\
+Examples:
+  kubectl release resume web                 end its hold
+  kubectl release resume web --allow 1.9.3   also try a blocked version once more
+  kubectl release resume --all -A            end every freeze; holds of single targets stay")]
     Resume(ResumeArgs),
     /// Let a waiting version start; shows the plan and asks for confirmation
+    #[command(after_help = "\
+Examples:
+  kubectl release approve web                   show the version that waits, and ask
+  kubectl release approve web 2.0.0 --yes       without asking, which needs the version
+  kubectl release approve web 2.0.0 --now       even outside its window")]
     Approve(ApproveArgs),
     /// Block one version that has not been deployed
+    #[command(after_help = "\
+Examples:
+  kubectl release reject web 2.0.0")]
     Reject(RejectArgs),
     /// Let Belay take the image over, once, from its current field manager
+    #[command(after_help = "\
+Examples:
+  kubectl release adopt web")]
     Adopt(AdoptArgs),
     /// Hand the image back to Helm, without a rollout
+    #[command(after_help = "\
+Examples:
+  kubectl release leave web
+  kubectl release leave --all -A --dry-run")]
     Leave(LeaveArgs),
     /// Record what a pipeline has deployed, as the active Release
     Record(RecordArgs),
@@ -234,6 +262,27 @@ mod tests {
         let at = |text: &str| help.find(text).unwrap();
         assert!(at("Usage: kubectl release VERB") < at("\nRead:"));
         assert!(at("\nExamples:") < at("\nOptions:"));
+    }
+
+    #[test]
+    fn every_verb_that_writes_takes_yes_and_has_examples_that_parse() {
+        let command = Cli::command();
+        let has =
+            |verb: &clap::Command, flag| verb.get_arguments().any(|it| it.get_long() == Some(flag));
+        let writers: Vec<_> =
+            command.get_subcommands().filter(|verb| has(verb, "dry-run")).collect();
+        assert_eq!(writers.len(), 8);
+        for verb in writers {
+            let help = verb.get_after_help().map(ToString::to_string).unwrap_or_default();
+            let examples: Vec<_> =
+                help.lines().filter_map(|line| line.strip_prefix("  kubectl ")).collect();
+            assert!(has(verb, "yes") && !examples.is_empty(), "{}", verb.get_name());
+            for example in examples {
+                Cli::try_parse_from(example.split("  ").next().unwrap().split(' ')).unwrap();
+            }
+        }
+        let version = Cli::try_parse_from(["release", "--version"]).unwrap_err();
+        assert_eq!(version.kind(), clap::error::ErrorKind::DisplayVersion);
     }
 
     #[test]

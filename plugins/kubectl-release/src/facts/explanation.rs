@@ -1,9 +1,17 @@
 //! Formats a reason's description and next steps, which `belay-api` defines.
 
-use belay_api::{NamedValue, shell::quote, target::TargetStatus, values::parse};
+use belay_api::{AnnotationPrefix, NamedValue, shell::quote, values::parse};
+use jiff::Timestamp;
 
-use super::{chain::selected, obstacle::TroubledPod};
-use crate::read::MigrationJob;
+use super::{
+    chain::selected,
+    live::Live,
+    obstacle::TroubledPod,
+    pipeline,
+    plan::{Destination, PlanError, RollbackRequest, plan},
+    summary::Summary,
+};
+use crate::read::{MigrationJob, Snapshot};
 
 /// What a reason means, and what to do about it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,8 +54,28 @@ impl Explanation {
 
     /// Returns the next steps, without the commands that could not be pasted.
     pub fn commands_for(self, names: &Names<'_>) -> Vec<String> {
-        self.next_steps.iter().filter_map(|step| names.fill(step)).collect()
+        let steps = self.next_steps.iter().flat_map(|step| names.fitting(step));
+        steps.filter_map(|step| names.fill(step)).collect()
     }
+}
+
+/// Asks the code behind `rollback`, so that advice and verb cannot differ. What this user cannot read may
+/// still be there.
+pub fn can_roll_back(
+    snapshot: &Snapshot,
+    prefix: &AnnotationPrefix,
+    to: &Destination,
+    now: Timestamp,
+) -> bool {
+    let request = RollbackRequest { to, force: false, hold: false };
+    let planned = match snapshot.workload() {
+        _ if snapshot.is_from_pipeline(Some(prefix)) => {
+            pipeline::plan(snapshot, prefix.clone(), &request)
+        }
+        Some(workload) => plan(snapshot, &Live::of(workload, prefix), prefix, &request, now),
+        None => return true,
+    };
+    matches!(planned, Ok(_) | Err(PlanError::Unknown(_)))
 }
 
 /// What the placeholders in next steps stand for. `None` if it is unknown or does not exist.
@@ -59,21 +87,76 @@ pub struct Names<'a> {
     pub workload: Option<&'a str>,
     /// The tag that waits.
     pub candidate: Option<&'a str>,
-    /// The tag that `hold` names.
+    /// The tag that `hold` names, if a rollback can go there.
     pub held: Option<&'a str>,
     pub pod: Option<&'a TroubledPod>,
     pub job: Option<&'a MigrationJob>,
+    /// What to do instead, if a plain `rollback` would be refused.
+    pub no_rollback: Option<&'static str>,
+    pub holder: Holder,
+    /// Whether nothing is under way that could be watched.
+    pub is_idle: bool,
 }
 
+/// Whose annotation `hold` a person must remove.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Holder {
+    #[default]
+    Workload,
+    Namespace,
+    Both,
+}
+
+const RESUME: &str = "kubectl release resume {t}";
+const RESUME_ALL: &str = "kubectl release resume --all";
+const NO_WAY_BACK: &str =
+    "no Release is left to go back to: publish a release that corrects the cause";
+const NO_DRIVER: &str =
+    "roll back in your pipeline, or with `kubectl release rollback` and its --driver";
+
 impl<'a> Names<'a> {
-    pub fn of(target: &'a str, namespace: Option<&'a str>, status: &'a TargetStatus) -> Self {
+    pub fn of(
+        snapshot: &'a Snapshot,
+        prefix: &AnnotationPrefix,
+        namespace: Option<&'a str>,
+        now: Timestamp,
+    ) -> Self {
+        let (status, is_pipeline) = (snapshot.status(), snapshot.is_from_pipeline(Some(prefix)));
+        let live = snapshot.workload().map(|workload| Live::of(workload, prefix));
+        let can_go = |to| can_roll_back(snapshot, prefix, &to, now);
+        let summary = Summary::of(status);
+        let has_own_hold = live.as_ref().is_some_and(|live| live.is_held(prefix));
+        let held = status.and_then(|status| status.hold.as_deref()).filter(|hold| *hold != "true");
         Self {
-            target,
+            target: &snapshot.name,
             namespace,
-            workload: status.workload.as_ref().map(|workload| &*workload.name),
-            candidate: selected(status).map(|one| &*one.tag),
-            held: status.hold.as_deref().filter(|hold| *hold != "true"),
-            ..Self::default()
+            workload: status.and_then(|status| Some(&*status.workload.as_ref()?.name)),
+            candidate: status.and_then(selected).map(|one| &*one.tag),
+            held: held.filter(|tag| can_go(Destination::Named((*tag).to_owned()))),
+            pod: None,
+            job: snapshot.job.as_ref(),
+            no_rollback: if can_go(Destination::Latest) {
+                (is_pipeline && snapshot.policies.items().is_empty()).then_some(NO_DRIVER)
+            } else {
+                Some(NO_WAY_BACK)
+            },
+            holder: match (snapshot.is_frozen && summary.stalled.is_none(), has_own_hold) {
+                (false, _) => Holder::Workload,
+                (true, false) => Holder::Namespace,
+                (true, true) => Holder::Both,
+            },
+            is_idle: status.is_some() && summary.progressing.is_none() && summary.is_final(),
+        }
+    }
+
+    /// Replaces a step that would not help this target with those that do.
+    fn fitting(&self, step: &'static str) -> Vec<&'static str> {
+        match (step, self.holder) {
+            ("kubectl release rollback {t}", _) => vec![self.no_rollback.unwrap_or(step)],
+            ("kubectl release status {t} -w", _) if self.is_idle => Vec::new(),
+            (RESUME, Holder::Namespace) => vec![RESUME_ALL],
+            (RESUME, Holder::Both) => vec![RESUME_ALL, RESUME],
+            _ => vec![step],
         }
     }
 
@@ -94,7 +177,7 @@ impl<'a> Names<'a> {
                     namespace = Some(&job.namespace);
                     word.replace("JOB", &job.name)
                 }
-                (_, "analysisruns") => word.to_owned(),
+                (_, "analysisruns" | "--all") => word.to_owned(),
                 (option, "TAG") => {
                     namespace = None;
                     quote(if option == "--to" { self.held? } else { self.candidate? }).to_string()
@@ -155,7 +238,7 @@ mod tests {
             ..few
         };
         assert!(steps().len() > 50);
-        for step in steps() {
+        for step in steps().into_iter().chain([RESUME_ALL.to_owned()]) {
             for command in [all.fill(&step).unwrap()].into_iter().chain(few.fill(&step)) {
                 assert!(
                     !command.contains(|c: char| c.is_ascii_uppercase() || c == '{'),

@@ -41,6 +41,8 @@ pub struct Live {
     pub revision: Option<String>,
     /// `progressDeadlineSeconds`.
     pub progress_deadline: Option<i64>,
+    /// `spec.paused`.
+    pub is_paused: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -95,6 +97,7 @@ impl Live {
                 is_observed: rollout.observed_generation >= rollout.generation,
             },
             revision: object.annotations().get("deployment.kubernetes.io/revision").cloned(),
+            is_paused: rollout.paused,
             progress_deadline: rollout.progress_deadline.map(i64::from),
             name,
         }
@@ -107,6 +110,11 @@ impl Live {
     /// What it follows.
     pub fn source(&self, prefix: &AnnotationPrefix) -> Option<Source> {
         source(&self.annotations, prefix)
+    }
+
+    /// Whether it has a hold of its own.
+    pub fn is_held(&self, prefix: &AnnotationPrefix) -> bool {
+        self.annotation(prefix, AnnotationKey::Hold).is_some_and(|hold| hold != "false")
     }
 
     /// Whether it is in `observe` mode.

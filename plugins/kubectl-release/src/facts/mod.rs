@@ -15,5 +15,6 @@ pub mod pause;
 pub mod pipeline;
 pub mod plan;
 pub mod pods;
+pub mod setup;
 pub mod summary;
 pub mod version;

@@ -1,17 +1,23 @@
 //! Finds problems that keep a newer release from running although the target's status looks fine.
 
 use belay_api::{
-    NamedValue as _,
+    AnnotationPrefix, NamedValue as _,
+    annotations::AnnotationKey,
     conditions::find,
     reasons::{BlockedReason, HealthyReason},
-    target::{Attention, Gate, Note, ProgressingReason, TargetStatus},
+    target::{Attention, CandidateStatus, Gate, Note, ProgressingReason, TargetStatus},
 };
-use belay_engine::{judge::PodFacts, reverted::reverted};
+use belay_engine::{
+    judge::PodFacts,
+    reverted::reverted,
+    version::{Rank, TagPattern},
+};
 use k8s_openapi::api::{apps::v1::ReplicaSet, core::v1::Pod};
 use kube::ResourceExt as _;
 
 use super::{
     explanation::{Explanation, Names},
+    live::Live,
     pods::PodLine,
     summary::{Cause, Summary},
 };
@@ -23,7 +29,7 @@ pub struct Stuck {
     /// The release, its gate and the reason, in one line.
     pub line: String,
     /// The gate and the release's tag, or `None` if Belay is unsure which release is next.
-    gated: Option<(Gate, String)>,
+    pub gated: Option<(Gate, String)>,
 }
 
 impl Stuck {
@@ -38,15 +44,13 @@ impl Stuck {
 
     fn at_gate(status: &TargetStatus) -> Option<Self> {
         for candidate in &status.candidates {
-            let gate = candidate.known_gate()?;
+            let (gate, tag, line) = newer(candidate)?;
             match gate.attention() {
                 Attention::Needed => {}
                 Attention::Ignored | Attention::Mentioned | Attention::Requested => continue,
                 _ => return None,
             }
-            let (tag, message) = (&candidate.tag, candidate.message.as_deref().unwrap_or_default());
-            let line = format!("{tag} {gate}: {message}");
-            return Some(Self { line, gated: Some((gate, tag.clone())) });
+            return Some(Self { line, gated: Some((gate, tag.to_owned())) });
         }
         None
     }
@@ -64,18 +68,43 @@ impl Stuck {
     }
 }
 
-/// The candidates whose wait is no problem but worth a line: the best one, and each that waits for a person.
-pub fn waiting(status: &TargetStatus) -> impl Iterator<Item = (Gate, &str, String)> {
-    let mut is_first = true;
-    status.candidates.iter().filter_map(move |candidate| {
-        let gate = candidate.known_gate()?;
-        let is_shown = match gate.attention() {
-            Attention::Requested => true,
-            Attention::Shown | Attention::Mentioned => std::mem::take(&mut is_first),
-            _ => false,
-        };
-        let (tag, message) = (&*candidate.tag, candidate.message.as_deref().unwrap_or_default());
-        is_shown.then(|| (gate, tag, format!("{tag} {gate}: {message}")))
+/// A newer version, its gate, and a line about both.
+pub type Newer<'s> = (Gate, &'s str, String);
+
+fn newer(candidate: &CandidateStatus) -> Option<Newer<'_>> {
+    let (gate, tag) = (candidate.known_gate()?, &*candidate.tag);
+    Some((gate, tag, format!("{tag} {gate}: {}", candidate.message.as_deref().unwrap_or_default())))
+}
+
+/// The candidates whose wait is no problem but worth a line: the best one at each gate, and each that waits
+/// for a person.
+pub fn waiting(status: &TargetStatus) -> impl Iterator<Item = Newer<'_>> {
+    let mut shown = Vec::new();
+    status.candidates.iter().filter_map(newer).filter(move |(gate, ..)| match gate.attention() {
+        Attention::Requested => true,
+        Attention::Shown | Attention::Mentioned if !shown.contains(gate) => {
+            shown.push(*gate);
+            true
+        }
+        _ => false,
+    })
+}
+
+/// The highest version that only `range` keeps out. Versions below the running one meet that gate too.
+pub fn outside_range<'s>(
+    status: &'s TargetStatus,
+    live: Option<&Live>,
+    prefix: &AnnotationPrefix,
+) -> Option<Newer<'s>> {
+    let pattern = live.and_then(|live| live.annotation(prefix, AnnotationKey::TagPattern));
+    let pattern = pattern.and_then(|text| text.parse().ok()).unwrap_or_default();
+    // An image's tag need not fit the pattern of the releases' tags.
+    let ranks = [&pattern, &TagPattern::default()]
+        .map(|it| Some(Rank::of(status.current.as_ref()?.tag.as_ref()?, it, None)));
+    let running = ranks.into_iter().flatten().find(|rank| rank.version.is_some())?;
+    let mut all = status.candidates.iter().filter_map(newer);
+    all.find(|(gate, tag, _)| {
+        *gate == Gate::Range && Rank::of(tag, &pattern, None).is_above(&running)
     })
 }
 

@@ -13,13 +13,23 @@ use crate::out::Out;
 pub struct Table {
     columns: Vec<&'static str>,
     rows: Vec<Vec<Line>>,
+    /// The width to fit, and how to get there.
+    fit: Option<(usize, &'static [Shrink])>,
 }
+
+/// A column, and the least width that it may be cut to. At 0 it is left out.
+pub type Shrink = (&'static str, usize);
 
 const GAP: usize = 2;
 
 impl Table {
     pub fn of(names: &[&'static str]) -> Self {
-        Self { columns: names.to_vec(), rows: Vec::new() }
+        Self { columns: names.to_vec(), ..Self::default() }
+    }
+
+    /// Takes these steps in turn, for as long as the table is wider than `columns`.
+    pub fn fit(&mut self, columns: usize, steps: &'static [Shrink]) {
+        self.fit = Some((columns, steps));
     }
 
     /// Appends a row. Extra cells are dropped, and an empty cell shows as `-`.
@@ -46,6 +56,19 @@ impl Table {
                 *known = (*known).max(width(&cell.plain_text(style)));
             }
         }
+        let (limit, steps) = self.fit.unwrap_or_default();
+        for (name, least) in steps {
+            let total: usize = widths.iter().filter(|it| **it > 0).map(|it| it + GAP).sum();
+            let excess = total.saturating_sub(limit + GAP);
+            let column = self.columns.iter().zip(&mut widths).find(|(column, _)| *column == name);
+            if let Some((_, width)) = column.filter(|_| excess > 0) {
+                *width = if *least == 0 {
+                    0
+                } else {
+                    width.saturating_sub(excess).max(*least).min(*width)
+                };
+            }
+        }
         widths
     }
 
@@ -53,7 +76,24 @@ impl Table {
     pub fn lines(&self, style: Style, widths: &[usize], headers: bool) -> Vec<Line> {
         let header = self.columns.iter().map(|column| Line::from(*column)).collect::<Vec<_>>();
         let rows = headers.then_some(&header).into_iter().chain(&self.rows);
-        rows.map(|row| aligned(row, style, widths)).collect()
+        rows.map(|row| self.aligned(row, style, widths)).collect()
+    }
+
+    fn aligned(&self, cells: &[Line], style: Style, widths: &[usize]) -> Line {
+        let (_, steps) = self.fit.unwrap_or_default();
+        let shown = cells.iter().zip(&self.columns).zip(widths).filter(|(_, width)| **width > 0);
+        let (mut line, mut padding) = (Line::new(), 0);
+        for ((cell, column), &wanted) in shown {
+            // A watch keeps its first widths, and a later cell may exceed them by as much as a step allows.
+            let cell = match steps.iter().find(|(name, least)| name == column && *least > 0) {
+                Some((_, least)) => cell.elided(style, wanted.max(*least)),
+                None => cell.clone(),
+            };
+            line = line.plain(" ".repeat(padding));
+            padding = wanted.saturating_sub(width(&cell.plain_text(style))) + GAP;
+            line = line.and(cell);
+        }
+        line
     }
 
     pub fn print(&self, out: &mut Out, headers: bool) -> io::Result<()> {
@@ -62,20 +102,6 @@ impl Table {
             .into_iter()
             .try_for_each(|line| out.line(line))
     }
-}
-
-fn aligned(cells: &[Line], style: Style, widths: &[usize]) -> Line {
-    let mut line = Line::new();
-    let last = cells.len().saturating_sub(1);
-    for (index, cell) in cells.iter().enumerate() {
-        line = line.and(cell.clone());
-        if index < last {
-            let wanted = widths.get(index).copied().unwrap_or_default();
-            let missing = wanted.saturating_sub(width(&cell.plain_text(style)));
-            line = line.plain(" ".repeat(missing + GAP));
-        }
-    }
-    line
 }
 
 #[cfg(test)]

@@ -13,6 +13,21 @@ pub fn width(text: &str) -> usize {
     text.width()
 }
 
+/// Splits text before the spaces at which it may break.
+fn words(mut text: &str) -> impl Iterator<Item = &str> {
+    std::iter::from_fn(move || {
+        let bare = text.trim_start_matches(' ');
+        let command = bare.trim_start_matches('`');
+        let is_command = ["kubectl ", "helm "].iter().any(|name| command.starts_with(name));
+        let ends: &[&str] = if is_command { &["; ", "  ", "`", " ("] } else { &[" "] };
+        let end = ends.iter().filter_map(|end| command.find(end)).min().unwrap_or(command.len());
+        let end = command[end..].find(' ').map_or(command.len(), |space| end + space);
+        let (word, rest) = text.split_at(text.len() - command.len() + end);
+        text = rest;
+        (!word.is_empty()).then_some(word)
+    })
+}
+
 /// A piece of text with one style.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Span {
@@ -22,17 +37,68 @@ pub struct Span {
 
 /// A line, or a cell of a table.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Line(Vec<Span>);
+pub struct Line {
+    spans: Vec<Span>,
+    /// Where it continues if a terminal is too narrow. `None` for what must not wrap, such as a table's row.
+    indent: Option<usize>,
+}
 
 impl Line {
     pub const fn new() -> Self {
-        Self(Vec::new())
+        Self { spans: Vec::new(), indent: None }
+    }
+
+    /// Lets the line wrap, and continue at this column, unless it has one already.
+    #[must_use]
+    pub fn hanging(self, indent: usize) -> Self {
+        Self { indent: self.indent.or(Some(indent)), ..self }
+    }
+
+    /// Breaks the line at spaces to fit `columns`. A command stays whole, so that it can be pasted.
+    pub fn wrapped(&self, style: Style, columns: usize) -> Vec<Self> {
+        let Some(indent) = self.indent else { return vec![self.clone()] };
+        let painted = |span: &Span| {
+            span.shown(style).chars().map(|char| (span.paint, char)).collect::<Vec<_>>()
+        };
+        let mut chars = self.spans.iter().flat_map(painted);
+        let (text, mut lines, mut line, mut at) =
+            (self.plain_text(style), Vec::new(), Self::new(), 0);
+        for mut word in words(&text) {
+            let bare = word.trim_start_matches(' ');
+            let is_worth_it = indent + width(bare) <= columns || at > columns / 2;
+            if at > indent && at + width(word) > columns && !bare.is_empty() && is_worth_it {
+                lines.push(std::mem::replace(&mut line, " ".repeat(indent).into()));
+                chars.by_ref().take(word.len() - bare.len()).for_each(drop);
+                (at, word) = (indent, bare);
+            }
+            at += width(word);
+            for (paint, char) in chars.by_ref().take(word.chars().count()) {
+                match line.spans.last_mut().filter(|span| span.paint == paint) {
+                    Some(span) => span.text.push(char),
+                    None => line = line.with(paint, char),
+                }
+            }
+        }
+        lines.push(line);
+        lines
+    }
+
+    /// Replaces the middle with `…` to fit `columns`. Names and versions differ most at their ends.
+    #[must_use]
+    pub fn elided(&self, style: Style, columns: usize) -> Self {
+        let text: Vec<char> = self.plain_text(style).chars().collect();
+        let Some(first) = self.spans.first().filter(|_| text.len() > columns) else {
+            return self.clone();
+        };
+        let kept = columns.saturating_sub(width(&style.characters("…")));
+        let (start, end) = (&text[..kept / 2], &text[text.len() - kept.div_ceil(2)..]);
+        Self::new().with(first.paint, start.iter().chain(&['…']).chain(end).collect::<String>())
     }
 
     /// Appends styled text.
     #[must_use]
     pub fn with(mut self, paint: Paint, text: impl Into<String>) -> Self {
-        self.0.push(Span { paint, text: text.into() });
+        self.spans.push(Span { paint, text: text.into() });
         self
     }
 
@@ -57,29 +123,29 @@ impl Line {
     /// Appends another line's spans.
     #[must_use]
     pub fn and(mut self, other: Self) -> Self {
-        self.0.extend(other.0);
+        self.spans.extend(other.spans);
         self
     }
 
     pub fn is_empty(&self) -> bool {
-        self.0.iter().all(|span| span.text.is_empty())
+        self.spans.iter().all(|span| span.text.is_empty())
     }
 
     /// Returns the text to print, with colour codes.
     pub fn render(&self, style: Style) -> String {
-        self.0.iter().map(|span| style.paint(span.paint, &span.shown(style))).collect()
+        self.spans.iter().map(|span| style.paint(span.paint, &span.shown(style))).collect()
     }
 
     /// Returns the text to print without colour codes, for measuring.
     pub fn plain_text(&self, style: Style) -> String {
-        self.0.iter().map(|span| span.shown(style)).collect()
+        self.spans.iter().map(|span| span.shown(style)).collect()
     }
 
     /// Like `render`, but truncated to `columns`.
     pub fn clipped(&self, style: Style, columns: usize) -> String {
         let mut left = columns;
         let mut shown = String::new();
-        for span in &self.0 {
+        for span in &self.spans {
             let text = span.shown(style);
             if width(&text) <= left {
                 left -= width(&text);
@@ -104,7 +170,7 @@ impl Line {
     /// Truncates each span at its first newline.
     #[must_use]
     pub fn cell(mut self) -> Self {
-        for span in &mut self.0 {
+        for span in &mut self.spans {
             if span.text.contains('\n') {
                 span.text = clean::cell(&span.text).into_owned();
             }
@@ -140,6 +206,18 @@ impl From<(Paint, &str)> for Line {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[rstest::rstest]
+    #[case::fits("Cause: one two", &["Cause: one two"])]
+    #[case::text("Cause: one two three four five six", &["Cause: one two three four five", "       six"])]
+    #[case::command("Cause: it waits; run: kubectl release why a; or not", &["Cause: it waits; run:", "       kubectl release why a;", "       or not"])]
+    #[case::long_command("Fix:   kubectl release resume web --allow 1.0", &["Fix:   kubectl release resume web --allow 1.0"])]
+    #[case::quoted_command("Cause: the next `helm upgrade x` keeps it", &["Cause: the next", "       `helm upgrade x` keeps", "       it"])]
+    fn text_wraps_and_a_command_stays_whole(#[case] text: &str, #[case] expected: &[&str]) {
+        let lines = Line::from(text).hanging(7).wrapped(Style::default(), 30);
+        let lines: Vec<_> = lines.iter().map(|line| line.render(Style::default())).collect();
+        assert_eq!(lines, expected);
+    }
 
     #[test]
     fn a_line_is_cleaned_and_coloured_piece_by_piece() {

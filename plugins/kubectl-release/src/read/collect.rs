@@ -46,12 +46,17 @@ impl Cluster {
         }
         if parts.surroundings && snapshot.target().is_some() {
             let prefix = snapshot.prefix(None);
-            let reads =
-                async { join!(self.job_of(&snapshot), self.left_behind(namespace, &prefix)) };
-            let (job, mut pairs) = Box::pin(reads).await;
+            let reads = async {
+                join!(
+                    self.job_of(&snapshot),
+                    self.left_behind(namespace, &prefix),
+                    self.is_frozen(namespace, &prefix)
+                )
+            };
+            let (job, mut pairs, is_frozen) = Box::pin(reads).await;
             pairs.retain(|pair| pair.concerns(name));
             pairs.truncate(MAX_LEFT_BEHIND);
-            (snapshot.job, snapshot.left_behind) = (job, pairs);
+            (snapshot.job, snapshot.left_behind, snapshot.is_frozen) = (job, pairs, is_frozen);
         }
         snapshot
     }

@@ -3,14 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use belay_api::{AnnotationPrefix, ReleaseTarget, target::TargetStatus};
+use belay_engine::workload::WorkloadKind;
 use futures::future::join_all;
 use kube::{
-    ResourceExt as _,
+    ResourceExt,
     api::{ApiResource, DynamicObject, ListParams},
 };
 
 use super::{
-    api::kind_of,
+    api::{kind_of, workload_resource},
     fact::{Fact, Why},
     lease::Operators,
     snapshot::Object,
@@ -39,6 +40,11 @@ pub struct Member {
 impl Member {
     pub fn status(&self) -> Option<&TargetStatus> {
         self.target.value.status.as_ref()
+    }
+
+    /// The workload, if it was read and exists.
+    pub fn live(&self) -> Option<&Live> {
+        self.live.value()?.as_ref()
     }
 }
 
@@ -82,8 +88,7 @@ impl Cluster {
         depth: Depth,
         prefix: Option<&AnnotationPrefix>,
     ) -> Result<Fleet, Error> {
-        let kind = kind_of::<ReleaseTarget>();
-        let listed = self.pages(&kind, namespace, selector).await?;
+        let listed = self.targets(namespace, selector).await?;
         let mut fleet = Fleet::default();
         for one in listed {
             let name = format!("{}/{}", one.namespace().unwrap_or_default(), one.name_any());
@@ -102,6 +107,44 @@ impl Cluster {
     pub async fn check_operators(&self, fleet: &mut Fleet) -> Vec<String> {
         let read = self.operators_of(fleet.members.iter().filter_map(Member::status)).await;
         fleet.operators.update(read)
+    }
+
+    /// Lists ReleaseTargets. `selector` matches the labels of a target's workload, or those that somebody has
+    /// given the ReleaseTarget itself.
+    pub async fn targets(
+        &self,
+        namespace: Option<&str>,
+        selector: Option<&str>,
+    ) -> Result<Vec<DynamicObject>, Error> {
+        let resource = kind_of::<ReleaseTarget>();
+        let mut all = self.pages(&resource, namespace, None).await?;
+        let Some(labels) = selector else { return Ok(all) };
+        let labelled =
+            self.pages(&resource, namespace, selector).await.map_err(|error| {
+                match error.reason.as_deref() {
+                    Some("BadRequest") => Error::usage(format!("-l {labels:?}: {}", error.message)),
+                    _ => error,
+                }
+            })?;
+        let labelled = labelled.iter().filter(|one| !one.labels().is_empty());
+        let labelled: BTreeSet<_> = labelled.map(ResourceExt::uid).collect();
+        let mut workloads = BTreeSet::new();
+        for kind in WorkloadKind::FOLLOWABLE {
+            if all.iter().filter_map(workload_of).any(|(own, _)| own == kind.as_str()) {
+                let found = self.pages(&workload_resource(kind), namespace, selector).await?;
+                workloads.extend(
+                    found
+                        .iter()
+                        .map(|one| (kind.as_str().to_owned(), one.namespace(), one.name_any())),
+                );
+            }
+        }
+        all.retain(|one| {
+            let key = workload_of(one)
+                .map(|(kind, name)| (kind.to_owned(), one.namespace(), name.to_owned()));
+            labelled.contains(&one.uid()) || key.is_some_and(|key| workloads.contains(&key))
+        });
+        Ok(all)
     }
 
     /// Lists a kind page by page.
@@ -187,6 +230,12 @@ impl Cluster {
 pub fn prefix_of(target: &ReleaseTarget, asked: Option<&AnnotationPrefix>) -> AnnotationPrefix {
     let recorded = target.status.as_ref().and_then(|status| status.annotation_prefix.as_ref());
     asked.cloned().or_else(|| recorded?.parse().ok()).unwrap_or_default()
+}
+
+/// The kind and name of a ReleaseTarget's workload.
+pub fn workload_of(target: &DynamicObject) -> Option<(&str, &str)> {
+    let workload = &target.data["status"]["workload"];
+    workload["kind"].as_str().zip(workload["name"].as_str())
 }
 
 fn key(member: &Member) -> Option<(String, String)> {

@@ -19,7 +19,7 @@ use super::{
     surroundings::MigrationJob,
 };
 use crate::{
-    error::{Class, Error},
+    error::{Class, Error, missing_right},
     facts::left_behind::LeftBehind,
 };
 
@@ -52,7 +52,7 @@ pub struct Parts {
     pub operator: bool,
     /// The members of its group.
     pub group: bool,
-    /// The migration's Job, and the workloads that it has left behind.
+    /// The migration's Job, the workloads that it has left behind, and the namespace's hold.
     pub surroundings: bool,
     /// Whether its operator runs.
     pub lease: bool,
@@ -84,6 +84,8 @@ pub struct Snapshot {
     pub operator: Fact<Vec<Deployment>>,
     /// What the Lease of its operator says.
     pub lease: Operators,
+    /// Whether its namespace is known to be on hold.
+    pub is_frozen: bool,
     /// Its group, if it has one and that was asked for.
     pub group: Option<Group>,
     /// The migration's Job that the status names, if that exists.
@@ -119,7 +121,8 @@ impl Snapshot {
             Fact::Unknown(Why::NotServed(words)) => Err(not_installed(words)),
             Fact::Unknown(why) => Err(match why {
                 Why::Forbidden(words) => {
-                    Error::new(Class::Forbidden, words.as_str()).reason("Forbidden")
+                    let error = Error::new(Class::Forbidden, words.as_str()).reason("Forbidden");
+                    missing_right(words).into_iter().fold(error, Error::hint)
                 }
                 Why::Unreachable(error) => error.clone(),
                 _ => Error::other(why.describe()),
@@ -149,8 +152,7 @@ impl Snapshot {
             Fact::Known(Some(_)) => error
                 .cause(format!("Belay does not follow the Deployment {name} yet"))
                 .hint(format!(
-                    "kubectl annotate deployment {name} -n {namespace} \
-                     {DEFAULT_PREFIX}/repo=OWNER/NAME"
+                    "give it the annotation {DEFAULT_PREFIX}/repo, with OWNER/NAME on GitHub or oci://HOST/PATH"
                 )),
             Fact::Known(None) | Fact::Unknown(_) => error.hint("kubectl release status -A"),
         }

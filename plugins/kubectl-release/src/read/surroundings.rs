@@ -1,13 +1,16 @@
-//! Reads what is around a target and only adds advice: its migration's Job, and its namespace's other
-//! workloads. What the user may not read is left out.
+//! Reads what is around a target and only adds advice: its migration's Job, and its namespace's hold
+//! and other workloads. What the user may not read is left out.
 
-use belay_api::{AnnotationPrefix, Release};
+use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey};
 use belay_engine::{
     migration::{JOB_LABEL, job_in},
     workload::WorkloadKind,
 };
 use futures::{future::join_all, join};
-use k8s_openapi::api::{batch::v1::Job, core::v1::Pod};
+use k8s_openapi::api::{
+    batch::v1::Job,
+    core::v1::{Namespace, Pod},
+};
 use kube::api::ListParams;
 
 use super::{
@@ -44,6 +47,14 @@ impl Cluster {
             name: name.to_owned(),
             has_pod,
         })
+    }
+
+    /// Whether the namespace has the annotation `hold`.
+    pub(super) async fn is_frozen(&self, namespace: &str, prefix: &AnnotationPrefix) -> bool {
+        let found = self.get(&kind_of::<Namespace>(), None, namespace).await.ok().flatten();
+        let hold = found
+            .and_then(|one| one.metadata.annotations?.remove(&prefix.key(AnnotationKey::Hold)));
+        hold.is_some_and(|hold| hold != "false")
     }
 
     /// The workloads of a namespace that ran a target's image, and now run another version than it does.

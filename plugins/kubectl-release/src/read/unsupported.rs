@@ -1,4 +1,5 @@
-//! Finds workloads that have Belay's annotation but whose kind the operator does not follow.
+//! Finds workloads that have Belay's annotation but that the operator cannot follow: they are of another
+//! kind, or have it in the wrong place.
 
 use std::collections::HashMap;
 
@@ -17,6 +18,7 @@ use super::{
 use crate::{
     Cluster,
     error::{Class, Error},
+    facts::setup::{Problem, misplaced},
 };
 
 #[derive(Debug, Clone)]
@@ -68,6 +70,35 @@ impl Cluster {
         let (found, errors) = self.annotated(namespace, name, prefix).await;
         let found = found.into_iter().filter(|one| one.target.is_none());
         (found.map(|one| one.unsupported(prefix)).collect(), errors)
+    }
+
+    /// Finds the workloads that have `repo` only on their pod template. `name` may be that of their target.
+    pub async fn misplaced(
+        &self,
+        namespace: Option<&str>,
+        name: Option<&str>,
+        prefix: &AnnotationPrefix,
+    ) -> Vec<Unsupported> {
+        let lists = WorkloadKind::FOLLOWABLE.map(async |kind| {
+            let own =
+                |name: &str| name.trim_start_matches(&format!("{}.", kind.singular())).to_owned();
+            let field_selector = name.map(|name| format!("metadata.name={}", own(name)));
+            let params = ListParams { field_selector, ..ListParams::default() };
+            self.list(&workload_resource(kind), namespace, &params).await.unwrap_or_default()
+        });
+        let key = prefix.key(AnnotationKey::Repo);
+        let all = join_all(lists).await.into_iter().flatten();
+        let found = all.filter(|one| !one.annotations().contains_key(&key)).filter_map(|one| {
+            let Problem { message, fixes, .. } =
+                misplaced(&one, prefix).filter(|it| it.message.contains(&key))?;
+            Some(Unsupported {
+                namespace: one.namespace()?,
+                name: one.name_any(),
+                message,
+                fix: fixes.concat(),
+            })
+        });
+        found.collect()
     }
 
     async fn annotated(
@@ -147,6 +178,10 @@ impl Cluster {
                     (message, fix)
                 };
                 return Err(Error::new(Class::NotFound, message).reason("NotFound").hint(hint));
+            }
+            if let Some(one) = self.misplaced(Some(namespace), Some(name), &prefix).await.pop() {
+                let error = Error::new(Class::NotFound, format!("Belay does not follow {name}"));
+                return Err(error.reason("NotFound").cause(one.message).hint(one.fix));
             }
             let mut behind = self.left_behind(namespace, &prefix).await.into_iter();
             if let Some(one) = behind.find(|one| one.name == *name) {

@@ -169,5 +169,5 @@ fn plan(target: &Target, adoption: &Adoption) -> Vec<Line> {
 
 /// Formats a labelled line of a plan.
 pub(super) fn row(name: &str, text: impl Into<String>) -> Line {
-    Line::new().dim(format!("  {name:<14}")).plain(text)
+    Line::new().dim(format!("  {name:<14}")).plain(text).hanging(16)
 }

@@ -1,10 +1,18 @@
-//! `hold`: stops updates of a target.
+//! `hold`: stops updates of a target, or of a namespace.
 
 use belay_api::{annotations::AnnotationKey, shell::quote};
 use clap::Args;
 
-use super::change::{Target, print_result};
-use crate::{Error, Exit, Session, cli::change::ChangeArgs, read::Parts};
+use super::{
+    change::{Target, print_result},
+    freeze,
+};
+use crate::{
+    Error, Exit, Session,
+    cli::change::ChangeArgs,
+    facts::{chain::is_same, explanation::can_roll_back, plan::Destination},
+    read::Parts,
+};
 
 /// The annotation's value for a hold without a tag.
 const NO_TAG: &str = "true";
@@ -12,27 +20,40 @@ const NO_TAG: &str = "true";
 #[derive(Debug, Clone, Args)]
 pub struct HoldArgs {
     /// Name of the target
-    pub name: String,
+    #[arg(required_unless_present = "all", conflicts_with = "all")]
+    pub name: Option<String>,
     /// The tag to stay at; default: the running version
     pub tag: Option<String>,
+    /// Freeze the namespace: hold all its targets, also those that come later
+    #[arg(long)]
+    pub all: bool,
+    /// With --all: in every namespace that has a target
+    #[arg(short = 'A', long, requires = "all", conflicts_with = "name")]
+    pub all_namespaces: bool,
+    /// Accepted for scripts; this verb asks for no confirmation
+    #[arg(short, long)]
+    pub yes: bool,
     #[command(flatten)]
     pub change: ChangeArgs,
 }
 
 pub async fn run(args: &HoldArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+    let Some(name) = &args.name else {
+        return freeze::run(true, args.all_namespaces, &args.change, session).await;
+    };
     let value = args.tag.as_deref().unwrap_or(NO_TAG);
     if value.trim().is_empty() || value.chars().any(char::is_control) {
         return Err(Error::usage("the tag to hold is empty, or has control characters"));
     }
     let parts = Parts { group: true, releases: args.tag.is_some(), ..Parts::default() };
-    let target = Target::read(&args.name, None, parts, session).await?;
+    let target = Target::read(name, None, parts, session).await?;
     let version = args.tag.as_deref().filter(|tag| *tag != NO_TAG);
     let version = version.map(|text| target.version_called(text)).transpose()?;
     let value = version.as_deref().unwrap_or(NO_TAG);
     let said = target.subject().command_args();
     if target.annotation(AnnotationKey::Hold) == Some(value) {
         let words = if value == NO_TAG { "held".to_owned() } else { format!("held at {value}") };
-        session.out.note(format!("unchanged: {} is {words}", args.name))?;
+        session.out.note(format!("unchanged: {name} is {words}"))?;
         return print_result(&target.workload, "unchanged", &args.change, session);
     }
     let object =
@@ -41,26 +62,20 @@ pub async fn run(args: &HoldArgs, session: &mut Session<'_>) -> Result<Exit, Err
     if let Some(others) = target.others() {
         session.out.note(format!("note: this also stops updates of {others}"))?;
     }
-    if value != NO_TAG && !runs(&target, value) {
-        let runs = target.snapshot.status().and_then(|status| status.current.clone());
-        let runs = runs.and_then(|current| current.tag.or(current.image)).unwrap_or_default();
-        session
-            .out
-            .note(format!("note: {} runs {runs}; a hold moves nothing by itself", args.name))?;
-        session.out.note(format!("hint: kubectl release rollback {said} --to {}", quote(value)))?;
-    } else {
-        session.out.note(format!("hint: kubectl release resume {said}"))?;
+    let runs = target.snapshot.status().and_then(|status| status.current.clone());
+    let runs = runs.and_then(|current| current.tag.or(current.image)).unwrap_or_default();
+    let mut hint = format!("kubectl release resume {said}");
+    if value != NO_TAG && !is_same(&runs, value) {
+        session.out.note(format!("note: {name} runs {runs}; a hold moves nothing by itself"))?;
+        let to = Destination::Named(value.to_owned());
+        if can_roll_back(&target.snapshot, &target.prefix, &to, session.out.now()) {
+            hint = format!("kubectl release rollback {said} --to {}", quote(value));
+        } else {
+            session.out.note(format!(
+                "note: no rollback can go to {value}; to run it, set the image yourself"
+            ))?;
+        }
     }
+    session.out.note(format!("hint: {hint}"))?;
     Ok(exit)
-}
-
-/// Whether `tag` is the running tag, ignoring a leading `v`.
-fn runs(target: &Target, tag: &str) -> bool {
-    let status = target.snapshot.status();
-    let current = status.and_then(|status| status.current.as_ref());
-    let running = current.and_then(|current| current.tag.as_deref());
-    let is_same = |running: &str| {
-        running.strip_prefix('v').unwrap_or(running) == tag.strip_prefix('v').unwrap_or(tag)
-    };
-    running.is_some_and(is_same)
 }

@@ -5,14 +5,14 @@
 //! upgrade takes it without a conflict. Applying the image under Helm's manager name instead would
 //! drop every other field that Helm owns.
 
-use belay_api::{AnnotationPrefix, ReleaseTarget, annotations::AnnotationKey};
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_engine::{history::has_ended, post_render::is_helm};
 use belay_ownership::{FieldPath, Ownership};
 use clap::Args;
 use json_patch::{PatchOperation, RemoveOperation, TestOperation, jsonptr::PointerBuf};
 use kube::{
     ResourceExt as _,
-    api::{DynamicObject, ListParams, Patch},
+    api::{DynamicObject, Patch},
 };
 use serde_json::{Value, json};
 
@@ -30,7 +30,7 @@ use crate::{
         plan::followed,
     },
     print::Line,
-    read::{Parts, api::kind_of},
+    read::Parts,
 };
 
 /// The maximum number of attempts when the workload keeps changing.
@@ -97,7 +97,7 @@ async fn names(
         return Ok(vec![(cluster.namespace.clone(), name.clone())]);
     }
     let namespace = cluster.scope(args.all_namespaces);
-    let all = cluster.list(&kind_of::<ReleaseTarget>(), namespace, &ListParams::default()).await?;
+    let all = cluster.targets(namespace, None).await?;
     Ok(all.iter().map(|one| (one.namespace().unwrap_or_default(), one.name_any())).collect())
 }
 

@@ -8,6 +8,7 @@ pub mod doctor;
 pub mod history;
 pub mod hold;
 pub mod leave;
+pub mod names;
 pub mod owners;
 pub mod record;
 pub mod reject;
@@ -19,5 +20,6 @@ pub mod version;
 pub mod why;
 
 mod change;
+mod freeze;
 mod review;
 mod who;

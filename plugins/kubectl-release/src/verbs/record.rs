@@ -59,6 +59,9 @@ pub struct RecordArgs {
     /// Only record that the deployment starts now; the Release does not become active
     #[arg(long)]
     pub starting: bool,
+    /// Accepted for scripts; this verb asks for no confirmation
+    #[arg(short, long)]
+    pub yes: bool,
     #[command(flatten)]
     pub change: ChangeArgs,
 }

@@ -17,6 +17,9 @@ pub struct RejectArgs {
     pub name: String,
     /// The version to block
     pub tag: String,
+    /// Accepted for scripts; this verb asks for no confirmation
+    #[arg(short, long)]
+    pub yes: bool,
     #[command(flatten)]
     pub change: ChangeArgs,
 }

@@ -19,6 +19,7 @@ use kube::{
 use super::{
     adopt::{adoption, row},
     change::{OPERATOR_TIMEOUT, Target, confirm_plan, print_result},
+    freeze,
 };
 use crate::{
     Error, Exit, Session,
@@ -32,10 +33,17 @@ use crate::{
 #[derive(Debug, Clone, Args)]
 pub struct ResumeArgs {
     /// Name of the target
-    pub name: String,
+    #[arg(required_unless_present = "all", conflicts_with = "all")]
+    pub name: Option<String>,
     /// Retry this blocked tag or digest once, or take one that Belay has passed over
-    #[arg(long, value_name = "TAG")]
+    #[arg(long, value_name = "TAG", conflicts_with = "all")]
     pub allow: Option<String>,
+    /// End the freeze of the namespace; holds of single targets stay
+    #[arg(long)]
+    pub all: bool,
+    /// With --all: in every namespace that has a target
+    #[arg(short = 'A', long, requires = "all", conflicts_with = "name")]
+    pub all_namespaces: bool,
     /// Skip the confirmation
     #[arg(short, long)]
     pub yes: bool,
@@ -44,8 +52,16 @@ pub struct ResumeArgs {
 }
 
 pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let parts = Parts { releases: true, group: args.allow.is_some(), ..Parts::default() };
-    let target = Target::read(&args.name, None, parts, session).await?;
+    let Some(name) = &args.name else {
+        return freeze::run(false, args.all_namespaces, &args.change, session).await;
+    };
+    let parts = Parts {
+        releases: true,
+        group: args.allow.is_some(),
+        surroundings: true,
+        ..Parts::default()
+    };
+    let target = Target::read(name, None, parts, session).await?;
     let allow = args.allow.as_deref().map(|text| target.version_called(text)).transpose()?;
     let args = &ResumeArgs { allow, ..args.clone() };
     let status = target.snapshot.status();
@@ -57,7 +73,12 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
     };
     let is_held = target.annotation(AnnotationKey::Hold).is_some();
     if !is_held && args.allow.is_none() && taken.is_none() {
-        session.out.note(format!("unchanged: {} is not held", args.name))?;
+        if target.snapshot.is_frozen {
+            let message =
+                format!("resume {name}: it has no hold of its own, but its namespace is frozen");
+            return Err(Error::other(message).hint(thaw(&target)));
+        }
+        session.out.note(format!("unchanged: {name} is not held"))?;
         if let Some(cause) = &summary.stalled {
             session.out.note(format!("note: it is Stalled ({}): {}", cause.word, cause.message))?;
             session
@@ -104,14 +125,25 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
     }
     let object = target.annotate(&changes, args.change.dry_run).await?;
     let exit = print_result(&object, "resumed", &args.change, session)?;
+    let watch = format!("kubectl release status {} -w", target.subject().command_args());
     session
         .out
-        .note(format!("hint: kubectl release status {} -w", target.subject().command_args()))?;
+        .note(format!("hint: {}", if target.snapshot.is_frozen { thaw(&target) } else { watch }))?;
     Ok(exit)
+}
+
+fn thaw(target: &Target) -> String {
+    format!(
+        "to end the freeze for all its targets: kubectl release resume --all -n {}",
+        target.snapshot.namespace
+    )
 }
 
 /// Describes the update that follows the resume.
 fn next(target: &Target, allow: Option<&str>) -> String {
+    if target.snapshot.is_frozen {
+        return format!("nothing, while the namespace {} is frozen", target.snapshot.namespace);
+    }
     let status = target.snapshot.status();
     let candidates = status.map(|status| status.candidates.as_slice()).unwrap_or_default();
     let runs = status.and_then(|status| status.current.as_ref()?.tag.clone());

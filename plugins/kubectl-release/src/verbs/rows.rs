@@ -1,6 +1,11 @@
 //! Prints the rows about analysis, policies and the targets of pipelines, for `status` and `why`.
 
-use crate::{Error, Session, facts::automation::Row, print::Line, read::Snapshot};
+use crate::{
+    Error, Session,
+    facts::{automation::Row, explanation::Names},
+    print::Line,
+    read::Snapshot,
+};
 
 /// Returns the rows' suggested commands, except `status` and `why`, which would only repeat them.
 pub(super) fn next(rows: &[Row], snapshot: &Snapshot, session: &Session<'_>) -> Vec<String> {
@@ -10,10 +15,10 @@ pub(super) fn next(rows: &[Row], snapshot: &Snapshot, session: &Session<'_>) -> 
             .iter()
             .any(|verb| command.starts_with(&format!("kubectl release {verb} ")))
     };
-    let commands = rows
-        .iter()
-        .filter_map(|row| row.explanation)
-        .flat_map(|one| one.commands(&snapshot.name, namespace));
+    let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
+    let names = || Names::of(snapshot, &prefix, namespace, session.out.now());
+    let commands =
+        rows.iter().filter_map(|row| row.explanation).flat_map(|one| one.commands_for(&names()));
     commands.filter(|command| !shows(command)).collect()
 }
 
@@ -26,7 +31,7 @@ pub(super) fn print(
     snapshot: &Snapshot,
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
-    let label = |label: &str| Line::from(format!("{:<13}", format!("{label}:")));
+    let label = |label: &str| Line::from(format!("{:<13}", format!("{label}:"))).hanging(13);
     for row in rows {
         session.out.line(label(row.label).icon(row.icon, "").plain(format!(" {}", row.text)))?;
     }

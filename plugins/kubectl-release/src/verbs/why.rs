@@ -1,6 +1,7 @@
 //! `why`: shows each step of a target's update, and the first one at which it stops.
 
 use belay_api::{
+    Release,
     annotations::AnnotationKey,
     target::{Note, TargetStatus, UpdateStep},
 };
@@ -18,12 +19,14 @@ use crate::{
     facts::{
         automation::{self, Row},
         chain::{Chain, ChainInputs, chain},
+        explanation::Names,
         helm::{SkippedHook, Source},
         history,
         live::Live,
         obstacle::{TroubledPod, selection_note},
         pipeline,
         plan::followed,
+        setup,
     },
     print::{Icon, Line, Paint, object},
     read::{Parts, Snapshot},
@@ -47,6 +50,7 @@ pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Erro
         helm: true,
         surroundings: true,
         lease: true,
+        operator: true,
         ..Parts::default()
     };
     let snapshot = cluster.snapshot(&cluster.namespace, &args.name, parts).await;
@@ -68,6 +72,12 @@ pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Erro
     if let Some(hook) = skipped_hook(&snapshot, session) {
         rows.push(warning("Hook", hook.message));
         chain.next.push(hook.fix);
+    }
+    let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
+    let problems = setup::problems(&snapshot, snapshot.operator.items(), &prefix);
+    for problem in problems.into_iter().filter(|problem| !problem.is_guess) {
+        rows.push(warning("Setup", problem.message));
+        chain.next.splice(..0, problem.fixes);
     }
     let schema = snapshot.status().and_then(history::newer_schema);
     rows.extend(schema.map(|text| warning("Schema", text.to_owned())));
@@ -123,6 +133,9 @@ fn of(snapshot: &Snapshot, session: &Session<'_>) -> Chain {
         let kind = workload.kind.to_lowercase();
         format!("kubectl annotate -n {} {kind}/{} {key}-", snapshot.namespace, workload.name)
     });
+    let created = |one: &Release| Some(one.metadata.creation_timestamp.as_ref()?.0);
+    let stored: Vec<_> = all.iter().filter_map(|one| Some((tag(one), created(one)?))).collect();
+    let namespace = session.global.cluster.namespace.as_deref().filter(|name| !name.is_empty());
     let inputs = ChainInputs {
         namespace: &snapshot.namespace,
         name: &snapshot.name,
@@ -132,14 +145,14 @@ fn of(snapshot: &Snapshot, session: &Session<'_>) -> Chain {
         active: active.map(|one| &one.value),
         source: &source,
         trouble: troubled.first(),
-        job: snapshot.job.as_ref(),
+        names: Names::of(snapshot, &prefix, namespace, session.out.now()),
+        stored: &stored,
         previous_failure: previous_failure.as_deref(),
         tried: &tried,
         end_observing: end_observing.as_deref(),
         now: session.out.now(),
     };
-    let namespace = session.global.cluster.namespace.as_deref().filter(|name| !name.is_empty());
-    let mut chain = chain(&inputs, namespace);
+    let mut chain = chain(&inputs);
     // Do not suggest the command that the user has just run.
     chain.next.retain(|command| !command.starts_with("kubectl release why "));
     chain
@@ -183,7 +196,7 @@ fn print(
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
     let out = &mut *session.out;
-    out.line(Line::from((Paint::Bold, chain.title.as_str())).plain(" Chain:"))?;
+    out.line(Line::from((Paint::Bold, chain.title.as_str())).plain(" Chain:").hanging(0))?;
     for (name, icon, fact) in links {
         let sign = Line::new().plain(" ").icon(*icon, "");
         let text = Line::new().plain(format!(" {name:<8} "));
@@ -191,14 +204,14 @@ fn print(
             Icon::None => Paint::Dim,
             _ => Paint::Plain,
         };
-        out.line(sign.and(text).with(paint, *fact))?;
+        out.line(sign.and(text).with(paint, *fact).hanging(12))?;
     }
     if let Some(cause) = &chain.cause {
-        out.line(format!("Cause:  {cause}"))?;
+        out.line(Line::from(format!("Cause:  {cause}")).hanging(8))?;
     }
     let mut label = "Next:   ";
     for next in &chain.next {
-        out.line(format!("{label}{next}"))?;
+        out.line(Line::from(format!("{label}{next}")).hanging(8))?;
         label = "        ";
     }
     for (what, why) in [

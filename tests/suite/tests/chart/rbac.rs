@@ -92,7 +92,7 @@ async fn the_rights_are_as_the_table_says(
 
 #[tokio::test]
 async fn the_rights_of_people_are_as_the_table_says() -> Result<()> {
-    let values = json!({ "scope": "namespace", "rbac": { "editCanRollback": true } });
+    let values = json!({ "scope": "namespace", "rbac": { "editCanRollback": true, "editCanFreeze": true }, "admissionPolicy": { "install": true } });
     let own = include_str!("rbac/namespace.txt");
     let (first, rest) = own.split_once("\n\n").context("one role")?;
     let people = include_str!("rbac/people.txt");

@@ -252,6 +252,8 @@ fn compare(defaults: &Value, schema: &Value, path: &str, problems: &mut Vec<Stri
             "/env",
             "/podLabels",
             "/helmGuard",
+            "/rbac/editCanFreeze",
+            "/rbac/leaseReaders",
             "/admissionPolicy/allowMutations",
         ]
         .iter()

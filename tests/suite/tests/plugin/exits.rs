@@ -99,7 +99,7 @@ async fn a_target_that_is_not_followed_yet_says_what_to_do() -> Result<()> {
     let ran = scene.shell()?.run("status web").await?;
     assert_eq!(ran.exit, Exit::Error);
     assert!(ran.stderr.starts_with("Error from server (NotFound): "), "{ran:?}");
-    assert!(ran.stderr.contains("\nhint: kubectl annotate deployment web"), "{ran:?}");
+    assert!(ran.stderr.contains("\nhint: give it the annotation belay.dev/repo"), "{ran:?}");
     Ok(())
 }
 

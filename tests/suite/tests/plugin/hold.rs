@@ -38,15 +38,29 @@ async fn a_hold_keeps_the_next_release_until_resume() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hold_at_another_tag_says_how_to_get_there() -> Result<()> {
+async fn a_hold_at_another_tag_advises_a_rollback_only_if_one_can_go_there() -> Result<()> {
     let bed = Bed::new("hold-tag").await?;
     let operator = bed.following(Wiring::default()).await?;
     let held = cli(&bed, &["hold", "web", "0.9.0"]).run().await;
     ensure!(held.exit == Exit::Done, "{held:?}");
-    has(&held.stderr, &["web runs 1.0.0", "kubectl release rollback web -n ", " --to 0.9.0"])?;
+    has(&held.stderr, &["web runs 1.0.0", "no rollback can go to 0.9.0"])?;
     bed.wait_for_condition("web", "Held", "Mismatch").await?;
-    let held = cli(&bed, &["hold", "web", "0.9.0+$(id)"]).run().await;
-    has(&held.stderr, &[" --to '0.9.0+$(id)'"])?;
+    for verb in ["status", "why"] {
+        let said = cli(&bed, &[verb, "web"]).run().await.ok()?;
+        ensure!(!said.contains("  kubectl release rollback"), "{said}");
+    }
+    cli(&bed, &["resume", "web"]).run().await.ok()?;
+    bed.release("v1.1.0").await?;
+    bed.wait_for_healthy("web", "v1.1.0").await?;
+    let held = cli(&bed, &["hold", "web", "1.0.0"]).run().await;
+    let (_, command) = held.stderr.trim_end().split_once("hint: kubectl release ").unwrap();
+    bed.wait_for_condition("web", "Held", "Mismatch").await?;
+    has(&cli(&bed, &["why", "web"]).run().await.ok()?, &[command])?;
+    let words: Vec<_> =
+        command.split(' ').take_while(|word| *word != "-n").chain(["--to", "1.0.0"]).collect();
+    ensure!(command.ends_with("--to 1.0.0"), "{command}");
+    cli(&bed, &words).typing("y\n").run().await.ok()?;
+    bed.wait_for_condition("web", "Held", "OnHold").await?;
     operator.stop().await
 }
 
@@ -62,13 +76,7 @@ async fn after_a_person_changed_the_image_resume_takes_it_over() -> Result<()> {
     let why = cli(&bed, &["why", "web"]).run().await.ok()?;
     has(
         &why,
-        &[
-            "apply",
-            "ChangedByPerson",
-            "kubectl-edit",
-            "kubectl release resume web -n ",
-            " --dry-run",
-        ],
+        &["apply", "ChangedByPerson", "kubectl-edit", "Next:   kubectl release resume web -n "],
     )?;
     let refused = cli(&bed, &["resume", "web"]).run().await;
     ensure!(refused.exit == Exit::Usage, "{refused:?}");

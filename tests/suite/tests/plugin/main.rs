@@ -2,6 +2,7 @@
 //! its behaviour without permissions or a reachable server.
 
 mod access;
+mod advice;
 mod applications;
 mod approve;
 mod completion;
@@ -10,6 +11,7 @@ mod exits;
 mod flags;
 mod forecast;
 mod formats;
+mod habits;
 mod helms;
 mod history;
 mod hold;

@@ -21,7 +21,7 @@ use super::{
     obstacle::{Stuck, TroubledPod, selection_note, trouble},
     summary::Summary,
 };
-use crate::{print::Icon, read::MigrationJob};
+use crate::print::Icon;
 
 /// The state of one step.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,8 +59,10 @@ pub struct ChainInputs<'a> {
     pub source: &'a str,
     /// The first pod that has a problem.
     pub trouble: Option<&'a TroubledPod>,
-    /// The migration's Job that the status names, if it exists.
-    pub job: Option<&'a MigrationJob>,
+    /// What the suggested commands name.
+    pub names: Names<'a>,
+    /// When Belay stored the Release of each version.
+    pub stored: &'a [(&'a str, Timestamp)],
     /// The failure that led back to the active Release.
     pub previous_failure: Option<&'a str>,
     /// The tags of the Releases that have been active.
@@ -87,8 +89,7 @@ pub fn selected(status: &TargetStatus) -> Option<&CandidateStatus> {
     })
 }
 
-/// Builds the chain. `namespace` is set if suggested commands need `-n`.
-pub fn chain(inputs: &ChainInputs<'_>, namespace: Option<&str>) -> Chain {
+pub fn chain(inputs: &ChainInputs<'_>) -> Chain {
     let (status, now) = (inputs.status, inputs.now);
     let summary = Summary::of(Some(status));
     let selected = selected(status).map(|one| one.tag.as_str());
@@ -133,7 +134,7 @@ pub fn chain(inputs: &ChainInputs<'_>, namespace: Option<&str>) -> Chain {
             _ => Link { step, icon: Icon::Good, text: good(step, inputs, selected) },
         })
         .collect();
-    let names = Names { pod, job: inputs.job, ..Names::of(inputs.name, namespace, status) };
+    let names = Names { pod, ..inputs.names };
     let explanation = broken.as_ref().and_then(|broken| broken.explanation);
     let mut chain = Chain {
         title: title(inputs, &summary, wanted, broken.as_ref()),
@@ -141,7 +142,7 @@ pub fn chain(inputs: &ChainInputs<'_>, namespace: Option<&str>) -> Chain {
         cause: broken.as_ref().map(|broken| cause(broken, status, now)),
         next: explanation.map(|one| one.commands_for(&names)).unwrap_or_default(),
     };
-    let unstick = Stuck::of(status).and_then(|stuck| stuck.command(inputs.name, namespace));
+    let unstick = Stuck::of(status).and_then(|stuck| stuck.command(inputs.name, names.namespace));
     chain.next.extend(unstick.filter(|command| !chain.next.contains(command)));
     if let Some(command) = end_observing {
         let update = selected.map_or("no update".to_owned(), |tag| format!("an update to {tag}"));
@@ -283,7 +284,12 @@ fn first_break(inputs: &ChainInputs<'_>, summary: &Summary) -> Option<Break> {
         },
         word: gate.as_str().to_owned(),
         message: candidate.message.clone().unwrap_or_default(),
-        explanation: gate.known().map(Explanation::of),
+        explanation: match gate.known() {
+            Some(Gate::InFlight) if inputs.live.is_some_and(|live| live.is_paused) => {
+                Some(Explanation::of(ProgressingReason::TargetPaused))
+            }
+            gate => gate.map(Explanation::of),
+        },
     })
 }
 
@@ -297,7 +303,12 @@ fn describe_reason(word: &str, message: &str, explanation: Option<Explanation>) 
 }
 
 fn cause(broken: &Break, status: &TargetStatus, now: Timestamp) -> String {
-    let why = broken.explanation.map_or_else(|| broken.word.clone(), Explanation::why);
+    // This gate has several causes, and only its message tells them apart.
+    let why = if broken.word == Gate::InFlight.as_str() && !broken.message.is_empty() {
+        broken.message.clone()
+    } else {
+        broken.explanation.map_or_else(|| broken.word.clone(), Explanation::why)
+    };
     let Some(waiting) = &status.waiting else { return format!("{why}.") };
     let waits = explain::<WaitReason>(waiting.reason.as_str());
     let waits = waits.map_or_else(|| waiting.reason.to_string(), Explanation::why);
@@ -320,17 +331,34 @@ fn title(
     let status = inputs.status;
     let runs = status.current.as_ref().and_then(|one| one.tag.clone().or(one.image.clone()));
     let runs = runs.unwrap_or_else(|| "an unknown image".to_owned());
-    let since = summary.since.map(|since| super::age::between(since, inputs.now));
-    let since = since.map(|since| format!(" for {since}")).unwrap_or_default();
+    let lasting = |since: Option<Timestamp>| {
+        since
+            .map(|since| format!(" for {}", super::age::between(since, inputs.now)))
+            .unwrap_or_default()
+    };
     let busy = broken.is_some_and(|broken| broken.icon == Icon::Busy);
     match (broken, wanted) {
         (None, _) => format!("{place} runs {runs} and is up to date."),
         (Some(_), Some(wanted)) if busy => format!("{place} is moving to {wanted}."),
         (Some(_), Some(wanted)) if !is_same(wanted, &runs) => {
+            let since = lasting(appeared(inputs, wanted).or(summary.since));
             format!("{place} has not moved to {wanted}{since}; it runs {runs}.")
         }
-        (Some(_), _) => format!("{place} runs {runs} and is {}{since}.", summary.word),
+        (Some(_), _) => {
+            format!("{place} runs {runs} and is {}{}.", summary.word, lasting(summary.since))
+        }
     }
+}
+
+/// The earliest time at which Belay is known to have seen a version.
+fn appeared(inputs: &ChainInputs<'_>, tag: &str) -> Option<Timestamp> {
+    let status = inputs.status;
+    let candidates =
+        status.candidates.iter().filter_map(|one| Some((&*one.tag, one.since.as_ref()?.0)));
+    let wanted =
+        status.wanted.iter().filter_map(|one| Some((one.tag.as_deref()?, one.since.as_ref()?.0)));
+    let all = candidates.chain(wanted).chain(inputs.stored.iter().copied());
+    all.filter(|(own, _)| is_same(own, tag)).map(|(_, since)| since).min()
 }
 
 /// Whether two tags are equal, ignoring a leading `v`.

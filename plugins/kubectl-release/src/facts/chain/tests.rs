@@ -52,13 +52,18 @@ fn with_release(
         active,
         source: "GitHub acme/cart, range ^0.5",
         trouble,
-        job: None,
+        names: Names {
+            target: "cart",
+            candidate: selected(status).map(|one| &*one.tag),
+            ..Names::default()
+        },
+        stored: &[("v0.7.0", at(900))],
         previous_failure: None,
         tried: &["v0.4.0", "v0.5.0"],
         end_observing: None,
         now: at(1020),
     };
-    chain(&inputs, None)
+    chain(&inputs)
 }
 
 fn broken(chain: &Chain) -> Option<(Step, Icon)> {
@@ -101,6 +106,19 @@ fn a_gate_breaks_its_link(#[case] gate: Gate, #[case] step: Step) {
     if gate == Gate::Blocked {
         assert_eq!(chain.next[0], "kubectl release resume cart --allow v0.5.1");
     }
+}
+
+#[rstest]
+#[case::since_its_gate("v0.6.0", "60s")]
+#[case::since_its_release("v0.7.0", "2m")]
+fn a_wait_counts_from_the_version_and_has_its_own_cause(#[case] tag: &str, #[case] age: &str) {
+    let mut status =
+        status(vec![condition(TargetReadyReason::Ready, "")], &[(tag, Some(Gate::InFlight))]);
+    status.candidates[0].since = Some(Time(at(960)));
+    status.candidates[0].message = Some("a restore may go on".to_owned());
+    let chain = of(&status);
+    assert_eq!(chain.title, format!("shop/cart has not moved to {tag} for {age}; it runs 0.4.0."));
+    assert_eq!(chain.cause.as_deref(), Some("a restore may go on."));
 }
 
 #[rstest]

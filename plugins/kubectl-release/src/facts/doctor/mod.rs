@@ -11,7 +11,7 @@ pub use self::{
     target::{TargetInputs, check_target},
     upgrade::Upgrade,
 };
-use super::helm::Forecast;
+use super::{helm::Forecast, setup::Problem};
 use crate::print::Icon;
 
 /// The severity of a finding.
@@ -80,6 +80,8 @@ checks! {
     Skew = "RL004",
     /// You have the permissions for all of the plugin's commands.
     Permissions = "RL005",
+    /// The Secret of each webhook for notifications can be used.
+    Notifications = "RL006",
     /// The target is Ready.
     Summary = "RL101",
     /// The target's workload exists and can be read.
@@ -100,6 +102,8 @@ checks! {
     Pause = "RL112",
     /// No newer release is blocked, ambiguous, or stuck at the registry.
     Stuck = "RL113",
+    /// The operator has what the target needs, and the target's annotations are on the workload.
+    Setup = "RL114",
     /// Every annotated workload is followed.
     Unfollowed = "RL201",
     /// The next `helm upgrade` will not conflict on a field or reset one.
@@ -145,6 +149,12 @@ impl Finding {
         self
     }
 
+    pub fn of_setup(check: Check, object: String, problem: Problem) -> Self {
+        let level = if problem.is_guess { Level::Warning } else { Level::Error };
+        let fix = Some(problem.fixes.join(" && ")).filter(|fix| !fix.is_empty());
+        Self { fix, ..Self::new(check, level, object, problem.message) }
+    }
+
     /// The finding in JSON and YAML output.
     pub fn report(&self) -> Value {
         let mut value = json!({
@@ -188,9 +198,9 @@ mod tests {
         assert_eq!(
             ids,
             [
-                "RL001", "RL002", "RL003", "RL004", "RL005", "RL101", "RL102", "RL103", "RL104",
-                "RL105", "RL106", "RL110", "RL111", "RL112", "RL113", "RL201", "RL301", "RL302",
-                "RL303"
+                "RL001", "RL002", "RL003", "RL004", "RL005", "RL006", "RL101", "RL102", "RL103",
+                "RL104", "RL105", "RL106", "RL110", "RL111", "RL112", "RL113", "RL114", "RL201",
+                "RL301", "RL302", "RL303"
             ]
         );
         for check in Check::ALL {

@@ -12,7 +12,7 @@ pub struct DoctorArgs {
     /// Check all namespaces
     #[arg(short = 'A', long)]
     pub all_namespaces: bool,
-    /// Label selector for ReleaseTargets
+    /// Only the targets whose workloads have these labels
     #[arg(short = 'l', long, value_name = "LABELS")]
     pub selector: Option<String>,
     /// Only forecast the next upgrade of this Helm release; works without Belay in the cluster

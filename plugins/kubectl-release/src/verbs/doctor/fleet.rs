@@ -17,6 +17,7 @@ use crate::{
     error::Class,
     facts::{
         doctor::{Check, Finding, Guards, Level, TargetInputs, check_target},
+        setup,
         summary::Summary,
     },
     read::{
@@ -44,6 +45,7 @@ pub(super) async fn findings(
     args: &DoctorArgs,
     asked: Option<&AnnotationPrefix>,
     guards: &Guards,
+    operators: &[Deployment],
     now: Timestamp,
 ) -> Result<Fleet, Error> {
     let own = cluster.namespace.as_str();
@@ -53,7 +55,8 @@ pub(super) async fn findings(
     let targets = if let Some(name) = &args.name {
         let found = cluster.get(&kind, Some(own), name).await?;
         if found.is_none() {
-            let (found, _) = cluster.unsupported(Some(own), Some(name), &prefix).await;
+            let (mut found, _) = cluster.unsupported(Some(own), Some(name), &prefix).await;
+            found.extend(cluster.misplaced(Some(own), Some(name), &prefix).await);
             if !found.is_empty() {
                 let findings = found.into_iter().map(unsupported).collect();
                 return Ok(Fleet { findings, ..Fleet::default() });
@@ -66,8 +69,7 @@ pub(super) async fn findings(
         })?;
         vec![found]
     } else {
-        let params = ListParams { label_selector: args.selector.clone(), ..ListParams::default() };
-        cluster.list(&kind, namespace, &params).await?
+        cluster.targets(namespace, args.selector.as_deref()).await?
     };
     let parts = Parts { helm: true, ..Parts::default() };
     let names: Vec<(String, String)> = targets
@@ -83,9 +85,13 @@ pub(super) async fn findings(
         }
         let prefix = snapshot.prefix(asked);
         let said = Some(space.as_str()).filter(|space| cluster.has_namespace_flag || *space != own);
-        let findings = check_target(
+        let mut findings = check_target(
             &TargetInputs { snapshot: &snapshot, prefix: &prefix, namespace: said, guards },
             now,
+        );
+        let problems = setup::problems(&snapshot, operators, &prefix).into_iter();
+        findings.extend(
+            problems.map(|it| Finding::of_setup(Check::Setup, format!("{space}/{name}"), it)),
         );
         let record = snapshot.helm.value().and_then(|records| records.first());
         let release = record.and_then(|one| one.namespace().zip(one.labels().get("name").cloned()));
@@ -107,7 +113,8 @@ pub(super) async fn findings(
     }
     if args.name.is_none() && args.selector.is_none() {
         fleet.findings.extend(unfollowed(cluster, namespace, &names, &prefix).await);
-        let (found, errors) = cluster.unsupported(namespace, None, &prefix).await;
+        let (mut found, errors) = cluster.unsupported(namespace, None, &prefix).await;
+        found.extend(cluster.misplaced(namespace, None, &prefix).await);
         fleet.findings.extend(found.into_iter().map(unsupported));
         fleet.findings.extend(errors.first().map(|error| {
             let message = format!("annotated workloads of other kinds: unknown: {}", error.message);

@@ -69,6 +69,9 @@ pub(super) async fn findings(
     findings.extend(schema);
     findings.extend(operator(&operators));
     findings.push(permissions);
+    for operator in operators.items() {
+        findings.extend(super::notifications::findings(cluster, operator).await);
+    }
     Installation { findings, operators, server }
 }
 
@@ -124,7 +127,10 @@ async fn schema(cluster: &Cluster, prefix: &AnnotationPrefix) -> Option<Finding>
     match unread {
         _ if !older.is_empty() => {
             let message = format!("older than this version of Belay: {}", older.join(", "));
-            Some(warning(Check::Schema, message).fix("helm upgrade belay charts/belay"))
+            Some(
+                warning(Check::Schema, message)
+                    .fix("upgrade Belay's chart, with crds.install: true"),
+            )
         }
         // The check for served kinds has already reported these.
         Some(Why::Failed(_) | Why::NotServed(_)) => None,
@@ -235,7 +241,7 @@ async fn permissions(cluster: &Cluster, namespace: Option<&str>) -> Finding {
     if !denied.is_empty() {
         denied.extend(partly);
         let message = format!("you may not: {} ({place})", denied.join(", "));
-        return warning(Check::Permissions, message).fix("ask for a Role with these rights");
+        return warning(Check::Permissions, message).fix("ask for a RoleBinding to the role edit; to roll back, it also needs the chart's rbac.editCanRollback");
     }
     if !partly.is_empty() {
         let message = format!(

@@ -3,6 +3,7 @@
 pub mod args;
 mod fleet;
 mod install;
+mod notifications;
 mod releases;
 
 use std::collections::BTreeSet;
@@ -27,6 +28,8 @@ use crate::{
 
 /// A fix that would make its line wider than this goes on the next line.
 const MAX_LINE_WIDTH: usize = 160;
+/// Where a finding continues on the next line.
+const FIX_COLUMN: usize = 9;
 
 pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
@@ -50,10 +53,9 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
     }
     let now = session.out.now();
     let namespace = cluster.scope(args.all_namespaces);
-    let (installation, fleet) = futures::join!(
-        install::findings(&cluster, or_default.clone(), namespace),
-        fleet::findings(&cluster, args, prefix.as_ref(), &guards, now),
-    );
+    let installation = install::findings(&cluster, or_default.clone(), namespace).await;
+    let operators = installation.operators.items();
+    let fleet = fleet::findings(&cluster, args, prefix.as_ref(), &guards, operators, now).await;
     let mut findings = installation.findings;
     let is_served =
         !findings.iter().any(|one| one.check == Check::Served && one.level == Level::Error);
@@ -65,7 +67,7 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
         Err(_) if !is_served => {
             seen.releases.extend(args.name.clone().map(|name| (cluster.namespace.clone(), name)));
         }
-        Err(error) if args.name.is_some() => return Err(error),
+        Err(error) if args.name.is_some() || error.exit() == Exit::Usage => return Err(error),
         Err(error) => {
             let message = format!("targets: unknown: {}", error.message);
             findings.push(Finding::new(Check::Summary, Level::Error, "", message));
@@ -108,7 +110,7 @@ fn conclude(
             findings.iter().map(|one| format!("{} {}", one.check.id(), one.object)).collect();
         object::print(&value, &names, format, session.out)?;
     } else {
-        session.out.line(heading.to_owned())?;
+        session.out.line(Line::from(heading).hanging(0))?;
         print(findings, args.output.is_wide() || args.release.is_some(), session)?;
         let plural = |count: usize, word: &str| match count {
             1 => format!("1 {word}"),
@@ -127,9 +129,11 @@ fn print(findings: &[Finding], wide: bool, session: &mut Session<'_>) -> Result<
     };
     let objects = findings.iter().filter(is_shown).map(|one| width(&one.object)).max();
     let objects = objects.unwrap_or_default();
+    let terminal = session.out.terminal;
+    let limit = terminal.width.filter(|_| terminal.stdout).map_or(MAX_LINE_WIDTH, usize::from);
     let mut shown = findings.iter().filter(is_shown).peekable();
     while let Some(finding) = shown.next() {
-        let mut line = Line::new().plain(" ").icon(finding.level.icon(), "");
+        let mut line = Line::new().hanging(FIX_COLUMN).plain(" ").icon(finding.level.icon(), "");
         line = line.dim(format!(" {} ", finding.check.id()));
         if !finding.object.is_empty() {
             let pad = " ".repeat(objects.saturating_sub(width(&finding.object)));
@@ -144,12 +148,12 @@ fn print(findings: &[Finding], wide: bool, session: &mut Session<'_>) -> Result<
         };
         let fix = format!("fix: {fix}");
         if finding.field.is_none()
-            && width(&line.plain_text(session.out.style)) + width(&fix) + 4 <= MAX_LINE_WIDTH
+            && width(&line.plain_text(session.out.style)) + width(&fix) + 4 <= limit
         {
             session.out.line(line.plain("    ").plain(fix))?;
         } else {
             session.out.line(line)?;
-            session.out.line(format!("         {fix}"))?;
+            session.out.line(Line::from(" ".repeat(FIX_COLUMN) + &fix).hanging(FIX_COLUMN))?;
         }
     }
     Ok(())

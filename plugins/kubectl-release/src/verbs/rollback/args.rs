@@ -22,7 +22,7 @@ pub struct RollbackArgs {
     /// All targets in the namespace; needs --yes
     #[arg(long, requires = "yes")]
     pub all: bool,
-    /// All targets with these labels; needs --yes
+    /// All targets whose workloads have these labels; needs --yes
     #[arg(short = 'l', long, value_name = "LABELS", requires = "yes")]
     pub selector: Option<String>,
     /// Roll back to a Release, a tag, a digest or its label, or -N for N Releases back

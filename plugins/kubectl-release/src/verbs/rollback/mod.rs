@@ -4,10 +4,7 @@ pub mod args;
 mod create;
 mod follow;
 
-use belay_api::{
-    NamedValue as _, ReleaseTarget, annotations::AnnotationKey, rollback::Driver, shell::quote,
-};
-use kube::api::ListParams;
+use belay_api::{NamedValue as _, annotations::AnnotationKey, rollback::Driver, shell::quote};
 use serde_json::Value;
 
 use self::{args::RollbackArgs, create::Started};
@@ -26,7 +23,7 @@ use crate::{
         plan::{Destination, Plan, PlanError, RollbackRequest, plan},
     },
     print::{Line, Paint, object},
-    read::{Parts, api::kind_of},
+    read::Parts,
 };
 
 const REFUSAL: &str = "refusing to roll back without confirmation; pass --yes";
@@ -60,9 +57,7 @@ async fn names(args: &RollbackArgs, session: &mut Session<'_>) -> Result<Vec<Str
         return Ok(args.names.clone());
     }
     let cluster = session.cluster()?;
-    let params = ListParams { label_selector: args.selector.clone(), ..ListParams::default() };
-    let namespace = Some(cluster.namespace.as_str());
-    let all = cluster.list(&kind_of::<ReleaseTarget>(), namespace, &params).await?;
+    let all = cluster.targets(Some(&cluster.namespace), args.selector.as_deref()).await?;
     Ok(all.iter().map(kube::ResourceExt::name_any).collect())
 }
 

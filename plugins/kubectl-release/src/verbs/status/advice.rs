@@ -9,7 +9,8 @@ use super::view::{Options, TargetView, unknown};
 use crate::{
     facts::{
         explanation::{Explanation, Names},
-        obstacle::{Stuck, TroubledPod, is_listed, trouble, waiting},
+        obstacle::{Stuck, TroubledPod, is_listed, outside_range, trouble, waiting},
+        setup,
     },
     print::{Line, Paint},
 };
@@ -68,10 +69,14 @@ impl TargetView<'_> {
         let target = namespace.map_or_else(|| name.clone(), |ns| format!("{name} -n {ns}"));
         let names = Names {
             pod: pods.first(),
-            job: self.snapshot.job.as_ref(),
-            ..Names::of(name, namespace, &self.status)
+            ..Names::of(self.snapshot, &self.prefix, namespace, options.now)
         };
         let mut commands = explanation.map(|one| one.commands_for(&names)).unwrap_or_default();
+        let problems = setup::problems(self.snapshot, self.snapshot.operator.items(), &self.prefix);
+        for problem in problems.into_iter().filter(|problem| !problem.is_guess) {
+            say("Setup", &problem.message);
+            commands.splice(..0, problem.fixes);
+        }
         // Do not suggest the command that the user has just run.
         let own = format!("kubectl release status {target}");
         commands.retain(|command| *command != own);
@@ -96,10 +101,12 @@ impl TargetView<'_> {
             }
         }
         // A group's table shows this for every member.
-        if is_news && summary.migrating().is_none() && self.snapshot.group.is_none() {
-            for (.., line) in waiting(&self.status) {
-                say("Newer", &line);
-            }
+        let has_table =
+            self.snapshot.group.as_ref().is_some_and(|group| group.members.value().is_some());
+        let waits = waiting(&self.status).filter(|_| summary.migrating().is_none() && !has_table);
+        for (.., line) in waits.chain(outside_range(&self.status, self.live.as_ref(), &self.prefix))
+        {
+            say("Newer", &line);
         }
         for (gate, tag, _) in waiting(&self.status).filter(|(gate, ..)| *gate == Gate::Window) {
             let names = Names { candidate: Some(tag), ..names };

@@ -4,16 +4,16 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 
-use crate::cli::output::OutputArgs;
+use super::list::StatusSelector;
+use crate::{cli::output::OutputArgs, read::fleet::Depth};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
 Examples:
   kubectl release status                 all targets of the namespace
-  kubectl release status -A              all targets
+  kubectl release status -A --behind     what waits or needs a person, in all namespaces
   kubectl release status web             one target
   kubectl release status web -w          watch it until it settles
-  kubectl release status web --until rolled-out --timeout 10m
   kubectl release status web --until ready --for 1.9.2 --timeout 10m
   kubectl release status -o jsonpath='{range .items[*]}{.metadata.name}{\"\\n\"}{end}'
 
@@ -23,15 +23,21 @@ deployed. 124 if --timeout passed.")]
 pub struct StatusArgs {
     /// Name of the target; default: all in the namespace
     pub name: Option<String>,
+    /// More names, which give a list
+    #[arg(value_name = "NAME", hide = true, conflicts_with_all = ["watch", "until", "all_namespaces"])]
+    pub others: Vec<String>,
     /// List all namespaces
     #[arg(short = 'A', long)]
     pub all_namespaces: bool,
-    /// Label selector for ReleaseTargets
+    /// Only the targets whose workloads have these labels
     #[arg(short = 'l', long, value_name = "LABELS")]
     pub selector: Option<String>,
     /// Statuses to list: status=Stalled, status!=Ready, status=Stalled,Failed
     #[arg(long, value_name = "status=WORD[,WORD]", conflicts_with = "name")]
-    pub status_selector: Option<String>,
+    pub status_selector: Option<StatusSelector>,
+    /// Only the targets that are behind a newer version, or need a person
+    #[arg(long, conflicts_with = "name")]
+    pub behind: bool,
     /// Do not print headers
     #[arg(long)]
     pub no_headers: bool,
@@ -58,6 +64,29 @@ pub struct StatusArgs {
     pub exit_code: bool,
     #[command(flatten)]
     pub output: OutputArgs,
+}
+
+impl StatusArgs {
+    pub(super) fn names(&self) -> impl Iterator<Item = &String> {
+        self.name.iter().chain(&self.others)
+    }
+
+    /// Whether a list shows only some targets.
+    pub(super) fn is_narrowed(&self) -> bool {
+        self.name.is_some()
+            || self.selector.is_some()
+            || self.status_selector.is_some()
+            || self.behind
+    }
+
+    /// `--behind` needs the workloads' annotations, whatever the format.
+    pub(super) fn depth(&self) -> Depth {
+        if self.output.machine_format().is_none() || self.behind {
+            Depth::Workload
+        } else {
+            Depth::Target
+        }
+    }
 }
 
 /// The state that `--until` waits for.

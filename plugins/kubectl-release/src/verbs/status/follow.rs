@@ -8,8 +8,7 @@ use tokio::time::Instant;
 
 use super::{
     args::StatusArgs,
-    list::{self, StatusSelector},
-    notes, nothing, options,
+    list, notes, nothing, options,
     refresh::{Rate, Refresh, Tick, changes},
     screen::Screen,
 };
@@ -19,7 +18,7 @@ use crate::{
     print::object,
     read::{
         api::kind_of,
-        fleet::{Depth, Fleet, Member},
+        fleet::{Fleet, Member},
         snapshot::installed,
     },
 };
@@ -36,21 +35,18 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
         Some(Format::Json) => true,
         Some(_) => return Err(Error::usage("-w supports only -o json and -o wide")),
     };
-    let selector = args.status_selector.as_deref().map(StatusSelector::parse).transpose()?;
     let cluster = session.cluster()?;
     let scope = cluster.scope(args.all_namespaces);
-    let config = watcher::Config { label_selector: args.selector.clone(), ..Default::default() };
     let target = cluster.api(&kind_of::<belay_api::ReleaseTarget>(), scope);
-    let mut refresh = Refresh::new(changes(target, config), RATE, args.timeout);
+    let mut refresh = Refresh::new(changes(target, watcher::Config::default()), RATE, args.timeout);
     let refreshes = args.refresh && session.out.terminal.stdout && !is_json;
     let mut show = Rows { seen: BTreeMap::new(), widths: None, is_json, screen: Screen::default() };
-    let depth = if is_json { Depth::Target } else { Depth::Workload };
     let prefix = session.global.annotation_prefix.clone();
     let mut is_first = true;
     let mut all = Fleet::default();
     loop {
         let read = Instant::now();
-        match cluster.fleet(scope, args.selector.as_deref(), depth, prefix.as_ref()).await {
+        match cluster.fleet(scope, args.selector.as_deref(), args.depth(), prefix.as_ref()).await {
             Ok(fleet) => all = Fleet { operators: all.operators, ..fleet },
             // After the first read, keep the last output until a read succeeds again.
             Err(error) if is_first => return Err(installed(error)),
@@ -65,11 +61,11 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
             }
             if is_changed {
                 let mut fleet = all.clone();
-                list::select(&mut fleet, selector.as_ref());
+                list::select(&mut fleet, args, &options(args, session));
                 if std::mem::take(&mut is_first) {
                     notes(&fleet, session)?;
                     if fleet.members.is_empty() {
-                        session.out.note(nothing(scope))?;
+                        session.out.note(nothing(args, scope))?;
                     }
                 }
                 if refreshes {

@@ -63,7 +63,8 @@ fn text(view: &TargetView<'_>, summary: &Summary) -> String {
         text.clone_from(&summary.message);
     } else if let Some(reverted) = view.reverted() {
         text = reverted.line;
-    } else if let Some(running) = view.running() {
+    } else if let Some(running) = view.status.current.as_ref().and_then(|it| it.tag.as_ref()) {
+        // The live image may be a later one, of which the status says nothing yet.
         text = format!("{running} runs");
     }
     for pod in tree::trouble(view) {

@@ -1,18 +1,23 @@
 //! The table of targets, one row each.
 
-use belay_api::target::{Attention, TargetStatus};
+use std::str::FromStr;
+
+use belay_api::{
+    NamedValue as _,
+    reasons::TargetReadyReason,
+    target::{Attention, Gate, Note, UpdateStep},
+};
 use belay_ownership::Identity;
 use kube::ResourceExt as _;
 
-use super::view::Options;
+use super::{args::StatusArgs, view::Options};
 use crate::{
-    Error,
     facts::{
         live::{Live, LiveContainer, short_as},
-        obstacle::{Stuck, waiting},
+        obstacle::{Newer, Stuck, outside_range, selection_note, trouble, waiting},
         summary::Summary,
     },
-    print::{Line, Paint, Table},
+    print::{Icon, Line, Paint, Table, table::Shrink},
     read::{
         Fact,
         fleet::{Fleet, Member, prefix_of},
@@ -26,47 +31,77 @@ const WIDE_COLUMNS: &[&str] = &["TARGET", "CONTAINER", "DIGEST", "HELM-RELEASE",
 /// Marks a value that could not be read. The reason goes to standard error.
 const UNKNOWN: &str = "?";
 
+/// How the list gives way on a narrow terminal.
+const SHRINK: &[Shrink] = &[
+    ("OWNER", 0),
+    ("IMAGE", 20),
+    ("SINCE", 0),
+    ("READY", 0),
+    ("WANTED", 24),
+    ("NAMESPACE", 16),
+    ("NAME", 20),
+    ("IMAGE", 0),
+];
+
 /// The value of `--status-selector`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct StatusSelector {
-    words: Vec<String>,
+pub struct StatusSelector {
+    statuses: Vec<TargetReadyReason>,
     is_excluding: bool,
 }
 
-impl StatusSelector {
-    /// Parses `status=A,B` or `status!=A`.
-    pub(super) fn parse(text: &str) -> Result<Self, Error> {
-        let wrong = || {
-            Error::usage(format!(
-                "--status-selector {text:?}: expected status=WORD or status!=WORD"
-            ))
-        };
-        let (is_excluding, words) = match text.split_once("!=") {
-            Some(("status", words)) => (true, words),
-            Some(_) => return Err(wrong()),
-            None => match text.split_once('=') {
-                Some(("status", words)) => (false, words.trim_start_matches('=')),
-                _ => return Err(wrong()),
-            },
-        };
-        let words: Vec<String> =
-            words.split(',').map(|word| word.trim().to_ascii_lowercase()).collect();
-        if words.iter().any(String::is_empty) {
-            return Err(wrong());
-        }
-        Ok(Self { words, is_excluding })
-    }
+impl FromStr for StatusSelector {
+    type Err = String;
 
-    pub(super) fn shows(&self, word: &str) -> bool {
-        self.words.contains(&word.to_ascii_lowercase()) != self.is_excluding
+    /// Parses `status=A,B` or `status!=A`.
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (is_excluding, words) = match text.split_once('=') {
+            Some(("status!", words)) => (true, words),
+            Some(("status", words)) => (false, words.trim_start_matches('=')),
+            _ => return Err("expected status=WORD or status!=WORD".to_owned()),
+        };
+        let all = || TargetReadyReason::ALL.iter().copied();
+        let status = |word: &str| {
+            all().find(|one| one.as_str().eq_ignore_ascii_case(word.trim())).ok_or_else(|| {
+                let known = all().map(TargetReadyReason::as_str).collect::<Vec<_>>().join(", ");
+                format!("a status is one of {known}; --behind lists the targets that wait")
+            })
+        };
+        Ok(Self { statuses: words.split(',').map(status).collect::<Result<_, _>>()?, is_excluding })
     }
 }
 
-/// Keeps the members that the selector shows.
-pub(super) fn select(fleet: &mut Fleet, selector: Option<&StatusSelector>) {
+impl StatusSelector {
+    fn shows(&self, summary: &Summary) -> bool {
+        summary.reason.is_some_and(|reason| self.statuses.contains(&reason)) != self.is_excluding
+    }
+}
+
+/// Keeps the members that the arguments ask for.
+pub(super) fn select(fleet: &mut Fleet, args: &StatusArgs, options: &Options) {
     let mut members = std::mem::take(&mut fleet.members);
-    members.retain(|member| selector.is_none_or(|it| it.shows(&fleet.summary(member).word)));
+    members.retain(|member| {
+        let (summary, name) = (fleet.summary(member), member.target.value.name_any());
+        args.status_selector.as_ref().is_none_or(|selector| selector.shows(&summary))
+            && (args.name.is_none() || args.names().any(|given| *given == name))
+            && (!args.behind || is_behind(member, &summary, options))
+    });
     fleet.members = members;
+}
+
+/// Whether a newer version does not run, or a person must act. A rollout that goes well is neither.
+fn is_behind(member: &Member, summary: &Summary, options: &Options) -> bool {
+    let Some(status) = member.status() else { return true };
+    let [current, wanted] = [
+        status.current.as_ref().and_then(|it| it.tag.as_ref()),
+        status.wanted.as_ref().and_then(|it| it.tag.as_ref()),
+    ];
+    let is_urgent = |note: &Note| selection_note(status, *note).is_some();
+    matches!(summary.icon(), Icon::Bad | Icon::Warn)
+        || trouble(summary, None).is_some()
+        || (summary.progressing.is_none() && wanted.is_some() && wanted != current)
+        || [Note::NextReleaseUnclear, Note::Withdrawn, Note::PauseOverdue].iter().any(is_urgent)
+        || !newer(member, options).is_empty()
 }
 
 /// Builds the table. `with_namespace` adds the column for `-A`.
@@ -74,29 +109,75 @@ pub(super) fn table(fleet: &Fleet, with_namespace: bool, options: &Options) -> T
     let skip = usize::from(!with_namespace);
     let wide = if options.wide { WIDE_COLUMNS } else { &[] };
     let mut table = Table::of(&[&COLUMNS[skip..], wide].concat());
+    if let Some(columns) = options.columns.filter(|_| !options.wide) {
+        table.fit(columns, SHRINK);
+    }
     for member in &fleet.members {
         table.row(row(fleet, member, options).into_iter().skip(skip));
     }
     table
 }
 
-/// The versions that wait for a person, each with its line.
-fn requests(status: &TargetStatus) -> impl Iterator<Item = (&str, String)> {
-    let requests = waiting(status).filter(|(gate, ..)| gate.attention() == Attention::Requested);
-    requests.map(|(_, tag, line)| (tag, line))
+/// The newer versions that do not run, each with its gate and its line. Those that wait for a person come
+/// first.
+fn newer(member: &Member, options: &Options) -> Vec<(Gate, String, String)> {
+    let Some(status) = member.status() else { return Vec::new() };
+    let prefix = prefix_of(&member.target.value, options.prefix.as_ref());
+    let own = |(gate, tag, line): Newer<'_>| (gate, tag.to_owned(), line);
+    let mut all: Vec<_> = waiting(status).map(own).collect();
+    all.sort_by_key(|(gate, ..)| gate.attention() != Attention::Requested);
+    all.extend(Stuck::of(status).and_then(|it| it.gated.map(|(gate, tag)| (gate, tag, it.line))));
+    all.extend(outside_range(status, member.live(), &prefix).map(own));
+    all
 }
 
-/// Returns a note for each newer release that is stuck or waits for a person.
-pub(super) fn stuck(fleet: &Fleet) -> impl Iterator<Item = String> {
-    let targets = fleet.members.iter().map(|member| &member.target.value);
-    targets.filter_map(|target| Some((target, target.status.as_ref()?))).flat_map(
-        |(target, status)| {
-            let lines =
-                requests(status).map(|(_, line)| line).chain(Stuck::of(status).map(|it| it.line));
-            let (namespace, name) = (target.namespace().unwrap_or_default(), target.name_any());
-            lines.map(move |line| format!("note: {namespace}/{name}: {line}"))
-        },
-    )
+/// The version that the column WANTED shows in place of the one that runs, and why it waits.
+fn awaited(
+    member: &Member,
+    summary: &Summary,
+    options: &Options,
+) -> Option<(Gate, String, String)> {
+    let first = newer(member, options).into_iter().next();
+    let shows = |gate| summary.stalled.is_none() || gate == Gate::Approval;
+    first.filter(|(gate, ..)| summary.progressing.is_none() && shows(*gate))
+}
+
+/// What a version waits for, in one word.
+fn word(gate: Gate) -> &'static str {
+    match gate {
+        Gate::Approval => "approve",
+        Gate::Hold => "hold",
+        Gate::Age => "age",
+        Gate::Window => "window",
+        Gate::Range => "range",
+        Gate::WaitingForGroup => "group",
+        Gate::WaitingForMigration => "migration",
+        Gate::Blocked | Gate::FailedElsewhere => "blocked",
+        _ if gate.step() == Some(UpdateStep::Image) => "image",
+        _ => "queued",
+    }
+}
+
+/// Returns a note for each newer release that needs a person, or that the table has no room for.
+pub(super) fn notes(fleet: &Fleet, options: &Options) -> Vec<String> {
+    let mut notes = Vec::new();
+    for member in &fleet.members {
+        let shown = awaited(member, &fleet.summary(member), options);
+        let is_due = |one: &(Gate, String, String)| {
+            matches!(one.0.attention(), Attention::Requested | Attention::Needed)
+                || shown.as_ref() != Some(one)
+        };
+        let unclear = member.status().and_then(Stuck::of).filter(|it| it.gated.is_none());
+        let lines = newer(member, options).into_iter().filter(is_due).map(|(.., line)| line);
+        let target = &member.target.value;
+        let (namespace, name) = (target.namespace().unwrap_or_default(), target.name_any());
+        notes.extend(
+            lines
+                .chain(unclear.map(|it| it.line))
+                .map(|line| format!("note: {namespace}/{name}: {line}")),
+        );
+    }
+    notes
 }
 
 /// Returns all cells of a target's row, including the wide ones.
@@ -105,7 +186,7 @@ pub(super) fn row(fleet: &Fleet, member: &Member, options: &Options) -> Vec<Line
     let status = target.status.clone().unwrap_or_default();
     let summary = fleet.summary(member);
     let prefix = prefix_of(target, options.prefix.as_ref());
-    let live = member.live.value().and_then(Option::as_ref);
+    let (live, awaited) = (member.live(), awaited(member, &summary, options));
     let container =
         live.and_then(|live| live.followed(&status.containers, &prefix).into_iter().next());
     let running = container.map(|container| container.image.clone());
@@ -124,11 +205,9 @@ pub(super) fn row(fleet: &Fleet, member: &Member, options: &Options) -> Vec<Line
         target.name_any().into(),
         Line::new().with(summary.icon().paint(), summary.word.clone()),
         short_as(&running, &version.unwrap_or_default()).into(),
-        match requests(&status).next() {
-            Some((tag, _)) if summary.progressing.is_none() => {
-                Line::new().with(Paint::Warn, format!("approve:{tag}"))
-            }
-            _ => wanted.tag.unwrap_or_default().into(),
+        match &awaited {
+            Some((gate, tag, _)) => Line::new().with(Paint::Warn, format!("{}:{tag}", word(*gate))),
+            None => wanted.tag.unwrap_or_default().into(),
         },
         or_unknown(live.map(ready)),
         or_unknown(live.zip(container).map(|(live, container)| owner(live, container))),
@@ -150,7 +229,10 @@ pub(super) fn row(fleet: &Fleet, member: &Member, options: &Options) -> Vec<Line
             let release = live.annotations.get(crate::facts::helm::RELEASE_NAME);
             release.cloned().unwrap_or_default().into()
         })),
-        message(&summary).into(),
+        awaited
+            .filter(|_| !summary.is_bad())
+            .map_or_else(|| message(&summary), |(.., line)| line)
+            .into(),
     ]
 }
 
@@ -199,11 +281,12 @@ mod tests {
     #[case("status!=Ready", "Ready", false)]
     #[case("status!=Ready", "Stalled", true)]
     fn statuses_are_selected(#[case] selector: &str, #[case] word: &str, #[case] shown: bool) {
-        assert_eq!(StatusSelector::parse(selector).unwrap().shows(word), shown);
+        let summary = Summary { reason: word.parse().ok(), ..Summary::unknown("") };
+        assert_eq!(selector.parse::<StatusSelector>().unwrap().shows(&summary), shown);
     }
 
     #[rstest]
     fn others_are_refused(#[values("Stalled", "phase=x", "status=", "status=a,,b")] text: &str) {
-        StatusSelector::parse(text).unwrap_err();
+        text.parse::<StatusSelector>().unwrap_err();
     }
 }

@@ -20,7 +20,7 @@ pub use self::view::{Options, TargetView, seconds};
 
 use std::collections::BTreeSet;
 
-use self::{args::StatusArgs, list::StatusSelector};
+use self::args::StatusArgs;
 use super::rows;
 use crate::{
     Error, Exit, Session,
@@ -28,7 +28,7 @@ use crate::{
     print::object,
     read::{
         Parts, Snapshot, Why,
-        fleet::{Depth, Fleet},
+        fleet::Fleet,
         lease::{Operators, Outage},
         snapshot::installed,
     },
@@ -55,9 +55,9 @@ pub async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, E
     }
     match &args.name {
         Some(name) if follows => Box::pin(watch::run(args, name, session)).await,
-        Some(name) => Box::pin(one(args, name, session)).await,
+        Some(name) if args.others.is_empty() => Box::pin(one(args, name, session)).await,
         None if follows => Box::pin(follow::run(args, session)).await,
-        None => Box::pin(all(args, session)).await,
+        _ => Box::pin(all(args, session)).await,
     }
 }
 
@@ -71,6 +71,12 @@ pub fn options(args: &StatusArgs, session: &Session<'_>) -> Options {
         namespace: session.global.cluster.namespace.clone().filter(|name| !name.is_empty()),
         prefix: session.global.annotation_prefix.clone(),
         style: session.out.style,
+        columns: session
+            .out
+            .terminal
+            .width
+            .filter(|_| session.out.terminal.stdout)
+            .map(usize::from),
     }
 }
 
@@ -108,30 +114,33 @@ async fn one(args: &StatusArgs, name: &str, session: &mut Session<'_>) -> Result
 }
 
 async fn all(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let selector = args.status_selector.as_deref().map(StatusSelector::parse).transpose()?;
     let cluster = session.cluster()?;
     let scope = cluster.scope(args.all_namespaces);
-    let depth =
-        if args.output.machine_format().is_some() { Depth::Target } else { Depth::Workload };
+    let options = options(args, session);
     let prefix = session.global.annotation_prefix.clone();
     let labels = args.selector.as_deref();
     let mut fleet =
-        cluster.fleet(scope, labels, depth, prefix.as_ref()).await.map_err(installed)?;
+        cluster.fleet(scope, labels, args.depth(), prefix.as_ref()).await.map_err(installed)?;
     let outages = cluster.check_operators(&mut fleet).await;
     outages.into_iter().try_for_each(|line| session.out.note(line))?;
     // A selector must not turn an outage into success.
     let is_down = fleet.operators.outages().next().is_some();
-    list::select(&mut fleet, selector.as_ref());
+    list::select(&mut fleet, args, &options);
+    let is_listed = |name: &&String| {
+        fleet.members.iter().any(|one| one.target.value.metadata.name.as_ref() == Some(name))
+    };
+    if let Some(name) = args.names().find(|name| !is_listed(name)) {
+        cluster.snapshot(&cluster.namespace, name, Parts::default()).await.required_target()?;
+    }
     let pipelines = pipelines::table(args, &cluster, session).await?;
     if let Some(format) = args.output.machine_format() {
         let items: Vec<_> = fleet.members.iter().map(|member| &member.target.raw).collect();
         object::print_list(&items, format, session.out)?;
     } else if fleet.members.is_empty() && pipelines.is_empty() {
-        session.out.note(nothing(scope))?;
+        session.out.note(nothing(args, scope))?;
     } else if !fleet.members.is_empty() {
-        let options = options(args, session);
         list::table(&fleet, args.all_namespaces, &options).print(session.out, !args.no_headers)?;
-        list::stuck(&fleet).try_for_each(|line| session.out.note(line))?;
+        list::notes(&fleet, &options).into_iter().try_for_each(|line| session.out.note(line))?;
     }
     if !pipelines.is_empty() {
         if !fleet.members.is_empty() {
@@ -140,7 +149,7 @@ async fn all(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error
         pipelines.print(session.out, true)?;
     }
     notes(&fleet, session)?;
-    if depth == Depth::Workload && labels.is_none() && selector.is_none() {
+    if args.output.machine_format().is_none() && !args.is_narrowed() {
         // `doctor` reports the kinds that cannot be listed.
         let prefix = prefix.unwrap_or_default();
         let (found, _) = cluster.unsupported(scope, None, &prefix).await;
@@ -169,8 +178,9 @@ fn warn_unchecked(
 }
 
 /// Returns the message for an empty list.
-fn nothing(namespace: Option<&str>) -> String {
+fn nothing(args: &StatusArgs, namespace: Option<&str>) -> String {
     match namespace {
+        _ if args.behind => "No target is behind or needs a person.".to_owned(),
         Some(namespace) => format!("No releases found in {namespace} namespace."),
         None => "No releases found.".to_owned(),
     }

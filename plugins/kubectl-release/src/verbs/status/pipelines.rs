@@ -42,11 +42,7 @@ pub(super) async fn table(
 ) -> Result<Table, Error> {
     let first = usize::from(!args.all_namespaces);
     let mut table = Table::of(&["NAMESPACE", "PIPELINE", "STATUS", "REVISION", "RELEASE"][first..]);
-    if args.no_headers
-        || args.output.machine_format().is_some()
-        || args.selector.is_some()
-        || args.status_selector.is_some()
-    {
+    if args.no_headers || args.output.machine_format().is_some() || args.is_narrowed() {
         return Ok(table);
     }
     let label = pipeline_label(&session.global.annotation_prefix.clone().unwrap_or_default());

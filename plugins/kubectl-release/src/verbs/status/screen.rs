@@ -14,7 +14,7 @@ pub(super) struct Screen {
 }
 
 impl Screen {
-    /// Draws a frame over the previous one. Lines are clipped to the terminal's width, so that each
+    /// Draws a frame over the previous one. Lines are wrapped or clipped to the terminal's width, so that each
     /// takes one row. Excess lines are dropped from the bottom.
     pub(super) fn draw(&mut self, lines: &[Line], out: &mut Out) -> io::Result<()> {
         let (width, height) = out.size();
@@ -42,6 +42,9 @@ fn frame(
     width: usize,
     height: Option<usize>,
 ) -> (String, usize) {
+    let lines: Vec<_> = lines.iter().flat_map(|line| line.wrapped(style, width)).collect();
+    // Nothing is drawn over the final frame, so a long command may take two rows there.
+    let width = height.map_or(usize::MAX, |_| width);
     let mut text = String::new();
     if drawn > 0 {
         let _ = write!(text, "\r\u{1b}[{drawn}A");

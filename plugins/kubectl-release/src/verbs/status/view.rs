@@ -42,6 +42,8 @@ pub struct Options {
     /// The value of `--annotation-prefix`.
     pub prefix: Option<AnnotationPrefix>,
     pub style: Style,
+    /// The terminal's width, if the output goes to one.
+    pub columns: Option<usize>,
 }
 
 impl Options {
@@ -64,7 +66,7 @@ impl Options {
             let at = width(&line.plain_text(self.style));
             line = line.plain(" ".repeat(SECOND_COLUMN.saturating_sub(at).max(3))).and(second);
         }
-        line
+        line.hanging(VALUE_COLUMN)
     }
 
     /// The lines about operators that do not run.
@@ -302,19 +304,15 @@ impl<'s> TargetView<'s> {
     fn image(&self, container: &LiveContainer, options: &Options) -> Line {
         let name = format!("{}  ", container.name);
         let running = container.tag();
-        let wanted = self.status.wanted.as_ref().and_then(|wanted| wanted.tag.clone());
-        let is_moving = self.summary.progressing.is_some();
-        if let Some(wanted) = wanted.filter(|wanted| *wanted != running) {
-            let [running, wanted] = [&running, &wanted].map(|one| self.labelled(one, one));
-            return Line::from(if is_moving {
-                format!("{name}{running} → {wanted}")
-            } else {
-                format!("{name}wanted {wanted}, live {running}")
-            });
+        if let Some((from, to)) = self.way(container) {
+            let [from, to] = [&from, &to].map(|one| self.labelled(one, one));
+            return Line::from(format!("{name}{from} → {to}"));
         }
-        if is_moving && let Some(before) = self.tag_before(container) {
-            let [before, running] = [&before, &running].map(|one| self.labelled(one, one));
-            return Line::from(format!("{name}{before} → {running}"));
+        if let Some(wanted) =
+            self.wanted_instead(container).filter(|_| self.summary.progressing.is_none())
+        {
+            let [running, wanted] = [running.as_str(), wanted].map(|one| self.labelled(one, one));
+            return Line::from(format!("{name}wanted {wanted}, live {running}"));
         }
         let digest = self.status.current.as_ref().and_then(|current| current.digest.clone());
         let digest = digest.filter(|_| !container.image.contains('@')).map(|digest| {
@@ -346,19 +344,28 @@ impl<'s> TargetView<'s> {
 
     /// Formats the first container's change of tags, for logs: `1.9.2 -> 2.0.0`.
     pub(super) fn change(&self) -> Option<String> {
-        self.summary.progressing.as_ref()?;
-        let container = self.first_followed()?;
-        let running = container.tag();
-        let wanted = self.status.wanted.as_ref().and_then(|wanted| wanted.tag.clone());
-        match wanted.filter(|wanted| *wanted != running) {
-            Some(wanted) => Some(format!("{running} -> {wanted}")),
-            None => Some(format!("{} -> {running}", self.tag_before(container)?)),
-        }
+        let (from, to) = self.way(self.first_followed()?)?;
+        Some(format!("{from} -> {to}"))
     }
 
-    /// Returns the tag that the first container runs.
-    pub(super) fn running(&self) -> Option<String> {
-        self.first_followed().map(LiveContainer::tag)
+    fn wanted_instead(&self, container: &LiveContainer) -> Option<&str> {
+        self.status.wanted.as_ref()?.tag.as_deref().filter(|wanted| *wanted != container.tag())
+    }
+
+    /// The versions that a move leaves and reaches. `None` if nothing moves, or the direction is unclear.
+    fn way(&self, container: &LiveContainer) -> Option<(String, String)> {
+        let progress = self.summary.progressing.as_ref()?.reason;
+        let Some(wanted) = self.wanted_instead(container) else {
+            return Some((self.tag_before(container)?, container.tag()));
+        };
+        // The image changes first. For a moment the status still wants the Release that is being left.
+        let release = self.status.wanted.as_ref()?.release.as_ref();
+        let is_repair = matches!(
+            progress,
+            Some(ProgressingReason::ImageReverted | ProgressingReason::Restoring)
+        );
+        let lags = release.is_some() && release == self.status.active.as_ref() && !is_repair;
+        (!lags && self.stale_note().is_none()).then(|| (container.tag(), wanted.to_owned()))
     }
 
     fn active(&self) -> Option<&Release> {
@@ -375,15 +382,17 @@ impl<'s> TargetView<'s> {
         history::remedy(&self.releases(), self.active()?)
     }
 
-    /// Returns the container's tag in the previous Release, if it differs.
+    /// Returns the container's tag before the move. That is the active Release's, until the operator has
+    /// recorded the move.
     fn tag_before(&self, container: &LiveContainer) -> Option<String> {
-        let before = history::before(&self.releases(), self.active()?)?;
-        let name = container.name.to_string();
-        let images = &before.status.as_ref()?.images;
-        let image = images.iter().find(|image| image.container == name)?;
-        let source = self.live.as_ref()?.source(&self.prefix);
-        Some(live::version(image.stored.as_deref().unwrap_or(&image.asked), source.as_ref()))
-            .filter(|before| *before != container.tag())
+        let (name, source) = (container.name.to_string(), self.live.as_ref()?.source(&self.prefix));
+        let other_tag = |release: &Release| {
+            let image = release.status.as_ref()?.images.iter().find(|one| one.container == name)?;
+            Some(live::version(image.stored.as_deref().unwrap_or(&image.asked), source.as_ref()))
+                .filter(|before| *before != container.tag())
+        };
+        let active = self.active()?;
+        other_tag(active).or_else(|| other_tag(history::before(&self.releases(), active)?))
     }
 
     pub(super) fn source(&self, options: &Options) -> Option<Line> {

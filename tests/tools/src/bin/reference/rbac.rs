@@ -125,7 +125,13 @@ const OPTIONAL: [Purpose; 9] = [
 ];
 
 /// What the rights of people are for.
-const PEOPLE: [Purpose; 8] = [
+const PEOPLE: [Purpose; 9] = [
+    (
+        "namespaces",
+        "patch freeze",
+        false,
+        "set the annotation `hold`, to which a policy limits it: only with `rbac.editCanFreeze: true`",
+    ),
     (
         "leases.coordination.k8s.io",
         "get",

@@ -1,0 +1,179 @@
+//! Finds a setup that cannot work: a workload that needs what the operator was not given, or has its
+//! annotations in the wrong place.
+
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote, target::TargetStatus};
+use k8s_openapi::api::{apps::v1::Deployment, core::v1::Container};
+use kube::{ResourceExt as _, api::DynamicObject};
+
+use super::live::workload;
+use crate::read::Snapshot;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Problem {
+    pub message: String,
+    /// To be done in this order.
+    pub fixes: Vec<String>,
+    /// Whether nothing shows yet that it does harm.
+    pub is_guess: bool,
+}
+
+/// The operator's Deployment, whose arguments show the chart's values.
+#[derive(Clone, Copy)]
+pub struct Installed<'d>(pub &'d Deployment);
+
+impl<'d> Installed<'d> {
+    fn container(self) -> Option<&'d Container> {
+        self.0.spec.as_ref()?.template.spec.as_ref()?.containers.first()
+    }
+
+    /// The values of a repeatable option, such as `allow-host`.
+    pub fn values(self, option: &str) -> Vec<&'d str> {
+        let (flag, variable) =
+            (format!("--{option}"), format!("BELAY_{}", option.to_uppercase().replace('-', "_")));
+        let args = self.container().into_iter().flat_map(|one| one.args.iter().flatten());
+        let args = args.map(|arg| arg.split_once('=').unwrap_or((arg, "true")));
+        let env = self.container().into_iter().flat_map(|one| one.env.iter().flatten());
+        let env = env.filter_map(|one| Some((&*one.name, one.value.as_deref()?)));
+        let own = args.chain(env).filter(|(name, _)| *name == flag || *name == variable);
+        own.flat_map(|(_, value)| value.split(',')).collect()
+    }
+
+    fn has(self, option: &str) -> bool {
+        self.values(option).iter().any(|value| *value != "false")
+    }
+
+    /// The command that turns a value of the chart on.
+    fn enable(self, value: &str) -> String {
+        let release =
+            self.0.labels().get("app.kubernetes.io/instance").map_or("belay", String::as_str);
+        let namespace = self.0.namespace().unwrap_or_default();
+        format!(
+            "helm upgrade {release} charts/belay -n {namespace} --reset-then-reuse-values --set {value}=true"
+        )
+    }
+}
+
+/// The problems of one target. `operators` are the Deployments that the user may read.
+pub fn problems(
+    snapshot: &Snapshot,
+    operators: &[Deployment],
+    prefix: &AnnotationPrefix,
+) -> Vec<Problem> {
+    let (Some(object), Some(status)) = (snapshot.workload(), snapshot.status()) else {
+        return Vec::new();
+    };
+    let (home, name) =
+        status.instance.as_deref().and_then(|it| it.split_once('/')).unwrap_or_default();
+    let is_own =
+        |one: &&Deployment| one.namespace().as_deref() == Some(home) && one.name_any() == name;
+    let operator = operators.iter().find(is_own).map(Installed);
+    let key = prefix.key(AnnotationKey::Before);
+    let migrations =
+        operator.filter(|it| object.annotations().contains_key(&key) && !it.has("migrations"));
+    let migrations = migrations.map(|operator| Problem {
+        message: format!(
+            "it has {key}, but the chart's migrations.enabled is false, so no update can start"
+        ),
+        fixes: vec![operator.enable("migrations.enabled")],
+        is_guess: false,
+    });
+    let pull_secrets = pull_secrets(object, status, operator, (home, name));
+    [misplaced(object, prefix), migrations, pull_secrets].into_iter().flatten().collect()
+}
+
+/// `home` and `name` are those of the operator's Lease, after which the chart names its roles.
+fn pull_secrets(
+    object: &DynamicObject,
+    status: &TargetStatus,
+    operator: Option<Installed<'_>>,
+    (home, name): (&str, &str),
+) -> Option<Problem> {
+    let says = |words| {
+        let candidates = status.candidates.iter().filter_map(|one| one.message.as_ref());
+        status
+            .conditions
+            .iter()
+            .map(|one| &one.message)
+            .chain(candidates)
+            .any(|it| it.contains(words))
+    };
+    let is_denied = says("without a pull secret");
+    let has_secrets = workload(object)
+        .spec
+        .pod()
+        .is_some_and(|pod| pod.image_pull_secrets.iter().flatten().count() > 0);
+    let account = operator
+        .and_then(|it| it.0.spec.as_ref()?.template.spec.as_ref()?.service_account_name.as_deref());
+    let role = format!("{home}:{name}:pull-secrets");
+    let binding = format!(
+        "kubectl create rolebinding belay-pull-secrets -n {} --clusterrole={role} --serviceaccount={home}:{}",
+        object.namespace()?,
+        account.unwrap_or(name)
+    );
+    let (message, fixes) = match operator {
+        _ if says("RoleBinding") => {
+            (format!("its namespace lacks a RoleBinding to the ClusterRole {role}"), vec![binding])
+        }
+        Some(operator) if !operator.has("read-pull-secrets") => {
+            let has_own =
+                operator.has("registry-credentials-file") || operator.has("registry-identity");
+            let skips = object
+                .annotations()
+                .iter()
+                .any(|(key, value)| key.ends_with("/image-check") && value == "skip");
+            if !is_denied && (!has_secrets || has_own || skips) {
+                return None;
+            }
+            let what =
+                if is_denied { "its registry is private" } else { "its pods have a pull secret" };
+            let binding = (!operator.values("scope").contains(&"namespace")).then_some(binding);
+            let fixes = [operator.enable("registry.readPullSecrets")].into_iter().chain(binding);
+            let message = format!(
+                "{what}, but the operator reads no pull secrets: the chart's registry.readPullSecrets is false"
+            );
+            return Some(Problem { message, fixes: fixes.collect(), is_guess: !is_denied });
+        }
+        _ if is_denied => {
+            let message = format!(
+                "its registry is private: the operator needs a pull secret of the pods for that host, the \
+                 chart's registry.readPullSecrets, and in this namespace a RoleBinding to the ClusterRole {role}"
+            );
+            (message, Vec::new())
+        }
+        _ => return None,
+    };
+    Some(Problem { message, fixes, is_guess: false })
+}
+
+/// Belay's annotations that stand only on a workload's pod template, where the operator does not look.
+pub fn misplaced(object: &DynamicObject, prefix: &AnnotationPrefix) -> Option<Problem> {
+    let kind = workload(object).kind;
+    let (_, template) = kind.pod_spec_path().split_last()?;
+    let annotations =
+        &template.iter().fold(&object.data, |at, key| &at[*key])["metadata"]["annotations"];
+    let keys = AnnotationKey::of_workloads().map(|key| prefix.key(key));
+    let keys = keys.filter(|key| !object.annotations().contains_key(key));
+    let found = keys.filter_map(|key| {
+        Some((quote(&format!("{key}={}", annotations[&key].as_str()?)).into_owned(), key))
+    });
+    let (pairs, keys): (Vec<_>, Vec<_>) = found.unzip();
+    let (namespace, name) = (object.namespace().filter(|_| !keys.is_empty())?, object.name_any());
+    Some(Problem {
+        message: format!(
+            "{} in the wrong place: only on the pod template, not on the {}; correct the chart, or run \
+             Helm with --post-renderer belay, which copies such annotations",
+            if let [key] = &keys[..] {
+                format!("{key} is")
+            } else {
+                format!("{} are", keys.join(", "))
+            },
+            kind.as_str()
+        ),
+        fixes: vec![format!(
+            "kubectl annotate {} {name} -n {namespace} {}",
+            kind.singular(),
+            pairs.join(" ")
+        )],
+        is_guess: false,
+    })
+}
