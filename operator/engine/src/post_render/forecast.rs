@@ -10,7 +10,6 @@ use super::{
     comparison::{leaves, ownership},
     history::{CurrentField, Previous},
     item_index,
-    jobs::is_immutable,
 };
 
 /// The built-in API groups under `.k8s.io` whose types Helm knows, without that suffix.
@@ -70,8 +69,13 @@ impl Comparison {
     pub fn restore(&mut self, previous: Previous<'_>, settings: &Settings) -> Vec<Drift> {
         let mut hidden = Vec::new();
         let server_side = settings.apply == Apply::ServerSide;
-        // No dry run can change a Job's image.
-        for (path, memo) in previous.memos().iter().filter(|_| !is_immutable(previous.object())) {
+        // An image that `belay` has kept shows that it is in use, and needs no advice to use it.
+        let is_image = |path: &FieldPath| path.elements().last() == Some(&Element::field("image"));
+        let has_pods =
+            ["apps/v1", "batch/v1"].iter().any(|it| previous.object()["apiVersion"] == *it);
+        for (path, memo) in
+            previous.memos().iter().filter(|(path, _)| !(has_pods && is_image(path)))
+        {
             let chart = match memo.value() {
                 Ok(Value::Null) => Value::Null,
                 Ok(chart) => {

@@ -94,7 +94,7 @@ impl Memo {
     }
 
     /// Returns the value, or what to show in its place as the error.
-    pub fn value(&self) -> Result<&Value, String> {
+    pub(super) fn value(&self) -> Result<&Value, String> {
         match &self.chart {
             Stored::Value(value) => Ok(value),
             Stored::Sha256(digest) => Err(format!("sha256:{digest}")),
@@ -103,7 +103,7 @@ impl Memo {
     }
 
     /// Returns the field's path, if the memo is about this object.
-    pub fn path_in(&self, kind: &str, name: &str) -> Option<FieldPath> {
+    pub(super) fn path_in(&self, kind: &str, name: &str) -> Option<FieldPath> {
         let query: Query = self.path.parse().ok()?;
         let elements = query.segments().iter().map(|segment| match segment {
             Segment::One(element) => Some(element.clone()),
@@ -127,7 +127,7 @@ impl Memo {
     }
 
     /// Parses the text after [`MARK`]. Returns `None` if it was edited or a newer version wrote it.
-    pub fn parse(rest: &str) -> Option<Self> {
+    pub(super) fn parse(rest: &str) -> Option<Self> {
         let (sum, json) = rest.trim().strip_prefix(VERSION)?.strip_prefix(' ')?.split_once(' ')?;
         serde_json::from_str(json).ok().filter(|_| sum == checksum(json))
     }

@@ -1,16 +1,12 @@
 //! Infers from a Helm release record which image the chart sets on a container.
 //!
-//! A record's manifest is what Helm applied, which a post-renderer may have changed. Unless a comment
-//! of `belay` names the chart's image, the stored one counts as the chart's only if the chart's
-//! templates, values or version mention its tag.
+//! A record's manifest is what Helm applied, which a post-renderer may have changed. The stored
+//! image therefore counts as the chart's only if the chart's templates, values or version mention
+//! its tag.
 
 use belay_connect::file::{self, FileError};
-use belay_engine::{
-    annotations::ContainerName,
-    image::ImageRef,
-    post_render::memo::{MARK, Memo},
-    workload::WorkloadKind,
-};
+use belay_engine::image::ImageRef;
+use belay_engine::workload::WorkloadKind;
 use serde_json::Value;
 
 use super::record::Record;
@@ -54,9 +50,6 @@ impl ChartImage {
         else {
             return Self::Absent;
         };
-        if let Some(image) = remembered(record, wanted) {
-            return Self::Sets(image);
-        }
         let image = container.get("image").and_then(Value::as_str).unwrap_or_default();
         if image.is_empty() {
             return Self::Stripped;
@@ -66,16 +59,6 @@ impl ChartImage {
         }
         if record.looks_up() { Self::FollowsLive } else { Self::Hidden }
     }
-}
-
-fn remembered(record: &Record, wanted: Container<'_>) -> Option<String> {
-    let name = ContainerName { is_init: wanted.list == "initContainers", name: wanted.name.into() };
-    let path = wanted.kind.parse::<WorkloadKind>().ok()?.image_path(&name);
-    let mut memos =
-        record.manifest.lines().filter_map(|line| Memo::parse(line.strip_prefix(MARK)?));
-    let memo =
-        memos.find(|memo| memo.path_in(wanted.kind, wanted.object).as_ref() == Some(&path))?;
-    memo.value().ok()?.as_str().map(str::to_owned)
 }
 
 /// Whether the chart could have produced the image's tag or digest.
