@@ -1,8 +1,8 @@
-//! Reads the annotations of namespaces on demand, without a watch.
+//! The annotations of namespaces. The operator may only `get` a namespace, so it polls them.
 
 use std::{
     collections::HashMap,
-    sync::{Mutex, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
@@ -11,61 +11,112 @@ use belay_connect::error_chain;
 use belay_engine::observed::ReleaseLimit;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{Api, Client};
-use tokio::time::Instant;
+use tokio::time::{Instant, interval};
 
-/// How long a namespace's release limit is cached.
+use crate::{queue::Queue, stores::Stores};
+
+/// How long an answer counts for a namespace that is not polled, because only pipelines deploy there.
 const CACHE_TTL: Duration = Duration::from_mins(5);
+/// A poll only keeps the status current. Belay reads the namespace again before each update.
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
+/// With many namespaces, a round takes longer than the interval.
+const BETWEEN_REQUESTS: Duration = Duration::from_millis(200);
 
-/// The cached release limit of each namespace.
-#[derive(Default)]
-pub(crate) struct Namespaces(Mutex<HashMap<String, (Instant, ReleaseLimit)>>);
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct NamespaceSettings {
+    pub(crate) release_limit: ReleaseLimit,
+    /// While the namespace cannot be read, the last known value.
+    pub(crate) is_frozen: bool,
+}
+
+impl NamespaceSettings {
+    pub(crate) fn is_unknown(&self) -> bool {
+        matches!(self.release_limit, ReleaseLimit::Unknown { .. })
+    }
+}
+
+pub(crate) struct Namespaces {
+    api: Api<Namespace>,
+    prefix: AnnotationPrefix,
+    stores: Arc<Stores>,
+    queue: Queue,
+    known: Mutex<HashMap<String, (Instant, NamespaceSettings)>>,
+}
 
 impl Namespaces {
-    /// Returns how many Releases the namespace keeps. Without permission to read it, the default
-    /// applies.
-    pub(crate) async fn release_limit(
-        &self,
-        client: &Client,
-        prefix: &AnnotationPrefix,
-        namespace: &str,
-    ) -> ReleaseLimit {
-        let known = self.0.lock().unwrap_or_else(PoisonError::into_inner).get(namespace).cloned();
-        if let Some((read, limit)) = known
-            && read.elapsed() < CACHE_TTL
-        {
-            return limit;
-        }
-        self.read_release_limit(client, prefix, namespace).await
+    pub(crate) fn new(
+        client: Client,
+        prefix: AnnotationPrefix,
+        stores: Arc<Stores>,
+        queue: Queue,
+    ) -> Self {
+        Self { api: Api::all(client), prefix, stores, queue, known: Mutex::default() }
     }
 
-    /// Like `release_limit`, but bypasses the cache.
-    pub(crate) async fn read_release_limit(
-        &self,
-        client: &Client,
-        prefix: &AnnotationPrefix,
-        namespace: &str,
-    ) -> ReleaseLimit {
-        let api: Api<Namespace> = Api::all(client.clone());
-        let limit = match api.get_metadata_opt(namespace).await {
+    fn known(&self) -> MutexGuard<'_, HashMap<String, (Instant, NamespaceSettings)>> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn cached(&self, namespace: &str) -> Option<NamespaceSettings> {
+        let known = self.known();
+        let (_, settings) = known.get(namespace).filter(|(read, _)| read.elapsed() < CACHE_TTL)?;
+        Some(settings.clone())
+    }
+
+    /// Asks the API server, and queues the namespace's targets if a freeze has begun or ended. Without
+    /// permission to read the namespace, the defaults apply.
+    pub(crate) async fn read(&self, namespace: &str) -> NamespaceSettings {
+        let answer = self.api.get_metadata_opt(namespace).await;
+        let mut known = self.known();
+        let was_frozen = known.get(namespace).is_some_and(|(_, old)| old.is_frozen);
+        let settings = match answer {
             Ok(found) => {
-                let key = prefix.key(AnnotationKey::ReleaseLimit);
-                found
-                    .and_then(|found| found.metadata.annotations?.remove(&key))
-                    .map_or(ReleaseLimit::Unset, ReleaseLimit::Set)
+                let mut all =
+                    found.and_then(|found| found.metadata.annotations).unwrap_or_default();
+                let mut take = |key| all.remove(&self.prefix.key(key));
+                NamespaceSettings {
+                    release_limit: take(AnnotationKey::ReleaseLimit)
+                        .map_or(ReleaseLimit::Unset, ReleaseLimit::Set),
+                    // Whoever misspells `true` still wants a freeze.
+                    is_frozen: take(AnnotationKey::Hold).is_some_and(|value| value != "false"),
+                }
             }
-            Err(kube::Error::Api(status)) if status.code == 403 => ReleaseLimit::Unset,
+            Err(kube::Error::Api(status)) if status.code == 403 => NamespaceSettings::default(),
             Err(error) => {
                 let why = error_chain(&error);
                 tracing::warn!(
                     namespace,
                     error = why,
-                    "read the release limit; no Release is deleted for now"
+                    "read the namespace; until that works, no update starts and no Release is deleted"
                 );
-                ReleaseLimit::Unknown { why }
+                NamespaceSettings {
+                    release_limit: ReleaseLimit::Unknown { why },
+                    is_frozen: was_frozen,
+                }
             }
         };
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        known.insert(namespace.to_owned(), (Instant::now(), limit.clone()));
-        limit
+        known.insert(namespace.to_owned(), (Instant::now(), settings.clone()));
+        drop(known);
+        if settings.is_frozen != was_frozen {
+            self.stores.keys_in(namespace).iter().for_each(|key| self.queue.enqueue(key));
+        }
+        settings
+    }
+
+    /// Reads the namespaces that have followed workloads, for ever.
+    pub(crate) async fn poll(&self) {
+        let [mut rounds, mut requests] = [POLL_INTERVAL, BETWEEN_REQUESTS].map(interval);
+        for timer in [&mut rounds, &mut requests] {
+            timer.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+            timer.tick().await;
+        }
+        loop {
+            rounds.tick().await;
+            for namespace in self.stores.namespaces() {
+                requests.tick().await;
+                // A request that hangs must not stop the polls of the others.
+                let _ = tokio::time::timeout(POLL_INTERVAL, self.read(&namespace)).await;
+            }
+        }
     }
 }

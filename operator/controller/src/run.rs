@@ -272,8 +272,12 @@ async fn follow(
         })
     });
     let notifier = notifier.transpose().context("set up the client for notifications")?;
+    let (events, publish) =
+        Events::new(client.clone(), &settings.field_manager, &settings.instance);
+    let namespaces =
+        Namespaces::new(client.clone(), settings.prefix.clone(), stores.clone(), queue.clone());
     let operator = Arc::new(Operator {
-        events: Events::new(client.clone(), &settings.field_manager, &settings.instance),
+        events,
         leases: LeaseObserver::new(client.clone()).at_least(options.absence),
         lead,
         scalers: Scalers::new(client.clone(), clock.clock(), PauseKeys::of(&settings)),
@@ -289,7 +293,7 @@ async fn follow(
         writer,
         metrics: options.metrics,
         allow: options.allow,
-        namespaces: Namespaces::default(),
+        namespaces,
         analysis: options.analysis,
         argocd: options.argocd,
         notifier,
@@ -337,6 +341,8 @@ async fn follow(
         biased;
         () = ready => Ok(()),
         () = reconciles => Ok(()),
+        () = publish => Ok(()),
+        () = operator.namespaces.poll() => Ok(()),
         Some(ended) = tasks.join_next() => Err(anyhow!("a watch ended, which it never should: {ended:?}")),
     }
 }

@@ -3,11 +3,13 @@
 //! A block is stored as JSON in the `blocked` annotation of the Release that was abandoned. That
 //! Release is never culled while the block is in effect.
 
-use belay_api::reasons::BlockedReason;
+use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, reasons::BlockedReason};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    history::{activations, last_activation, tag},
+    migration::Record,
     selection::Versions,
     version::{Rank, TagPattern, Version, VersionId},
 };
@@ -93,6 +95,30 @@ impl Block {
             (version.is_in_line_of(&to) && !version.is_prerelease()).then_some((version, &one.tag))
         });
         patches.max().map(|(_, tag)| tag.clone())
+    }
+
+    /// The block that a Release carries. An unreadable annotation still blocks that Release.
+    pub fn of(release: &Release, prefix: &AnnotationPrefix) -> Option<Self> {
+        let text =
+            release.metadata.annotations.as_ref()?.get(&prefix.key(AnnotationKey::Blocked))?;
+        let block = Self::parse(text).unwrap_or_else(|_| Self {
+            from: Mark { tag: tag(release).to_owned(), published: None },
+            to: None,
+            reason: BlockedReason::RolledBack,
+            until: None,
+            count: 1,
+            ordinal: last_activation(release).map_or(0, |last| last.ordinal),
+            allowed: None,
+            left: None,
+            last_patch: None,
+        });
+        let left = if block.ordinal == MIGRATION {
+            Record::of(release, prefix).and_then(Result::ok).map(|record| record.since)
+        } else {
+            let activation = activations(release).iter().find(|one| one.ordinal == block.ordinal);
+            activation.and_then(|one| Some(one.end_time.as_ref()?.0))
+        };
+        Some(Self { left, ..block })
     }
 
     /// Parses the annotation.

@@ -10,6 +10,7 @@ pub mod analysis;
 pub mod annotations;
 pub mod block;
 pub mod driver;
+pub mod group;
 pub mod history;
 pub mod image;
 pub mod judge;

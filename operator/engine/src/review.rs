@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     history::{images, last_activation},
+    migration::{Outcome, Record},
     text,
 };
 
@@ -20,13 +21,25 @@ pub struct Approved {
     /// Whether it may start outside a window.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub now: bool,
+    /// The last attempt of the Release's migration that had failed by then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub migration: Option<u32>,
+    /// The members that its group had. The approval also covers one that joins later with the same images.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub members: Vec<String>,
 }
 
 impl Approved {
     /// An approval of the Release as it is now.
-    pub fn new(release: &Release, by: &str, now: bool) -> Self {
-        let ordinal = last_activation(release).map_or(1, |last| last.ordinal.saturating_add(1));
-        Self { by: by.to_owned(), images: pinned_images(release), ordinal, now }
+    pub fn new(release: &Release, prefix: &AnnotationPrefix, by: &str, now: bool) -> Self {
+        Self {
+            by: by.to_owned(),
+            images: pinned_images(release),
+            ordinal: last_activation(release).map_or(1, |last| last.ordinal.saturating_add(1)),
+            now,
+            migration: failed_migration(release, prefix),
+            members: Vec::new(),
+        }
     }
 
     /// The stored one. One that cannot be read approves nothing.
@@ -36,15 +49,47 @@ impl Approved {
         Some(Self { by: text::one_line(&read.by, limits::PRINCIPAL)?, ..read })
     }
 
-    /// Whether it is unused, and the Release still has the images that the person was shown.
-    pub fn is_valid_for(&self, release: &Release) -> bool {
-        !self.images.is_empty() && *self == Self::new(release, &self.by, self.now)
+    /// The stored one, if it is unused and the Release still has the images that the person was shown.
+    pub fn valid(release: &Release, prefix: &AnnotationPrefix) -> Option<Self> {
+        Self::of(release, prefix).filter(|it| {
+            !it.is_used(release, prefix)
+                && !it.images.is_empty()
+                && it.images == pinned_images(release)
+        })
+    }
+
+    /// Whether the attempt that it permits has been made.
+    pub fn is_used(&self, release: &Release, prefix: &AnnotationPrefix) -> bool {
+        let next = Self::new(release, prefix, &self.by, self.now);
+        next.ordinal != self.ordinal || next.migration > self.migration
+    }
+
+    /// Whether it also covers a member that has joined since. `release` is that member's, once it exists.
+    pub fn covers(
+        &self,
+        member: &str,
+        release: Option<&Release>,
+        prefix: &AnnotationPrefix,
+    ) -> bool {
+        let has_joined = !self.members.is_empty() && !self.members.iter().any(|one| one == member);
+        has_joined
+            && release.is_none_or(|release| {
+                let is_first_attempt = last_activation(release).is_none()
+                    && failed_migration(release, prefix).is_none();
+                is_first_attempt
+                    && pinned_images(release).iter().all(|one| self.images.contains(one))
+            })
     }
 
     pub fn to_annotation(&self) -> String {
         // Serializing strings and numbers cannot fail.
         serde_json::to_string(self).unwrap_or_default()
     }
+}
+
+fn failed_migration(release: &Release, prefix: &AnnotationPrefix) -> Option<u32> {
+    let record = Record::of(release, prefix)?.ok()?;
+    matches!(record.outcome, Outcome::Failed(_)).then_some(record.attempt)
 }
 
 /// A Release's distinct images, each with its digest if that is known.

@@ -29,6 +29,19 @@ pub fn registry_initiator(tag: &str) -> String {
     format!("registry {tag}")
 }
 
+/// Initiators of the activations that Belay began for other reasons than an update or a Rollback.
+pub const FIRST_PIN: &str = "first pin";
+pub const RESTORE: &str = "restore";
+pub const REPAIR: &str = "repair";
+
+/// Message of a Release's `Active`, if its update has passed the gates of a group.
+pub fn updated_with(group: &str) -> String {
+    format!("updated with the group {group}")
+}
+
+/// Message of `Progressing`. The deadline of that rollout counts from the condition's transition time.
+pub const FOREIGN_ROLLOUT: &str = "a rollout that Belay did not begin is under way";
+
 /// Message of a pipeline's activation that ended in favour of the Release `name`. It orders
 /// activations that ended in the same second.
 pub fn replaced_by(name: &str) -> String {
@@ -71,6 +84,9 @@ mod tests {
         assert_eq!(last_read_clause("acme/api"), "; acme/api was last read at ");
         assert_eq!(github_initiator("v2.0.1"), "GitHub v2.0.1");
         assert_eq!(registry_initiator("2.0.1"), "registry 2.0.1");
+        assert_eq!([FIRST_PIN, RESTORE, REPAIR], ["first pin", "restore", "repair"]);
+        assert_eq!(updated_with("shop"), "updated with the group shop");
+        assert_eq!(FOREIGN_ROLLOUT, "a rollout that Belay did not begin is under way");
         assert_eq!(replaced_by("api-0a1b2c3"), "replaced by api-0a1b2c3");
         assert_eq!(group_principal("shop"), "group shop");
         assert_eq!(annotations_read(&prefix), "belay.dev/* was read");

@@ -9,59 +9,84 @@ use kube::{
     Client,
     runtime::events::{Event, EventType, Recorder, Reporter},
 };
+use tokio::sync::mpsc;
 
 /// The API server's limit for an event's note, in bytes.
 const MAX_NOTE: usize = 1024;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// How many batches may wait while the API server is slow.
+const QUEUE_LENGTH: usize = 4096;
 
-#[derive(Clone)]
-pub struct Events {
-    recorder: Recorder,
-}
+/// Events are published in the background and in order, so that no rollback waits for one. An event that
+/// cannot be published is logged and dropped: the same information is in an object's status.
+pub struct Events(mpsc::Sender<(ObjectReference, Vec<Notice>)>);
 
 impl Events {
-    /// `instance` is the name of the controller's pod.
-    pub fn new(client: Client, controller: &str, instance: &str) -> Self {
+    /// `instance` is the name of the controller's pod. The future publishes until `Self` is dropped.
+    pub fn new(
+        client: Client,
+        controller: &str,
+        instance: &str,
+    ) -> (Self, impl Future<Output = ()> + use<>) {
         let reporter =
             Reporter { controller: controller.to_owned(), instance: Some(instance.to_owned()) };
-        Self { recorder: Recorder::new(client, reporter) }
-    }
-
-    /// Publishes notices as events on a workload. A notice that repeats within six minutes raises
-    /// the count of the first event. If publishing fails, the event is logged and dropped: the same
-    /// information is in an object's status.
-    pub async fn send(&self, namespace: &str, workload: &WorkloadFacts, notices: &[Notice]) {
-        let regarding = ObjectReference {
-            api_version: Some(workload.api_version.clone()),
-            kind: Some(workload.kind.clone()),
-            name: Some(workload.name.clone()),
-            namespace: Some(namespace.to_owned()),
-            uid: Some(workload.uid.clone()),
-            ..ObjectReference::default()
+        let recorder = Recorder::new(client, reporter);
+        let (sender, mut queue) = mpsc::channel::<(_, Vec<_>)>(QUEUE_LENGTH);
+        let publish = async move {
+            while let Some((regarding, notices)) = queue.recv().await {
+                for notice in &notices {
+                    publish(&recorder, &regarding, notice).await;
+                }
+            }
         };
-        self.send_about(&regarding, notices).await;
+        (Self(sender), publish)
     }
 
-    /// Publishes notices as events on any object.
-    pub async fn send_about(&self, regarding: &ObjectReference, notices: &[Notice]) {
-        for notice in notices {
-            let event = event(notice);
-            let publish = self.recorder.publish(&event, regarding);
-            let why = match tokio::time::timeout(REQUEST_TIMEOUT, publish).await {
-                Ok(Ok(())) => continue,
-                Ok(Err(error)) => error.to_string(),
-                Err(_) => format!("no answer within {} s", REQUEST_TIMEOUT.as_secs()),
-            };
-            tracing::warn!(
-                namespace = regarding.namespace,
-                kind = regarding.kind,
-                name = regarding.name,
-                reason = notice.reason,
-                why,
-                "an event was not sent"
-            );
+    /// A notice that repeats within six minutes raises the count of the first event.
+    pub fn queue(&self, regarding: ObjectReference, notices: Vec<Notice>) {
+        if notices.is_empty() {
+            return;
+        }
+        if let Err(refused) = self.0.try_send((regarding, notices)) {
+            let (regarding, notices) = refused.into_inner();
+            for notice in &notices {
+                warn(&regarding, notice, "too many events are waiting");
+            }
         }
     }
+}
+
+pub fn regarding(namespace: &str, workload: &WorkloadFacts) -> ObjectReference {
+    ObjectReference {
+        api_version: Some(workload.api_version.clone()),
+        kind: Some(workload.kind.clone()),
+        name: Some(workload.name.clone()),
+        namespace: Some(namespace.to_owned()),
+        uid: Some(workload.uid.clone()),
+        ..ObjectReference::default()
+    }
+}
+
+async fn publish(recorder: &Recorder, regarding: &ObjectReference, notice: &Notice) {
+    let event = event(notice);
+    let why = match tokio::time::timeout(REQUEST_TIMEOUT, recorder.publish(&event, regarding)).await
+    {
+        Ok(Ok(())) => return,
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => format!("no answer within {} s", REQUEST_TIMEOUT.as_secs()),
+    };
+    warn(regarding, notice, &why);
+}
+
+fn warn(regarding: &ObjectReference, notice: &Notice, why: &str) {
+    tracing::warn!(
+        namespace = regarding.namespace,
+        kind = regarding.kind,
+        name = regarding.name,
+        reason = notice.reason,
+        why,
+        "an event was not sent"
+    );
 }
 
 fn event(notice: &Notice) -> Event {
@@ -105,13 +130,18 @@ mod tests {
         WorkloadFacts::of(&deployment, "belay.dev/release")
     }
 
+    async fn send(server: &Server, notices: Vec<Notice>) {
+        let (events, publish) = Events::new(server.client(), "belay-operator", "pod-1");
+        events.queue(regarding("shop", &workload()), notices);
+        drop(events);
+        publish.await;
+    }
+
     #[tokio::test]
     async fn the_same_notice_again_is_counted_and_another_text_is_another_event() {
         let event = json!({ "metadata": { "name": "web.1" } });
         let server = Server::answering(vec![Answer::ok(&event); 3]);
-        let events = Events::new(server.client(), "belay-operator", "pod-1");
-        let notices = [notice("v2 failed"), notice("v2 failed"), notice("v3 failed")];
-        events.send("shop", &workload(), &notices).await;
+        send(&server, vec![notice("v2 failed"), notice("v2 failed"), notice("v3 failed")]).await;
         let asked = server.asked();
         let verbs: Vec<_> = asked.iter().filter_map(|it| it.line.split(' ').next()).collect();
         assert_eq!(verbs, ["POST", "PATCH", "POST"]);
@@ -134,8 +164,7 @@ mod tests {
     async fn one_that_cannot_be_sent_does_not_keep_back_the_next() {
         let no = Answer::refusal(403, "Forbidden", "no", json!({}));
         let server = Server::answering([no, Answer::ok(&json!({ "metadata": {} }))]);
-        let events = Events::new(server.client(), "belay-operator", "pod-1");
-        events.send("shop", &workload(), &[notice("one"), notice("two")]).await;
+        send(&server, vec![notice("one"), notice("two")]).await;
         assert_eq!(server.lines().len(), 2);
     }
 

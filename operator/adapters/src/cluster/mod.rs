@@ -39,7 +39,7 @@ pub use self::{
     client::{client, over, transport},
     clock::{JumpGuard, ServerClock},
     error::{Class, WriteError},
-    events::Events,
+    events::{Events, regarding},
     lease::{Election, LEASE_RETRY, Leadership, LeaseObserver, LeaseSettings, LeaseState, Role},
     migration::read_migration,
     pods::{NoSelector, PodWatch, PodsOf},

@@ -219,6 +219,7 @@ pub(crate) fn intent(workload: &WorkloadFacts, images: &[&str], force: bool) -> 
         images: images.iter().map(image).collect(),
         release: "web-1234567".to_owned(),
         force,
+        reason: belay_engine::plan::Reason::Update,
         attempt: None,
     }
 }

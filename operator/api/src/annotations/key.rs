@@ -87,7 +87,7 @@ table! {
         OnFailure = "on-failure", Workload(Value("rollback")),
         /// `apply`, or `observe`: report the selected release without changing the workload.
         Mode = "mode", Workload(Value("apply")),
-        /// `true` or a tag: stop updates. Rollbacks still work.
+        /// `true` or a tag: stop updates. Rollbacks still work. On a Namespace, `true` holds all its targets.
         Hold = "hold", Workload(Absent),
         /// Which updates wait for `kubectl release approve`: `major` ones, `minor` and major ones, or
         /// `all`.

@@ -227,6 +227,9 @@ named_values! {
         /// The running release, its tag or its digest was deleted. Belay does not roll back for that,
         /// because cleanup jobs delete too.
         Withdrawn = "Withdrawn" => ["ask the publisher why", ROLLBACK],
+        /// The annotations of the group's members differ, as they do for a moment during `helm upgrade`.
+        /// No update starts, and after a minute the members stall with `GroupMismatch`.
+        GroupDiffers = "GroupDiffers",
     }
 }
 

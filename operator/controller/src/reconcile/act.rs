@@ -7,8 +7,10 @@ use belay_api::target::EventReason;
 use belay_connect::error_chain;
 use belay_engine::{
     migration::RefusedJob,
-    observed::{PauseRefused, Refusal, ReleaseLimit},
-    plan::{Intent, Notice, PauseIntent, Precondition, RecordKind, Step, refuse_saved_status},
+    observed::{PauseRefused, Refusal},
+    plan::{
+        Intent, Notice, PauseIntent, Precondition, Reason, RecordKind, Step, refuse_saved_status,
+    },
 };
 
 use super::observe::Prefetched;
@@ -22,6 +24,8 @@ use crate::{
 /// Retry delay after a conflict, in case no watch event follows.
 const CONFLICT_RETRY_DELAY: Duration = Duration::from_millis(500);
 const FIXED_RETRY_DELAY: Duration = Duration::from_secs(15);
+/// An update waits this long after the namespace, which may be on hold, could not be read.
+const NAMESPACE_RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// When a failed write is tried again.
 #[derive(Clone, Copy)]
@@ -72,9 +76,21 @@ impl Operator {
         let mut place = place(key, snapshot);
         match step {
             Step::DeleteRelease { .. }
-                if self.limit_has_changed(key, &prefetched.release_limit).await =>
+                if self.namespaces.read(key.namespace()).await != prefetched.namespace =>
             {
+                self.queue.enqueue(key);
                 return Outcome::Nothing;
+            }
+            Step::Apply(Intent { reason: Reason::Update, .. }) | Step::WriteJob(_) => {
+                let now = self.namespaces.read(key.namespace()).await;
+                if now.is_unknown() {
+                    self.queue.enqueue_after(key, NAMESPACE_RETRY_DELAY);
+                    return Outcome::Failed;
+                }
+                if now.is_frozen != prefetched.namespace.is_frozen {
+                    self.queue.enqueue(key);
+                    return Outcome::Nothing;
+                }
             }
             Step::DeleteTarget { uid } => {
                 let former = snapshot.former.iter().map(|record| &record.metadata);
@@ -159,7 +175,7 @@ impl Operator {
                     let message = belay_api::limits::clip(&surprise, 1_000);
                     let notice = Notice::of(EventReason::UnexpectedOwnership, message);
                     tracing::error!(surprise, "fields that belay owns");
-                    self.record_events(key, place.workload, vec![notice]).await;
+                    self.record_events(key, place.workload, vec![notice]);
                 }
                 // If the workload is gone by now, the response must not bring it back.
                 if self.stores.outline(key).workload.is_some() {
@@ -187,7 +203,7 @@ impl Operator {
             Done::Deleted if matches!(step, Step::DeletePod { .. }) => {
                 let message = format!("deleted the stuck pod {}", object_name(step));
                 let notice = Notice::of(EventReason::PodDeleted, message);
-                self.record_events(key, place.workload, vec![notice]).await;
+                self.record_events(key, place.workload, vec![notice]);
                 // The pod watch queues the key. Until then a plan would delete the pod again.
                 self.queue.enqueue_after(key, FIXED_RETRY_DELAY);
                 return Outcome::Written;
@@ -209,19 +225,6 @@ impl Operator {
         }
         self.queue.enqueue(key);
         Outcome::Written
-    }
-
-    /// Reads the release limit again, because `used` may be minutes old. If it has changed, the next
-    /// reconcile decides again.
-    async fn limit_has_changed(&self, key: &Key, used: &ReleaseLimit) -> bool {
-        let prefix = &self.settings.prefix;
-        let has_changed =
-            self.namespaces.read_release_limit(&self.client, prefix, key.namespace()).await
-                != *used;
-        if has_changed {
-            self.queue.enqueue(key);
-        }
-        has_changed
     }
 
     /// If the API server rejected a restored status as invalid, returns the step that marks its copy.

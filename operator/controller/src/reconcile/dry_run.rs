@@ -17,8 +17,8 @@ impl Operator {
         let (key, own_intent) = (Key::Target(target.clone()), intent.clone());
         let own_key = key.clone();
         let send = move |this: Arc<Self>, ticket| async move {
-            let (namespace, workload) = (&*target.namespace, Some(&workload.facts));
-            let place = Place { namespace, target: &target.name, workload };
+            let (namespace, facts) = (&*target.namespace, Some(&workload.facts));
+            let place = Place { namespace, target: &target.name, workload: facts };
             let answer = match this.forbidden_image(&own_intent) {
                 Some(cause) => Err(cause),
                 None => this.writer.dry_run(place, &own_intent).await,
@@ -29,7 +29,7 @@ impl Operator {
                 Ok(()) => state.accept(own_intent, now),
                 Err(cause) => state.refuse(&own_intent, cause, now),
             });
-            this.stores.target_changed(Some(target));
+            this.stores.wake_peers(&workload);
         };
         let request = Box::new(intent.clone());
         self.memory.of(&key, |state| state.dry_runs.cancel_others(&request));

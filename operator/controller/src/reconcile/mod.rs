@@ -91,6 +91,7 @@ impl Operator {
     ) -> Option<(Snapshot, Observation, Plan)> {
         let _deciding = self.deciding.lock().unwrap_or_else(PoisonError::into_inner);
         let mut snapshot = self.stores.snapshot(key);
+        self.stores.announce_group(&snapshot, &self.settings);
         let request = self.request(key, &snapshot);
         self.follow(key, &snapshot, &request);
         let observation = self.observe(key, &mut snapshot, prefetched, &request);

@@ -7,14 +7,15 @@ use belay_api::{AnnotationPrefix, ReleaseTarget, TargetName, annotations::Annota
 use belay_engine::{
     analysis::Templates,
     observed::{
-        Fact, Limitations, Neighbours, Observed, PipelineFacts, Registries, ReleaseLimit,
-        SourceAnswer, TargetRecord,
+        Fact, Limitations, Neighbours, Observed, PipelineFacts, Registries, SourceAnswer,
+        TargetRecord,
     },
 };
 
 use super::{source::SourceRequest, warmup};
 use crate::{
     key::Key,
+    namespaces::NamespaceSettings,
     operator::Operator,
     stores::{Snapshot, Workload},
 };
@@ -35,7 +36,7 @@ pub(crate) enum Observation {
 pub(crate) struct Prefetched {
     /// The workload that has left a ReleaseTarget, as the API server has it now.
     pub(super) live_workload: Option<Workload>,
-    pub(super) release_limit: ReleaseLimit,
+    pub(super) namespace: NamespaceSettings,
     /// The Lease of the other operator that the ReleaseTarget names, if it is held.
     pub(super) held_lease: Option<String>,
     pub(super) templates: Option<Templates>,
@@ -60,14 +61,17 @@ impl Operator {
         {
             prefetched.live_workload = self.read_workload(id).await;
         }
+        // A pipeline's single Release is never deleted, whatever the limit is.
+        let has_releases = outline.id.as_ref().is_some_and(|id| self.stores.release_count(id) > 1);
+        match self.namespaces.cached(key.namespace()) {
+            Some(cached) => prefetched.namespace = cached,
+            None if !is_warming_up && (has_releases || outline.workload.is_some()) => {
+                prefetched.namespace = self.namespaces.read(key.namespace()).await;
+            }
+            None => {}
+        }
         if is_warming_up {
-            prefetched.release_limit = warmup::release_limit();
-        } else if outline.id.as_ref().is_some_and(|id| self.stores.release_count(id) > 1) {
-            // A single Release is never deleted, whatever the limit is.
-            prefetched.release_limit = self
-                .namespaces
-                .release_limit(&self.client, &self.settings.prefix, key.namespace())
-                .await;
+            prefetched.namespace.release_limit = warmup::release_limit();
         }
         let record = outline.record.as_ref().filter(|_| outline.workload.is_some());
         let instance = record.and_then(|record| record.status.as_ref()?.instance.as_ref());
@@ -79,7 +83,7 @@ impl Operator {
         prefetched
     }
 
-    /// Moves the neighbours out of the snapshot, because a group's are large.
+    /// Moves the neighbours out of the snapshot.
     pub(crate) fn observe(
         &self,
         key: &Key,
@@ -175,8 +179,9 @@ impl Operator {
             failed_elsewhere: take(&mut snapshot.failed_elsewhere),
             accuracy: snapshot.accuracy,
             rolled_back: take(&mut snapshot.rolled_back),
-            peers: take(&mut snapshot.peers),
-            release_limit: prefetched.release_limit.clone(),
+            group: snapshot.group.clone(),
+            is_frozen: prefetched.namespace.is_frozen,
+            release_limit: prefetched.namespace.release_limit.clone(),
             registries: self.registries(snapshot),
         }
     }

@@ -38,7 +38,7 @@ impl Operator {
             releases: snapshot.releases.iter().map(|one| (**one).clone()).collect(),
             rollbacks: snapshot.rollbacks.iter().map(|one| (**one).clone()).collect(),
             automation,
-            release_limit: prefetched.release_limit.clone(),
+            release_limit: prefetched.namespace.release_limit.clone(),
             drivers: Drivers { github, argocd: self.argocd.is_some(), probe },
             deployment,
         }

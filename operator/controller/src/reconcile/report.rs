@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use belay_adapters::cluster::Place;
+use belay_adapters::cluster::{Place, regarding};
 use belay_api::{
     ReleaseTarget,
     conditions::find,
@@ -45,12 +45,12 @@ impl Operator {
             };
             if let (Outcome::Written, Some(regarding)) = (acted, regarding) {
                 log(&plan.notices);
-                self.events.send_about(&regarding, &plan.notices).await;
+                self.events.queue(regarding, plan.notices);
             }
             return acted;
         }
         let place = place(key, snapshot);
-        self.record_limitation(key, place.workload).await;
+        self.record_limitation(key, place.workload);
         let record = snapshot.record.as_deref();
         let stored = record.and_then(|record| record.status.as_ref());
         let is_in_grace = self.is_in_grace(key, observation);
@@ -59,7 +59,7 @@ impl Operator {
                 if matches!(step, Step::Apply(_)) {
                     self.count_proof(key, snapshot, &plan.notices);
                 }
-                self.record_events(key, place.workload, plan.notices).await;
+                self.record_events(key, place.workload, plan.notices);
             }
             (None, Some(new))
                 if is_in_grace && stored.is_some_and(|old| !cannot_wait(old, new)) => {}
@@ -68,7 +68,7 @@ impl Operator {
             }
             // The ReleaseTarget belongs to another workload, so only an event can report this.
             (None, None) if plan.lookups.is_empty() => {
-                self.record_events(key, place.workload, plan.notices).await;
+                self.record_events(key, place.workload, plan.notices);
             }
             _ => {}
         }
@@ -89,7 +89,7 @@ impl Operator {
     }
 
     /// Reports once that the pods are polled because they cannot be watched.
-    async fn record_limitation(&self, key: &Key, workload: Option<&WorkloadFacts>) {
+    fn record_limitation(&self, key: &Key, workload: Option<&WorkloadFacts>) {
         let limitation = self.memory.of(key, |state| {
             let limitation = state.pods.as_ref().and_then(|(_, watch, _)| watch.limitation());
             let is_new = limitation.is_some() && !state.limitation_recorded;
@@ -98,7 +98,7 @@ impl Operator {
         });
         if let (Some(message), Some(workload)) = (limitation, workload) {
             let notice = Notice::of(EventReason::PodsNotWatched, message);
-            self.events.send(key.namespace(), workload, &[notice]).await;
+            self.events.queue(regarding(key.namespace(), workload), vec![notice]);
         }
     }
 
@@ -129,7 +129,7 @@ impl Operator {
         }
         if place.target.is_empty() {
             // The target annotation is invalid, and the default name is taken.
-            self.record_events(key, place.workload, transitions(None, status)).await;
+            self.record_events(key, place.workload, transitions(None, status));
             return Outcome::Nothing;
         }
         match self.writer.write_target(place, record, status).await {
@@ -142,7 +142,7 @@ impl Operator {
                 });
                 self.stores.put(*written);
                 notices.extend(self.target_written(key, place.target, old, status));
-                self.record_events(key, place.workload, notices).await;
+                self.record_events(key, place.workload, notices);
                 Outcome::Reported
             }
             Err(error) => self.failed(key, "target", &error, Retry::Backoff),
@@ -150,7 +150,7 @@ impl Operator {
     }
 
     /// Sends the events that the last reconcile has not sent.
-    pub(crate) async fn record_events(
+    pub(crate) fn record_events(
         &self,
         key: &Key,
         workload: Option<&WorkloadFacts>,
@@ -160,7 +160,7 @@ impl Operator {
         self.count_events(&new_events);
         log(&new_events);
         let Some(workload) = workload else { return };
-        self.events.send(key.namespace(), workload, &new_events).await;
+        self.events.queue(regarding(key.namespace(), workload), new_events);
     }
 }
 

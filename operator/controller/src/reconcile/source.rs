@@ -35,7 +35,7 @@ impl Operator {
             match Query::of(&workload.facts, releases, &self.settings, latest, self.clock.now()) {
                 None => return SourceRequest::None,
                 Some(Query::Releases(query)) => {
-                    let query = query.with_peers(&snapshot.peers);
+                    let query = query.with_group(&snapshot.group);
                     Some(SourceRequest::Releases(query, key.namespace().to_owned()))
                 }
                 Some(Query::Tags(mut query)) => {

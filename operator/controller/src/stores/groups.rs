@@ -1,55 +1,126 @@
-//! The workloads that a target looks at: its group, and others that follow its repository.
+//! Groups, as the engine reads them, and when their members must look again.
 
-use std::collections::BTreeSet;
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
-use belay_engine::{annotations::Source, observed::Peer};
+use belay_engine::{
+    group::{Fingerprint, Group, Peer},
+    settings::Settings,
+};
 
-use super::{Inner, workloads::Workload};
-use crate::key::{Key, TargetId};
+use super::{Inner, Snapshot, Stores, workloads::Workload};
+use crate::key::{NamespacedName, TargetId, WorkloadId};
+
+/// How many members stay in the cache. Each has unpacked Releases, and only groups that move are read often.
+const CACHED_MEMBERS: usize = 2 * (Group::MAX_MEMBERS + 1);
+/// The other members see a change this much later for each member. The changes of a large group then
+/// share a reconcile.
+const DELAY_PER_MEMBER: Duration = Duration::from_millis(10);
+/// The same for a change that only alters whom their status quotes.
+const WORDING_DELAY_PER_MEMBER: Duration = Duration::from_millis(200);
+
+#[derive(Default)]
+pub(super) struct Groups {
+    members: HashMap<WorkloadId, Arc<Peer>>,
+    groups: HashMap<NamespacedName, Arc<Group>>,
+    /// What each group looked like when its members were last queued.
+    announced: HashMap<NamespacedName, Fingerprint>,
+}
 
 impl Inner {
-    /// The other members, at most as many as the engine needs to see that the group is too large.
-    fn others<'a>(&'a self, workload: &'a Workload) -> impl Iterator<Item = &'a Workload> {
-        let members = self.workloads.group_of(workload);
-        members.filter(|one| one.id != workload.id && !one.facts.deleting).take(Peer::MAX_MEMBERS)
+    /// At most as many as the engine needs to see that the group is too large.
+    pub(super) fn members<'a>(&'a self, of: &'a Workload) -> impl Iterator<Item = &'a Workload> {
+        let members = self.workloads.group_of(of).filter(|one| !one.facts.deleting);
+        members.take(Group::MAX_MEMBERS + 1)
     }
 
-    pub(super) fn peers(&self, workload: &Workload) -> Vec<Peer> {
-        let peer = |other: &Workload| {
-            // A workload that shares its target name with an older one has no objects of its own.
-            let key = self.key_of(&other.id);
-            let id = key.target();
-            let rollbacks = id.into_iter().flat_map(|id| self.rollbacks.of(id)).cloned();
-            let status = id.and_then(|id| self.targets.get(id)?.status.clone());
-            let wanted =
-                status.as_ref().and_then(|status| status.wanted.as_ref()?.release.as_deref());
-            Peer {
-                workload: other.facts.clone(),
-                releases: id
-                    .into_iter()
-                    .flat_map(|id| self.releases.for_peers(id, wanted))
-                    .collect(),
-                status,
-                rollback: Peer::current_rollback(rollbacks),
-            }
+    /// Only the members whose objects have changed are read again.
+    pub(super) fn group(&mut self, workload: &Workload) -> Arc<Group> {
+        let Some(id) = workload.group_id() else { return Arc::default() };
+        if let Some(group) = self.groups.groups.get(&id) {
+            return group.clone();
+        }
+        let mut cache = std::mem::take(&mut self.groups);
+        if cache.members.len() > CACHED_MEMBERS {
+            cache.members.clear();
+            cache.groups.clear();
+        }
+        let member = |one: &Workload| {
+            cache.members.entry(one.id.clone()).or_insert_with(|| self.peer(one).into()).clone()
         };
-        self.others(workload).map(peer).collect()
+        let group = Arc::new(Group::new(self.members(workload).map(member).collect()));
+        cache.groups.insert(id, group.clone());
+        self.groups = cache;
+        group
     }
 
-    pub(super) fn keys_following(&self, namespace: &str, repo: &Source) -> BTreeSet<Key> {
-        let all = self.workloads.all();
-        all.filter(|one| *one.id.namespace == *namespace && one.repo.as_ref() == Some(repo))
-            .map(|one| self.key_of(&one.id))
-            .collect()
+    fn peer(&self, workload: &Workload) -> Peer {
+        // A workload that shares its target name with an older one has no objects of its own.
+        let key = self.key_of(&workload.id);
+        let id = key.target();
+        let status = id.and_then(|id| self.targets.get(id)?.status.clone());
+        let wanted = status.as_ref().and_then(|status| status.wanted.as_ref()?.release.as_deref());
+        let releases = id.map(|id| self.releases.for_peers(id, wanted)).unwrap_or_default();
+        let rollbacks = id.into_iter().flat_map(|id| self.rollbacks.of(id)).cloned();
+        Peer::new(workload.facts.clone(), status, releases, rollbacks)
+    }
+
+    /// Drops what was derived from the objects of a target.
+    pub(super) fn forget_target(&mut self, target: &TargetId) {
+        for workload in self.workloads.naming(target).filter_map(|id| self.workloads.get(id)) {
+            self.groups.forget(workload);
+        }
     }
 
     /// A target and the other members of its group.
     pub(super) fn with_peers(&self, target: &TargetId) -> Vec<TargetId> {
-        let others = self.workloads.owner(target).into_iter().flat_map(|one| self.others(one));
-        [target.clone()].into_iter().chain(others.filter_map(Workload::target_id)).collect()
+        let members = self.workloads.owner(target).into_iter().flat_map(|one| self.members(one));
+        let others = members.filter_map(Workload::target_id).filter(|other| other != target);
+        [target.clone()].into_iter().chain(others).collect()
+    }
+}
+
+impl Groups {
+    pub(super) fn forget(&mut self, workload: &Workload) {
+        if let Some(group) = workload.group_id() {
+            self.members.remove(&workload.id);
+            self.groups.remove(&group);
+        }
     }
 
-    pub(super) fn keys_of_peers<'a>(&'a self, workload: &'a Workload) -> impl Iterator<Item = Key> {
-        self.others(workload).map(|other| self.key_of(&other.id))
+    /// All members are about to be queued, because one has joined or left.
+    pub(super) fn start_over(&mut self, workload: &Workload) {
+        if let Some(group) = workload.group_id() {
+            self.announced.remove(&group);
+        }
+    }
+}
+
+impl Stores {
+    /// Queues the other members if the group has changed for them. Each change of a member queues that
+    /// member, whose reconcile calls this.
+    pub(crate) fn announce_group(&self, snapshot: &Snapshot, settings: &Settings) {
+        let Some(workload) = &snapshot.workload else { return };
+        let Some(id) = workload.group_id() else { return };
+        let now = snapshot.group.fingerprint(settings);
+        let before = self.inner().groups.announced.insert(id, now).unwrap_or(now);
+        if before.facts != now.facts {
+            self.queue_peers(workload, DELAY_PER_MEMBER);
+        } else if before.wording != now.wording {
+            self.queue_peers(workload, WORDING_DELAY_PER_MEMBER);
+        }
+    }
+
+    /// For what the other members read, but no object stores.
+    pub(crate) fn wake_peers(&self, workload: &Workload) {
+        self.queue_peers(workload, DELAY_PER_MEMBER);
+    }
+
+    fn queue_peers(&self, workload: &Workload, delay_per_member: Duration) {
+        let inner = self.inner();
+        let others = inner.members(workload).filter(|one| one.id != workload.id);
+        let keys: Vec<_> = others.map(|one| inner.key_of(&one.id)).collect();
+        drop(inner);
+        let delay = delay_per_member * u32::try_from(keys.len()).unwrap_or(0);
+        keys.iter().for_each(|key| (self.enqueue)(key, delay));
     }
 }

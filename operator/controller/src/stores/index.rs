@@ -9,7 +9,10 @@ use belay_api::{
     AnnotationPrefix, Release, ReleaseTarget, Rollback, annotations::AnnotationKey,
     conditions::find, reasons::TargetReadyReason, rollback::RollbackStatus,
 };
-use belay_engine::observed::{Accuracy, ClaimFacts, Peer};
+use belay_engine::{
+    group::Group,
+    observed::{Accuracy, ClaimFacts},
+};
 
 use super::{
     Inner,
@@ -49,8 +52,7 @@ pub(crate) struct Snapshot {
     pub(crate) failed_elsewhere: Vec<String>,
     /// By tag of the same repository: another target of the namespace that was rolled back from it.
     pub(crate) rolled_back: BTreeMap<String, String>,
-    /// The other members of the workload's group.
-    pub(crate) peers: Vec<Peer>,
+    pub(crate) group: Arc<Group>,
     /// Of `rolling_elsewhere` and `failed_elsewhere`.
     pub(crate) accuracy: Accuracy,
 }
@@ -88,10 +90,13 @@ impl Inner {
         snapshot
     }
 
-    pub(super) fn snapshot(&self, key: &Key, prefix: &AnnotationPrefix) -> Snapshot {
+    pub(super) fn snapshot(&mut self, key: &Key, prefix: &AnnotationPrefix) -> Snapshot {
         let mut snapshot = self.outline(key, prefix);
+        if let Some(workload) = &snapshot.workload {
+            snapshot.group = self.group(workload);
+        }
         if let Some(id) = &snapshot.id {
-            snapshot.releases = self.releases.of(id);
+            snapshot.releases = self.releases.of(id, &snapshot.group);
             snapshot.rollbacks = self.rollbacks.of(id).cloned().collect();
         }
         if let Some(workload) = snapshot.workload.clone() {
@@ -112,7 +117,6 @@ impl Inner {
                 }
             }
         }
-        snapshot.peers = self.peers(workload);
         let Some(id) = &snapshot.id else { return };
         // A Rollback may name another target's Release, and is then rejected for that reason.
         let named = snapshot.rollbacks.iter().map(|rollback| &*rollback.spec.to_release_ref.name);
@@ -217,14 +221,15 @@ impl Inner {
         }
     }
 
+    pub(super) fn keys_where(&self, holds: impl Fn(&Workload) -> bool) -> BTreeSet<Key> {
+        self.workloads.all().filter(|one| holds(one)).map(|one| self.key_of(&one.id)).collect()
+    }
+
     /// The keys that a change to one of a target's objects affects.
     pub(super) fn keys_of_target(&self, target: &TargetId) -> BTreeSet<Key> {
         let mut keys: BTreeSet<_> =
             self.workloads.naming(target).map(|id| self.key_of(id)).collect();
         keys.insert(Key::Target(target.clone()));
-        keys.extend(
-            self.workloads.owner(target).into_iter().flat_map(|one| self.keys_of_peers(one)),
-        );
         // The ReleaseTarget may still name a workload that has left it.
         let named = self.targets.get(target).and_then(|record| record.workload());
         let has_left = |id: &WorkloadId| self.workloads.naming(target).all(|other| other != id);
@@ -239,8 +244,21 @@ impl Inner {
         if !self.workloads.put(id, new) {
             return BTreeSet::new();
         }
-        for workload in old.iter().chain(self.workloads.get(id)) {
+        let new = self.workloads.get(id).cloned();
+        let membership = |workload: &Option<Arc<Workload>>| {
+            workload.as_ref().filter(|one| !one.facts.deleting).and_then(|one| one.group_id())
+        };
+        for workload in old.iter().chain(&new) {
             keys.extend(self.keys_near(workload));
+            self.groups.forget(workload);
+            // A workload with the same target name may get or lose that target's objects.
+            if let Some(target) = workload.reports_to() {
+                self.forget_target(&target);
+            }
+            if membership(&old) != membership(&new) {
+                self.groups.start_over(workload);
+                keys.extend(self.members(workload).map(|one| self.key_of(&one.id)));
+            }
         }
         keys
     }
@@ -250,7 +268,6 @@ impl Inner {
         let target = workload.reports_to();
         let mut keys = target.map(|target| self.keys_of_target(&target)).unwrap_or_default();
         keys.insert(self.key_of(&workload.id));
-        keys.extend(self.keys_of_peers(workload));
         for record in self.targets.of_workload(&workload.id) {
             keys.extend(self.keys_of_target(&workload.id.sibling(record.target())));
         }

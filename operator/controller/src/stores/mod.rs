@@ -26,7 +26,7 @@ use belay_adapters::cluster::{PauseKeys, ScaledObject};
 use belay_api::{AnnotationPrefix, AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback};
 use belay_engine::{
     analysis::Run,
-    observed::{ClaimFacts, Peer},
+    observed::ClaimFacts,
     placement::{NodeFacts, Placement},
     workload::{WorkloadKind, WorkloadObject},
 };
@@ -49,10 +49,6 @@ use crate::{
 
 /// Queues a key that a change affects, after a delay.
 pub(crate) type Enqueue = Box<dyn Fn(&Key, Duration) + Send + Sync>;
-
-/// The other members of a group see a change this much later for each member. Each of them reads all
-/// others, so a reconcile after every write would cost the cube of the group's size.
-const DELAY_PER_MEMBER: Duration = Duration::from_millis(20);
 
 /// A kind that is watched, and how its events reach the stores.
 pub(crate) trait Cached: kube::Resource<DynamicType = ()> + Sized {
@@ -93,6 +89,7 @@ struct Inner {
     runs: runs::Runs,
     nodes: BTreeMap<String, NodeFacts>,
     claims: Claims,
+    groups: groups::Groups,
 }
 
 impl Stores {
@@ -123,19 +120,13 @@ impl Stores {
         }
     }
 
-    /// Queues the keys that a change of one of `own`'s objects affects.
-    fn changed_near(&self, own: &Key, keys: &BTreeSet<Key>) {
-        let delay =
-            DELAY_PER_MEMBER * u32::try_from(keys.len().min(Peer::MAX_MEMBERS)).unwrap_or(0);
-        for key in keys {
-            (self.enqueue)(key, if key == own { Duration::ZERO } else { delay });
-        }
-    }
-
     pub(crate) fn target_changed(&self, target: Option<TargetId>) {
         let Some(target) = target else { return };
-        let keys = self.inner().keys_of_target(&target);
-        self.changed_near(&Key::Target(target), &keys);
+        let mut inner = self.inner();
+        inner.forget_target(&target);
+        let keys = inner.keys_of_target(&target);
+        drop(inner);
+        self.changed(&keys);
     }
 
     fn wake_waiting(&self) {
@@ -153,8 +144,7 @@ impl Stores {
     fn put_workload(&self, id: &WorkloadId, workload: Option<Workload>) {
         let is_removed = workload.is_none();
         let keys = self.inner().put_workload(id, workload);
-        let own = self.inner().key_of(id);
-        self.changed_near(&own, &keys);
+        self.changed(&keys);
         if is_removed && !keys.is_empty() {
             self.wake_waiting();
         }
@@ -178,6 +168,16 @@ impl Stores {
     /// A target and the other members of its group.
     pub(crate) fn with_peers(&self, target: &TargetId) -> Vec<TargetId> {
         self.inner().with_peers(target)
+    }
+
+    /// The namespaces that have followed workloads.
+    pub(crate) fn namespaces(&self) -> BTreeSet<Arc<str>> {
+        self.inner().workloads.all().map(|one| one.id.namespace.clone()).collect()
+    }
+
+    /// The keys of a namespace's followed workloads.
+    pub(crate) fn keys_in(&self, namespace: &str) -> BTreeSet<Key> {
+        self.inner().keys_where(|one| *one.id.namespace == *namespace)
     }
 
     pub(crate) fn priority(&self, key: &Key) -> Priority {

@@ -3,15 +3,15 @@
 
 use std::{
     cell::RefCell,
-    collections::{BTreeMap, BTreeSet, HashMap, VecDeque, hash_map::Entry},
+    collections::{BTreeMap, BTreeSet, HashMap, VecDeque},
     sync::Arc,
 };
 
 use belay_api::{AnnotationPrefix, Release};
 use belay_engine::{
     annotations::Source,
+    group::{Group, Peer},
     neighbours::{Trial, is_healthy, is_rolling, rolled_back, still_fails},
-    observed::Peer,
     plan::drop_saved_status,
 };
 
@@ -25,8 +25,6 @@ use crate::key::{NamespacedName, TargetId};
 
 /// How many targets keep their Releases unpacked, because reconciles come in bursts.
 const RECENT: usize = 24;
-/// How many Releases stay unpacked for other members, who all read the same few.
-const READ_BY_PEERS: usize = 8 * Peer::MAX_MEMBERS;
 
 /// By name.
 type Unpacked = BTreeMap<Arc<str>, Arc<Release>>;
@@ -50,7 +48,6 @@ pub(super) struct Releases {
     rolled_back: HashMap<(Arc<str>, Source), RolledBack>,
     /// The names of the Releases that other members of a group read.
     for_peers: MultiMap<TargetId, Arc<str>>,
-    read_by_peers: RefCell<HashMap<NamespacedName, Arc<Release>>>,
 }
 
 /// The CRD allows only the name `TARGET-HASH`.
@@ -71,8 +68,8 @@ impl Releases {
         }
     }
 
-    /// Sorted by name.
-    pub(super) fn of(&self, id: &TargetId) -> Vec<Arc<Release>> {
+    /// Sorted by name. The members of a group take turns, so all of them stay unpacked.
+    pub(super) fn of(&self, id: &TargetId, group: &Group) -> Vec<Arc<Release>> {
         let Some(packed) = self.by_target.get(id) else { return Vec::new() };
         let mut recent = self.recent.borrow_mut();
         let cached = recent.iter().position(|(of, _)| of == id).and_then(|at| recent.remove(at));
@@ -83,7 +80,7 @@ impl Releases {
         });
         let releases = entry.1.values().cloned().collect();
         recent.push_front(entry);
-        recent.truncate(RECENT);
+        recent.truncate(RECENT + group.members().len());
         releases
     }
 
@@ -98,18 +95,7 @@ impl Releases {
 
     pub(super) fn for_peers(&self, id: &TargetId, wanted: Option<&str>) -> Vec<Arc<Release>> {
         let names: BTreeSet<_> = self.for_peers.get(id).map(|name| &**name).chain(wanted).collect();
-        let mut read = self.read_by_peers.borrow_mut();
-        if read.len() > READ_BY_PEERS {
-            read.clear();
-        }
-        let get = |name| match read.entry(id.sibling(name)) {
-            Entry::Occupied(entry) => Some(entry.get().clone()),
-            Entry::Vacant(entry) => {
-                let release = self.get(entry.key())?;
-                Some(entry.insert(release).clone())
-            }
-        };
-        names.into_iter().filter_map(get).collect()
+        names.into_iter().filter_map(|name| self.get(&id.sibling(name))).collect()
     }
 
     pub(super) fn count(&self, id: &TargetId) -> usize {
@@ -197,7 +183,6 @@ impl Releases {
         if let Some(unpacked) = self.unpacked(id) {
             unpacked.remove(name);
         }
-        self.read_by_peers.get_mut().remove(&id.sibling(name));
         self.rolling.remove(&(id.clone(), name.into()));
         self.for_peers.remove(id, &name.into());
         if let Some((repo, tag)) = rolled_back(release, prefix) {
@@ -241,6 +226,7 @@ impl Stores {
         drop_saved_status(&mut release.metadata, &release.status, &self.prefix);
         let new = Arc::new(release);
         inner.releases.insert(&target, id.name, &new, &self.prefix);
+        inner.forget_target(&target);
         let neighbours = old.as_ref().and_then(|old| {
             let [before, after] = [old, &new].map(|one| rolled_back(one, &self.prefix));
             let has_changed = before.is_some() != after.is_some();
@@ -248,7 +234,11 @@ impl Stores {
             let tags = inner.releases.rolled_back.get(&(target.namespace.clone(), repo.clone()));
             // A note names one neighbour, so a release that fails everywhere wakes each target once.
             let count = tags.and_then(|tags| tags.get(tag)).map_or(0, BTreeSet::len);
-            (count <= 1).then(|| inner.keys_following(&target.namespace, &repo))
+            (count <= 1).then(|| {
+                inner.keys_where(|one| {
+                    one.id.namespace == target.namespace && one.repo.as_ref() == Some(&repo)
+                })
+            })
         });
         drop(inner);
         self.changed(&neighbours.unwrap_or_default());

@@ -6,6 +6,7 @@ use belay_api::{
     Release,
     release::{ReleaseConfig, ReleaseFields, ReleaseStatus},
 };
+use belay_engine::group::Group;
 use kube::api::ObjectMeta;
 use serde::{Deserialize, Deserializer, de::IgnoredAny};
 
@@ -65,7 +66,7 @@ impl From<WatchedRelease> for Release {
 
 impl Stores {
     pub(crate) fn releases_of(&self, target: &TargetId) -> Vec<Arc<Release>> {
-        self.inner().releases.of(target)
+        self.inner().releases.of(target, &Group::default())
     }
 
     /// Stores a complete list of one target's Releases. `known` are those from before the request:

@@ -95,7 +95,7 @@ impl Workload {
         self.scaled_object.as_ref().map(|name| self.id.sibling(name))
     }
 
-    fn group_id(&self) -> Option<NamespacedName> {
+    pub(super) fn group_id(&self) -> Option<NamespacedName> {
         self.group.as_ref().map(|name| self.id.sibling(name))
     }
 

@@ -69,6 +69,8 @@ pub struct TargetSettings {
     pub on_failure: OnFailure,
     pub mode: Mode,
     pub hold: Option<Hold>,
+    /// Whether its namespace is on hold. Unlike `hold`, this lets an update finish that has begun.
+    pub is_frozen: bool,
     pub approval: Option<Approval>,
     pub window: Option<Windows>,
     /// Problems with annotations that only delay updates. They stop those, but no way back.
@@ -88,6 +90,11 @@ impl TargetSettings {
     /// Whether an update may be stored as a Release long before it starts.
     pub fn has_waiting_releases(&self) -> bool {
         self.approval.is_some() || self.window.is_some()
+    }
+
+    /// Whether a person has stopped its updates, or those of its whole namespace.
+    pub fn is_held(&self) -> bool {
+        self.hold.is_some() || self.is_frozen
     }
 
     /// Whether releases must be listed, because GitHub's latest release is not enough.

@@ -277,6 +277,7 @@ impl<'a> Reader<'a> {
             prereleases,
             min_age,
             digest,
+            is_frozen: false,
             image_check,
             pause,
             deadline,

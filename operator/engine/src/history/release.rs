@@ -12,7 +12,7 @@ use belay_api::{
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::{
-    stored::{github_initiator, registry_initiator},
+    stored::{FIRST_PIN, REPAIR, RESTORE, github_initiator, registry_initiator, updated_with},
     text,
     version::VersionId,
 };
@@ -161,4 +161,29 @@ fn is_unjudged_baseline(release: &Release) -> bool {
 pub fn is_update(release: &Release, activation: &Activation) -> bool {
     let own = [github_initiator(tag(release)), registry_initiator(tag(release))];
     activation.initiator.as_ref().is_some_and(|initiator| own.contains(initiator))
+}
+
+/// Whether Belay began the activation by itself: with an update, a first pin, a restore or a repair.
+pub fn is_applied(release: &Release, activation: &Activation) -> bool {
+    let initiator = activation.initiator.as_deref().unwrap_or_default();
+    [FIRST_PIN, RESTORE, REPAIR].contains(&initiator) || is_update(release, activation)
+}
+
+/// Whether Belay has only found the Release's digest running, and no update has led to it since.
+pub fn is_first_pin(release: &Release) -> bool {
+    let all = activations(release);
+    all.first().is_some_and(|first| first.initiator.as_deref() == Some(FIRST_PIN))
+        && !all.iter().any(|one| is_update(release, one))
+}
+
+/// The open activation, if it is an update that has passed the gates of this group.
+pub fn group_update<'r>(release: &'r Release, group: &str) -> Option<&'r Activation> {
+    let is_the_groups = condition(release, "Active")?.message == updated_with(group);
+    open_activation(release).filter(|_| is_the_groups)
+}
+
+/// The reason with which the Release is about to become active, unless that is an update or a Rollback.
+pub fn announced(release: &Release) -> Option<ActiveReason> {
+    let active = condition(release, "Active").filter(|one| one.status == "Unknown")?;
+    active.reason.parse().ok().filter(|reason| *reason != ActiveReason::NotActivated)
 }

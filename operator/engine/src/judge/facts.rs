@@ -41,6 +41,13 @@ pub struct Facts {
 }
 
 impl Facts {
+    /// Whether the controller has seen the last change, and all pods are new and available.
+    pub fn is_settled(&self) -> bool {
+        self.observed_generation >= self.generation
+            && !self.is_unfinished()
+            && self.available >= self.wanted
+    }
+
     /// Whether pods of an earlier template are left, or the current one has not come up. A scale-out
     /// after a finished rollout does not count.
     pub fn is_unfinished(&self) -> bool {

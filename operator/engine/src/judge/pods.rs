@@ -208,6 +208,11 @@ fn was_there(pod: &PodFacts, succeeded: Timestamp) -> bool {
     pod.created < succeeded
 }
 
+/// When a node last took a pod that was created after `succeeded`.
+pub(super) fn last_replacement(pods: &[PodFacts], succeeded: Timestamp) -> Option<Timestamp> {
+    new(pods).filter(|pod| !was_there(pod, succeeded)).filter_map(|pod| pod.started).max()
+}
+
 /// Finds a Ready pod that has restarted too often, most recently after `succeeded`. Without a
 /// readiness probe, restarts never show in the workload's status.
 pub(super) fn keeps_restarting(

@@ -290,16 +290,21 @@ impl Judge<'_> {
             .saturating_add(time::signed(self.terms.deadline))
             .saturating_add(self.facts.min_ready())
             .saturating_add(time::signed(self.terms.resume));
-        let unstable = time::plus(succeeded, window);
+        let unstable = self.with_time_for_replacements(time::plus(succeeded, window), succeeded);
         // If the bake only began after this window, the operator was not watching and saw no
         // instability. A status that the controller has not updated yet does not count against the
         // workload either.
         let is_late_bake = progress.bake_since.as_ref().is_some_and(|since| since.0 >= unstable);
         let restart = self.last_restart().filter(|(time, _)| *time > succeeded);
-        if self.now >= unstable && self.is_current() && !is_late_bake {
+        // Only the pods show whether the release or the cluster is at fault.
+        if self.now >= unstable && self.is_current() && !is_late_bake && !self.facts.pods_pending {
             let mut message = format!("the pods were never continuously available for {bake}");
             if let Some((_, restart)) = restart {
                 message = format!("{message}; {restart}");
+            } else if let Some((reason, cause)) = self.disruption(&progress, succeeded) {
+                let message = format!("{message}; {cause}");
+                let not_started = Some(ContainersStartedReason::EnvironmentNotReady);
+                return failed(progress, Failure { reason, message, not_started });
             }
             return failed(progress, Failure::new(HealthyReason::BakeUnstable, message));
         }
@@ -311,6 +316,39 @@ impl Judge<'_> {
         let unstable = (unstable > self.now).then_some(unstable);
         let wake = [wake, unstable].into_iter().flatten().min();
         Judgement { state: RolloutState::Baking { until }, progress, wake }
+    }
+
+    /// A pod that got its node late has time to start and to bake, but the limit moves only that far once.
+    fn with_time_for_replacements(&self, limit: Timestamp, succeeded: Timestamp) -> Timestamp {
+        let pods = self.facts.pods.as_deref().unwrap_or_default();
+        let Some(started) = pods::last_replacement(pods, succeeded) else { return limit };
+        let ready = time::after(started.min(limit), self.terms.deadline);
+        time::after(ready, self.terms.bake).max(limit)
+    }
+
+    /// Why pods are missing from the bake, if the cluster is the cause and not the release.
+    fn disruption(
+        &self,
+        progress: &Progress,
+        succeeded: Timestamp,
+    ) -> Option<(HealthyReason, String)> {
+        let pods = self.facts.pods.as_deref().unwrap_or_default();
+        if self.is_success(progress)
+            || pods::evidence_against(pods, succeeded, self.terms).is_some()
+        {
+            return None;
+        }
+        if let Some(Trouble { kind, message }) = pods::trouble(self.facts) {
+            return (kind != TroubleKind::Crash).then(|| (kind.healthy_reason(), message));
+        }
+        let cause = match pods::stuck(pods, self.terms) {
+            Some((cause, never_started)) => never_started.then_some(cause)?,
+            None => {
+                let lost = pods.iter().find(|pod| pod.is_new && pod.disrupted)?;
+                format!("pod {} was evicted, or its node is lost", lost.name)
+            }
+        };
+        Some((HealthyReason::BakeUnstable, cause))
     }
 
     /// The total time baked so far.

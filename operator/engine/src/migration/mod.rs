@@ -103,17 +103,22 @@ pub struct Migration<'a> {
     pub now: Timestamp,
 }
 
+/// The name of the Job for a version. All members of a group arrive at the same one.
+pub(crate) fn job_name(target: &TargetSettings, tag: &str, attempt: u32) -> String {
+    let (kind, name) = match &target.group {
+        Some(group) => ("group", group.as_str()),
+        None => ("target", target.target.as_str()),
+    };
+    let hash = Signature::of(name, [(kind, tag)]);
+    let stem = format!("{name:.32}").replace('.', "-");
+    let retry = if attempt > 1 { format!("-{attempt}") } else { String::new() };
+    format!("{stem}{JOB_INFIX}{hash}{retry}")
+}
+
 impl Migration<'_> {
     /// The same for every member of a group. It is short enough for the label `job-name`.
     pub fn job_name(&self, attempt: u32) -> String {
-        let (kind, name) = match &self.target.group {
-            Some(group) => ("group", group.as_str()),
-            None => ("target", self.target.target.as_str()),
-        };
-        let hash = Signature::of(name, [(kind, self.tag)]);
-        let stem = format!("{name:.32}").replace('.', "-");
-        let retry = if attempt > 1 { format!("-{attempt}") } else { String::new() };
-        format!("{stem}{JOB_INFIX}{hash}{retry}")
+        job_name(self.target, self.tag, attempt)
     }
 
     /// Before there is a record of this attempt.

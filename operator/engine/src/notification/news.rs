@@ -83,7 +83,7 @@ impl Subject<'_> {
         if let Some(request) = condition(after, APPROVAL_REQUESTED).filter(|_| is_new) {
             let mut event = self.event(Kind::Offered, self.active(), Some(tag(after)), request);
             event.next = format!("{} {}", self.command("approve"), shell::quote(tag(after)));
-            events.push(event);
+            events.push(Event { cause: cause(&request.message), ..event });
         }
         events.extend(turned(AVAILABLE, "False").map(|lost| event(Kind::Unavailable, lost)));
         let was_lost = condition(before, AVAILABLE).is_some_and(|one| one.status == "False");

@@ -4,7 +4,6 @@
 //! here may hold a secret, because users attach a saved [`Observed`] to bug reports.
 
 mod fact;
-mod peer;
 mod scaler;
 mod workload;
 
@@ -16,13 +15,13 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     fact::Fact,
-    peer::Peer,
     scaler::{ClaimFacts, HpaFacts, PauseKey, PauseKind, Scaler, ScalerFacts},
     workload::{ContainerState, HeldBy, WorkloadFacts},
 };
 use crate::{
     analysis::AnalysisFacts,
     driver::{Answer, Drivers, Request},
+    group::Group,
     judge::PodFacts,
     migration::MigrationFacts,
     plan::Intent,
@@ -253,9 +252,11 @@ pub struct Neighbours {
     /// from it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub rolled_back: BTreeMap<String, String>,
-    /// The other members of the target's group.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub peers: Vec<Peer>,
+    #[serde(rename = "peers", skip_serializing_if = "Group::is_empty")]
+    pub group: Arc<Group>,
+    /// Whether the namespace has the annotation `hold`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_frozen: bool,
     /// The namespace's `release-limit` annotation.
     #[serde(default)]
     pub release_limit: ReleaseLimit,

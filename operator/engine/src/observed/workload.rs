@@ -60,6 +60,13 @@ pub struct HeldBy {
     pub time: Option<Timestamp>,
 }
 
+impl HeldBy {
+    /// Whether it is `kubectl apply --server-side`.
+    pub fn is_kubectl_apply(&self) -> bool {
+        self.manager == "kubectl" && self.applies
+    }
+}
+
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 impl WorkloadFacts {

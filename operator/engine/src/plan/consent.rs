@@ -6,12 +6,12 @@ use belay_api::{
     Release, annotations::AnnotationKey, conditions::APPROVAL_REQUESTED, limits, target::Gate,
 };
 
-use super::{group, target::Target};
+use super::target::Target;
 use crate::{
-    history::{activations, condition, created, is_update, open_activation, tag},
+    history::{activations, condition, created, is_same, last_activation, open_activation, tag},
     migration::Outcome,
     review::{Approved, Rejected},
-    selection::Consent,
+    selection::{Consent, Versions},
     text,
     version::VersionId,
 };
@@ -19,42 +19,72 @@ use crate::{
 /// By release tag.
 pub(super) fn of(target: &Target<'_>) -> BTreeMap<String, Consent> {
     let mut all = BTreeMap::<_, Consent>::new();
-    if target.config.has_waiting_releases() {
-        all.extend(target.releases().map(|one| (tag(one).to_owned(), of_release(target, one))));
+    if target.config.has_waiting_releases() || target.config.is_frozen {
+        let named = target.versions().and_then(Versions::pinned).map(|(named, _)| &*named.tag);
+        let approved = target.group.approvals.keys().map(String::as_str);
+        let without_release = approved.chain(named).map(|version| (version, None));
+        for (version, release) in
+            without_release.chain(target.releases().map(|one| (tag(one), Some(one))))
+        {
+            all.insert(version.to_owned(), of_version(target, version, release));
+        }
     }
-    for one in target.releases().flat_map(|one| Rejected::all(one, &target.settings.prefix)) {
+    let own = target.releases().flat_map(|one| Rejected::all(one, &target.settings.prefix));
+    let shared = target.group.rejections.iter().map(|(tag, by)| Rejected { tag, by });
+    for one in shared.chain(own) {
         let by = text::one_line(one.by, limits::PRINCIPAL).unwrap_or_default();
         all.entry(one.tag.to_owned()).or_default().rejected_by = Some(by);
     }
     all
 }
 
-fn of_release(target: &Target<'_>, release: &Release) -> Consent {
-    let prefix = &target.settings.prefix;
-    let mut consent = Consent {
-        is_requested: is_requested(release),
-        has_begun: has_begun(target, release),
-        ..Consent::default()
-    };
-    let key = prefix.key(AnnotationKey::Approved);
-    match Approved::of(release, prefix) {
-        Some(approved) if approved.is_valid_for(release) => {
-            (consent.approved_by, consent.starts_now) = (Some(approved.by), approved.now);
-        }
-        Some(Approved { by, ordinal, .. }) => {
-            let is_used = activations(release).iter().any(|one| one.ordinal >= ordinal);
-            consent.void = Some(if is_used {
-                format!("the approval by {by} was for an earlier attempt")
-            } else {
-                format!("the approval by {by} was for other images")
-            });
-        }
-        None if release.metadata.annotations.as_ref().is_some_and(|all| all.contains_key(&key)) => {
-            consent.void = Some(format!("its Release's {key} cannot be read"));
-        }
-        None => {}
+fn of_version(target: &Target<'_>, version: &str, release: Option<&Release>) -> Consent {
+    let (prefix, member) = (&target.settings.prefix, target.config.target.as_str());
+    let mut shared = target.group.approvals.get(version).into_iter().flatten();
+    let approved = (release.and_then(|release| Approved::valid(release, prefix)))
+        .or_else(|| shared.find(|one| one.covers(member, release, prefix)).cloned());
+    Consent {
+        is_requested: release.is_some_and(is_requested),
+        has_begun: release.is_some_and(|release| has_begun(target, release)),
+        starts_now: approved.as_ref().is_some_and(|one| one.now),
+        void: if approved.is_some() { None } else { void(target, version, release) },
+        approved_by: approved.map(|one| one.by),
+        rejected_by: None,
     }
-    consent
+}
+
+/// Why an approval that somebody has given does not count for a version.
+fn void(target: &Target<'_>, version: &str, release: Option<&Release>) -> Option<String> {
+    let prefix = &target.settings.prefix;
+    if target.version(version).is_some()
+        && let Some((left, Approved { by, .. })) = overtaken(target)
+    {
+        return Some(format!("the approval by {by} was for {}, which the tag has left", tag(left)));
+    }
+    let (release, key) = (release?, prefix.key(AnnotationKey::Approved));
+    let Some(approved) = Approved::of(release, prefix) else {
+        let has_one = release.metadata.annotations.as_ref()?.contains_key(&key);
+        return has_one.then(|| format!("its Release's {key} cannot be read"));
+    };
+    let what =
+        if approved.is_used(release, prefix) { "an earlier attempt" } else { "other images" };
+    Some(format!("the approval by {} was for {what}", approved.by))
+}
+
+/// The newest digest that was approved and has not started, because a later push moved the tag.
+fn overtaken<'a>(target: &Target<'a>) -> Option<(&'a Release, Approved)> {
+    let (named, _) = target.versions()?.pinned()?;
+    let last_move = open_activation(target.active?)?.start_time.0;
+    let offered = target.releases().filter(|one| {
+        tag(one) != named.tag
+            && last_activation(one).is_none()
+            && created(&one.metadata) >= Some(last_move)
+    });
+    let approved =
+        offered.filter_map(|one| Some((one, Approved::valid(one, &target.settings.prefix)?)));
+    approved
+        .filter(|(one, _)| !has_begun(target, one))
+        .max_by_key(|(one, _)| created(&one.metadata))
 }
 
 pub(super) fn is_requested(release: &Release) -> bool {
@@ -64,14 +94,10 @@ pub(super) fn is_requested(release: &Release) -> bool {
 /// Whether the update to this Release has begun, with its migration or on another member, since the
 /// Release was stored and last ran. A member that joins later waits as any target does.
 pub(super) fn has_begun(target: &Target<'_>, release: &Release) -> bool {
-    let peers = target.peers.iter().filter_map(|peer| peer.active);
-    let moves = peers.filter(|theirs| tag(theirs) == tag(release)).filter_map(|theirs| {
-        Some(open_activation(theirs).filter(|open| is_update(theirs, open))?.start_time.0)
-    });
-    let records = group::releases(target, tag(release)).filter_map(|one| target.migration(one));
-    let migrations =
-        records.filter(|one| matches!(one.outcome, Outcome::Running | Outcome::Succeeded));
-    moves.chain(migrations.map(|record| record.since)).any(|began| {
+    let own = target.migration(release).filter(|_| target.config.group.is_none());
+    let own = own.filter(|one| matches!(one.outcome, Outcome::Running | Outcome::Succeeded));
+    let began = target.group.begun.get(tag(release)).copied().or(own.map(|record| record.since));
+    began.is_some_and(|began| {
         created(&release.metadata).is_some_and(|created| created <= began)
             && activations(release).iter().all(|one| one.start_time.0 < began)
     })
@@ -91,8 +117,9 @@ pub(super) fn is_needed(target: &Target<'_>, release: &Release) -> bool {
         one.tag == tag(release)
             && !matches!(one.known_gate(), Some(Gate::Lower | Gate::Outranked | Gate::Blocked))
     });
-    let is_approved = Approved::of(release, prefix).is_some_and(|one| one.is_valid_for(release));
+    let is_approved = Approved::valid(release, prefix).is_some();
+    let is_overtaken = || overtaken(target).is_some_and(|(one, _)| is_same(one, release));
     (waits && target.config.has_waiting_releases())
-        || (is_approved && is_ahead(tag(release)))
+        || (is_approved && (is_ahead(tag(release)) || is_overtaken()))
         || Rejected::all(release, prefix).any(|one| is_ahead(one.tag))
 }

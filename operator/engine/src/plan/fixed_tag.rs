@@ -7,7 +7,7 @@ use super::{findings::Findings, group, registry, target::Target, withdrawn};
 use crate::{
     annotations::Source,
     history::{
-        activations, first_image, images, is_update, last_activation, name, open_activation,
+        activations, first_image, group_update, images, last_activation, name, open_activation,
         remark, tag, version,
     },
     image::ImageRef,
@@ -92,7 +92,7 @@ pub(super) fn is_refused(target: &Target<'_>, selection: &Selection) -> bool {
 
 fn moved_by_peer<'a>(target: &Target<'a>, since: Timestamp) -> Option<&'a Release> {
     target.peers.iter().filter_map(|peer| peer.active).find_map(|theirs| {
-        let moved = open_activation(theirs).filter(|open| is_update(theirs, open))?.start_time.0;
+        let moved = group_update(theirs, target.config.group.as_ref()?)?.start_time.0;
         let own = target.history.release(&target.release_name(tag(theirs)))?;
         // Otherwise it is that member which is behind.
         let is_ahead = moved >= since

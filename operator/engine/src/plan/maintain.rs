@@ -1,5 +1,7 @@
 //! Work that can wait, and so runs only while no move is being prepared.
 
+use std::cell::LazyCell;
+
 use belay_api::{Release, limits::clip, target::Note};
 
 use super::{
@@ -16,17 +18,17 @@ use super::{
     target::Target,
 };
 use crate::{
-    history::{is_same, name, tag, version},
+    history::{is_same, last_activation, name, tag, version},
     judge::RolloutState,
     migration::Outcome as JobOutcome,
     observed::ReleaseLimit,
 };
 
-/// `wanted` names the Release that the target is waiting to move to.
+/// `wanted` names the Releases that the target is waiting to move to, or offers.
 pub(super) fn maintain(
     target: &Target<'_>,
     rollout: &Rollout,
-    wanted: Option<&str>,
+    wanted: &[String],
     findings: &mut Findings,
 ) -> Outcome {
     if let Some(step) = policy_steps(target).status {
@@ -47,7 +49,7 @@ fn start_analysis(target: &Target<'_>, rollout: &Rollout, findings: &mut Finding
     target.history.start_analysis(facts, Deployer::Belay, false, findings)
 }
 
-fn cull(target: &Target<'_>, wanted: Option<&str>, findings: &mut Findings) -> Option<Step> {
+fn cull(target: &Target<'_>, wanted: &[String], findings: &mut Findings) -> Option<Step> {
     let limit = &target.neighbours.release_limit;
     if let ReleaseLimit::Set(text) = limit
         && parse_limit(text).is_none()
@@ -66,12 +68,19 @@ fn cull(target: &Target<'_>, wanted: Option<&str>, findings: &mut Findings) -> O
             && !is_left
             && target.active.is_none_or(|one| !target.rank(release).is_below(&target.rank(one)))
     };
+    let way_back = LazyCell::new(|| target.destinations(target.active_or_last()?).first().copied());
     let is_needed = |release: &Release| {
-        wanted == Some(name(release))
+        wanted.iter().any(|one| one == name(release))
+            || way_back.is_some_and(|way_back| is_same(way_back, release))
             || is_blocking(release)
             || consent::is_needed(target, release)
             || target.migration(release).is_some_and(|one| one.outcome == JobOutcome::Running)
             || target.replaced().is_some_and(|replaced| is_same(replaced.release, release))
     };
-    target.history.cull(limit, is_needed, |one, other| target.by_age(one, other))
+    // Those that were only offered go first, so that waiting pushes cannot displace the history.
+    let was_tried =
+        |one: &Release| last_activation(one).is_some() || target.migration(one).is_some();
+    target.history.cull(limit, is_needed, |one, other| {
+        was_tried(one).cmp(&was_tried(other)).then_with(|| target.by_age(one, other))
+    })
 }

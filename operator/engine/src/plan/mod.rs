@@ -47,7 +47,7 @@ pub use self::{
     output::{Demand, Lookup, Notice, Plan, Slot},
     pause::end_unfollowed_claim,
     pipeline::{foresee_pipeline_rollback, is_from_pipeline, plan_pipeline},
-    step::{IntendedImage, Intent, PauseIntent, Precondition, RecordKind, Step},
+    step::{IntendedImage, Intent, PauseIntent, Precondition, Reason, RecordKind, Step},
 };
 use self::{
     findings::{Findings, Stall},
@@ -92,9 +92,9 @@ fn stages(target: &Target<'_>, findings: &mut Findings) -> (Rollout, Outcome) {
         return (rollout, Outcome::Write(step));
     }
     let decision = decide::decide(target, &rollout, findings);
-    let wanted = decision.release_name(target);
+    let wanted = decision.release_names(target);
     let outcome = match prepare::prepare(target, decision, findings) {
-        Outcome::Idle => maintain::maintain(target, &rollout, wanted.as_deref(), findings),
+        Outcome::Idle => maintain::maintain(target, &rollout, &wanted, findings),
         busy => busy,
     };
     (rollout, outcome)

@@ -7,15 +7,15 @@
 use std::{borrow::Cow, collections::BTreeMap};
 
 use belay_api::{
-    Duration, limits,
+    Duration, Release, limits,
     target::{Gate, Note},
 };
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{Step, findings::Findings, group, registry, target::Target};
+use super::{Step, consent, findings::Findings, registry, target::Target};
 use crate::{
-    history::{activations, images, tag},
+    history::{activations, images, is_first_pin, tag, version},
     observed::{Fact, ImageAnswer},
     selection::{ELIGIBLE, ListedVersion, Selection, Versions},
     text, time,
@@ -167,14 +167,15 @@ impl Sightings {
     }
 }
 
-/// The versions that need no wait: their digest has run here, or runs in the group.
+/// The versions that need no wait: their digest has run here, or the group has begun with it. A first pin
+/// proves nothing.
 fn proven<'t>(target: &'t Target<'_>) -> impl Iterator<Item = &'t str> {
-    let ran = target.releases().filter(|release| {
-        !activations(release).is_empty() && images(release).iter().all(|one| one.digest.is_some())
-    });
-    let in_group =
-        group::running_versions(target).filter(|_| target.config.repo.fixed_tag().is_some());
-    ran.map(tag).chain(in_group).filter(|_| is_used(target))
+    let is_proven = |release: &&Release| {
+        let has_run = !activations(release).is_empty() && !is_first_pin(release);
+        let has_begun = || version(release).is_digest() && consent::has_begun(target, release);
+        (has_run && images(release).iter().all(|one| one.digest.is_some())) || has_begun()
+    };
+    target.releases().filter(|_| is_used(target)).filter(is_proven).map(tag)
 }
 
 /// The images whose digests must be asked for. The poll gives that of a fixed tag.

@@ -136,6 +136,23 @@ pub enum RecordKind {
     Rollback,
 }
 
+/// Why Belay writes an image. There is no other reason.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Reason {
+    /// The version has passed every gate.
+    #[default]
+    Update,
+    /// A Rollback goes to a Release that ran.
+    Rollback,
+    /// A new workload gets the Release that its predecessor or its group ran.
+    Restore,
+    /// A deployment tool has replaced the image of the active Release.
+    Repair,
+    /// The pods already run this digest of a fixed tag. It proves nothing, and no other member follows it.
+    FirstPin,
+}
+
 /// A server-side apply to the workload, with these fields and no others.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -149,6 +166,8 @@ pub struct Intent {
     pub release: String,
     /// Whether to take the fields from their other managers.
     pub force: bool,
+    #[serde(default)]
+    pub reason: Reason,
     /// The number of a Rollback's attempt; `None` for other moves.
     #[serde(default)]
     pub attempt: Option<i32>,

@@ -9,7 +9,7 @@ use super::{
     Selection,
     gates::{Gates, Ranked, Refusal},
 };
-use crate::{time, version::Version};
+use crate::{annotations::Hold, time, version::Version};
 
 /// How many earlier requests stay open when a higher version of their kind appears.
 const EARLIER_REQUESTS: usize = 3;
@@ -54,6 +54,20 @@ impl Gates<'_> {
         Some(format!("rejected by {}", self.consent(one)?.rejected_by.as_ref()?))
     }
 
+    pub(super) fn held(&self, one: &Ranked<'_>) -> Option<String> {
+        let consent = self.consent(one);
+        let held = match &self.settings.hold {
+            Some(Hold::Here) => "the target".to_owned(),
+            Some(Hold::Tag(tag)) => format!("the target at {tag}"),
+            None if !self.settings.is_frozen || consent.is_some_and(|it| it.has_begun) => {
+                return None;
+            }
+            None => "the namespace".to_owned(),
+        };
+        let void = consent.and_then(|it| it.void.as_ref()).map(|void| format!(", and {void}"));
+        Some(format!("a person holds {held}{}", void.unwrap_or_default()))
+    }
+
     pub(super) fn unapproved(&self, one: &Ranked<'_>) -> Option<String> {
         let consent = self.consent(one);
         if self.size(one) < self.settings.approval?
@@ -73,34 +87,43 @@ impl Gates<'_> {
         let opens = self.opening.get_or_init(|| window.closed_until(self.context.now)).as_ref()?;
         time::earlier(&mut out.window_opens, opens.timestamp());
         let by = consent.and_then(|it| it.approved_by.as_ref());
-        let by = by.map(|by| format!("{by} has approved it, and ")).unwrap_or_default();
+        let by = by.map(|by| format!("{by} has approved it, and "));
+        let by =
+            by.or_else(|| Some(format!("{}, and ", consent?.void.as_ref()?))).unwrap_or_default();
         Some(format!("{by}the next window opens on {}", opens.strftime("%a %F at %R %Q")))
     }
 
-    /// Leaves few candidates waiting, because each becomes a Release and a request: the best for the
-    /// window, and for approval the highest patch, minor, next major and later major version.
+    /// Leaves few candidates waiting, because each becomes a Release and a request. For approval, these are
+    /// the highest patch, minor, next major and later major version. Below a version that waits only for
+    /// the window, it is the highest patch, which a person may want to start at once.
     pub(super) fn thin_out(&self, all: &[Ranked<'_>], refusals: &mut [Option<Refusal>]) {
         let gate = |refusal: &Option<Refusal>| refusal.as_ref().map(|one| one.gate);
         let line = |one: &Ranked<'_>| one.rank.version.as_ref().map(major_line);
         let waiting = all.iter().zip(&*refusals).filter(|(_, it)| gate(it) == Some(Gate::Approval));
         let majors = waiting.map(|(one, _)| one).filter(|one| self.size(one) == Approval::Major);
         let next_major = majors.map(line).min();
-        let (mut kinds, mut earlier, mut is_outranked) = (BTreeSet::new(), 0, false);
+        let (mut kinds, mut earlier_requests) = (BTreeSet::new(), 0);
+        let (mut is_below_choice, mut is_below_window) = (false, false);
         for (one, refusal) in all.iter().zip(refusals) {
-            let stays = match gate(refusal) {
-                None | Some(Gate::Window) => {
-                    !std::mem::replace(&mut is_outranked, true) || refusal.is_none()
-                }
-                Some(Gate::Approval) if is_outranked => false,
-                Some(Gate::Approval) => {
-                    kinds.insert((self.size(one), next_major == Some(line(one)))) || {
-                        let is_requested = self.consent(one).is_some_and(|it| it.is_requested);
-                        earlier += usize::from(is_requested);
-                        is_requested && earlier <= EARLIER_REQUESTS
-                    }
-                }
-                Some(_) => true,
+            let Some(gate @ (Gate::Approval | Gate::Window)) = gate(refusal) else {
+                is_below_choice |= refusal.is_none();
+                continue;
             };
+            let size = self.size(one);
+            let is_best_of_kind = kinds.insert((size, next_major == Some(line(one))));
+            let stays = if is_below_choice {
+                false
+            } else if is_below_window {
+                is_best_of_kind && size == Approval::All
+            } else if gate == Gate::Window || is_best_of_kind {
+                true
+            } else if self.consent(one).is_some_and(|it| it.is_requested) {
+                earlier_requests += 1;
+                earlier_requests <= EARLIER_REQUESTS
+            } else {
+                false
+            };
+            is_below_window |= gate == Gate::Window;
             if !stays {
                 *refusal = Some(Refusal::new(Gate::Outranked, "a higher version comes first"));
             }

@@ -13,7 +13,7 @@ use super::{
     scope::Scope, shape::Difference,
 };
 use crate::{
-    annotations::{Hold, TargetSettings},
+    annotations::TargetSettings,
     block::Block,
     time,
     version::{Rank, TagPattern, Version, suffix},
@@ -119,7 +119,7 @@ impl Gates<'_> {
                 gated(Gate::Blocked, self.rejected(one).or_else(|| self.blocked(one, out)))
             })
             .or_else(|| gated(Gate::Age, self.too_young(one, out)))
-            .or_else(|| gated(Gate::Hold, self.held()))
+            .or_else(|| gated(Gate::Hold, self.held(one)))
             .or_else(|| gated(Gate::WaitingForImage, self.image_overdue(one)))
             .or_else(|| gated(Gate::Approval, self.unapproved(one)))
             .or_else(|| gated(Gate::Window, self.outside_window(one, out)))
@@ -315,13 +315,6 @@ impl Gates<'_> {
             description
         } else {
             format!("blocked with {} ({description})", block.from.tag)
-        })
-    }
-
-    fn held(&self) -> Option<String> {
-        Some(match self.settings.hold.as_ref()? {
-            Hold::Here => "a person holds the target".to_owned(),
-            Hold::Tag(tag) => format!("a person holds the target at {tag}"),
         })
     }
 

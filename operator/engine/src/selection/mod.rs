@@ -133,6 +133,8 @@ pub struct Selection {
     pub free: Option<(WaitReason, Timestamp)>,
     /// Set if a candidate waits for a window.
     pub window_opens: Option<Timestamp>,
+    /// The tags that would wait for an approval or a window if there were no hold.
+    pub behind_hold: Vec<String>,
 }
 
 /// A problem that stops all updates until a user acts.
@@ -156,6 +158,12 @@ impl Selection {
     /// The candidates that wait for an approval or a window.
     pub fn waiting(&self) -> impl Iterator<Item = &Candidate> {
         self.candidates.iter().filter(|one| matches!(one.gate, Some(Gate::Approval | Gate::Window)))
+    }
+
+    /// The candidates that a person can approve, so that each needs a Release.
+    pub fn offers(&self) -> impl Iterator<Item = &Candidate> {
+        let held = self.candidates.iter().filter(|one| one.gate == Some(Gate::Hold));
+        self.waiting().chain(held.filter(|one| self.behind_hold.contains(&one.tag)))
     }
 
     pub fn chosen(&self) -> Option<&Candidate> {

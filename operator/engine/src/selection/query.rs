@@ -8,9 +8,10 @@ use jiff::Timestamp;
 use super::{ListedVersion, Running, RunningVersion, TagFilter, Versions, scope::Scope};
 use crate::{
     annotations::{ParsedAnnotations, RepoSlug, Source, TargetSettings},
+    group::Group,
     history::open_activation,
     image::{ImageRef, Repository},
-    observed::{Peer, WorkloadFacts},
+    observed::WorkloadFacts,
     settings::Settings,
     version::{
         TagParts, TagTemplate, Version, possible_tags,
@@ -34,10 +35,10 @@ pub struct ReleaseQuery {
 impl ReleaseQuery {
     /// Also asks for the releases that the other members of the group run, so that this one can catch up.
     #[must_use]
-    pub fn with_peers(mut self, peers: &[Peer]) -> Self {
+    pub fn with_group(mut self, group: &Group) -> Self {
         if !self.wants.list {
             let source = Source::Github(self.repo.clone());
-            let releases = peers.iter().flat_map(|peer| &peer.releases);
+            let releases = group.members().iter().flat_map(|peer| &peer.releases);
             let active = releases.filter(|release| open_activation(release).is_some());
             self.wants.tags.extend(active.filter_map(|one| tag_from(one, &source)).map(Into::into));
         }

@@ -119,6 +119,11 @@ pub fn select(settings: &TargetSettings, context: &Context<'_>) -> Selection {
         });
     }
     shorten(&mut selection, &is_notable);
+    if settings.is_held() && settings.has_waiting_releases() {
+        let free =
+            select(&TargetSettings { hold: None, is_frozen: false, ..settings.clone() }, context);
+        selection.behind_hold = free.waiting().map(|one| one.tag.clone()).collect();
+    }
     selection
 }
 

@@ -132,6 +132,43 @@ fn a_release_that_never_ran_is_not_to_blame(#[case] facts: Facts, #[case] cause:
     assert!(is_environmental(failure.reason, failure.not_started, true));
 }
 
+/// A pod that replaces one which was evicted during the bake.
+fn replacement(change: fn(&mut PodFacts)) -> Facts {
+    let mut pod = PodFacts { is_new: true, created: at(20), ..PodFacts::default() };
+    change(&mut pod);
+    with_pods(numbers(1, 1, 1, 0), &[pod])
+}
+
+#[rstest]
+#[case::no_room(replacement(|pod| pod.unschedulable = Some("0/3 nodes".into())), "0/3 nodes", true)]
+#[case::no_volume(replacement(|pod| pod.started = Some(at(21))), "never started", true)]
+#[case::node_lost(replacement(|pod| pod.disrupted = true), "its node is lost", true)]
+#[case::never_ready(
+    replacement(|new| new.containers = pod(&json!({ "state": { "running": {} } })).containers),
+    "never continuously available",
+    false
+)]
+fn a_bake_that_the_cluster_disturbs_is_not_the_release_s_fault(
+    #[case] facts: Facts,
+    #[case] cause: &str,
+    #[case] is_the_clusters: bool,
+) {
+    let samples = [(1, numbers(1, 1, 1, 1)), (20, facts.clone()), (2_000, facts)];
+    let (words, last) = replay(&terms(), &samples);
+    let RolloutState::Failed(failure) = last.state else { panic!("{words:?}") };
+    assert!(failure.message.contains(cause), "{failure:?}");
+    assert_eq!(is_environmental(failure.reason, failure.not_started, true), is_the_clusters);
+}
+
+#[test]
+fn a_replacement_that_gets_its_node_late_may_finish_the_bake() {
+    let pending = replacement(|_| {});
+    let mut running = replacement(|pod| (pod.started, pod.ready) = (Some(at(760)), true));
+    running.available = 1;
+    let samples = [(1, numbers(1, 1, 1, 1)), (20, pending), (770, running.clone()), (830, running)];
+    assert_eq!(replay(&terms(), &samples).1.state, RolloutState::Healthy);
+}
+
 #[test]
 fn a_round_of_a_crash_loop_reads_the_same_throughout() {
     let exit = exited(1, "Error", "");

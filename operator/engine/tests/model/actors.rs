@@ -1,130 +1,160 @@
-//! Random actions of everything but the operator: users, tools, Kubernetes and the clock.
+//! What happens to one workload: people, tools, faults and single steps of Kubernetes.
 
-use belay_api::{
-    Rollback,
-    rollback::{Driver, Initiator, InitiatorType, RollbackSpec, ToReleaseRef},
-};
 use belay_engine::observed::Refusal;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 
 use crate::{
-    operator::{Crash, Effects},
-    world::{Person, REPOSITORY, World, at, origin, value_mut},
+    keda::ScaledObject,
+    world::{Person, World, image, origin, value_mut},
 };
 
-const VERSIONS: [&str; 12] = [
-    "1.0.1", "1.1.0", "1.1.3", "1.2.0", "1.2.5", "1.3.0", "1.4.7", "1.5.0", "1.6.3", "1.7.0",
-    "2.0.0", "2.0.5",
-];
-
 impl World {
-    pub(crate) fn random_move(&mut self) -> Result<(), String> {
-        match self.rng.roll(51) {
-            0..=7 => self.reconcile_several()?,
-            8..=11 => self.work()?,
-            12 => self.crash(Crash::BeforeTheStep)?,
-            13 | 14 => self.crash(Crash::AfterTheStep)?,
-            15 => _ = self.controller_observes(),
-            16 => _ = self.controller_acts(),
-            17 => {
+    /// Draws the settings that may differ between the members of a group.
+    pub(crate) fn vary(&mut self) {
+        if self.rng.roll(3) == 0 {
+            self.annotate("range", Some("^1"));
+        }
+        self.mirrors = self.rng.roll(8) == 0;
+        if self.rng.roll(6) == 0 {
+            self.annotate("on-failure", Some("stop"));
+        }
+        if self.rng.roll(8) == 0 {
+            self.annotate("digest", Some("true"));
+        }
+        if self.rng.roll(2) == 0 {
+            self.annotate("fail-fast", Some("true"));
+        }
+        match self.rng.roll(6) {
+            0 => self.add_container("worker"),
+            1 => self.add_container("init:migrate"),
+            _ => {}
+        }
+    }
+
+    /// The chart that has installed `first` creates this workload now.
+    pub(crate) fn install_beside(&mut self, first: &Self) {
+        self.now = first.now;
+        self.deployment.created =
+            if first.target().is_some() { first.now } else { first.deployment.created };
+        (self.github, self.named) = (first.github.clone(), first.named.clone());
+        (self.registry, self.pushed) = (first.registry.clone(), first.pushed.clone());
+        (self.cached, self.was_deleted) = (first.cached.clone(), first.was_deleted.clone());
+        for key in crate::promises::SHARED {
+            self.annotate(key, first.annotation(key));
+        }
+        self.show_source();
+    }
+
+    pub(crate) fn disturb(&mut self) {
+        match self.rng.roll(24) {
+            0 => _ = self.controller_observes(),
+            1 => _ = self.controller_acts(),
+            2 => {
                 self.kubelet();
                 self.touch(false);
             }
-            18 => {
+            3 => {
                 self.count();
                 self.touch(false);
             }
-            19..=21 => self.settle(),
-            22..=24 => {
-                let seconds = *self.rng.pick(&[1, 5, 29, 31, 60, 61, 120, 600, 601, 3_600, 90_000]);
-                self.now += seconds;
-                self.show(|| format!("time passes: {seconds} s"));
+            4 => {
+                let versions: Vec<_> = self.pushed.keys().cloned().collect();
+                let late = image(self.rng.pick(&versions).as_str());
+                self.registry.insert(late);
             }
-            25..=27 => {
-                let version = (*self.rng.pick(&VERSIONS)).to_owned();
-                let has_image = self.rng.roll(4) > 0;
-                self.show(|| format!("GitHub publishes {version}, image: {has_image}"));
-                self.publish(&version, has_image);
-            }
-            28 => {
-                let tags: Vec<_> = self.github.iter().map(|one| one.tag.clone()).collect();
-                let tag = self.rng.pick(&tags).trim_start_matches('v').to_owned();
-                self.registry.insert(format!("{REPOSITORY}:{tag}"));
-            }
-            29 => self.person_edits(),
-            30 => self.person_undoes(),
-            31 | 32 => self.helm(),
-            33 => self.person_rolls_back(),
-            34 => self.person_annotates(),
-            35 => {
-                let wanted = *self.rng.pick(&[0, 1, 2, 3]);
-                self.scale_to(wanted);
-            }
-            36 => {
+            5 => self.person_edits(),
+            6 => self.person_undoes(),
+            7 | 8 => self.helm(),
+            9 => {
                 self.deployment.paused = !self.deployment.paused;
                 self.show(|| format!("paused: {}", self.deployment.paused));
                 self.touch(true);
             }
-            37 => match self.rng.roll(9) {
-                0 => self.recreate_workload(),
-                8 => self.twin(),
+            10 | 11 => match self.rng.roll(8) {
+                0 => self.twin(),
                 1 => self.argocd(),
-                2 => {
-                    let images: Vec<_> = self.registry.iter().cloned().collect();
-                    let image = self.rng.pick(&images).clone();
+                2 | 3 => {
+                    let versions: Vec<_> = self.pushed.keys().cloned().collect();
+                    let image = image(self.rng.pick(&versions).as_str());
                     self.show(|| format!("{image} is another image now"));
                     self.moved.insert(image);
                 }
-                3 => self.mirrors = !self.mirrors,
-                4 => self.fight()?,
+                4 => self.mirrors = !self.mirrors,
                 _ => self.applies_fail(),
             },
-            38 => {
+            12 => {
                 self.source_is_down = !self.source_is_down;
+                self.show(|| format!("the source is down: {}", self.source_is_down));
                 self.show_source();
             }
-            39 | 40 => {
+            13 => {
                 self.show(|| "somebody changes the rest of the template".to_owned());
                 self.deployment.env = (self.deployment.env + 1) % 3;
                 self.touch(true);
             }
-            41 => self.pod_changes(),
-            43 | 44 => {
-                self.keda_acts();
+            14 => self.pod_changes(),
+            15 => self.registry_is_down = !self.registry_is_down,
+            16 | 17 => _ = self.keda_acts(),
+            _ if self.name() == "web" => self.keda_moves(),
+            _ => {}
+        }
+    }
+
+    /// The registry's cleanup deletes an image. It leaves the one that a fixed tag names.
+    pub(crate) fn delete_image(&mut self, version: &str) {
+        if self.named.as_ref().is_none_or(|pin| pin.digest != crate::digests::digest_of(version)) {
+            self.show(|| format!("the registry deletes {version}"));
+            self.registry.remove(&image(version));
+            self.was_deleted.insert(version.to_owned());
+        }
+    }
+
+    /// A deployment tool writes the chart's image again.
+    pub(crate) fn apply_chart(&mut self, manager: &str) {
+        let image = self.image_of("1.0.0");
+        self.show(|| format!("{manager} sets {image}"));
+        if self.deployment.containers.iter().any(|part| part.image != image) {
+            self.write_image(manager, &image);
+            self.by_person = None;
+        }
+    }
+
+    pub(crate) fn end_outages(&mut self) {
+        (self.source_is_down, self.registry_is_down) = (false, false);
+        (self.keda.is_down, self.keda.is_unreadable) = (false, false);
+        // Belay would keep retrying, and the model counts a refused apply as a write.
+        self.unsigned.clear();
+        self.show_source();
+    }
+
+    /// Removes every cause that only a person can remove.
+    pub(crate) fn mend(&mut self) {
+        if self.former_repo.is_some() {
+            self.leave_or_return();
+        }
+        let is_foreign = |manager: &String| manager.starts_with("argocd");
+        let parts = &self.deployment.containers;
+        let is_mixed = parts.iter().any(|part| part.image != parts[0].image);
+        if is_mixed
+            || parts.iter().any(|part| part.owners.keys().any(is_foreign))
+            || self.runs_no_version()
+        {
+            let (image, now) = (self.image_of("1.0.0"), self.now);
+            for part in &mut self.deployment.containers {
+                (part.image, part.owners) = (image.clone(), [("helm".to_owned(), now)].into());
             }
-            45..=50 => self.keda_moves(),
-            _ => self.registry_is_down = !self.registry_is_down,
+            self.by_person = None;
         }
-        Ok(())
+        if self.annotation("scaledobject").is_some() {
+            self.annotate("pause", None);
+            self.keda.objects = vec![ScaledObject::new("web", self.next + 1)];
+        }
+        (self.deployment.paused, self.has_no_room, self.cached) = (false, false, None);
+        self.annotate("hold", None);
+        self.scale_to(2);
     }
 
-    fn reconcile_several(&mut self) -> Result<(), String> {
-        for _ in 0..=self.rng.roll(6) {
-            self.reconcile(Crash::Never)?;
-        }
-        Ok(())
-    }
-
-    /// Runs the operator and Kubernetes for up to two minutes.
-    fn work(&mut self) -> Result<(), String> {
-        let end = self.now + 120;
-        for _ in 0..60 {
-            self.settle();
-            let (effects, plan) = self.reconcile(Crash::Never)?;
-            let wake = plan.wake.map_or(end, |wake| wake.as_second().max(self.now + 1));
-            if effects == Effects::default() {
-                if wake > end {
-                    return Ok(());
-                }
-                self.now = wake;
-            }
-        }
-        Ok(())
-    }
-
-    fn crash(&mut self, crash: Crash) -> Result<(), String> {
-        self.show(|| format!("crash {crash:?}"));
-        self.reconcile(crash).map(|_| ())
+    fn runs_no_version(&self) -> bool {
+        self.named.is_none() && crate::world::number_of(self.image()).is_none()
     }
 
     fn person_edits(&mut self) {
@@ -178,7 +208,7 @@ impl World {
     }
 
     /// `helm upgrade` puts the chart's image back, or `helm rollback` an earlier one.
-    fn helm(&mut self) {
+    pub(crate) fn helm(&mut self) {
         let version = (*self.rng.pick(&["1.0.0", "1.0.0", "1.1.0", "1.2.0", "2.0.0"])).to_owned();
         let image = self.image_of(&version);
         self.show(|| format!("helm sets {image}"));
@@ -186,18 +216,6 @@ impl World {
             self.write_image("helm", &image);
             self.by_person = None;
         }
-    }
-
-    /// Helm restores its image each time the operator changes it.
-    fn fight(&mut self) -> Result<(), String> {
-        for _ in 0..4 {
-            self.helm();
-            for _ in 0..3 {
-                self.work()?;
-                self.now += 100;
-            }
-        }
-        Ok(())
     }
 
     fn applies_fail(&mut self) {
@@ -217,71 +235,12 @@ impl World {
         self.by_person = None;
     }
 
-    fn person_rolls_back(&mut self) {
-        let names: Vec<_> =
-            self.releases().filter_map(|release| release.metadata.name.clone()).collect();
-        let name = if self.rng.roll(2) == 0 || names.is_empty() {
-            String::new()
-        } else {
-            self.rng.pick(&names).clone()
-        };
-        self.next += 1;
-        let own = format!("web-by-hand-{}", self.next);
-        let force = self.rng.roll(3) == 0;
-        self.request_rollback(&own, name, force);
-    }
-
-    /// A user creates a Rollback. An empty `name` selects the latest healthy Release.
-    pub(crate) fn request_rollback(&mut self, own: &str, name: String, force: bool) {
-        let own = own.to_owned();
-        self.show(|| format!("a person creates the Rollback {own} to {name:?}"));
-        let spec = RollbackSpec {
-            to_release_ref: ToReleaseRef {
-                target: self.annotation("target").unwrap_or("web").to_owned(),
-                name,
-            },
-            reason: "because".to_owned(),
-            initiated_by: Initiator { principal: "alice".to_owned(), type_: InitiatorType::User },
-            driver: Driver::Native,
-            deployment_options: std::collections::BTreeMap::new(),
-            force,
-            timeout: belay_api::rollback::DEFAULT_TIMEOUT,
-        };
-        let metadata = ObjectMeta {
-            name: Some(own.clone()),
-            uid: Some(own),
-            resource_version: Some("0".to_owned()),
-            creation_timestamp: Some(Time(at(self.now))),
-            ..ObjectMeta::default()
-        };
-        value_mut(&mut self.seen.rollbacks).push(Rollback { metadata, spec, status: None });
-    }
-
-    fn person_annotates(&mut self) {
-        match self.rng.roll(6) {
-            0 => self.annotate("hold", Some("true")),
-            1 | 2 => self.annotate("hold", None),
-            3 => {
-                let tags: Vec<_> = self.github.iter().map(|one| one.tag.clone()).collect();
-                let tag = self.rng.pick(&tags).clone();
-                self.show(|| format!("allow {tag}"));
-                self.annotate("allow", Some(&tag));
-            }
-            4 => self.annotate("hold", Some("1.0.0")),
-            _ => {
-                let owners = &self.deployment.containers[0].owners;
-                let Some(manager) = owners.keys().next() else { return };
-                let value = format!("{manager}={}", self.image());
-                self.show(|| format!("adopt {value}"));
-                self.annotate("adopt", Some(&value));
-            }
-        }
-    }
-
     /// The older of two workloads is deleted. The newer one, which has existed for a long time,
     /// takes over the target and its status.
     fn twin(&mut self) {
         let record = self.target().cloned();
+        // The other members share the clock.
+        self.now -= 1;
         self.recreate_workload();
         self.show(|| "it is a twin".to_owned());
         *value_mut(&mut self.seen.target) = record;
@@ -309,50 +268,5 @@ impl World {
         (deployment.replicas, deployment.updated, deployment.available) = (0, 0, 0);
         self.by_person = None;
         self.touch(false);
-    }
-
-    /// Runs only the operator and Kubernetes, until neither has work left.
-    pub(crate) fn converge(&mut self) -> Result<(), String> {
-        self.show(|| "now the world is left alone".to_owned());
-        self.source_is_down = false;
-        self.show_source();
-        self.registry_is_down = false;
-        self.keda.is_down = false;
-        self.keda.is_unreadable = false;
-        // Longer than all of the operator's delays combined: a day after repeated reverts, and an
-        // hour for each missing image.
-        let end = self.now + 48 * 3_600;
-        let mut idle_lookups = 0;
-        for _ in 0..2_000 {
-            self.settle();
-            let (effects, plan) = self.reconcile(Crash::Never)?;
-            if effects.wrote && self.now > end - 3_600 {
-                return Err(format!("it still writes: {:?} {:?}", plan.step, plan.status));
-            }
-            if effects != Effects::default() {
-                idle_lookups = if effects.wrote { 0 } else { idle_lookups + 1 };
-                continue;
-            }
-            let ahead = plan.wake.map(|wake| wake.as_second().max(self.now + 1));
-            let Some(wake) = ahead.filter(|wake| *wake <= end) else {
-                self.check_rest().map_err(|error| format!("{error}; {plan:?}"))?;
-                return self.check_stays_idle();
-            };
-            // After ten lookups that led to no write, assume that the answer will not change, and
-            // skip ahead.
-            self.now = if idle_lookups > 10 { wake.max(self.now + 3_601) } else { wake };
-        }
-        Err("it does not come to rest".to_owned())
-    }
-
-    fn check_stays_idle(&mut self) -> Result<(), String> {
-        for pass in 0..50 {
-            let (effects, plan) = self.reconcile(Crash::Never)?;
-            if effects.wrote {
-                return Err(format!("quiet pass {pass} wrote: {:?} {:?}", plan.step, plan.status));
-            }
-            self.now += 1;
-        }
-        Ok(())
     }
 }

@@ -8,8 +8,8 @@ use rstest::rstest;
 use crate::{
     keda::ScaledObject,
     operator::{Crash, Effects},
-    scenarios::{image, ready, verdict, work, world},
-    world::{Person, World},
+    scenarios::{ready, verdict, work, world},
+    world::{Person, World, image},
 };
 
 const FAILS: &str = "1.4.7";

@@ -23,6 +23,7 @@ pub(crate) struct Pod {
     pub(crate) ready: bool,
     waiting: Option<&'static str>,
     restarts: i32,
+    has_node: bool,
 }
 
 impl Pod {
@@ -59,6 +60,8 @@ pub(crate) struct Deployment {
     pub(crate) replicas: i32,
     pub(crate) updated: i32,
     pub(crate) available: i32,
+    /// A StatefulSet has no condition `Progressing`.
+    pub(crate) reports_progress: bool,
     reason: &'static str,
     last_update: i64,
     pub(crate) pods: Vec<Pod>,
@@ -97,10 +100,19 @@ impl Deployment {
             replicas: 0,
             updated: 0,
             available: 0,
+            reports_progress: true,
             reason: "NewReplicaSetCreated",
             last_update: created,
             pods: Vec::new(),
         }
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        self.annotations.get("belay.dev/target").map_or("web", String::as_str)
+    }
+
+    pub(crate) fn uid(&self) -> String {
+        format!("{}-{}", self.name(), self.uid)
     }
 
     pub(crate) fn is_new(&self, pod: &Pod) -> bool {
@@ -136,8 +148,8 @@ impl Deployment {
         WorkloadFacts {
             api_version: self.kind.api_version().to_owned(),
             kind: self.kind.to_string(),
-            name: "web".to_owned(),
-            uid: self.uid.to_string(),
+            name: self.name().to_owned(),
+            uid: self.uid(),
             resource_version: self.version.to_string(),
             created: at(self.created),
             deleting: false,
@@ -154,7 +166,7 @@ impl Deployment {
                 replicas: self.replicas,
                 updated: self.updated,
                 available: self.available,
-                progressing: Some(ProgressingFacts {
+                progressing: self.reports_progress.then(|| ProgressingFacts {
                     reason: self.reason.to_owned(),
                     last_update: Some(at(self.last_update)),
                 }),
@@ -170,10 +182,14 @@ impl Deployment {
     }
 
     pub(crate) fn pod_facts(&self) -> Vec<PodFacts> {
-        let facts = |pod: &Pod| PodFacts {
+        let pending = |pod: &Pod| PodFacts {
             name: pod.name.clone(),
             is_new: self.is_new(pod),
             created: at(pod.created),
+            unschedulable: (!pod.has_node).then(|| "0/2 nodes are available".to_owned()),
+            ..PodFacts::default()
+        };
+        let started = |pod: &Pod| PodFacts {
             started: Some(at(pod.created)),
             ready: pod.ready,
             containers: vec![ContainerFacts {
@@ -186,9 +202,9 @@ impl Deployment {
                 running: pod.waiting.is_none(),
                 ..ContainerFacts::new(self.containers[0].name.clone())
             }],
-            ..PodFacts::default()
+            ..pending(pod)
         };
-        self.pods.iter().map(facts).collect()
+        self.pods.iter().map(|pod| if pod.has_node { started(pod) } else { pending(pod) }).collect()
     }
 }
 
@@ -263,6 +279,7 @@ impl World {
                 ready: false,
                 waiting: None,
                 restarts: 0,
+                has_node: !self.has_no_room,
             });
         } else {
             return false;
@@ -283,7 +300,8 @@ impl World {
             if exists { Deployment::behaviour(&image) } else { Some("ImagePullBackOff") }
         };
         for pod in &mut self.deployment.pods {
-            if pod.ready || pod.waiting.is_some() {
+            pod.has_node |= !self.has_no_room;
+            if pod.ready || pod.waiting.is_some() || !pod.has_node {
                 continue;
             }
             match pod.pulled.iter().find_map(fate) {
@@ -302,6 +320,26 @@ impl World {
         false
     }
 
+    /// A node is drained and its pod finds no other, or the cluster gets room again.
+    pub(crate) fn drain_or_add_node(&mut self) {
+        self.has_no_room = !self.has_no_room;
+        self.show(|| format!("no room: {}", self.has_no_room));
+        if self.has_no_room {
+            self.deployment.pods.pop();
+        }
+        self.touch(false);
+    }
+
+    /// Whether the only pods that are not ready have no node.
+    pub(crate) fn waits_for_a_node(&self) -> bool {
+        let mut unready = self.deployment.pods.iter().filter(|pod| !pod.ready).peekable();
+        unready.peek().is_some() && unready.all(|pod| !pod.has_node && self.deployment.is_new(pod))
+    }
+
+    pub(crate) fn has_pulled(&self, image: &str) -> bool {
+        self.deployment.pods.iter().any(|pod| pod.runs(image))
+    }
+
     /// One pod fails or recovers.
     pub(crate) fn pod_changes(&mut self) {
         if self.deployment.pods.is_empty() {
@@ -317,9 +355,9 @@ impl World {
         self.touch(false);
     }
 
-    /// Runs everything but the operator until nothing changes.
-    pub(crate) fn settle(&mut self) {
-        for _ in 0..200 {
+    /// Runs everything but the operator until nothing changes. Returns whether anything has.
+    pub(crate) fn settle(&mut self) -> bool {
+        for round in 0..200 {
             let mut moved = self.controller_observes();
             moved |= self.controller_acts();
             moved |= self.kubelet();
@@ -329,9 +367,10 @@ impl World {
                 continue;
             }
             if !moved {
-                return;
+                return round > 0;
             }
             self.touch(false);
         }
+        true
     }
 }

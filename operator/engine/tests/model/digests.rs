@@ -11,7 +11,6 @@ use belay_engine::{
 use crate::world::{REPOSITORY, World, at};
 
 const TAG: &str = "main";
-const SEQUENCES: u64 = 40;
 
 pub(crate) fn digest_of(version: &str) -> String {
     let numbers: Vec<_> = version.split('.').map(|number| format!("{number:0>4}")).collect();
@@ -43,9 +42,29 @@ impl World {
             let pin = Pin { digest, since: at(self.now) };
             self.github.extend(Versions::of_fixed_tag(TAG, pin.clone()).items);
             self.named = Some(pin);
+            self.pushed.insert(version.to_owned(), self.now);
         }
         self.registry.insert(format!("{REPOSITORY}:{version}"));
         self.show_source();
+    }
+
+    /// Turns a new world into one that follows the registry's tags.
+    pub(crate) fn follow_tags(&mut self) {
+        self.annotate("repo", Some(&format!("oci://{REPOSITORY}")));
+        if self.annotation("range").is_none() {
+            self.annotate("range", Some(">=1"));
+        }
+        self.github.clear();
+        self.publish("1.0.0", true);
+    }
+
+    /// The name that Belay gives a version.
+    pub(crate) fn tag_of(&self, version: &str) -> String {
+        match &self.named {
+            Some(_) => format!("{TAG}@{}", &digest_of(version)[..19]),
+            None if self.follows_registry() => version.to_owned(),
+            None => format!("v{version}"),
+        }
     }
 
     pub(crate) fn show_digest(&mut self, pin: Pin) {
@@ -65,7 +84,10 @@ impl World {
     /// The image that a node gets now.
     pub(crate) fn pull(&self, image: &str) -> String {
         match &self.named {
-            Some(pin) if !image.contains('@') => format!("{image}@{}", pin.digest),
+            Some(pin) if !image.contains('@') => {
+                let cached = self.cached.as_deref().map(digest_of);
+                format!("{image}@{}", cached.as_ref().unwrap_or(&pin.digest))
+            }
             _ => image.to_owned(),
         }
     }
@@ -76,7 +98,8 @@ impl World {
         let is_known = self.release(&intent.release).is_some_and(|release| {
             let mut pushed = self.github.iter().filter_map(|one| one.pin.as_ref());
             last_activation(release).is_some()
-                || self.deployment.pods.iter().any(|pod| pod.runs(&intent.images[0].image))
+                || self.has_pulled(&intent.images[0].image)
+                || self.annotation("group").is_some()
                 || pushed.any(|pin| images(release)[0].digest.as_ref() == Some(&pin.digest))
         });
         if self.named.is_none() || (is_pinned && is_known) {
@@ -88,23 +111,4 @@ impl World {
 
 fn floating() -> String {
     format!("{REPOSITORY}:{TAG}")
-}
-
-#[test]
-fn whatever_happens_to_a_fixed_tag_the_rules_hold_and_the_world_comes_to_rest() {
-    let one = crate::number("BELAY_MODEL_SEED");
-    let count = crate::number("BELAY_MODEL_SEQUENCES").map_or(SEQUENCES, |all| all / 10);
-    let first = crate::number("BELAY_MODEL_FIRST").unwrap_or(1);
-    let mut sum = crate::Sum::default();
-    for seed in one.map_or(first..first + count, |seed| seed..seed + 1) {
-        let mut world = World::new(seed, one.is_some());
-        world.follow_fixed_tag();
-        let moves = (0..2 * crate::MOVES).try_for_each(|_| world.random_move());
-        let result = moves.and_then(|()| world.converge());
-        sum.add(seed, (world, result));
-    }
-    assert!(sum.broken.is_empty(), "{}", sum.broken.join("\n"));
-    let required = ["NotPinned NotPinned", "NoWayBack NoWayBack", "gate Blocked", "step Apply"];
-    let missing = required.iter().find(|what| !sum.coverage.contains_key(**what));
-    assert!(one.is_some() || count < SEQUENCES || missing.is_none(), "never met: {missing:?}");
 }

@@ -1,63 +1,30 @@
-//! Groups: several worlds that share a clock and a GitHub repository, and see each other.
+//! Fixed scenarios of a group.
 
 use std::collections::BTreeSet;
 
 use belay_api::conditions::find;
-use belay_engine::{
-    history::{has_failed, images, is_healthy, open_activation, tag},
-    observed::Peer,
-    plan::{Lookup, Plan, Step},
-    workload::WorkloadKind,
-};
+use belay_engine::{history::tag, workload::WorkloadKind};
 use rstest::rstest;
 
 use crate::{
-    consent::{WINDOW, is_open},
-    jobs::Jobs,
-    operator::{Crash, Effects},
-    scenarios::{image, ready, world},
-    world::{REPOSITORY, Rng, World, origin, value_mut},
+    namespace::Namespace as Group,
+    promises::{FOREIGN, WINDOW, is_open},
+    scenarios::{ready, world},
+    world::{World, image, origin, value_mut},
 };
 
 const WEB: usize = 0;
 const JOBS: usize = 1;
 const REPORT: usize = 2;
-const SEQUENCES: u64 = 40;
-/// A field manager that Belay does not force.
-const FOREIGN: &str = "terraform";
-
-struct Group {
-    members: Vec<World>,
-    /// The namespace's Jobs. A member has them while it is reconciled.
-    jobs: Jobs,
-    /// The operator crashes after every write.
-    is_crashing: bool,
-    /// The targets in the order in which they applied images.
-    applied: Vec<String>,
-}
 
 fn member(name: &str, kind: WorkloadKind) -> World {
     let mut world = world(&[("target", name), ("group", "shop"), ("fail-fast", "true")]);
-    world.annotate("digest", None);
     world.deployment.kind = kind;
     if kind == WorkloadKind::CronJob {
         world.annotate("bake", None);
     }
     world.settings.kinds = WorkloadKind::FOLLOWABLE.into();
     world
-}
-
-fn peer(world: &World) -> Peer {
-    let wanted = world.target().and_then(|record| record.status.wanted.as_ref()?.release.as_ref());
-    let releases = world.releases().filter(|one| {
-        Peer::needs(one, &world.settings.prefix) || one.metadata.name.as_ref() == wanted
-    });
-    Peer {
-        workload: world.deployment.facts(),
-        status: world.target().map(|record| record.status.clone()),
-        releases: releases.cloned().map(Into::into).collect(),
-        rollback: Peer::current_rollback(world.rollbacks().iter()).cloned().map(Into::into),
-    }
 }
 
 fn version(world: &World) -> &str {
@@ -87,8 +54,7 @@ impl Group {
             member("report", WorkloadKind::CronJob),
         ];
         members.iter_mut().for_each(change);
-        let mut group =
-            Self { members, jobs: Jobs::default(), is_crashing: false, applied: Vec::new() };
+        let mut group = Self { members, ..Self::default() };
         group.work(100).unwrap();
         group
     }
@@ -111,80 +77,12 @@ impl Group {
     /// Lets the migration start and end, and the group react.
     fn migrate(&mut self, succeeds: bool) -> Result<(), String> {
         self.work(10)?;
-        self.jobs.end(succeeds);
-        self.work(200)
-    }
-
-    fn publish(&mut self, version: &str) {
-        self.members.iter_mut().for_each(|one| one.publish(version, true));
+        self.end_jobs(succeeds);
+        self.work(200).map(drop)
     }
 
     fn versions(&self) -> Vec<&str> {
         self.members.iter().map(version).collect()
-    }
-
-    fn set_time(&mut self, now: i64) {
-        self.members.iter_mut().for_each(|one| one.now = now);
-    }
-
-    fn reconcile(&mut self, index: usize, crash: Crash) -> Result<(Effects, Plan), String> {
-        let peers = self.peers(index).map(peer).collect();
-        let own = |one: &World| {
-            Some((one.name().to_owned(), one.seen.automation.dry_runs.get(one.name())?.clone()))
-        };
-        let dry_runs = self.peers(index).chain([&self.members[index]]).filter_map(own).collect();
-        value_mut(&mut self.members[index].seen.neighbours).peers = peers;
-        self.members[index].seen.automation.dry_runs = dry_runs;
-        let (before, started) = (self.members[index].image().to_owned(), self.jobs.started.len());
-        std::mem::swap(&mut self.jobs, &mut self.members[index].jobs);
-        let (effects, plan) = self.members[index].reconcile(crash)?;
-        std::mem::swap(&mut self.jobs, &mut self.members[index].jobs);
-        for lookup in plan.lookups.iter().filter(|_| crash == Crash::Never) {
-            let Lookup::DryRun { target, intent } = lookup else { continue };
-            let other = self.members.iter().position(|one| one.name() == target);
-            other
-                .filter(|other| *other != index)
-                .into_iter()
-                .for_each(|other| self.members[other].dry_run(intent));
-        }
-        if let Some([image, ..]) = self.jobs.started.get(started).map(Vec::as_slice) {
-            self.check_writes(index, image)?;
-        }
-        if self.is_crashing && effects.wrote && self.members[index].seen.refused.is_none() {
-            self.members[index].forget();
-        }
-        if self.members[index].image() != before {
-            self.applied.push(self.members[index].annotation("target").unwrap().to_owned());
-            let is_pin = self.members[index].named.is_some() && !before.contains('@');
-            if !is_pin
-                && matches!(&plan.step, Some(Step::Apply(intent)) if intent.attempt.is_none())
-            {
-                self.check_update(index)?;
-            }
-        }
-        Ok((effects, plan))
-    }
-
-    /// The other members of a world's group. A world that has left it has none.
-    fn peers(&self, index: usize) -> impl Iterator<Item = &World> {
-        let group = self.members[index].annotation("group");
-        let others = self.members.iter().enumerate().filter(move |(other, _)| *other != index);
-        others
-            .map(|(_, other)| other)
-            .filter(move |one| group.is_some() && one.annotation("group") == group)
-    }
-
-    /// Nothing may begin while a member's write of `image` would be refused.
-    fn check_writes(&self, index: usize, image: &str) -> Result<(), String> {
-        let behind =
-            self.peers(index).chain([&self.members[index]]).filter(|one| one.image() != image);
-        let mut refusing = behind.filter(|one| {
-            one.unsigned.contains(&origin(image))
-                || one.deployment.containers[0].owners.contains_key(FOREIGN)
-        });
-        refusing.next().map_or(Ok(()), |one| {
-            Err(format!("{index} began {image}, which {} cannot take", one.name()))
-        })
     }
 
     /// Lets a member leave the group, or join it again.
@@ -194,166 +92,6 @@ impl Group {
         self.members[index].annotate("group", joins.then_some("shop"));
         self.members[index].annotate("before", before);
     }
-
-    fn lift_refusals(&mut self) {
-        for member in &mut self.members {
-            member.unsigned.clear();
-            if member.deployment.containers[0].owners.remove(FOREIGN).is_some() {
-                member.touch(true);
-            }
-        }
-    }
-
-    fn check_update(&self, index: usize) -> Result<(), String> {
-        let moved = &self.members[index];
-        self.check_writes(index, moved.image())?;
-        let migrates = !self.jobs.template.is_empty() && moved.annotation("group").is_some();
-        if migrates && !self.jobs.has_succeeded(moved.image()) {
-            return Err(format!("{index} moved to {} before its migration", version(moved)));
-        }
-        for other in self.peers(index) {
-            let wrong = |what| Err(format!("{index} moved to {} although {what}", version(moved)));
-            let mut releases = other.releases();
-            let active = releases.find(|one| open_activation(one).is_some());
-            let active = active.filter(|one| images(one)[0].asked == moved.image());
-            if !other.registry.contains(&origin(moved.image())) {
-                return wrong("a member lacks the image");
-            }
-            if other.annotation("hold").is_some() {
-                return wrong("a member is held");
-            }
-            if active.is_some_and(has_failed) {
-                return wrong("it has failed on a member");
-            }
-            let is_done = active.map_or(other.image() == moved.image(), |one| {
-                is_healthy(one) || other.was_scaled_to_zero
-            });
-            if moved.deployment.kind == WorkloadKind::CronJob && !is_done {
-                return wrong("a member is not healthy on it");
-            }
-        }
-        Ok(())
-    }
-
-    /// Runs the operator and Kubernetes for up to `seconds`.
-    fn work(&mut self, seconds: i64) -> Result<(), String> {
-        let end = self.members[0].now + seconds;
-        for _ in 0..2_000 {
-            let (mut is_busy, mut wake) = (false, i64::MAX);
-            for index in 0..self.members.len() {
-                self.members[index].settle();
-                let (effects, plan) = self.reconcile(index, Crash::Never)?;
-                is_busy |= effects != Effects::default();
-                wake = wake.min(plan.wake.map_or(i64::MAX, jiff::Timestamp::as_second));
-            }
-            if !is_busy {
-                self.set_time(wake.min(end));
-                if wake > end {
-                    return Ok(());
-                }
-            }
-        }
-        Err("the group does not come to rest".to_owned())
-    }
-
-    fn random_move(&mut self, rng: &mut Rng, next: &mut u32) -> Result<(), String> {
-        let index = rng.roll(self.members.len());
-        match rng.roll(12) {
-            0..=4 => self.jobs.end(rng.roll(4) > 0),
-            5 => self.jobs.delete(),
-            _ => {}
-        }
-        match rng.roll(25) {
-            20 => self.toggle_membership(JOBS),
-            21 => {
-                let member = &mut self.members[index];
-                member.deployment.containers[0].owners.insert(FOREIGN.to_owned(), member.now);
-                member.touch(true);
-            }
-            22 => {
-                let versions = [*next, *next + 1].map(|minor| image(&format!("1.{minor}.0")));
-                self.members[index].unsigned.extend(versions);
-                // A dry run's answer counts for this long.
-                self.set_time(self.members[0].now + 30);
-            }
-            23 | 24 => self.lift_refusals(),
-            0..=5 => {
-                (0..=rng.roll(8))
-                    .try_for_each(|_| self.reconcile(index, Crash::Never).map(drop))?;
-            }
-            6 => {
-                let crash = *rng.pick(&[Crash::BeforeTheStep, Crash::AfterTheStep]);
-                _ = self.reconcile(index, crash)?;
-            }
-            7 | 8 => self.members[index].settle(),
-            9..=11 => self.work(*rng.pick(&[0, 20, 70, 700]))?,
-            12 => self.set_time(self.members[0].now + *rng.pick(&[1, 31, 61, 601, 3_700])),
-            13..=15 => {
-                *next += 1;
-                let version = format!("1.{next}.0");
-                self.publish(&version);
-                match rng.roll(4) {
-                    0 => _ = self.members[index].registry.remove(&image(&version)),
-                    1 => _ = self.members[rng.roll(2)].crashing.insert(image(&version)),
-                    _ => {}
-                }
-            }
-            16 => {
-                let name = format!("by-hand-{}", self.members[index].rollbacks().len());
-                self.members[index].request_rollback(&name, String::new(), false);
-            }
-            17 => self.members[index].annotate("hold", Some("true")),
-            18 => self.members.iter_mut().for_each(|one| one.annotate("hold", None)),
-            _ => self.members[rng.roll(2)].scale_to(*rng.pick(&[0, 2, 2])),
-        }
-        Ok(())
-    }
-}
-
-fn run(seed: u64, change: fn(&mut World)) -> Result<(), String> {
-    let mut group =
-        if seed.is_multiple_of(2) { Group::migrating_with(change) } else { Group::with(change) };
-    let (mut rng, mut next) = (Rng::new(seed), 0);
-    (0..40).try_for_each(|_| group.random_move(&mut rng, &mut next))?;
-    if group.members[JOBS].annotation("group").is_none() {
-        group.toggle_membership(JOBS);
-    }
-    group.lift_refusals();
-    for _ in 0..3 {
-        group.migrate(true)?;
-    }
-    group.work(2_000)?;
-    let is_split = |group: &Group| group.versions().iter().any(|one| *one != group.versions()[0]);
-    if is_split(&group) && group.members.iter().any(|one| ready(one).starts_with('R')) {
-        return Err(format!("a member is Ready although the group runs {:?}", group.versions()));
-    }
-    // Whatever has happened, one good release brings the members together.
-    group.members.iter_mut().for_each(|one| one.annotate("hold", None));
-    group.set_time(group.members[0].now + 25 * 3_600);
-    group.publish("2.0.0");
-    for _ in 0..2 {
-        group.migrate(true)?;
-    }
-    group.work(2_000)?;
-    if BTreeSet::from_iter(&group.jobs.started).len() < group.jobs.started.len() {
-        return Err(format!("a migration ran twice: {:?}", group.jobs.started));
-    }
-    let is_done = |one: &World| one.image() == one.image_of("2.0.0") && ready(one) == "Ready";
-    if !group.members.iter().all(is_done) {
-        let states: Vec<_> = group.members.iter().map(|one| condition(one, "Ready")).collect();
-        return Err(format!("the group ends on {:?}: {states:?}", group.versions()));
-    }
-    Ok(())
-}
-
-#[rstest]
-#[case::releases(|_: &mut World| {})]
-#[case::exhaustive_digests(World::follow_fixed_tag)]
-fn whatever_happens_a_group_moves_together_and_ends_on_one_version(#[case] change: fn(&mut World)) {
-    let count = crate::number("BELAY_MODEL_SEQUENCES").map_or(SEQUENCES, |all| all / 10);
-    let first = crate::number("BELAY_MODEL_FIRST").unwrap_or(1);
-    let failed = (first..first + count).filter_map(|seed| Some((seed, run(seed, change).err()?)));
-    assert_eq!(failed.take(5).collect::<Vec<_>>(), []);
 }
 
 #[rstest]
@@ -375,7 +113,7 @@ fn a_good_release_reaches_the_cron_job_last(#[values(false, true)] is_crashing: 
 #[case::no_image(None, "jobs cannot take v1.1.0 yet: the registry does not have")]
 #[case::held(Some(("hold", "true")), "jobs is held")]
 #[case::observed(Some(("mode", "observe")), "jobs is only observed")]
-#[case::invalid(Some(("bake", "soon")), "web has invalid annotations")]
+#[case::invalid(Some(("bake", "soon")), "jobs has invalid annotations")]
 #[case::range(Some(("range", "^1")), "web and jobs are in the group shop, but differ in belay.dev/range")]
 #[case::min_age(Some(("min-age", "1m")), "web and jobs are in the group shop, but differ in belay.dev/min-age")]
 #[case::approval(Some(("approval", "major")), "web and jobs are in the group shop, but differ in belay.dev/approval")]
@@ -510,12 +248,7 @@ fn members_that_follow_different_repositories_do_not_move() {
 
 #[test]
 fn a_group_that_follows_registry_tags_moves_goes_back_and_takes_a_patch() {
-    let mut group = Group::with(|member| {
-        member.annotate("repo", Some(&format!("oci://{REPOSITORY}")));
-        member.annotate("range", Some(">=1"));
-        member.github.clear();
-        member.publish("1.0.0", true);
-    });
+    let mut group = Group::with(World::follow_tags);
     group.members[JOBS].crashing.insert(image("1.2.0"));
     for (published, expected) in [("1.1.0", "1.1.0"), ("1.2.0", "1.1.0"), ("1.1.1", "1.1.1")] {
         group.publish(published);
@@ -571,17 +304,20 @@ fn a_late_member_that_fails_does_not_pull_the_others_below_their_last_version() 
     assert_eq!(group.versions(), ["1.1.0", "1.0.0", "1.1.0"]);
 }
 
-#[test]
-fn a_member_without_the_old_release_stalls_and_names_the_cause() {
+#[rstest]
+#[case::its_image_exists(true, "1.0.0")]
+#[case::it_was_never_built(false, "1.1.0")]
+fn a_member_without_the_old_release_follows_if_it_can(#[case] exists: bool, #[case] ends_on: &str) {
     let mut group = Group::new();
     group.publish("1.1.0");
     group.work(200).unwrap();
     value_mut(&mut group.members[WEB].seen.releases).retain(|one| tag(one) != "v1.0.0");
+    group.members[WEB].registry.retain(|one| exists || *one != image("1.0.0"));
     group.members[JOBS].request_rollback("by-hand", String::new(), false);
     group.work(200).unwrap();
-    assert_eq!(group.versions(), ["1.1.0", "1.0.0", "1.0.0"]);
+    assert_eq!(group.versions(), [ends_on, "1.0.0", "1.0.0"]);
     let stalled = condition(&group.members[WEB], "Stalled");
-    assert!(stalled.contains("has no usable Release of v1.0.0"), "{stalled}");
+    assert_eq!(stalled.contains("does not have the image of v1.0.0"), !exists, "{stalled}");
 }
 
 #[rstest]
@@ -764,7 +500,7 @@ fn every_member_tells_the_same_about_the_schema(
     group.publish("1.1.0");
     match succeeds {
         Some(succeeds) => group.migrate(succeeds).unwrap(),
-        None => group.work(100).unwrap(),
+        None => _ = group.work(100).unwrap(),
     }
     let told: BTreeSet<_> = group.members.iter().map(|one| condition(one, kind)).collect();
     assert!(told.len() == 1 && told.iter().all(|one| one.starts_with(start)), "{told:?}");
@@ -780,7 +516,8 @@ fn an_approval_that_reached_half_a_group_moves_nobody(#[values(false, true)] is_
         group.work(600).unwrap();
         assert_eq!((group.versions(), group.jobs.started.len()), (vec!["1.0.0"; 3], 0));
         assert!(group.members.iter().all(|one| ready(one) == "Ready"));
-        group.members[index].review(0, Some(false));
+        let names = ["web", "jobs", "report"].map(str::to_owned);
+        group.members[index].approve("1.1.0", false, &names);
     }
     group.migrate(true).unwrap();
     assert!(group.members.iter().all(|one| one.image().contains(":1.1.0@")));
@@ -805,4 +542,110 @@ fn a_group_that_has_begun_finishes_outside_its_window(
     group.migrate(true).unwrap();
     assert_eq!(group.versions(), ["1.1.0"; 3]);
     assert!(group.members.iter().all(|one| gate(one).starts_with("Window")));
+}
+
+/// Healthy on the third of three digests, while a fourth waits for its approval.
+fn waiting_group() -> Group {
+    let mut group = Group::with(World::follow_fixed_tag);
+    for version in ["1.1.0", "1.2.0"] {
+        group.publish(version);
+        group.work(200).unwrap();
+    }
+    group.annotate("approval", Some("all"));
+    group.publish("1.4.0");
+    group.work(10).unwrap();
+    group
+}
+
+impl Group {
+    fn gain_member(&mut self) {
+        let mut new = member("mailer", WorkloadKind::Deployment);
+        new.deployment.pods.clear();
+        if self.members[WEB].named.is_some() {
+            new.follow_fixed_tag();
+        }
+        new.install_beside(&self.members[WEB]);
+        self.members.push(new);
+    }
+
+    fn all_run(&self, version: &str) -> bool {
+        self.members.iter().all(|one| one.runs(version))
+    }
+}
+
+#[rstest]
+fn a_new_member_joins_its_group_and_goes_back_with_it(
+    #[values(None, Some("1.0.0"))] on_its_node: Option<&str>,
+    #[values(false, true)] is_crashing: bool,
+) {
+    let mut group = Group { is_crashing, ..waiting_group() };
+    group.members[WEB].cached = on_its_node.map(str::to_owned);
+    group.gain_member();
+    group.work(0).unwrap();
+    assert!(group.all_run("1.2.0"));
+    for (first, version) in [(WEB, "1.1.0"), (JOBS, "1.0.0")] {
+        group.work(200).unwrap();
+        group.members[first].request_rollback("by-hand", String::new(), false);
+        group.work(200).unwrap();
+        assert!(group.all_run(version), "{version}");
+    }
+}
+
+#[test]
+fn an_approval_covers_a_member_that_joins_while_the_group_is_held() {
+    let mut group = waiting_group();
+    group.members[WEB].annotate("hold", Some("true"));
+    group.approve(WEB, 0, false);
+    group.gain_member();
+    group.work(200).unwrap();
+    group.members[WEB].annotate("hold", None);
+    group.work(200).unwrap();
+    assert!(group.all_run("1.4.0"));
+}
+
+#[test]
+fn a_rejection_holds_for_a_member_that_joins_later() {
+    let mut group = Group::new();
+    group.annotate("range", Some("^1"));
+    group.annotate("hold", Some("true"));
+    ["1.1.0", "1.2.0"].into_iter().for_each(|version| group.publish(version));
+    group.work(10).unwrap();
+    group.reject(WEB, 0);
+    group.gain_member();
+    group.annotate("hold", None);
+    group.work(400).unwrap();
+    assert!(group.all_run("1.1.0"));
+}
+
+#[test]
+fn a_freeze_lets_the_group_finish_and_go_back_and_starts_nothing() {
+    let mut group = Group::migrating();
+    group.publish("1.1.0");
+    group.work(10).unwrap();
+    group.is_frozen = true;
+    group.migrate(true).unwrap();
+    assert!(group.all_run("1.1.0"));
+    group.publish("1.2.0");
+    group.members[JOBS].request_rollback("by-hand", String::new(), false);
+    group.work(2_000).unwrap();
+    assert!(group.all_run("1.0.0") && group.jobs.started.len() == 1);
+    assert_eq!(gate(&group.members[WEB]), "Hold: a person holds the namespace");
+}
+
+#[test]
+fn a_restart_in_a_split_group_gets_its_whole_deadline() {
+    let mut group = Group::new();
+    group.members[JOBS].annotate("hold", Some("true"));
+    group.members[JOBS].registry.insert(image("1.1.0"));
+    group.members[JOBS].write_image("helm", &image("1.1.0"));
+    group.work(2_000).unwrap();
+    let web = &mut group.members[WEB];
+    // Its new pods find no node, and Kubernetes reports no progress for a StatefulSet.
+    (web.has_no_room, web.deployment.reports_progress) = (true, false);
+    web.deployment.env += 1;
+    web.touch(true);
+    group.work(599).unwrap();
+    assert_eq!(condition(&group.members[WEB], "Stalled"), "");
+    group.work(1).unwrap();
+    assert!(condition(&group.members[WEB], "Stalled").starts_with("Broken"));
 }

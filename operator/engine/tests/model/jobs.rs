@@ -7,7 +7,7 @@ use belay_engine::{
     migration::{EarlierPod, Found, Job, JobState, JobWrite, Query, Template},
 };
 
-use crate::world::{START, at};
+use crate::world::{START, at, number_of};
 
 #[derive(Default)]
 pub(crate) struct Jobs {
@@ -61,6 +61,9 @@ impl Jobs {
                     if let Some(other) = self.pods.first() {
                         return Err(format!("{name} starts beside the pod of {other}"));
                     }
+                    if images.iter().any(|one| self.succeeded.contains(one)) {
+                        return Err(format!("{name} repeats a migration that has succeeded"));
+                    }
                     job.state = JobState::Running;
                     self.started.push(images.clone());
                     self.pods.push(name.clone());
@@ -91,7 +94,13 @@ impl Jobs {
         }
     }
 
-    pub(crate) fn has_succeeded(&self, image: &str) -> bool {
-        self.succeeded.iter().any(|one| one == image)
+    pub(crate) fn has_succeeded(&self, version: &str) -> bool {
+        self.succeeded.iter().any(|one| number_of(one).as_deref() == Some(version))
+    }
+
+    /// The versions whose Jobs run.
+    pub(crate) fn running(&self) -> Vec<String> {
+        let running = self.all.values().filter(|(job, _)| job.state == JobState::Running);
+        running.filter_map(|(_, images)| number_of(&images[0])).collect()
     }
 }

@@ -182,8 +182,7 @@ impl World {
     /// Runs one step of KEDA or of the HPA controller.
     pub(crate) fn keda_acts(&mut self) -> bool {
         let is_down = self.keda.is_down;
-        self.version += 1;
-        let version = self.version;
+        let version = self.version + 1;
         let act = |object: &mut ScaledObject| {
             if object.hpa_controller_acts() {
                 return true;
@@ -194,7 +193,9 @@ impl World {
             }
             acts
         };
-        self.keda.objects.iter_mut().any(act)
+        let has_acted = self.keda.objects.iter_mut().any(act);
+        self.version += u64::from(has_acted);
+        has_acted
     }
 
     /// The HPA scales the workload, as far as pauses allow.

@@ -1,7 +1,9 @@
 //! Runs the planner step by step against a model: a Deployment controller with the real one's
-//! steps, the kubelet, GitHub, a registry, users and tools, a clock, and crashes. Invariants are
-//! checked after every step. At the end the random actions stop, the model must converge, and 50
-//! more reconciles must write nothing.
+//! steps, the kubelet, KEDA, GitHub, a registry, users and tools, a clock, and crashes.
+//!
+//! There is one random test, so that all features meet. `rules` and `promises` are checked at every
+//! step. At the end the random actions stop and the model must come to rest. Then the causes of
+//! stalls are removed, and one more release must reach every workload.
 //!
 //! `BELAY_MODEL_SEED=N` runs one sequence and prints what happens. `BELAY_MODEL_SEQUENCES=N` sets
 //! the number of sequences (300 by default; `cargo xtask model` runs 20,000), and
@@ -10,43 +12,45 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 mod actors;
-mod consent;
 mod cuts;
 mod deployment;
 mod digests;
 mod group;
 mod jobs;
 mod keda;
+mod namespace;
 mod operator;
 mod pauses;
+mod promises;
+mod random;
 mod restore;
 mod rules;
 mod scenarios;
+mod verbs;
 mod world;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{
         Mutex,
         atomic::{AtomicU64, Ordering},
     },
 };
 
-use belay_engine::{
-    plan::{IntendedImage, Intent, Precondition},
-    settings::{Settings, Windows},
-};
+use belay_engine::plan::{IntendedImage, Intent, Precondition, Reason};
+use random::{Feature, Sequence};
 use world::World;
 
 const SEQUENCES: u64 = 300;
 const MANY_SEQUENCES: u64 = 20_000;
-const MOVES: u32 = 40;
 
 /// Situations that a run of `SEQUENCES` sequences must reach.
 const REQUIRED_COVERAGE: &[&str] = &[
     "ChangedByAdmission ChangedByAdmission",
     "Held Mismatch",
     "Held OnHold",
+    "NoWayBack NoWayBack",
+    "NotPinned NotPinned",
     "Progressing Baking",
     "Progressing CouldNotFreeze",
     "Progressing FirstSight",
@@ -94,40 +98,42 @@ fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().unwrap())
 }
 
-/// Runs one sequence. The error describes the violated invariant.
-fn run(seed: u64, is_shown: bool, settings: &Settings) -> (World, Result<(), String>) {
-    let mut world = World::new(seed, is_shown);
-    world.settings = Settings { scaled_objects: true, ..settings.clone() };
-    world
-        .deployment
-        .annotations
-        .insert("belay.dev/fail-fast".to_owned(), seed.is_multiple_of(2).to_string());
-    let result = (0..MOVES).try_for_each(|_| world.random_move()).and_then(|()| world.converge());
-    (world, result)
-}
-
 /// The combined results of many sequences.
 #[derive(Default)]
 struct Sum {
     reconciles: u64,
     coverage: BTreeMap<String, u32>,
+    pairs: BTreeSet<(Feature, Feature)>,
     broken: Vec<String>,
 }
 
 impl Sum {
-    fn add(&mut self, seed: u64, (world, result): (World, Result<(), String>)) {
-        self.reconciles += u64::from(world.reconciles);
-        for (what, count) in world.coverage {
-            *self.coverage.entry(what).or_default() += count;
+    fn add(
+        &mut self,
+        seed: u64,
+        Sequence { shop, features, .. }: Sequence,
+        result: Result<(), String>,
+    ) {
+        for member in shop.members {
+            self.reconciles += u64::from(member.reconciles);
+            for (what, count) in member.coverage {
+                *self.coverage.entry(what).or_default() += count;
+            }
         }
+        self.pairs.extend(pairs(features.into_iter().collect()));
         if let Err(error) = result {
             self.broken.push(format!("BELAY_MODEL_SEED={seed}: {error}"));
         }
     }
 }
 
+fn pairs(all: Vec<Feature>) -> impl Iterator<Item = (Feature, Feature)> {
+    let indexes = (0..all.len()).flat_map(|second| (0..second).map(move |first| (first, second)));
+    indexes.map(move |(first, second)| (all[first], all[second]))
+}
+
 /// Runs these seeds on all cores, and stops after ten failures.
-fn run_all(seeds: std::ops::RangeInclusive<u64>, is_shown: bool, settings: &Settings) -> Sum {
+fn run_all(seeds: std::ops::RangeInclusive<u64>, is_shown: bool) -> Sum {
     let next = AtomicU64::new(*seeds.start());
     let sum = Mutex::new(Sum::default());
     let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
@@ -136,11 +142,12 @@ fn run_all(seeds: std::ops::RangeInclusive<u64>, is_shown: bool, settings: &Sett
             scope.spawn(|| {
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed > *seeds.end() || sum.lock().unwrap().broken.len() >= 10 {
+                    if seed > *seeds.end() || sum.lock().unwrap().broken.len() >= 300 {
                         return;
                     }
-                    let outcome = run(seed, is_shown, settings);
-                    sum.lock().unwrap().add(seed, outcome);
+                    let mut sequence = Sequence::new(seed, is_shown);
+                    let result = sequence.run();
+                    sum.lock().unwrap().add(seed, sequence, result);
                 }
             });
         }
@@ -154,14 +161,7 @@ fn whatever_happens_the_rules_hold_and_the_world_comes_to_rest() {
     let sequences = number("BELAY_MODEL_SEQUENCES").unwrap_or(SEQUENCES);
     let first = number("BELAY_MODEL_FIRST").unwrap_or(1);
     let seeds = one.map_or(first..=first + (sequences - 1), |seed| seed..=seed);
-    let sum = run_all(
-        seeds,
-        one.is_some(),
-        &Settings {
-            windows: Windows { running_tag: None, ..Windows::default() },
-            ..Settings::default()
-        },
-    );
+    let sum = run_all(seeds, one.is_some());
     println!("{sequences} sequences, {} passes; {:#?}", sum.reconciles, sum.coverage);
     assert!(sum.broken.is_empty(), "{}", sum.broken.join("\n"));
     // An invariant proves nothing if no sequence exercises it.
@@ -173,6 +173,10 @@ fn whatever_happens_the_rules_hold_and_the_world_comes_to_rest() {
             .filter(|what| !sum.coverage.contains_key(**what))
             .collect();
         assert!(missing.is_empty(), "never met: {missing:?}");
+        let apart: Vec<_> = pairs(Feature::ALL.into())
+            .filter(|pair| !pair.0.excludes(pair.1) && !sum.pairs.contains(pair))
+            .collect();
+        assert!(apart.is_empty(), "never together: {apart:?}");
     }
 }
 
@@ -190,6 +194,7 @@ fn the_rules_notice_an_image_that_no_release_names() {
         images: images.collect(),
         release: "none".to_owned(),
         force: false,
+        reason: Reason::Update,
         attempt: None,
     };
     assert_eq!(world.check_images(&intent), Err("an image without a Release"));

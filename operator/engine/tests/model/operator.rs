@@ -35,6 +35,11 @@ pub(crate) struct Effects {
 
 impl World {
     pub(crate) fn reconcile(&mut self, crash: Crash) -> Result<(Effects, Plan), String> {
+        let decided = self.plan()?;
+        Ok((self.carry_out(&decided, crash)?, decided))
+    }
+
+    pub(crate) fn plan(&mut self) -> Result<Plan, String> {
         self.reconciles += 1;
         self.show_workload();
         self.show_claims();
@@ -46,10 +51,14 @@ impl World {
         if self.reconciles.is_multiple_of(512) {
             replayed(&self.seen, &self.settings, now, &decided)?;
         }
-        let mut effects = Effects::default();
+        Ok(decided)
+    }
+
+    pub(crate) fn carry_out(&mut self, decided: &Plan, crash: Crash) -> Result<Effects, String> {
+        let (mut effects, now) = (Effects::default(), at(self.now));
         if crash == Crash::BeforeTheStep {
             self.forget();
-            return Ok((effects, decided));
+            return Ok(effects);
         }
         effects.fetched = decided.pods && !self.watches_pods;
         self.watches_pods = decided.pods;
@@ -62,18 +71,30 @@ impl World {
             }
             effects.wrote |= self.act(step)?;
         } else if let Some(status) = &decided.status {
-            self.check_status(status, &decided)?;
+            self.check_status(status, decided)?;
             effects.wrote |= self.report(status);
+        }
+        if let Some(Step::RecordSightings { value, .. }) = &decided.idle_step
+            && let Some(record) =
+                value_mut(&mut self.seen.target).as_mut().filter(|_| !effects.wrote)
+        {
+            record.sightings = Some(value.clone());
+            effects.wrote = true;
         }
         if crash == Crash::AfterTheStep {
             self.forget();
-            return Ok((effects, decided));
+            return Ok(effects);
         }
         for lookup in &decided.lookups {
             effects.fetched |= match lookup {
                 Lookup::Image(image) => {
                     let answer = self.answer(image);
                     self.seen.images.insert(image.clone(), answer);
+                    true
+                }
+                Lookup::Head(image) => {
+                    let answer = self.answer(image);
+                    self.seen.heads.insert(image.clone(), answer);
                     true
                 }
                 Lookup::Migration(query) => {
@@ -96,15 +117,16 @@ impl World {
         if effects == Effects::default() && decided.wake.is_some_and(|wake| wake <= now) {
             return Err(format!("nothing to do, and a wake in the past: {decided:?}"));
         }
-        Ok((effects, decided))
+        Ok(effects)
     }
 
     fn report(&mut self, status: &belay_api::target::TargetStatus) -> bool {
         if self.target().is_some_and(|record| record.status == *status) {
             return false;
         }
-        let record =
-            TargetRecord { uid: "target".to_owned(), status: status.clone(), sightings: None };
+        let sightings = self.target().and_then(|record| record.sightings.clone());
+        let record = TargetRecord { uid: "target".to_owned(), status: status.clone(), sightings };
+        self.version += 1;
         self.show(|| format!("  status {}", brief_status(&record)));
         for condition in &status.conditions {
             self.cover(&format!("{} {}", condition.type_, condition.reason));
@@ -144,6 +166,7 @@ impl World {
     /// Drops the in-memory state, as a crash does.
     pub(crate) fn forget(&mut self) {
         self.seen.images.clear();
+        self.seen.heads.clear();
         self.seen.refused = None;
         self.seen.pause_refused = None;
         self.seen.scaler = None;
@@ -281,7 +304,7 @@ impl World {
     /// Models server-side apply for the images and one annotation.
     fn apply(&mut self, intent: &Intent) -> bool {
         let deployment = &self.deployment;
-        if intent.from.uid != deployment.uid.to_string()
+        if intent.from.uid != deployment.uid()
             || intent.from.resource_version != deployment.version.to_string()
         {
             return false;
@@ -404,7 +427,25 @@ fn brief(step: &Step) -> String {
         }
         Step::ReleaseStatus { name, status, .. } => {
             let last = status.activations.last();
-            format!("status of {name}: {last:?} {:?}", status.progress)
+            let last = last.map(|it| {
+                (it.ordinal, &it.initiator, it.end_time.is_some(), &it.verdict, &it.message)
+            });
+            let version = status.images.first().map(|one| origin(&one.asked));
+            format!("status of {name} {version:?}: {last:?}")
+        }
+        Step::Apply(intent) => {
+            let Intent { reason, force, attempt, .. } = intent;
+            format!(
+                "APPLY {} {reason:?}, force: {force}, attempt: {attempt:?}",
+                origin(&intent.images[0].image)
+            )
+        }
+        Step::RollbackStatus { name, status, .. } => {
+            format!("status of {name}: {:?}", status.message)
+        }
+        Step::CreateRollback(one) => format!("create {:?}: {}", one.metadata.name, one.spec.reason),
+        Step::BlockRelease { name, value, .. } | Step::RecordMigration { name, value, .. } => {
+            format!("annotate {name}: {value}")
         }
         other => format!("{other:?}").chars().take(400).collect(),
     }
@@ -413,12 +454,12 @@ fn brief(step: &Step) -> String {
 fn brief_status(record: &TargetRecord) -> String {
     let conditions = record.status.conditions.iter();
     let words: Vec<_> =
-        conditions.map(|one| format!("{}={}/{}", one.type_, one.status, one.reason)).collect();
+        conditions.map(|one| format!("{}/{} {:.90}", one.type_, one.reason, one.message)).collect();
     let candidates: Vec<_> = record
         .status
         .candidates
         .iter()
-        .map(|one| format!("{} {:?}", one.tag, one.gate.as_ref().map(ToString::to_string)))
+        .map(|one| format!("{} {:.70}", one.tag, one.message.as_deref().unwrap_or_default()))
         .collect();
-    format!("{words:?} {candidates:?}")
+    format!("{} | {}", words.join(", "), candidates[..candidates.len().min(3)].join(", "))
 }

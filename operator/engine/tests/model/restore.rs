@@ -6,8 +6,8 @@ use belay_api::Release;
 
 use crate::{
     operator::Crash,
-    scenarios::{image, work, world},
-    world::{Rng, World, value_mut},
+    scenarios::{work, world},
+    world::{Rng, World, image, value_mut},
 };
 
 /// Runs 1.1.0, after 1.2.0 has crashed and was rolled back.

@@ -21,15 +21,15 @@ fn version_of(image: &str) -> Option<Version> {
     Version::parse(origin(image).strip_prefix(REPOSITORY)?.strip_prefix(':')?)
 }
 
-fn last(release: &Release) -> Option<&Activation> {
+pub(crate) fn last(release: &Release) -> Option<&Activation> {
     release.status.as_ref()?.activations.last()
 }
 
-fn verdict(activation: Option<&Activation>) -> Option<Verdict> {
+pub(crate) fn verdict(activation: Option<&Activation>) -> Option<Verdict> {
     activation?.verdict.as_ref()?.known()
 }
 
-fn tag(release: &Release) -> &str {
+pub(crate) fn tag(release: &Release) -> &str {
     &release.config().revisions[0].id
 }
 
@@ -139,15 +139,7 @@ impl World {
         if deployment.paused {
             return wrong("a move of a paused workload");
         }
-        // Pinning what the pods run is no move forward.
-        let is_pin = self.named.is_some() && deployment.pods.iter().any(|pod| pod.runs(image));
-        let is_new = last(release).is_none() && !is_pin;
-        if is_new && self.annotation("group").is_none() {
-            self.check_consent(release).or_else(wrong)?;
-        }
-        if is_new && self.annotation("hold").is_some() {
-            return wrong("a forward move of a held target");
-        }
+        let is_new = last(release).is_none() && !self.is_bare();
         let bare = origin(image);
         let was_asked = [&bare, image].iter().any(|one| self.seen.images.contains_key(*one));
         if is_new && !self.registry.contains(&bare) && !was_asked {
@@ -180,7 +172,7 @@ impl World {
             .map_or(i64::MIN / 2, belay_engine::Timestamp::as_second)
     }
 
-    fn is_refused(&self, tag: &str, version: Option<&Version>) -> bool {
+    pub(crate) fn is_refused(&self, tag: &str, version: Option<&Version>) -> bool {
         let pattern = TagPattern::default();
         let published = self.github.iter().find(|one| one.tag == tag).and_then(|one| one.published);
         let digest = VersionId::of(tag).is_digest().then(|| tag.to_owned());

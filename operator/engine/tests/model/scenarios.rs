@@ -13,18 +13,12 @@ use rstest::rstest;
 
 use crate::{
     operator::{Crash, Effects, kind},
-    world::{REPOSITORY, World, at},
+    world::{World, at, image},
 };
 
 /// Builds a settled world with two replicas of 1.0.0 that Helm installed.
 pub(crate) fn world(annotations: &[(&str, &str)]) -> World {
     let mut world = World::new(3, false);
-    world.mirrors = false;
-    world.settings.scaled_objects = false;
-    world.keda = crate::keda::Keda::default();
-    for name in ["range", "on-failure", "scaledobject", "pause"] {
-        world.annotate(name, None);
-    }
     for (name, value) in annotations {
         world.annotate(name, Some(value));
     }
@@ -73,10 +67,6 @@ fn gate(world: &World, tag: &str) -> Option<Gate> {
 pub(crate) fn verdict(world: &World, tag: &str) -> Option<Verdict> {
     let release = world.releases().find(|one| one.config().revisions[0].id == tag)?;
     release.status.as_ref()?.activations.last()?.verdict.as_ref()?.known()
-}
-
-pub(crate) fn image(version: &str) -> String {
-    format!("{REPOSITORY}:{version}")
 }
 
 #[test]

@@ -1,12 +1,16 @@
 //! The model's state. Everything that the operator can see is in one `Observed`, which is changed
 //! in place so that a reconcile does not have to copy it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use belay_api::{AnnotationPrefix, Release, Rollback};
 use belay_engine::{
     Timestamp,
     annotations::{ContainerName, LiveContainer},
+    group::Peer,
     observed::{
         Automation, Fact, HeldBy, Limitations, Neighbours, Observed, Refusal, SourceAnswer,
         TargetRecord,
@@ -20,6 +24,7 @@ use crate::{
     digests::version_in,
     jobs::Jobs,
     keda::{Keda, ScaledObject},
+    promises::Past,
 };
 
 pub(crate) const REPOSITORY: &str = "ghcr.io/acme/web";
@@ -34,6 +39,16 @@ pub(crate) fn origin(image: &str) -> String {
     }
     let image = image.split('@').next().unwrap_or_default();
     image.replace(MIRROR, REPOSITORY)
+}
+
+pub(crate) fn image(version: &str) -> String {
+    format!("{REPOSITORY}:{version}")
+}
+
+/// The version that an image has. `None` for a tag such as `main`.
+pub(crate) fn number_of(image: &str) -> Option<String> {
+    let tag = origin(image).split_once(':')?.1.to_owned();
+    tag.contains('.').then_some(tag)
 }
 
 pub(crate) fn mirrored(image: &str) -> String {
@@ -52,11 +67,15 @@ impl Rng {
         rng
     }
 
-    pub(crate) fn roll(&mut self, sides: usize) -> usize {
+    pub(crate) fn next(&mut self) -> u64 {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
         self.0 ^= self.0 << 17;
-        usize::try_from(self.0 >> 11).unwrap() % sides
+        self.0 >> 11
+    }
+
+    pub(crate) fn roll(&mut self, sides: usize) -> usize {
+        usize::try_from(self.next()).unwrap() % sides
     }
 
     pub(crate) fn pick<'a, T>(&mut self, all: &'a [T]) -> &'a T {
@@ -82,6 +101,18 @@ pub(crate) struct World {
     pub(crate) registry: BTreeSet<String>,
     /// What the fixed tag names, if the workload follows one.
     pub(crate) named: Option<Pin>,
+    /// When each version was published, or the fixed tag last moved to it.
+    pub(crate) pushed: BTreeMap<String, i64>,
+    pub(crate) was_deleted: BTreeSet<String>,
+    /// The version that a node has for the fixed tag, and starts without asking the registry.
+    pub(crate) cached: Option<String>,
+    /// Whether new pods find no node.
+    pub(crate) has_no_room: bool,
+    /// The annotation `repo`, while the workload has left Belay.
+    pub(crate) former_repo: Option<String>,
+    pub(crate) past: Past,
+    /// How the other members last read it, and its [`Self::stored_version`] then.
+    pub(crate) as_peer: Option<((u64, usize), Arc<Peer>)>,
     /// Images that crash in this workload, whatever their version says.
     pub(crate) crashing: BTreeSet<String>,
     /// Images that admission refuses in this workload.
@@ -164,6 +195,13 @@ impl World {
             github: Vec::new(),
             registry: BTreeSet::new(),
             named: None,
+            pushed: BTreeMap::new(),
+            was_deleted: BTreeSet::new(),
+            cached: None,
+            has_no_room: false,
+            former_repo: None,
+            past: Past::default(),
+            as_peer: None,
             crashing: BTreeSet::new(),
             unsigned: BTreeSet::new(),
             jobs: Jobs::default(),
@@ -180,24 +218,6 @@ impl World {
             coverage: BTreeMap::new(),
         };
         world.publish("1.0.0", true);
-        if world.rng.roll(3) == 0 {
-            world.annotate("range", Some("^1"));
-        }
-        world.mirrors = world.rng.roll(8) == 0;
-        if world.rng.roll(6) == 0 {
-            world.annotate("on-failure", Some("stop"));
-        }
-        if world.rng.roll(8) == 0 {
-            world.annotate("digest", Some("true"));
-        }
-        if world.rng.roll(2) == 0 {
-            world.scale();
-        }
-        match world.rng.roll(6) {
-            0 => world.add_container("worker"),
-            1 => world.add_container("init:migrate"),
-            _ => {}
-        }
         world
     }
 
@@ -230,6 +250,11 @@ impl World {
     }
 
     pub(crate) fn show(&self, what: impl FnOnce() -> String) {
+        self.show_all(|| format!("{:<8} {}", self.name(), what()));
+    }
+
+    /// For what concerns the whole namespace.
+    pub(crate) fn show_all(&self, what: impl FnOnce() -> String) {
         if self.is_shown {
             println!("{:>7} {}", self.now - START, what());
         }
@@ -262,14 +287,17 @@ impl World {
             commit: None,
             pin: None,
         });
+        self.pushed.insert(version.to_owned(), self.now);
         if has_image {
             self.registry.insert(format!("{REPOSITORY}:{version}"));
         }
         self.show_source();
     }
 
-    fn follows_registry(&self) -> bool {
-        self.annotation("repo").is_some_and(|repo| repo.starts_with("oci://"))
+    pub(crate) fn follows_registry(&self) -> bool {
+        self.annotation("repo")
+            .or(self.former_repo.as_deref())
+            .is_some_and(|repo| repo.starts_with("oci://"))
     }
 
     /// Updates the observed releases from the source.
@@ -314,11 +342,22 @@ impl World {
     }
 
     pub(crate) fn annotation(&self, name: &str) -> Option<&str> {
-        self.deployment.annotations.get(&format!("belay.dev/{name}")).map(String::as_str)
+        let mut all = self.deployment.annotations.iter();
+        all.find(|(key, _)| key.strip_prefix("belay.dev/") == Some(name)).map(|(_, value)| &**value)
     }
 
     pub(crate) fn name(&self) -> &str {
-        self.annotation("target").unwrap_or("web")
+        self.deployment.name()
+    }
+
+    /// Only a followed workload is a member.
+    pub(crate) fn group(&self) -> Option<&str> {
+        self.annotation("group").filter(|_| self.former_repo.is_none())
+    }
+
+    /// Changes whenever one of its objects does.
+    pub(crate) fn stored_version(&self) -> (u64, usize) {
+        (self.version, self.releases().count())
     }
 
     pub(crate) fn touch(&mut self, is_spec: bool) {
@@ -379,6 +418,7 @@ impl World {
             let workload = self.deployment.facts();
             self.seen.workload = Fact::known(Some(workload), at(self.now));
         }
+        self.seen.limitations.pods_pending = !self.watches_pods;
         self.seen.pods = if self.watches_pods {
             Fact::known(self.deployment.pod_facts(), at(self.now))
         } else {

@@ -1,6 +1,8 @@
 //! Updates that wait for a person's approval, or for a window.
 
-use belay_api::{annotations::AnnotationKey, rollback::InitiatorType::User, target::Gate};
+use belay_api::{
+    AnnotationPrefix, annotations::AnnotationKey, rollback::InitiatorType::User, target::Gate,
+};
 use belay_engine::{
     migration::JobState,
     notification::Kind,
@@ -13,6 +15,7 @@ use rstest::rstest;
 use crate::{
     act::writes_workload,
     case::{Case, DAY, Fate, HOUR, at, digest, image},
+    fixed_tag::version,
     news::{brief, news},
 };
 
@@ -42,7 +45,8 @@ impl Case {
     }
 
     pub(crate) fn approve(&mut self, tag: &str, now: bool) {
-        let approved = Approved::new(self.release_mut(tag), "alice", now);
+        let approved =
+            Approved::new(self.release_mut(tag), &AnnotationPrefix::default(), "alice", now);
         self.set_on_release(tag, "approved", &approved.to_annotation());
     }
 
@@ -105,11 +109,14 @@ fn a_request_goes_out_once_and_its_approval_deploys_the_digest_that_was_shown() 
 }
 
 #[test]
-fn a_held_target_asks_for_nothing() {
+fn a_held_target_asks_for_nothing_and_can_be_approved() {
     let mut case = Case::with(&[(AnnotationKey::Approval, "all"), (AnnotationKey::Hold, "true")]);
     case.publish("v1.1.0");
     assert_eq!(news(&mut case, DAY), []);
-    assert!(!case.has_release("v1.1.0"));
+    case.approve("v1.1.0", false);
+    assert!(!writes_workload(&case.work(DAY)));
+    case.strip(AnnotationKey::Hold);
+    assert_eq!(brief(&news(&mut case, HOUR)), ["Succeeded v1.0.0 v1.1.0"]);
 }
 
 #[test]
@@ -301,6 +308,56 @@ fn approve_now_starts_one_release_outside_the_window() {
     case.publish("v1.2.0");
     case.work(HOUR);
     assert_eq!((case.runs().as_str(), case.gate("v1.2.0")), ("1.1.0", Some(Gate::Window)));
+}
+
+#[rstest]
+fn a_hotfix_can_start_below_a_version_that_waits(
+    #[values(None, Some("all"))] approval: Option<&str>,
+) {
+    let mut case = Case::with(&[(AnnotationKey::Window, WINDOW), (AnnotationKey::Range, "^1")]);
+    approval.into_iter().for_each(|level| case.annotate(AnnotationKey::Approval, level));
+    case.publish("v1.1.0");
+    case.work(10);
+    case.approve("v1.1.0", false);
+    case.publish("v1.0.1");
+    case.work(10);
+    case.approve("v1.0.1", true);
+    case.work(HOUR);
+    assert_eq!((case.runs().as_str(), case.gate("v1.1.0")), ("1.0.1", Some(Gate::Window)));
+}
+
+#[rstest]
+#[case::window(AnnotationKey::Window, WINDOW)]
+#[case::hold(AnnotationKey::Hold, "true")]
+fn a_push_that_voids_an_approval_says_so(#[case] key: AnnotationKey, #[case] value: &str) {
+    let mut case = Case::pinned();
+    case.limit_releases("1");
+    case.annotate(AnnotationKey::Approval, "all");
+    case.annotate(key, value);
+    case.push('b');
+    case.work(10);
+    case.approve(&version('b'), false);
+    case.push('c');
+    let said = format!("the approval by alice was for {}, which the tag has left", version('b'));
+    let causes: Vec<_> = news(&mut case, 100).into_iter().map(|one| one.cause).collect();
+    assert_eq!(causes, [Some(said.clone())]);
+    assert!(case.gate_message(&version('c')).contains(&said));
+}
+
+#[test]
+fn a_migration_that_fails_has_used_its_approval() {
+    let mut case = Case::approving("all");
+    case.settings.migrations = true;
+    case.annotate(AnnotationKey::Before, "migrate");
+    case.publish("v1.1.0");
+    case.work(10);
+    case.approve("v1.1.0", false);
+    case.work(10);
+    case.jobs.end(JobState::Failed("BackoffLimitExceeded".to_owned()));
+    case.work(100);
+    case.annotate(AnnotationKey::Allow, "v1.1.0");
+    case.work(100);
+    assert!(case.gate_message("v1.1.0").contains("was for an earlier attempt"));
 }
 
 #[test]

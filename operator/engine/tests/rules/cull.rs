@@ -138,9 +138,11 @@ fn what_a_block_left_is_kept_until_something_above_it_runs() {
     assert_eq!(case.live(), image(&version(1)));
     case.limit_releases("1");
     case.work(HOUR);
-    // The Rollback's two Releases are kept, but not those between them.
-    assert!(case.has_release(&tag(3)) && case.has_release(&tag(1)));
-    assert!(!case.has_release(&tag(2)) && !case.has_release(&tag(0)));
+    // The Rollback's two Releases and the next way back are kept, but not the one that it skipped.
+    assert_eq!(
+        [0, 1, 2, 3].map(|number| case.has_release(&tag(number))),
+        [true, true, false, true]
+    );
     case.publish("v2.9.0");
     case.work(HOUR);
     assert_eq!(case.live(), image("2.9.0"));

@@ -252,6 +252,52 @@ fn the_bare_tag_is_no_rollback(#[case] manager: &str) {
     assert_eq!(manager == "helm", case.live() == pinned('b'));
 }
 
+#[rstest]
+fn a_manifest_that_is_applied_again_gets_its_digest_back_at_once(
+    #[values(("helm", false), ("kubectl-client-side-apply", false), ("kubectl", true))] manager: (
+        &str,
+        bool,
+    ),
+    #[values((AnnotationKey::Approval, "all"), (AnnotationKey::Hold, "main@sha256:aaaaaaaaaaaa"))]
+    gate: (AnnotationKey, &str),
+) {
+    let mut case = Case::pinned();
+    case.annotate(gate.0, gate.1);
+    case.ship('b');
+    for _ in 0..5 {
+        case.write(manager.0, manager.1, &image("main"));
+        case.work(2);
+        assert_eq!(case.live(), pinned('a'));
+        case.work(HOUR);
+    }
+}
+
+#[test]
+fn each_rollback_goes_further_back_and_never_to_a_digest_that_one_has_skipped() {
+    let mut case = Case::pinned();
+    "bcd".chars().for_each(|letter| case.ship(letter));
+    case.request_rollback("first", &name_of(&version('b')), User);
+    case.work(HOUR);
+    case.ship('e');
+    for (name, letter) in [("second", 'b'), ("third", 'a'), ("fourth", 'a')] {
+        case.request_rollback(name, "", User);
+        case.work(HOUR);
+        assert_eq!(case.live(), pinned(letter), "{name}");
+    }
+}
+
+#[test]
+fn pushes_that_wait_do_not_displace_the_history() {
+    let mut case = Case::pinned();
+    case.limit_releases("4");
+    "bc".chars().for_each(|letter| case.ship(letter));
+    case.annotate(AnnotationKey::Approval, "all");
+    "12345".chars().for_each(|letter| case.ship(letter));
+    assert!("abc5".chars().all(|letter| case.has_release(&version(letter))));
+    case.request_rollback("forced", &name_of(&version('5')), User).force = true;
+    assert!(!writes_workload(&case.work(HOUR)), "a rollback passes no gate");
+}
+
 #[test]
 fn a_rollback_skips_a_deleted_digest() {
     let mut case = Case::pinned();

@@ -187,11 +187,9 @@ fn an_empty_name_follows_the_chain_and_not_the_calendar() {
 }
 
 #[test]
-fn from_a_gap_in_the_chain_it_is_the_newest() {
+fn a_deleted_release_is_passed_over() {
     let mut case = history();
-    case.has_run("v1.0.0", -DAY, Some(-DAY + HOUR), Some(Verdict::Healthy));
-    let status = case.release_mut("v1.3.0").status.as_mut().unwrap();
-    status.previous_release.as_mut().unwrap().release_ref.name = "web-0000000".to_owned();
+    case.releases().retain(|one| one.metadata.name != Some(name_of("v1.2.0")));
     case.request_rollback(OWN, "", User);
     assert_eq!(applies(&case.work(200)), [(image("1.0.0"), false)]);
 }

@@ -72,7 +72,7 @@ pub fn can_roll_back(
         _ if snapshot.is_from_pipeline(Some(prefix)) => {
             pipeline::plan(snapshot, prefix.clone(), &request)
         }
-        Some(workload) => plan(snapshot, &Live::of(workload, prefix), prefix, &request, now),
+        Some(workload) => plan(snapshot, &[], &Live::of(workload, prefix), prefix, &request, now),
         None => return true,
     };
     matches!(planned, Ok(_) | Err(PlanError::Unknown(_)))

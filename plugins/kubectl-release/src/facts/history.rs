@@ -149,8 +149,8 @@ pub fn add_reviews(
         let tag = history::tag(release);
         let is_used =
             |one: &Approved| activations(release).iter().any(|ran| ran.ordinal == one.ordinal);
-        let approved =
-            Approved::of(release, prefix).filter(|one| is_used(one) || one.is_valid_for(release));
+        let approved = Approved::of(release, prefix)
+            .filter(|one| is_used(one) || Approved::valid(release, prefix).is_some());
         let mut review = approved.map(|one| format!("approved by {}", one.by));
         let gate = status
             .candidates

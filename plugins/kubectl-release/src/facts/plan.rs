@@ -8,6 +8,7 @@ use belay_api::{
 };
 use belay_engine::{
     annotations::is_gitops,
+    group::{Group, Peer},
     history::{self, has_ended, images, last_activation, name, to_release},
     observed::{
         Automation, Fact as EngineFact, Limitations, Neighbours, Observed, TargetRecord,
@@ -112,8 +113,10 @@ pub struct RollbackRequest<'a> {
 /// The maximum number of names to try.
 const MAX_NAMES: u16 = 100;
 
+/// `members` are those of the target's group, if it has one.
 pub fn plan(
     snapshot: &Snapshot,
+    members: &[Snapshot],
     live: &Live,
     prefix: &AnnotationPrefix,
     request: &RollbackRequest<'_>,
@@ -128,7 +131,7 @@ pub fn plan(
         image_check_skip: true,
         ..Settings::default()
     };
-    let observed = observe(snapshot, prefix, now).map_err(PlanError::Unknown)?;
+    let observed = observe(snapshot, members, prefix, now).map_err(PlanError::Unknown)?;
     let ask = |named: Option<&str>| {
         foresee_rollback(&observed, &settings, now, named, request.force)
             .map_err(PlanError::Unknown)
@@ -171,6 +174,12 @@ pub(super) fn route<'s>(
                 Some(found) => Some(*found),
                 None => find_digest(releases.iter().copied(), text).map_err(PlanError::Unknown)?,
             };
+            if let Some(found) =
+                found.filter(|one| last_activation(one).is_none() && !images(one).is_empty())
+            {
+                let why = format!("{} has never run here", history::tag(found));
+                return Err(PlanError::Rejected(Rejection::NoReleaseToGoTo, why));
+            }
             ask(Some(found.map_or(text.as_str(), |one| name(one))))?
         }
         Destination::Back(count) => {
@@ -220,6 +229,7 @@ pub(super) fn route<'s>(
 /// Converts the snapshot into the input of the operator's rules.
 fn observe(
     snapshot: &Snapshot,
+    members: &[Snapshot],
     prefix: &AnnotationPrefix,
     now: Timestamp,
 ) -> Result<Observed, String> {
@@ -237,6 +247,12 @@ fn observe(
     });
     let values = |why: &Why| why.describe().to_owned();
     let releases = snapshot.releases.get().map_err(values)?;
+    let peer = |member: &Snapshot| {
+        let facts = WorkloadFacts::of(&super::live::workload(member.workload()?), &key);
+        let releases = member.releases.values().cloned().map(Into::into).collect();
+        Some(Peer::new(facts, member.status().cloned(), releases, std::iter::empty()).into())
+    };
+    let group = Group::new(members.iter().filter_map(peer).collect()).into();
     let unasked = || "it was not asked for".to_owned();
     Ok(Observed {
         namespace: snapshot.namespace.clone(),
@@ -255,7 +271,7 @@ fn observe(
         claims: Vec::new(),
         pause_refused: None,
         heads: BTreeMap::new(),
-        neighbours: EngineFact::known(Neighbours::default(), now),
+        neighbours: EngineFact::known(Neighbours { group, ..Neighbours::default() }, now),
         refused: None,
         limitations: Limitations::default(),
         automation: Automation::default(),

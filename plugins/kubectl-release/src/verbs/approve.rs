@@ -1,22 +1,28 @@
 //! `approve`: lets a version start that waits for a person, or for its window.
 
+use std::collections::BTreeSet;
+
 use belay_api::{
     Release,
     annotations::AnnotationKey,
+    conditions::find,
     shell::quote,
     target::{CandidateStatus, Gate},
 };
 use belay_engine::{
-    history::{images, label, revision, tag},
+    annotations::Windows,
+    history::{images, label, last_activation, revision, tag},
     migration::has_succeeded,
     review::{Approved, pinned_images},
 };
 use clap::Args;
+use jiff::Timestamp;
+use kube::ResourceExt as _;
 
 use super::{
     adopt::row,
     change::{Target, confirm_plan, print_result},
-    review::{self, candidates, running},
+    review::{self, active, candidates, running},
     who,
 };
 use crate::{
@@ -40,6 +46,9 @@ pub struct ApproveArgs {
     pub change: ChangeArgs,
 }
 
+/// The stalls that do not keep a newer release from starting.
+const REPLACED_BY_UPDATE: [&str; 3] = ["Broken", "RollbackFailed", "MigrationFailed"];
+
 /// A member that has yet to move, and its Release of the version.
 type Move<'a> = (&'a Snapshot, &'a Release);
 
@@ -58,36 +67,46 @@ pub async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result<Exit, 
         return Err(Error::other(format!("{} runs {version} already", args.name)));
     };
     let said = target.subject().command_args();
-    let valid = |release: &Release| {
-        Approved::of(release, &target.prefix).filter(|it| it.is_valid_for(release))
-    };
+    let valid = |release: &Release| Approved::valid(release, &target.prefix);
     let is_enough = |approved: &Approved| approved.now || !args.now;
-    let waits = |member: &Snapshot| {
-        gate(member, version).is_some_and(|one| one.known_gate() == Some(Gate::Approval))
-    };
-    if moves
-        .iter()
-        .all(|(member, one)| valid(one).map_or(!args.now && !waits(member), |it| is_enough(&it)))
+    let start_now = format!("kubectl release approve {said} {} --now", quote(version));
+    if let Some(approved) = valid(first)
+        && moves.iter().all(|(_, one)| valid(one).is_some_and(|it| is_enough(&it)))
     {
-        let state = valid(first)
-            .map_or("needs no approval".to_owned(), |it| format!("is approved by {}", it.by));
-        session.out.note(format!("unchanged: {version} {state}"))?;
-        if !args.now && target.annotation(AnnotationKey::Window).is_some() {
-            session
-                .out
-                .note(format!("hint: kubectl release approve {said} {} --now", quote(version)))?;
+        session.out.note(format!("unchanged: {version} is approved by {}", approved.by))?;
+        if !approved.now && target.annotation(AnnotationKey::Window).is_some() {
+            session.out.note(format!("hint: {start_now}"))?;
         }
         return print_result(first, "unchanged", &args.change, session);
     }
+    let waits_for_window_only = |(member, release): &Move<'_>| {
+        gate(member, version).is_some_and(|one| one.known_gate() == Some(Gate::Window))
+            && valid(release).is_none()
+    };
+    let has_window = target.annotation(AnnotationKey::Window).is_some();
+    let asks = target.annotation(AnnotationKey::Approval).is_some()
+        && !moves.iter().all(waits_for_window_only);
+    if !(asks || (args.now && has_window)) {
+        let error =
+            Error::other(format!("approve {version} for {}: it needs no approval", args.name));
+        return Err(if has_window {
+            error.hint(format!("to start it outside its window: {start_now}"))
+        } else {
+            error.hint(format!("kubectl release why {said}"))
+        });
+    }
+    let starts = starts(&target, &members, version, args.now, session.out.now());
     let refusal = "refusing to approve without confirmation; name the version, and pass --yes";
-    if !confirm_plan(plan(&target, &moves, args), !args.yes, refusal, &args.change, session)? {
+    if !confirm_plan(plan(&target, &moves, starts), !args.yes, refusal, &args.change, session)? {
         return Ok(Exit::Done);
     }
     let by = who::principal(&target.cluster, session).await;
     let mut written = Vec::new();
     for (member, shown) in &moves {
         // The images are those of the plan. If the Release has others by now, this approves nothing.
-        let own = Approved::new(shown, &by, args.now);
+        let members =
+            members.iter().filter(|_| members.len() > 1).map(|one| one.name.clone()).collect();
+        let own = Approved { members, ..Approved::new(shown, &target.prefix, &by, args.now) };
         let first_wins = |now: &Release| {
             Some(valid(now).filter(is_enough).as_ref().unwrap_or(&own).to_annotation())
         };
@@ -119,8 +138,12 @@ fn gate<'s>(member: &'s Snapshot, version: &str) -> Option<&'s CandidateStatus> 
 }
 
 fn only_waiting(target: &Target) -> Result<&CandidateStatus, Error> {
-    let waits =
-        |one: &&CandidateStatus| matches!(one.known_gate(), Some(Gate::Approval | Gate::Window));
+    let waits = |one: &&CandidateStatus| match one.known_gate() {
+        Some(Gate::Approval | Gate::Window) => true,
+        // Under a hold, Belay stores only the versions that will wait for one of those.
+        Some(Gate::Hold) => target.snapshot.releases.values().any(|it| tag(it) == one.tag),
+        _ => false,
+    };
     let (name, said) = (&target.snapshot.name, target.subject().command_args());
     match candidates(&target.snapshot).filter(waits).collect::<Vec<_>>()[..] {
         [only] => Ok(only),
@@ -169,7 +192,7 @@ fn stored_release<'s>(
     })
 }
 
-fn plan(target: &Target, moves: &[Move<'_>], args: &ApproveArgs) -> Vec<Line> {
+fn plan(target: &Target, moves: &[Move<'_>], starts: String) -> Vec<Line> {
     let mut lines = vec![target.subject().heading("Approve"), Line::new()];
     for (member, release) in moves {
         let label = label(release).map(|label| format!(" ({label})")).unwrap_or_default();
@@ -190,14 +213,63 @@ fn plan(target: &Target, moves: &[Move<'_>], args: &ApproveArgs) -> Vec<Line> {
             format!("the Job of the CronJob {template} runs first; no rollback undoes it"),
         ));
     }
-    let starts = match target.annotation(AnnotationKey::Window) {
-        _ if target.annotation(AnnotationKey::Hold).is_some_and(|hold| hold != "false") => {
-            "after the hold has ended".to_owned()
-        }
-        Some(_) if args.now => "now, even outside its window".to_owned(),
-        Some(window) => format!("inside the window {window}"),
-        None => "now".to_owned(),
-    };
     lines.extend([row("starts", starts), Line::new()]);
     lines
+}
+
+/// Says what the update still waits for once it is approved.
+fn starts(
+    target: &Target,
+    members: &[Snapshot],
+    version: &str,
+    now: bool,
+    time: Timestamp,
+) -> String {
+    let mut waits = Vec::new();
+    for member in members {
+        let (name, Some(status)) = (&member.name, member.status()) else { continue };
+        let is_true = |kind| find(&status.conditions, kind).filter(|one| one.status == "True");
+        // The status of a hold that was just set may be a moment behind.
+        let hold = member
+            .workload()
+            .and_then(|one| one.annotations().get(&target.prefix.key(AnnotationKey::Hold)));
+        if hold.is_some_and(|hold| hold != "false") {
+            waits.push(if members.len() > 1 {
+                format!("the hold of {name} has ended")
+            } else {
+                "the hold has ended".to_owned()
+            });
+        } else if hold.is_none() && status.hold.is_none() && is_true("Held").is_some() {
+            waits.push("the hold of the namespace has ended".to_owned());
+        }
+        if let Some(stall) =
+            is_true("Stalled").filter(|one| !REPLACED_BY_UPDATE.contains(&&*one.reason))
+        {
+            waits.push(format!("{name} is no longer stalled ({})", stall.reason));
+        } else if let Some(progress) = is_true("Progressing").filter(|_| {
+            active(member).and_then(last_activation).is_none_or(|last| last.verdict.is_none())
+        }) {
+            waits.push(format!("{name} is no longer in progress ({})", progress.reason));
+        }
+        if let Some(other) = gate(member, version).and_then(CandidateStatus::known_gate)
+            && !matches!(other, Gate::Approval | Gate::Window | Gate::Hold | Gate::InFlight)
+        {
+            waits.push(format!("it has passed the gate {other} on {name}"));
+        }
+    }
+    let mut seen = BTreeSet::new();
+    waits.retain(|one| seen.insert(one.clone()));
+    let after = (!waits.is_empty()).then(|| format!("after {}", waits.join(", and ")));
+    let window = target.annotation(AnnotationKey::Window);
+    let opens = window.and_then(|text| text.parse::<Windows>().ok()?.closed_until(time));
+    match (after, window, opens) {
+        (after, Some(_), _) if now => {
+            format!("{}, even outside its window", after.as_deref().unwrap_or("now"))
+        }
+        (Some(after), Some(window), _) => format!("{after}, inside the window {window}"),
+        (None, Some(window), Some(opens)) => {
+            format!("inside the window {window}, on {}", opens.strftime("%a %F at %R %Q"))
+        }
+        (after, ..) => after.unwrap_or_else(|| "now".to_owned()),
+    }
 }

@@ -96,10 +96,12 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
             format!("{} from {} (container {})", taken.image, taken.owners, taken.container);
         lines.push(row("takes over", words));
     }
+    // A member that joined later has no copy of its group's rejection.
+    let members = if args.allow.is_some() { target.members().await } else { Ok(Vec::new()) };
+    let members = members.unwrap_or_else(|_| vec![target.snapshot.clone()]);
+    let rejected_by = |tag| members.iter().find_map(|member| target.rejected_by(member, tag));
     if let Some(tag) = &args.allow {
-        let by = target
-            .rejected_by(&target.snapshot, tag)
-            .map(|by| format!(", although {by} rejected it"));
+        let by = rejected_by(tag).map(|by| format!(", although {by} rejected it"));
         lines.push(row("allows", format!("{tag} once more{}", by.unwrap_or_default())));
     }
     lines.push(row("next", next(&target, args.allow.as_deref())));
@@ -110,7 +112,7 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
         return Ok(Exit::Done);
     }
     if let Some(tag) = &args.allow {
-        if target.rejected_by(&target.snapshot, tag).is_some() {
+        if rejected_by(tag).is_some() {
             target.undo_rejection(tag, args.change.dry_run).await?;
         }
         reset_allow(&target, tag, args.change.dry_run, session).await?;

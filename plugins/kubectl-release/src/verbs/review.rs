@@ -5,6 +5,7 @@ use belay_engine::{
     history::{name, open_activation, tag},
     review::Rejected,
 };
+use futures::future::join_all;
 use kube::{
     ResourceExt as _,
     api::{Patch, PatchParams},
@@ -36,10 +37,12 @@ impl Target {
                 Error::other(format!("read the group {}: {}", group.name, why.describe()))
             })?;
             let names = members.iter().map(|member| member.target.value.name_any());
-            for other in names.filter(|other| other != name) {
-                let parts = Parts { releases: true, ..Parts::default() };
-                all.push(self.cluster.snapshot(namespace, &other, parts).await);
-            }
+            let others: Vec<_> = names.filter(|other| other != name).collect();
+            let parts = Parts { releases: true, ..Parts::default() };
+            all.extend(
+                join_all(others.iter().map(|one| self.cluster.snapshot(namespace, one, parts)))
+                    .await,
+            );
         }
         for member in &all {
             member.releases.get().map_err(|why| {

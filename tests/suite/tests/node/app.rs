@@ -57,9 +57,18 @@ pub(crate) async fn plugin(
     namespace: &str,
     verb: &str,
 ) -> Result<(Option<i32>, String)> {
+    plugin_for(node, namespace, verb, "web").await
+}
+
+pub(crate) async fn plugin_for(
+    node: &RealNode,
+    namespace: &str,
+    verb: &str,
+    target: &str,
+) -> Result<(Option<i32>, String)> {
     let output = tokio::process::Command::new(beside_test("kubectl-release")?)
         .args(verb.split(' ').take(1))
-        .args(["web", "--namespace", namespace])
+        .args([target, "--namespace", namespace])
         .args(verb.split(' ').skip(1))
         .env("KUBECONFIG", node.cluster.admin_kubeconfig())
         .output()

@@ -11,6 +11,7 @@ use belay_testkit::{
     github::NewRelease,
     wait,
 };
+use jiff::{Timestamp, ToSpan as _};
 use k8s_openapi::api::{batch::v1::Job, core::v1::Pod};
 use kube::{Api, api::ListParams};
 use serde_json::{Value, json};
@@ -29,6 +30,7 @@ struct Application<'n> {
     namespace: String,
     /// The chart's values for the source and the images.
     values: String,
+    members: Vec<&'static str>,
 }
 
 pub(crate) async fn play(node: &RealNode, images: &Images<'_>) -> Result<()> {
@@ -36,7 +38,7 @@ pub(crate) async fn play(node: &RealNode, images: &Images<'_>) -> Result<()> {
         "repo={REPOSITORY},image={REGISTRY}/{REPOSITORY}:1.0.0,\
          migrationImage={REGISTRY}/{MIGRATIONS}:1.0.0"
     );
-    let shop = Application { node, namespace: node.cluster.namespace("shop").await?, values };
+    let shop = Application::new(node, values).await?;
     let release = async |version: &str, failing: &str| {
         images.with_roles(REPOSITORY, version, &format!("{failing}|migrate")).await?;
         images.with_roles(MIGRATIONS, version, failing).await?;
@@ -111,7 +113,7 @@ pub(crate) async fn play(node: &RealNode, images: &Images<'_>) -> Result<()> {
 pub(crate) async fn play_fixed_tag(node: &RealNode, images: &Images<'_>) -> Result<()> {
     let values =
         format!("repo=oci://{REGISTRY}/{REPOSITORY}:main,image={REGISTRY}/{REPOSITORY}:main");
-    let shop = Application { node, namespace: node.cluster.namespace("shop").await?, values };
+    let shop = Application::new(node, values).await?;
     let push = async |failing: &str| {
         anyhow::Ok(format!("main@{}", images.with_roles(REPOSITORY, "main", failing).await?))
     };
@@ -143,6 +145,65 @@ pub(crate) async fn play_fixed_tag(node: &RealNode, images: &Images<'_>) -> Resu
     shop.settles_on(&push("fifth").await?, None).await
 }
 
+/// A week of a team with a fixed tag, an approval and a closed window. The group gains a member while a push
+/// waits, and that push crashes.
+pub(crate) async fn play_incident(node: &RealNode, images: &Images<'_>) -> Result<()> {
+    let image = format!("{REGISTRY}/{REPOSITORY}:main");
+    let mut shop = Application::new(node, format!("repo=oci://{image},image={image}")).await?;
+    let push = async |failing: &str| {
+        anyhow::Ok(format!("main@{}", images.with_roles(REPOSITORY, "main", failing).await?))
+    };
+    let first = push("first").await?;
+    shop.helm(Major::Four, "info").await?;
+    shop.settles_on(&first, None).await?;
+    let window = Timestamp::now()
+        .checked_add(6.hours())?
+        .strftime("belay.dev/window=%H:00-%H:59 UTC")
+        .to_string();
+    let gates = ["belay.dev/approval=all", "belay.dev/fail-fast=true", &window];
+    shop.kubectl(&[&["annotate"][..], &MEMBERS, &gates].concat(), "").await?;
+    let second = push("second").await?;
+    shop.approve(&second).await?;
+    shop.settles_on(&second, None).await?;
+    let third = push("third").await?;
+    shop.approve(&third).await?;
+    shop.settles_on(&third, None).await?;
+
+    let bad = push("web").await?;
+    let labels = json!({ "app": "mailer" });
+    let worker = shop.kubectl(&["get", "deployment/worker", "--output=json"], "").await?;
+    let mut annotations = serde_json::from_str::<Value>(&worker)?["metadata"]["annotations"].take();
+    let is_setting =
+        |key: &String, _: &mut Value| key.starts_with("belay.dev/") && key != "belay.dev/release";
+    annotations.as_object_mut().context("no annotations")?.retain(is_setting);
+    let container =
+        json!({ "name": "app", "image": image, "imagePullPolicy": "Always", "args": ["mailer"] });
+    let mailer = json!({
+        "apiVersion": "apps/v1", "kind": "Deployment",
+        "metadata": { "name": "mailer", "annotations": annotations },
+        "spec": {
+            "selector": { "matchLabels": labels },
+            "template": {
+                "metadata": { "labels": labels },
+                "spec": { "terminationGracePeriodSeconds": 1, "containers": [container] },
+            },
+        },
+    });
+    shop.kubectl(&["apply", "--filename=-"], &mailer.to_string()).await?;
+    shop.members.push("deployment/mailer");
+    shop.settles_on(&third, None).await?;
+    ensure!(shop.jobs().await?.len() == 2, "the push that waits was migrated");
+
+    shop.approve(&bad).await?;
+    shop.settles_on(&third, Some(("web", &bad[.."main@sha256:".len() + 12]))).await?;
+    // The new member has never run either of these.
+    for (member, version) in [("worker", &second), ("mailer", &first)] {
+        shop.kubectl_release("rollback --yes", member).await?;
+        shop.settles_on(version, None).await?;
+    }
+    Ok(())
+}
+
 /// A policy and its binding that refuse one version in one Deployment, as a verifier would.
 fn refusal(name: &str, version: &str) -> Value {
     let object = |kind, spec| {
@@ -165,7 +226,25 @@ fn refusal(name: &str, version: &str) -> Value {
     json!({ "apiVersion": "v1", "kind": "List", "items": items })
 }
 
-impl Application<'_> {
+impl<'n> Application<'n> {
+    async fn new(node: &'n RealNode, values: String) -> Result<Self> {
+        let namespace = node.cluster.namespace("shop").await?;
+        Ok(Self { node, namespace, values, members: MEMBERS.into() })
+    }
+
+    async fn kubectl_release(&self, verb: &str, target: &str) -> Result<()> {
+        let (code, shown) = app::plugin_for(self.node, &self.namespace, verb, target).await?;
+        ensure!(code == Some(0), "{shown}");
+        Ok(())
+    }
+
+    /// The command fails until every member has stored its Release.
+    async fn approve(&self, version: &str) -> Result<()> {
+        let words = format!("approve {version} --now --yes");
+        let approve = || self.kubectl_release(&words, "web");
+        Ok(wait::until(&format!("the approval of {version}"), TIMEOUT, approve).await?)
+    }
+
     async fn kubectl(&self, words: &[&str], input: &str) -> Result<String> {
         let kubectl =
             self.node.cluster.tool(Binary::Kubectl)?.args(["--namespace", &self.namespace]);
@@ -183,11 +262,11 @@ impl Application<'_> {
     }
 
     async fn images_are(&self, version: &str) -> Result<()> {
-        let kubectl = self.node.cluster.tool(Binary::Kubectl)?.arg("get").args(MEMBERS);
+        let kubectl = self.node.cluster.tool(Binary::Kubectl)?.arg("get").args(&self.members);
         let output = ["--namespace", &self.namespace, "--output=jsonpath={.items[*].spec..image}"];
         let found = kubectl.args(output).ok().await?;
         let expected = format!("{REGISTRY}/{REPOSITORY}:{version}");
-        ensure!(found.split_whitespace().eq(MEMBERS.map(|_| expected.as_str())), "{found}");
+        ensure!(found.split_whitespace().eq(self.members.iter().map(|_| &expected)), "{found}");
         Ok(())
     }
 
@@ -196,7 +275,7 @@ impl Application<'_> {
         let targets = Api::<ReleaseTarget>::namespaced(self.node.cluster.admin()?, &self.namespace);
         let look = || async {
             let all = targets.list(&ListParams::default()).await?.items;
-            ensure!(all.len() == MEMBERS.len(), "{} targets", all.len());
+            ensure!(all.len() == self.members.len(), "{} targets", all.len());
             for target in all {
                 let name = target.metadata.name.unwrap_or_default();
                 let status = target.status.unwrap_or_default();

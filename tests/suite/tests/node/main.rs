@@ -74,6 +74,18 @@ async fn a_chart_that_says_main_follows_pushes_and_keeps_its_rollback() -> Resul
 }
 
 #[tokio::test]
+async fn a_group_that_gains_a_member_passes_no_gate_and_only_goes_back() -> Result<()> {
+    let name = "a_group_that_gains_a_member_passes_no_gate_and_only_goes_back";
+    real_node::isolated(name, async |node| {
+        let images = Images::new(node).await?;
+        let options = ["--set=kinds={Deployment,StatefulSet,CronJob},migrations.enabled=true"];
+        install(node, &images, &[], &options).await?;
+        application::play_incident(node, &images).await
+    })
+    .await
+}
+
+#[tokio::test]
 async fn a_major_version_waits_for_a_person_and_its_window() -> Result<()> {
     real_node::isolated("a_major_version_waits_for_a_person_and_its_window", async |node| {
         let images = Images::new(node).await?;

@@ -82,6 +82,7 @@ fn intent(force: bool) -> Intent {
         images: vec![image(false, "app", "r/web:2"), image(true, "migrate", "r/web:2")],
         release: "web-target-1234567".into(),
         force,
+        reason: belay_engine::plan::Reason::Update,
         attempt: None,
     }
 }

@@ -34,7 +34,7 @@ pub(super) fn choose(
         None => {}
     }
     let own_move = in_flight(target, rollout);
-    let waiting = selection.waiting().filter(|_| own_move.is_none()).cloned().collect();
+    let waiting = selection.offers().filter(|_| own_move.is_none()).cloned().collect();
     let Some(candidate) = selection.chosen() else { return Some((None, waiting)) };
     let in_flight = own_move.or(foreign_rollout);
     let refusal = foreign_rollout.and(target.refusal(&target.release_name(&candidate.tag)));
@@ -65,7 +65,7 @@ fn in_flight(target: &Target<'_>, rollout: &Rollout) -> Option<&'static str> {
     }
 }
 
-fn gate_of(
+pub(super) fn gate_of(
     target: &Target<'_>,
     candidate: &Candidate,
     findings: &mut Findings,

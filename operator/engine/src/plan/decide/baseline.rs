@@ -16,14 +16,13 @@ use crate::{
     image::ImageRef,
     judge::{RolloutState, judge},
     plan::{
-        Step,
+        Reason, Step,
         common::objects::update_release,
         findings::{Findings, Progress, Stall},
         group,
         new_release::{Origin, create_release},
         target::Target,
     },
-    selection::Versions,
     time,
     version::Rank,
 };
@@ -158,7 +157,7 @@ pub(super) fn restore<'a>(
     }
     findings.progress(Progress::Restoring, format!("to {}", tag(release)));
     findings.want_release(release);
-    Break(Decision::Restore(release))
+    Break(Decision::Apply(Reason::Restore, release))
 }
 
 fn release_to_restore<'a>(target: &Target<'a>) -> Option<&'a Release> {
@@ -172,21 +171,16 @@ fn release_to_restore<'a>(target: &Target<'a>) -> Option<&'a Release> {
     came_with_workload.then(|| newer_healthy_release(target, &target.rank(active)))?
 }
 
-/// The last Release that was healthy on an earlier workload of this target, if it is above `rank`, or if
-/// the workload would pull a blocked digest.
+/// The last Release that was healthy on an earlier workload of this target, if it is above `rank`.
 fn newer_healthy_release<'a>(target: &Target<'a>, rank: &Rank) -> Option<&'a Release> {
     let was_healthy = |release: &Release| {
         let last = activations(release).iter().rfind(|one| !target.is_of_this_workload(one));
         last.and_then(verdict) == Some(Verdict::Healthy)
     };
-    let named = target.versions().and_then(Versions::pinned).filter(|_| target.is_unpinned());
-    let named =
-        named.and_then(|(named, _)| target.history.release(&target.release_name(&named.tag)));
-    let pulls_blocked = named.is_some_and(|named| target.is_blocked(named));
     target
         .releases()
         .filter(|one| !target.floats(one))
         .filter(|one| was_healthy(one) && !target.history.is_active(one) && !target.is_blocked(one))
         .max_by(|one, other| target.by_age(one, other))
-        .filter(|release| pulls_blocked || rank.is_below(&target.rank(release)))
+        .filter(|release| rank.is_below(&target.rank(release)))
 }

@@ -6,12 +6,14 @@ use belay_api::{
     Duration, annotations::AnnotationKey, gates::WaitReason, reasons::BlockedReason,
     target::EventReason,
 };
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 
 use super::{Decision, Rule, write};
 use crate::{
-    history::{activations, condition, has_failed, is_healthy, is_update, name, tag},
+    history::{activations, condition, has_failed, is_applied, is_healthy, name, tag},
+    observed::HeldBy,
     plan::{
+        Reason,
         findings::{Findings, Progress, Stall, gitops_message},
         group,
         target::{NOBODY, Replaced, Target},
@@ -22,6 +24,9 @@ use crate::{
 const DAY: SignedDuration = SignedDuration::from_hours(24);
 /// How often within a day Belay puts its image back.
 const MAX_REVERTS: usize = 3;
+/// Takes the place of that day for the bare tag. It lets any image in, and every run of a pipeline may
+/// write it.
+const BARE_TAG_PERIOD: SignedDuration = SignedDuration::from_mins(10);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum ImageChange<'a> {
@@ -50,7 +55,14 @@ pub(super) fn respond<'a>(
         return Continue(ImageChange::Contested);
     }
     let owners = target.other_owners();
-    match (owners.iter().copied().find(|one| !target.is_tool(one)), owners.first()) {
+    let is_bare = target.is_unpinned();
+    // A manifest that names the bare tag says nothing about which digest anybody wants.
+    let is_tool = |one: &HeldBy| target.is_tool(one) || (is_bare && one.is_kubectl_apply());
+    match (owners.iter().copied().find(|one| !is_tool(one)), owners.first()) {
+        (None, Some(tool)) if is_bare => {
+            let revert = record_revert(target, &replaced, &tool.manager, BARE_TAG_PERIOD, findings);
+            Continue(if revert.is_some() { ImageChange::Accepted } else { ImageChange::Contested })
+        }
         (None, Some(tool)) => by_tool(target, &replaced, &tool.manager, findings),
         (Some(person), _) => by_person(target, &replaced, &person.manager, findings),
         (None, None) => by_person(target, &replaced, NOBODY, findings),
@@ -64,8 +76,7 @@ fn by_tool<'a>(
     findings: &mut Findings,
 ) -> Rule<'a, ImageChange<'a>> {
     let &Replaced { release, activation, .. } = replaced;
-    // A chart's bare tag says nothing about which digest anybody wants.
-    if let Some(active) = target.active.filter(|_| !target.is_unpinned())
+    if let Some(active) = target.active
         && target.rank(active).is_back_from(&target.rank(release))
         && is_deliberate_rollback(target, replaced)
     {
@@ -90,11 +101,11 @@ fn by_tool<'a>(
         return Continue(ImageChange::Contested);
     }
     findings.want_release(release);
-    if is_reassert_due(target, replaced, manager, findings)
+    if is_repair_due(target, replaced, manager, findings)
         && !target.is_held_elsewhere()
         && !target.workload.rollout.paused
     {
-        return Break(Decision::Reassert(release));
+        return Break(Decision::Apply(Reason::Repair, release));
     }
     Continue(ImageChange::Contested)
 }
@@ -107,32 +118,56 @@ fn is_deliberate_rollback(target: &Target<'_>, replaced: &Replaced<'_>) -> bool 
         || replaced.ended < time::after(healthy_since, target.settings.revert_window)
 }
 
-/// Records the revert in the status first, then backs off for longer with each revert of the day.
-fn is_reassert_due(
+/// The time of the revert, once the status has it. Belay stalls instead if there have been too many
+/// within `period`.
+fn record_revert(
+    target: &Target<'_>,
+    replaced: &Replaced<'_>,
+    manager: &str,
+    period: SignedDuration,
+    findings: &mut Findings,
+) -> Option<Timestamp> {
+    if let Some(recorded) = reverts(target).find(|at| *at >= replaced.ended) {
+        return Some(recorded);
+    }
+    let recent: Vec<_> =
+        reverts(target).filter(|at| time::plus(*at, period) > target.now).collect();
+    if let Some(oldest) = recent.iter().min().filter(|_| recent.len() >= MAX_REVERTS) {
+        findings.wake(time::plus(*oldest, period));
+        let within = if period == DAY { "a day".to_owned() } else { format!("{period:#}") };
+        let message = format!("{manager} put its image back {MAX_REVERTS} times in {within}");
+        findings.stall(Stall::TugOfWar, message);
+    } else {
+        let message = describe_revert(target, manager);
+        findings.event(EventReason::ImageReverted, &message);
+        findings.revert(manager, target.live_image());
+        findings.progress(Progress::ImageReverted, message);
+        findings.wake_soon(target.now);
+    }
+    None
+}
+
+fn reverts(target: &Target<'_>) -> impl Iterator<Item = Timestamp> {
+    target.stored.into_iter().flat_map(|one| &one.reverts).map(|one| one.time.0)
+}
+
+fn describe_revert(target: &Target<'_>, manager: &str) -> String {
+    format!("{manager} put {} back; a post-renderer would keep the image", target.live_image())
+}
+
+/// Backs off for longer with each revert of the day.
+fn is_repair_due(
     target: &Target<'_>,
     replaced: &Replaced<'_>,
     manager: &str,
     findings: &mut Findings,
 ) -> bool {
-    let live = target.live_image();
-    let reverts = || target.stored.into_iter().flat_map(|one| &one.reverts).map(|one| one.time.0);
-    let recent: Vec<_> = reverts().filter(|at| time::plus(*at, DAY) > target.now).collect();
-    let message = format!("{manager} put {live} back; a post-renderer would keep the image");
-    let Some(recorded) = reverts().find(|at| *at >= replaced.ended) else {
-        if let Some(oldest) = recent.iter().min().filter(|_| recent.len() >= MAX_REVERTS) {
-            findings.wake(time::plus(*oldest, DAY));
-            let message = format!("{manager} put its image back {MAX_REVERTS} times in a day");
-            findings.stall(Stall::TugOfWar, message);
-        } else {
-            findings.event(EventReason::ImageReverted, &message);
-            findings.revert(manager, live);
-            findings.progress(Progress::ImageReverted, message);
-            findings.wake_soon(target.now);
-        }
+    let Some(recorded) = record_revert(target, replaced, manager, DAY, findings) else {
         return false;
     };
-    findings.progress(Progress::ImageReverted, message);
-    let doublings = recent.len().saturating_sub(1).min(16);
+    findings.progress(Progress::ImageReverted, describe_revert(target, manager));
+    let today = reverts(target).filter(|at| time::plus(*at, DAY) > target.now).count();
+    let doublings = today.saturating_sub(1).min(16);
     let delay = target.settings.windows.reassert.as_secs().saturating_mul(1 << doublings);
     let due = time::after(recorded, Duration::from_secs(delay));
     if target.now < due {
@@ -158,11 +193,11 @@ fn by_person<'a>(
     // `kubectl rollout undo` also restores the annotations of the old ReplicaSet. One from before
     // Belay's first update has no `release` annotation. That proves an undo only if Belay wrote the
     // replaced image, and so the annotation was there.
-    let lost_annotation = is_back && is_update(replaced.release, replaced.activation);
+    let lost_annotation = is_back && is_applied(replaced.release, replaced.activation);
     let is_undo = target.active.is_some_and(|active| {
         let before = activations(active).iter().nth_back(1);
         let ran_before_belay =
-            lost_annotation && before.is_some_and(|before| !is_update(active, before));
+            lost_annotation && before.is_some_and(|before| !is_applied(active, before));
         target.annotated().map_or(ran_before_belay, |annotated| annotated == name(active))
     });
     if is_undo {

@@ -1,6 +1,5 @@
 //! Waits for a rollout that another tool began by changing something other than the image.
 
-use belay_api::target::ProgressingReason;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
@@ -10,10 +9,9 @@ use crate::{
         rollout::Rollout,
         target::Target,
     },
+    stored::FOREIGN_ROLLOUT,
     time,
 };
-
-const UNDER_WAY: &str = "a rollout that Belay did not begin is under way";
 
 /// Why an update must wait. The wait ends when the rollout has made no progress for the deadline.
 pub(super) fn check(
@@ -33,12 +31,12 @@ pub(super) fn check(
         return None;
     }
     // The condition stays after the deadline, which counts from its transition time.
-    findings.progress(Progress::ForeignRollout, UNDER_WAY);
+    findings.progress(Progress::ForeignRollout, FOREIGN_ROLLOUT);
     let deadline = time::after(last_progress(target), target.config.deadline);
     let deadline = time::plus(deadline, facts.planned_waits());
     if target.now < deadline {
         findings.wake(deadline);
-        return Some(UNDER_WAY);
+        return Some(FOREIGN_ROLLOUT);
     }
     let message = format!(
         "a rollout that Belay did not begin makes no progress for {}; a newer release may start",
@@ -50,7 +48,7 @@ pub(super) fn check(
 
 /// When Belay first saw the rollout, or when Kubernetes has reported progress since.
 fn last_progress(target: &Target<'_>) -> Timestamp {
-    let rolling = target.was.progress.filter(|was| was.reason == Some(ProgressingReason::Rolling));
+    let rolling = target.was.progress.filter(|was| was.message == FOREIGN_ROLLOUT);
     let first_seen = rolling.map_or(target.now, |was| was.since);
     let facts = &target.workload.rollout;
     let Some(progressing) = &facts.progressing else { return first_seen };

@@ -1,6 +1,7 @@
 //! Stage 2: chooses where the target goes next.
 
 mod advance;
+mod bare_tag;
 mod baseline;
 mod breaker;
 mod changed_image;
@@ -17,7 +18,7 @@ use belay_api::{Release, Rollback};
 use self::changed_image::ImageChange;
 pub(super) use self::{advance::concurrency_gate, failure::policy_steps, select::preview};
 use super::{
-    Step,
+    Reason, Step,
     findings::{Findings, Stall, gitops_message},
     group,
     rollout::Rollout,
@@ -35,12 +36,8 @@ pub(super) enum Decision<'a> {
         rollback: &'a Rollback,
         to: &'a Release,
     },
-    /// Put back the Release whose image a deployment tool has replaced.
-    Reassert(&'a Release),
-    /// Give a recreated workload the Release that its predecessor ran.
-    Restore(&'a Release),
-    /// Write the digest that the pods run into a workload that names only the fixed tag.
-    Pin(&'a Release),
+    /// A restore, a repair or a first pin.
+    Apply(Reason, &'a Release),
     Advance {
         /// The one that may start now.
         candidate: Option<Box<Candidate>>,
@@ -66,6 +63,9 @@ pub(super) fn decide<'a>(
 fn rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findings) -> Rule<'a> {
     let change = changed_image::respond(target, findings)?;
     rollback::carry_out(target, rollout, findings)?;
+    if change == ImageChange::Accepted {
+        bare_tag::respond(target, findings)?;
+    }
     failure::respond(target, findings)?;
     write(policy_steps(target).rollback)?;
     failure::report_failed_rollback(target, rollout, findings);
@@ -96,14 +96,15 @@ fn write<'a>(step: impl Into<Option<Step>>) -> Rule<'a> {
 }
 
 impl Decision<'_> {
-    /// The name of the Release to move to, which may not exist yet.
-    pub(super) fn release_name(&self, target: &Target<'_>) -> Option<String> {
+    /// The names of the Releases to move to or to offer, which may not exist yet.
+    pub(super) fn release_names(&self, target: &Target<'_>) -> Vec<String> {
         match self {
-            Self::Stay | Self::Write(_) | Self::Undecided => None,
-            Self::RollBack { to, .. } | Self::Reassert(to) | Self::Restore(to) | Self::Pin(to) => {
-                Some(name(to).to_owned())
+            Self::Stay | Self::Write(_) | Self::Undecided => Vec::new(),
+            Self::RollBack { to, .. } | Self::Apply(_, to) => vec![name(to).to_owned()],
+            Self::Advance { candidate, waiting, .. } => {
+                let all = candidate.as_deref().into_iter().chain(waiting);
+                all.map(|one| target.release_name(&one.tag)).collect()
             }
-            Self::Advance { candidate, .. } => Some(target.release_name(&candidate.as_ref()?.tag)),
         }
     }
 }

@@ -14,8 +14,10 @@ use jiff::SignedDuration;
 use super::{Decision, Rule, advance::concurrency_gate, write};
 use crate::{
     history::{activations, created, images, tag, version},
+    judge::PodFacts,
     observed::ImageAnswer,
     plan::{
+        Reason,
         common::objects::update_release,
         findings::{Findings, Progress},
         fixed_tag,
@@ -71,7 +73,7 @@ pub(super) fn running_digest<'a>(
         findings.gate(tag(release), gate, message);
         return Continue(None);
     }
-    Break(Decision::Pin(release))
+    Break(Decision::Apply(Reason::FirstPin, release))
 }
 
 /// The Release that an earlier reconcile has made from the pods. A candidate's is from the source.
@@ -145,7 +147,7 @@ fn pod_digests<'a>(
     target: &Target<'a>,
     findings: &mut Findings,
 ) -> Result<BTreeSet<&'a str>, Obstacle> {
-    if target.workload.rollout.wanted == 0 || target.is_cron_job() {
+    if !target.has_pods() {
         return group_digests(target);
     }
     findings.watch_pods();
@@ -154,12 +156,20 @@ fn pod_digests<'a>(
         Err(_) if target.observed.limitations.pods_pending => return Err(Obstacle::Pending),
         Err(why) => return Err(Obstacle::Unread(why.to_owned())),
     };
+    let digests: Option<BTreeSet<_>> = digests_in(target, pods).collect();
+    digests.filter(|all| !all.is_empty()).ok_or_else(|| Obstacle::Unknown(NO_DIGEST.to_owned()))
+}
+
+/// What each followed container reports that has its image.
+pub(super) fn digests_in<'p>(
+    target: &Target<'_>,
+    pods: &'p [PodFacts],
+) -> impl Iterator<Item = Option<&'p str>> {
     let staying = pods.iter().filter(|pod| !pod.deleting && !pod.disrupted);
     let containers = staying.flat_map(|pod| &pod.containers);
     let started =
         containers.filter(|one| one.pulled && target.config.containers.contains(&one.name));
-    let digests: Option<BTreeSet<_>> = started.map(|one| one.digest.as_deref()).collect();
-    digests.filter(|all| !all.is_empty()).ok_or_else(|| Obstacle::Unknown(NO_DIGEST.to_owned()))
+    started.map(|one| one.digest.as_deref())
 }
 
 /// A member without pods takes what the others have pinned, so that it needs no update to join them.

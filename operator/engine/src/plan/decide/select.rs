@@ -94,10 +94,14 @@ pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option
                     begun.items.iter().map(|one| (one.tag.clone(), Timestamp::MIN)).collect();
                 let rest = choose(&Context { releases: &begun, seen: &seen, ..context });
                 if rest.choice.is_some() && !fixed_tag::is_refused(target, &rest) {
-                    selection = rest;
+                    // The tag's digest still needs its Release, or nobody could approve it.
+                    let offers: Vec<_> = selection.waiting().cloned().collect();
+                    selection = Selection { window_opens: selection.window_opens, ..rest };
+                    selection.candidates.extend(offers);
                 }
             }
             migration::explain_blocks(target, &mut selection);
+            group::explain_refusals(target, &mut selection);
             return Some(selection);
         }
         Ok(SourceAnswer::NotAllowed) => {
@@ -172,7 +176,7 @@ pub(super) fn report(
     }
     if let Some((reason, until)) = selection.free {
         findings.wake(until);
-        if may_move && selection.choice.is_none() && target.config.hold.is_none() {
+        if may_move && selection.choice.is_none() && !target.config.is_held() {
             findings.waiting(reason, Some(until));
         }
     }

@@ -1,20 +1,21 @@
 //! When a member may move forward.
 
-use belay_api::annotations::Mode;
+use belay_api::{annotations::Mode, limits, target::Gate};
 
-use super::{Member, migration, mismatch};
+use super::{Member, migration};
 use crate::{
     block::Block,
     history::{self, must_roll_back},
     migration::Outcome,
     plan::target::Target,
-    selection::Candidate,
+    selection::{Candidate, Selection},
+    text,
 };
 
 /// The other members' blocks, except those that their `allow` overrides.
 pub(crate) fn blocks<'t>(target: &'t Target<'_>) -> impl Iterator<Item = &'t Block> {
     target.peers.iter().flat_map(|peer| {
-        let blocks = peer.blocks.iter().map(|(_, block)| block);
+        let blocks = peer.blocks.iter().map(|(_, block)| *block);
         blocks.filter(|block| !peer.overrides(block, &block.from.tag))
     })
 }
@@ -24,21 +25,12 @@ pub(crate) fn blocks<'t>(target: &'t Target<'_>) -> impl Iterator<Item = &'t Blo
 /// Holds and blocks are read from the workloads and Releases themselves, because a member's status
 /// can be stale.
 pub(crate) fn obstacle(target: &Target<'_>, candidate: &Candidate) -> Option<String> {
-    let tag = &candidate.tag;
-    let refusal = |peer: &Member<'_>| {
-        let Some(config) = peer.config.as_ref().filter(|config| config.unread_gates.is_empty())
-        else {
+    let objection = |peer: &Member<'_>| {
+        let Some(config) = peer.config.filter(|config| config.unread_gates.is_empty()) else {
             return Some("has invalid annotations".to_owned());
         };
-        let is_blocked = peer.blocks.iter().any(|(_, block)| {
-            // A member that runs a version inside another one's block was allowed to.
-            let is_allowed =
-                peer.overrides(block, tag) || (peer.runs(tag) && block.from.tag != *tag);
-            target.covers(block, tag, &candidate.rank) && !is_allowed
-        });
-        if is_blocked || (peer.runs(tag) && peer.active.is_some_and(must_roll_back)) {
-            let cause = peer.cause(tag).map(|cause| format!(": {cause}"));
-            Some(format!("refuses {tag}{}", cause.unwrap_or_default()))
+        if let refused @ Some(_) = refusal(target, peer, candidate) {
+            refused
         } else if let Some(other) = peer.other_operator(&target.settings.instance) {
             Some(format!("is followed by the operator {other}"))
         } else if peer.is_rolling_back() {
@@ -49,8 +41,38 @@ pub(crate) fn obstacle(target: &Target<'_>, candidate: &Candidate) -> Option<Str
             (config.mode == Mode::Observe).then(|| "is only observed".to_owned())
         }
     };
-    let by_peer = |peer: &Member<'_>| Some(format!("{} {}", peer.name, refusal(peer)?));
-    mismatch(target).or_else(|| target.peers.iter().find_map(by_peer))
+    let by_peer = |peer: &Member<'_>| Some(format!("{} {}", peer.name, objection(peer)?));
+    target.group.mismatch.clone().or_else(|| target.peers.iter().find_map(by_peer))
+}
+
+/// Says that a member has blocked a candidate, or is failing on it.
+fn refusal(target: &Target<'_>, peer: &Member<'_>, candidate: &Candidate) -> Option<String> {
+    let tag = &candidate.tag;
+    let is_blocked = peer.blocks.iter().any(|(_, block)| {
+        // A member that runs a version inside another one's block was allowed to.
+        let is_allowed = peer.overrides(block, tag) || (peer.runs(tag) && block.from.tag != *tag);
+        target.covers(block, tag, &candidate.rank) && !is_allowed
+    });
+    (is_blocked || (peer.runs(tag) && peer.active.is_some_and(must_roll_back))).then(|| {
+        let cause = peer.cause(tag).map(|cause| format!(": {cause}"));
+        format!("refuses {tag}{}", cause.unwrap_or_default())
+    })
+}
+
+/// A version that another member refuses waits for neither a person nor an hour, so nobody is asked.
+pub(crate) fn explain_refusals(target: &Target<'_>, selection: &mut Selection) {
+    for candidate in &mut selection.candidates {
+        if !matches!(candidate.gate, Some(Gate::Age | Gate::Hold | Gate::Approval | Gate::Window)) {
+            continue;
+        }
+        let by_peer = |peer: &Member<'_>| {
+            Some(format!("{} {}", peer.name, refusal(target, peer, candidate)?))
+        };
+        if let Some(message) = target.peers.iter().find_map(by_peer) {
+            candidate.gate = Some(Gate::WaitingForGroup);
+            candidate.message = text::clipped(message, limits::ITEM_MESSAGE);
+        }
+    }
 }
 
 /// Why a member that could apply `tag` still waits for another one.
@@ -64,13 +86,12 @@ pub(crate) fn unready_member(target: &Target<'_>, tag: &str) -> Option<String> {
         return Some(describe(peer, &format!("cannot take {tag} yet")));
     }
     let migrating = migration::runner(target, tag).map(|(member, _)| member);
-    if let Some(peer) = behind.find(|peer| migrating == Some(&peer.name)) {
+    if let Some(peer) = behind.find(|peer| migrating == Some(peer.name)) {
         return Some(describe(peer, "runs the migration first"));
     }
     // A Job outlasts a change of `before` or of the members.
     let is_migrating = |peer: &&Member<'_>| {
-        let mut records = peer.peer.releases.iter().filter_map(|one| target.migration(one));
-        records.any(|record| record.outcome == Outcome::Running)
+        peer.migrations().any(|(_, record)| record.outcome == Outcome::Running)
     };
     if let Some(peer) = target.peers.iter().find(is_migrating) {
         return Some(describe(peer, "runs a migration"));
@@ -84,7 +105,7 @@ pub(crate) fn unready_member(target: &Target<'_>, tag: &str) -> Option<String> {
 
 /// Whether any member is on hold.
 pub(crate) fn is_held(target: &Target<'_>) -> bool {
-    let mut others = target.peers.iter().filter_map(|peer| peer.config.as_ref());
+    let mut others = target.peers.iter().filter_map(|peer| peer.config);
     target.config.hold.is_some() || others.any(|config| config.hold.is_some())
 }
 

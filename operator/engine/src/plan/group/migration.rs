@@ -14,33 +14,17 @@ fn members<'t>(
     target: &'t Target<'_>,
     peers: impl Iterator<Item = &'t Member<'t>>,
 ) -> impl Iterator<Item = (&'t TargetSettings, bool)> {
-    let peers = peers.filter_map(|peer| Some((peer.config.as_deref()?, peer.is_cron_job())));
+    let peers = peers.filter_map(|peer| Some((peer.config?, peer.is_cron_job())));
     peers.chain([(&*target.config, target.is_cron_job())])
 }
 
-/// A member's annotation `before`.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Before<'t> {
-    pub(super) is_cron_job: bool,
-    pub(super) member: &'t str,
-    pub(super) template: &'t str,
+/// The template of the migration, if the target or any member has `before`.
+fn template<'t>(target: &'t Target<'_>) -> Option<&'t str> {
+    target.group.before.as_deref().or(target.config.before.as_deref())
 }
 
-/// Every member sees the same order.
-pub(super) fn annotations<'t>(target: &'t Target<'_>) -> Vec<Before<'t>> {
-    let mut all: Vec<_> = members(target, target.peers.iter())
-        .filter_map(|(config, is_cron_job)| {
-            let (member, template) = (config.target.as_str(), config.before.as_deref()?);
-            Some(Before { is_cron_job, member, template })
-        })
-        .collect();
-    all.sort();
-    all
-}
-
-/// Whether any member has `before`.
 pub(crate) fn migrates(target: &Target<'_>) -> bool {
-    !annotations(target).is_empty()
+    template(target).is_some()
 }
 
 /// The members' Releases of a tag, the target's own first.
@@ -68,8 +52,7 @@ pub(crate) fn migration_template<'t>(target: &'t Target<'_>, tag: &str) -> Optio
 /// The member that must run the migration for `tag`, and its template. It is one that has yet to move,
 /// and has `before` if possible.
 pub(super) fn runner<'t>(target: &'t Target<'_>, tag: &str) -> Option<(&'t str, &'t str)> {
-    let template =
-        annotations(target).first().filter(|_| migrated(target, tag).is_none())?.template;
+    let template = template(target).filter(|_| migrated(target, tag).is_none())?;
     let behind = target.peers.iter().filter(|peer| peer.is_behind(tag));
     let (first, _) = members(target, behind).min_by_key(|(config, is_cron_job)| {
         (*is_cron_job, config.before.is_none(), config.target.as_str())

@@ -4,13 +4,16 @@
 //! other members' stored state, so the group converges after a crash at any write. It is not atomic.
 
 mod advance;
+mod copy;
 mod migration;
 mod retreat;
 
 use belay_api::{annotations::AnnotationKey, target::Note};
+use jiff::SignedDuration;
 
 pub(super) use self::{
-    advance::{blocks, is_held, obstacle, running_versions, unready_member},
+    advance::{blocks, explain_refusals, is_held, obstacle, running_versions, unready_member},
+    copy::Copy,
     migration::{migrated, migrates, migration_template, releases},
     retreat::{follow_retreat, has_left, take_over_block},
 };
@@ -18,55 +21,26 @@ use super::{
     findings::{Findings, Progress, Stall},
     target::{Member, Target},
 };
-use crate::{history::tag, observed::Peer};
+use crate::{history::tag, time};
 
-/// Why the members cannot move together, if their annotations disagree.
-fn mismatch(target: &Target<'_>) -> Option<String> {
-    let (config, prefix) = (&target.config, &target.settings.prefix);
-    let group = config.group.as_ref()?;
-    if target.peers.len() >= Peer::MAX_MEMBERS {
-        return Some(format!("the group {group} has more than {} members", Peer::MAX_MEMBERS));
+/// Helm writes one member after the other, so their annotations may differ for this long without a stall.
+const SETTLES_WITHIN: SignedDuration = SignedDuration::from_mins(1);
+
+fn report_mismatch(target: &Target<'_>, message: &str, findings: &mut Findings) {
+    findings.note(Note::GroupDiffers, message);
+    let since = target.was.note(Note::GroupDiffers).map_or(target.now, |note| note.since);
+    let due = time::plus(since, SETTLES_WITHIN);
+    if target.now >= due || target.was.stalled_by(&[Stall::GroupMismatch]).is_some() {
+        findings.stall(Stall::GroupMismatch, message);
+    } else {
+        findings.wake(due);
     }
-    let peers = || target.peers.iter().filter_map(|one| Some((one, one.config.as_deref()?)));
-    let disagree = |one: &str, other: &str, key: String| {
-        format!("{one} and {other} are in the group {group}, but differ in {key}")
-    };
-    let name = config.target.as_str();
-    for (peer, other) in peers() {
-        // These annotations decide which version a member chooses.
-        let agreement = [
-            (AnnotationKey::Repo, other.repo == config.repo),
-            (AnnotationKey::Range, other.range == config.range),
-            (AnnotationKey::Prereleases, other.prereleases == config.prereleases),
-            (AnnotationKey::TagPattern, other.tag_pattern == config.tag_pattern),
-            (AnnotationKey::MinAge, other.min_age == config.min_age),
-            (AnnotationKey::Approval, other.approval == config.approval),
-            (AnnotationKey::Window, other.window == config.window),
-        ];
-        if let Some((key, _)) = agreement.into_iter().find(|(_, is_same)| !is_same) {
-            return Some(disagree(name, &peer.name, prefix.key(key)));
-        }
-    }
-    let before = prefix.key(AnnotationKey::Before);
-    let migrations = migration::annotations(target);
-    let first = migrations.first()?;
-    if let Some(other) = migrations.iter().find(|other| other.template != first.template) {
-        return Some(disagree(first.member, other.member, before));
-    }
-    // A CronJob moves last, so it cannot run what must come first.
-    first.is_cron_job.then(|| {
-        format!(
-            "in the group {group} only the CronJob {} has {before}; put it on a Deployment or \
-             StatefulSet",
-            first.member
-        )
-    })
 }
 
 /// Reports what the target's status must say about other workloads, whatever it decides.
 pub(super) fn report(target: &Target<'_>, findings: &mut Findings) {
-    if let Some(message) = mismatch(target) {
-        findings.stall(Stall::GroupMismatch, message);
+    if let Some(message) = &target.group.mismatch {
+        report_mismatch(target, message, findings);
     }
     let Some(running) = target.active.map(tag) else { return };
     let Some(group) = &target.config.group else {

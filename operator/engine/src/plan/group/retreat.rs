@@ -7,12 +7,13 @@
 use belay_api::{Release, reasons::BlockedReason};
 use jiff::Timestamp;
 
-use super::Member;
+use super::{Copy, Member};
 use crate::{
     block::{Block, MIGRATION},
     history::{
-        analysis_failure, created, from_release, has_failed, is_group_rollback, is_same, is_system,
-        is_update, last_activation, name, open_activation, tag, version, was_healthy,
+        analysis_failure, created, from_release, has_failed, images, is_applied, is_first_pin,
+        is_group_rollback, is_same, is_system, last_activation, name, open_activation, tag,
+        version, was_healthy,
     },
     plan::{
         Step,
@@ -24,7 +25,7 @@ use crate::{
 
 /// A member's move back from a version that this target has.
 struct Retreat<'t> {
-    member: &'t str,
+    member: &'t Member<'t>,
     to: &'t str,
     /// `None` until the member's activation has ended.
     at: Option<Timestamp>,
@@ -32,7 +33,7 @@ struct Retreat<'t> {
 }
 
 fn retreats<'t>(target: &'t Target<'_>, ours: &'t Release) -> impl Iterator<Item = Retreat<'t>> {
-    let retreat = move |peer: &'t Member<'_>, left: &Release, block: &'t Block| {
+    let retreat = move |peer: &'t Member<'t>, left: &Release, block: &'t Block| {
         let end = block.to.as_ref().filter(|_| block.ordinal != MIGRATION)?;
         // The member may have moved on since, forward or further back. Between two activations it
         // is unknown where.
@@ -49,23 +50,21 @@ fn retreats<'t>(target: &'t Target<'_>, ours: &'t Release) -> impl Iterator<Item
         // Any other digest ranks as a step back, also the one of a later update.
         let has_updated = version(left).is_digest()
             && !is_same(active, left)
-            && open_activation(active).is_some_and(|open| is_update(active, open));
+            && open_activation(active).is_some_and(|open| is_applied(active, open));
         let is_behind = to != tag(ours)
             && !has_updated
             && target.rank_of_tag(to).is_back_from(&target.rank(ours));
         (concerns_us && is_behind && !peer.overrides(block, tag(ours))).then_some(Retreat {
-            member: &peer.name,
+            member: peer,
             to,
             at: block.left,
             is_by_person,
         })
     };
     let peers = target.peers.iter();
-    peers
-        .filter(|peer| peer.config.as_ref().is_some_and(|one| one.repo == target.config.repo))
-        .flat_map(move |peer| {
-            peer.blocks.iter().filter_map(move |(left, block)| retreat(peer, left, block))
-        })
+    peers.filter(|peer| peer.follows(&target.config.repo)).flat_map(move |peer| {
+        peer.blocks.iter().filter_map(move |(left, block)| retreat(peer, left, block))
+    })
 }
 
 /// Whether another member has gone back from this Release's version.
@@ -82,15 +81,27 @@ pub(crate) fn follow_retreat(target: &Target<'_>, findings: &mut Findings) -> Op
     }
     // A version that a person chose after the retreat stays.
     let retreat = retreats(target, active).find(|retreat| {
-        is_update(active, open) || retreat.at.is_none_or(|at| open.start_time.0 <= at)
+        is_applied(active, open) || retreat.at.is_none_or(|at| open.start_time.0 <= at)
     })?;
     let reason = format!(
         "{} of the group {group} went back from {} to {}",
-        retreat.member,
+        retreat.member.name,
         tag(active),
         retreat.to
     );
     let Some(to) = destination(target, active, &retreat) else {
+        let is_missing = target
+            .history
+            .release(&target.release_name(retreat.to))
+            .is_none_or(|own| images(own).is_empty());
+        let copy = retreat.member.release(retreat.to).filter(|_| is_missing);
+        if let Some(copy) = copy.and_then(|theirs| Copy::of(target, theirs)) {
+            return copy.store(target, findings).break_value();
+        }
+        // The member's Release can be seen once it is on its way there.
+        if is_missing && retreat.at.is_none() {
+            return None;
+        }
         let message = format!(
             "{reason}, but this member has no usable Release of {}; see {}",
             retreat.to,
@@ -114,7 +125,7 @@ pub(crate) fn take_over_block(target: &Target<'_>) -> Option<Step> {
     let (ordinal, rank) = (last_activation(left)?.ordinal, target.rank(left));
     let is_held_by = |peer: &Member<'_>| {
         // An expired block counts: its end has freed the group.
-        let mut blocks = peer.peer.releases.iter().filter_map(|one| target.parse_block(one));
+        let mut blocks = peer.summary.blocks.iter().map(|(_, block)| block);
         peer.runs(tag(left))
             || blocks.any(|block| block.covers(tag(left), &rank, &target.config.tag_pattern))
     };
@@ -146,10 +157,18 @@ fn destination<'a>(
             has_failed(same) || analysis_failure(same).is_some() || target.is_blocked(same);
         (!is_bad).then_some(same)
     };
-    // Members that Belay found on different digests have no Release in common.
+    // Members that Belay found on different digests each return to their own.
+    let is_only_theirs = || {
+        let own = target.history.release(&target.release_name(retreat.to));
+        let theirs = retreat.member.release(retreat.to);
+        own.and_then(last_activation).is_none() && theirs.is_some_and(is_first_pin)
+    };
     let own = || {
         let own = target.destinations(active).first().copied();
-        own.filter(|_| version(active).is_digest() && !retreat.is_by_person)
+        let has_same = target.history.release(&target.release_name(retreat.to)).is_some();
+        own.filter(|_| {
+            version(active).is_digest() && !retreat.is_by_person && (has_same || is_only_theirs())
+        })
     };
-    previous.or_else(same).or_else(own)
+    previous.or_else(|| own().filter(|_| is_only_theirs())).or_else(same).or_else(own)
 }

@@ -24,15 +24,19 @@ struct Run<'t> {
 }
 
 pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
-    let own = target.releases().map(|release| (release, None));
-    let peers = target.peers.iter();
-    let others = peers.flat_map(|peer| peer.releases().map(move |release| (release, Some(peer))));
-    let runs: Vec<_> = (own.chain(others))
-        .filter_map(|(release, member)| {
-            Some(Run { release, record: target.migration(release)?, member })
-        })
-        .filter(|run| run.record.outcome != Outcome::Postponed)
-        .collect();
+    let own = target.releases().filter_map(|release| {
+        Some(Run { release, record: target.migration(release)?, member: None })
+    });
+    let others = target.peers.iter().flat_map(|peer| {
+        let run = move |(release, record): (_, &Record)| Run {
+            release,
+            record: record.clone(),
+            member: Some(peer),
+        };
+        peer.migrations().map(run)
+    });
+    let runs: Vec<_> =
+        own.chain(others).filter(|run| run.record.outcome != Outcome::Postponed).collect();
     let running = runs.iter().find(|run| run.record.outcome == Outcome::Running);
     if let Some(Run { record, .. }) = running {
         findings.progress(

@@ -3,6 +3,7 @@
 use belay_api::{
     annotations::{Mode, OnFailure},
     reasons::ActiveReason,
+    release::Activation,
     rollback::Driver,
     target::{EventReason, Note},
 };
@@ -126,7 +127,10 @@ fn is_needed(target: &Target<'_>, rollout: &Rollout) -> bool {
 fn is_our_rollout(target: &Target<'_>, rollout: &Rollout) -> bool {
     let cause = target.active.and_then(|active| reason(active, "Active"));
     matches!(rollout.state, Some(RolloutState::Rolling { .. }))
-        && matches!(cause, Some(ActiveReason::Applied | ActiveReason::Restored))
+        && matches!(
+            cause,
+            Some(ActiveReason::Applied | ActiveReason::Restored | ActiveReason::Baseline)
+        )
         && target.owns_images()
 }
 
@@ -160,7 +164,10 @@ fn will_roll_back(target: &Target<'_>) -> bool {
 fn awaits_apply(target: &Target<'_>, facts: &ClaimFacts) -> bool {
     facts.claim.as_ref().is_some_and(|claim| {
         let last = target.history.release(&claim.release).and_then(last_activation);
-        may_pause(target) && last.is_none_or(|last| last.start_time.0 < claim.since)
+        // Times are whole seconds, so an activation may have begun and ended in that of the claim.
+        let is_earlier =
+            |last: &Activation| last.start_time.0 < claim.since || last.end_time.is_some();
+        may_pause(target) && last.is_none_or(is_earlier)
     })
 }
 

@@ -47,7 +47,7 @@ pub(super) fn check(target: &Target<'_>, change: &Move<'_>, findings: &mut Findi
 /// Continues once the write of every member that has yet to move to `tag` has just been accepted.
 pub(super) fn confirm(target: &Target<'_>, tag: &str, findings: &mut Findings) -> Check {
     let behind = target.peers.iter().filter(|peer| peer.is_behind(tag));
-    let others = behind.map(|peer| (peer.name.as_str(), peer.dry_run(tag)));
+    let others = behind.map(|peer| (peer.name, peer.dry_run(target, tag)));
     let own = is_needed(target).then(|| (target.config.target.as_str(), own(target)));
     let mut outcome = Continue(());
     for (name, dry_run) in own.into_iter().chain(others) {

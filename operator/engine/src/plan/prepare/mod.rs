@@ -3,6 +3,7 @@
 mod dry_run;
 mod image;
 mod ownership;
+mod reason;
 mod release;
 mod rollback;
 
@@ -12,7 +13,7 @@ use belay_api::{Release, Rollback, target::EventReason};
 
 use self::ownership::Obstacle;
 use super::{
-    IntendedImage, Notice, Outcome, Step, decide::Decision, findings::Findings, pause,
+    IntendedImage, Notice, Outcome, Reason, Step, decide::Decision, findings::Findings, pause,
     target::Target,
 };
 use crate::history::{name, tag};
@@ -22,24 +23,30 @@ type Check<T = ()> = ControlFlow<Outcome, T>;
 
 /// A change of the workload's images.
 struct Move<'a> {
-    release: String,
+    reason: Reason,
+    release: &'a Release,
     images: Vec<IntendedImage>,
     /// The Rollback that this move carries out, and the number of its attempt.
     rollback: Option<(&'a Rollback, i32)>,
     /// Managers that this move may overwrite, beyond deployment tools and adopted ones.
     force_against: Vec<&'a str>,
-    event: Option<Notice>,
 }
 
-impl Move<'_> {
-    fn to(target: &Target<'_>, release: &Release) -> Self {
-        Self {
-            release: name(release).to_owned(),
-            images: target.images_of(release),
-            rollback: None,
-            force_against: Vec::new(),
-            event: None,
-        }
+impl<'a> Move<'a> {
+    fn new(target: &Target<'_>, reason: Reason, release: &'a Release) -> Self {
+        let images = target.images_of(release);
+        Self { reason, release, images, rollback: None, force_against: Vec::new() }
+    }
+
+    /// A Rollback and a repair have had their event already.
+    fn event(&self) -> Option<Notice> {
+        let (reason, verb) = match self.reason {
+            Reason::Update => (EventReason::Applying, "moving to"),
+            Reason::Restore => (EventReason::Restored, "restoring"),
+            Reason::FirstPin => (EventReason::Applying, "pinning"),
+            Reason::Rollback | Reason::Repair => return None,
+        };
+        Some(Notice::of(reason, format!("{verb} {}", tag(self.release))))
     }
 }
 
@@ -53,15 +60,7 @@ pub(super) fn prepare<'a>(
         Decision::Write(step) => return Outcome::Write(step),
         Decision::Undecided => return Outcome::Undecided,
         Decision::RollBack { rollback, to } => rollback::attempt(target, rollback, to, findings),
-        Decision::Reassert(release) => Continue(Move::to(target, release)),
-        Decision::Restore(release) => {
-            let event = Notice::of(EventReason::Restored, format!("restoring {}", tag(release)));
-            Continue(Move { event: Some(event), ..Move::to(target, release) })
-        }
-        Decision::Pin(release) => {
-            let event = Notice::of(EventReason::Applying, format!("pinning {}", tag(release)));
-            Continue(Move { event: Some(event), ..Move::to(target, release) })
-        }
+        Decision::Apply(reason, release) => Continue(Move::new(target, reason, release)),
         Decision::Advance { candidate, waiting, force_against } => {
             let change =
                 candidate.map(|one| release::for_candidate(target, &one, force_against, findings));
@@ -72,23 +71,27 @@ pub(super) fn prepare<'a>(
         }
     };
     match change {
-        Continue(change) => apply(target, change, findings),
+        Continue(change) => apply(target, &change, findings),
         Break(outcome) => outcome,
     }
 }
 
-fn apply(target: &Target<'_>, change: Move<'_>, findings: &mut Findings) -> Outcome {
-    let intent = match ownership::check(target, &change) {
+fn apply(target: &Target<'_>, change: &Move<'_>, findings: &mut Findings) -> Outcome {
+    let checked = reason::check(target, change.release, change.reason).map_err(Obstacle::Reason);
+    let intent = match checked.and_then(|()| ownership::check(target, change)) {
         Ok(intent) => intent,
-        Err(obstacle) => return refuse(target, &change, obstacle, findings),
+        Err(obstacle) => return refuse(target, change, obstacle, findings),
     };
+    if let Some(step) = reason::announce(target, change.release, change.reason) {
+        return Outcome::Write(step);
+    }
     if let Some(outcome) = pause::before_apply(target, &intent, findings) {
         return outcome;
     }
     if change.rollback.is_none() && !intent.force {
-        ownership::keep_refusal(target, &change.release, findings);
+        ownership::keep_refusal(target, name(change.release), findings);
     }
-    if let Some(event) = change.event {
+    if let Some(event) = change.event() {
         findings.notice(event);
     }
     Outcome::Write(Step::Apply(intent))

@@ -6,6 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::{Move, dry_run};
 use crate::{
     annotations::is_gitops,
+    history::name,
     observed::{HeldBy, Refusal, Refused},
     plan::{
         Intent, Outcome, Precondition,
@@ -23,6 +24,8 @@ const RETRY_DENIED: SignedDuration = SignedDuration::from_mins(5);
 const MAX_FAILURES: u32 = 3;
 
 pub(super) enum Obstacle {
+    /// The reason of the apply does not hold.
+    Reason(String),
     /// This GitOps controller owns an image.
     GitOps(String),
     /// The Release holds an image from another repository.
@@ -47,7 +50,7 @@ pub(super) fn check(target: &Target<'_>, change: &Move<'_>) -> Result<Intent, Ob
         return Err(Obstacle::Repository(message));
     }
     let attempt = change.rollback.map(|(_, attempt)| attempt);
-    let force = match last_refusal(target, &change.release, attempt) {
+    let force = match last_refusal(target, name(change.release), attempt) {
         Some(refused) => retry(target, refused, &change.force_against)?,
         None => false,
     };
@@ -59,8 +62,9 @@ pub(super) fn check(target: &Target<'_>, change: &Move<'_>) -> Result<Intent, Ob
         },
         generation: workload.rollout.generation,
         images: change.images.clone(),
-        release: change.release.clone(),
+        release: name(change.release).to_owned(),
         force,
+        reason: change.reason,
         attempt,
     })
 }
@@ -125,7 +129,7 @@ fn is_replaceable(target: &Target<'_>, manager: &str) -> bool {
     let mut entries = owners.filter(|owner| owner.manager == manager).peekable();
     // `kubectl apply --server-side` co-owns every image that it leaves unchanged. If it changed one,
     // `decide` has stopped the update already.
-    let is_tool = |owner: &HeldBy| target.is_tool(owner) || (manager == "kubectl" && owner.applies);
+    let is_tool = |owner: &HeldBy| target.is_tool(owner) || owner.is_kubectl_apply();
     // The API server gives this manager every field after `managedFields` were cleared.
     manager == belay_ownership::BEFORE_FIRST_APPLY
         || (entries.peek().is_some() && entries.all(is_tool))
@@ -137,6 +141,7 @@ pub(super) fn report(target: &Target<'_>, obstacle: Obstacle, findings: &mut Fin
         Obstacle::GitOps(manager) => {
             findings.stall(Stall::GitOpsPreventsMove, gitops_message(&manager));
         }
+        Obstacle::Reason(message) => findings.stall(Stall::ApplyRefused, message),
         Obstacle::Repository(message) => findings.stall(Stall::RepositoryDiffers, message),
         Obstacle::Conflict(managers) => {
             let (managers, adopt) = (managers.join(", "), target.command("adopt"));

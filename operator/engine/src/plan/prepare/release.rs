@@ -7,7 +7,7 @@ use belay_api::{
     conditions::{APPROVAL_REQUESTED, ConditionStatus, ReleaseState},
     reasons::{ApprovalRequestedReason, ReleaseReadyReason},
     release::ContainerImage,
-    target::{EventReason, Gate, Note},
+    target::{Gate, Note},
 };
 
 use super::{
@@ -22,7 +22,7 @@ use crate::{
     image::ImageRef,
     migration::JobWrite,
     plan::{
-        IntendedImage, Notice, Outcome, Step,
+        IntendedImage, Outcome, Reason, Step,
         common::objects::{put, write_block, write_release},
         consent,
         decide::concurrency_gate,
@@ -52,8 +52,7 @@ pub(super) fn for_candidate<'a>(
         return Break(ownership::report(target, obstacle, findings));
     }
     let release = store(target, candidate, images, findings)?;
-    let event = Some(Notice::of(EventReason::Applying, format!("moving to {}", candidate.tag)));
-    let change = Move { force_against, event, ..Move::to(target, release) };
+    let change = Move { force_against, ..Move::new(target, Reason::Update, release) };
     dry_run::check(target, &change, findings)?;
     let unready = group::unready_member(target, &candidate.tag);
     let unready = unready.map(|message| (Gate::WaitingForGroup, message));
@@ -86,7 +85,7 @@ pub(super) fn offer(
     let is_stored = |candidate: &&Candidate| {
         target.history.release(&target.release_name(&candidate.tag)).is_some_and(|release| {
             !images(release).is_empty()
-                && consent::is_requested(release) == (candidate.gate == Some(Gate::Approval))
+                && consent::is_requested(release) == request(target, release, candidate).is_some()
         })
     };
     let mut outcome = Outcome::Idle;
@@ -99,6 +98,18 @@ pub(super) fn offer(
         }
     }
     outcome
+}
+
+/// The message with which a Release asks for an approval, if it does. It names an approval that has
+/// become void. Under a hold, nothing else is worth a new request.
+fn request(target: &Target<'_>, release: &Release, candidate: &Candidate) -> Option<String> {
+    let void = || consent::of(target).remove(&candidate.tag)?.void;
+    match candidate.gate? {
+        Gate::Approval => Some(void().unwrap_or_default()),
+        Gate::Hold if consent::is_requested(release) => Some(void().unwrap_or_default()),
+        Gate::Hold if target.config.approval.is_some() => void(),
+        _ => None,
+    }
 }
 
 fn next_images(
@@ -239,9 +250,9 @@ fn store_images(
     status.signature = Some(release.config().signature().as_str().to_owned());
     status.repository_id = target.repository_id().or(status.repository_id);
     status.images = target.config.containers.iter().filter_map(image).collect();
-    if candidate.gate == Some(Gate::Approval) {
+    if let Some(message) = request(target, release, candidate) {
         let requested = ApprovalRequestedReason::Approval;
-        put(&mut status.conditions, requested, ConditionStatus::True, "", target.now);
+        put(&mut status.conditions, requested, ConditionStatus::True, &message, target.now);
     } else {
         status.conditions.retain(|one| one.type_ != APPROVAL_REQUESTED);
     }

@@ -8,7 +8,7 @@ use super::{Check, Move, Obstacle};
 use crate::{
     history::{attempts, created, is_system, tag},
     plan::{
-        Lookup, Outcome,
+        Lookup, Outcome, Reason,
         common::rollback_status::{End, MAX_ATTEMPTS},
         findings::Findings,
         registry::{Recheck, needs_recheck, recheck},
@@ -19,13 +19,14 @@ use crate::{
 pub(super) fn attempt<'a>(
     target: &Target<'a>,
     rollback: &'a Rollback,
-    to: &Release,
+    to: &'a Release,
     findings: &mut Findings,
 ) -> Check<Move<'a>> {
     let Some(attempt) = attempts(rollback).filter(|count| *count != 0) else {
         return Break(Outcome::Write(target.history.count_attempt(rollback, 1)));
     };
-    let mut change = Move { rollback: Some((rollback, attempt)), ..Move::to(target, to) };
+    let mut change =
+        Move { rollback: Some((rollback, attempt)), ..Move::new(target, Reason::Rollback, to) };
     if !is_system(rollback) {
         // The user has decided against the images that were there when they created the Rollback.
         let created = created(&rollback.metadata);
@@ -63,7 +64,9 @@ pub(super) fn fail(
         Obstacle::Conflict(managers) => {
             End::failed(format!("{} owns the image", managers.join(", ")))
         }
-        Obstacle::Repository(message) | Obstacle::Denied { message, .. } => End::failed(message),
+        Obstacle::Reason(message)
+        | Obstacle::Repository(message)
+        | Obstacle::Denied { message, .. } => End::failed(message),
         Obstacle::Failed { message, .. } => {
             let next =
                 rollback.status.as_ref().and_then(|status| status.next_attempt_time.as_ref());

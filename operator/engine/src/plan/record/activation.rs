@@ -20,8 +20,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::{
     history::{
-        activations, attempts, from_release, last_activation, must_roll_back, name,
-        open_activation, tag, to_release,
+        activations, announced, attempts, condition, from_release, last_activation, must_roll_back,
+        name, open_activation, tag, to_release,
     },
     image::ImageRef,
     plan::{
@@ -30,7 +30,7 @@ use crate::{
         findings::Findings,
         target::Target,
     },
-    stored::{github_initiator, registry_initiator},
+    stored::{FIRST_PIN, REPAIR, RESTORE, github_initiator, registry_initiator, updated_with},
 };
 
 /// Ends an activation before it begins the next, so that at most one Release is ever active.
@@ -105,7 +105,7 @@ fn begin(
     status: &mut ReleaseStatus,
     findings: &mut Findings,
 ) {
-    let (now, (reason, initiator)) = (target.now, cause(target, release));
+    let (now, Cause { reason, initiator, message }) = (target.now, cause(target, release));
     let ends = target.releases().filter_map(|one| Some(last_activation(one)?.end_time.as_ref()?.0));
     let last_end = ends.max();
     // An apply that changed nothing leaves an older time in `managedFields`.
@@ -114,7 +114,7 @@ fn begin(
     let previous = target.last_active().map(|one| target.history.reference(one));
     status.signature.get_or_insert_with(|| release.config().signature().as_str().to_owned());
     activate(status, start, &initiator, workload, previous);
-    put(&mut status.conditions, ReleaseState::from(reason), True, "", now);
+    put(&mut status.conditions, ReleaseState::from(reason), True, &message, now);
     let (healthy, ready) = ((Unknown, HealthyReason::Rolling), ReleaseReadyReason::Rolling);
     put_health(status, &Health { healthy, ready, message: "" }, now);
     let required = ReleaseState::from(RollbackRequiredReason::RolloutInProgress);
@@ -122,22 +122,49 @@ fn begin(
     findings.event(EventReason::Active, format!("{} is active, by {initiator}", tag(release)));
 }
 
-/// Why a Release became active, and who initiated that.
-fn cause(target: &Target<'_>, release: &Release) -> (ActiveReason, String) {
+/// Why a Release became active.
+struct Cause {
+    reason: ActiveReason,
+    initiator: String,
+    message: String,
+}
+
+fn cause(target: &Target<'_>, release: &Release) -> Cause {
+    let cause = |reason, initiator: &str| Cause {
+        reason,
+        initiator: initiator.to_owned(),
+        message: String::new(),
+    };
+    // A failed rollout that has recovered gets a new verdict, but nothing else has happened.
+    if let Some(active) = condition(release, "Active").filter(|one| one.status == "True")
+        && let Some(last) = last_activation(release).filter(|last| target.is_of_this_workload(last))
+        && let (Ok(reason), Some(initiator)) = (active.reason.parse(), &last.initiator)
+    {
+        return Cause { message: active.message.clone(), ..cause(reason, initiator) };
+    }
     if !target.has_applied(release) {
         let is_first = target.releases().all(|one| activations(one).is_empty());
         let reason = if is_first { ActiveReason::Baseline } else { ActiveReason::WrittenByOther };
-        return (reason, target.owner().to_owned());
+        return cause(reason, target.owner());
     }
     let mut attempted = target.history.pending().filter(|one| attempts(one).is_some());
     if let Some(rollback) = attempted.find(|one| to_release(one) == Some(name(release))) {
-        return (ActiveReason::Applied, rollback.spec.initiated_by.principal.clone());
+        return cause(ActiveReason::Applied, &rollback.spec.initiated_by.principal);
     }
-    let is_restored = !activations(release).is_empty() && !target.has_run_here(release);
-    let reason = if is_restored { ActiveReason::Restored } else { ActiveReason::Applied };
-    let initiator =
-        if target.config.repo.is_registry() { registry_initiator } else { github_initiator };
-    (reason, initiator(tag(release)))
+    match announced(release) {
+        Some(reason @ ActiveReason::Baseline) => cause(reason, FIRST_PIN),
+        Some(reason @ ActiveReason::Restored) => cause(reason, RESTORE),
+        Some(reason) => cause(reason, REPAIR),
+        None => {
+            let initiator = if target.config.repo.is_registry() {
+                registry_initiator
+            } else {
+                github_initiator
+            };
+            let message = target.config.group.as_deref().map(updated_with).unwrap_or_default();
+            Cause { message, ..cause(ActiveReason::Applied, &initiator(tag(release))) }
+        }
+    }
 }
 
 /// Records the images as the API server stored them, which admission may have rewritten.

@@ -24,6 +24,7 @@ use crate::{
         rollout::Rollout,
         target::Target,
     },
+    stored::FOREIGN_ROLLOUT,
 };
 
 type Ready = (ConditionStatus, TargetReadyReason, String);
@@ -64,6 +65,12 @@ pub(super) fn build(
     all.extend(notes.map(|(note, message)| note.condition(True, message, None, Time(now))));
     if let Some(stored) = stored {
         carry_transition_times(&mut all, &stored.conditions);
+        // Its deadline must not count the time in which something else was under way.
+        let is_foreign = |one: &Condition| one.message == FOREIGN_ROLLOUT;
+        if !stored.conditions.iter().any(is_foreign) {
+            let began = all.iter_mut().filter(|one| one.type_ == "Progressing" && is_foreign(one));
+            began.for_each(|one| one.last_transition_time = Time(now));
+        }
     }
     all
 }
@@ -124,7 +131,11 @@ fn replaced_a_failure(target: &Target<'_>, active: &Release) -> bool {
 }
 
 fn held(target: &Target<'_>) -> Option<(HeldReason, String)> {
-    Some(match target.config.hold.as_ref()? {
+    let Some(hold) = &target.config.hold else {
+        let message = || format!("the namespace {} is on hold", target.observed.namespace);
+        return target.config.is_frozen.then(|| (HeldReason::OnHold, message()));
+    };
+    Some(match hold {
         Hold::Here => (HeldReason::OnHold, "no forward moves".to_owned()),
         Hold::Tag(tag) if !target.is_held_elsewhere() => {
             (HeldReason::OnHold, format!("held at {tag}"))

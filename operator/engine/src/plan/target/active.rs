@@ -8,11 +8,11 @@ use std::cmp::Ordering;
 use belay_api::{Release, release::Activation};
 use jiff::{SignedDuration, Timestamp};
 
-use super::Target;
+use super::{Member, Target};
 use crate::{
     history::{
-        activations, created, images, is_update, is_written_by_other, last_activation, name,
-        open_activation,
+        activations, created, images, is_applied, is_written_by_other, last_activation, name,
+        open_activation, tag,
     },
     time,
 };
@@ -88,6 +88,17 @@ impl<'a> Target<'a> {
         }
     }
 
+    /// Whether a Release's version has run on this target, or on another member of its group.
+    pub(crate) fn has_run(&self, release: &Release) -> bool {
+        let version = tag(release);
+        let has_run_on = |peer: &Member<'_>| {
+            let mut returns = peer.summary.blocks.iter().filter_map(|(_, block)| block.to.as_ref());
+            peer.release(version).and_then(last_activation).is_some()
+                || returns.any(|to| to.tag == version)
+        };
+        last_activation(release).is_some() || self.peers.iter().any(has_run_on)
+    }
+
     pub(crate) fn has_run_here(&self, release: &Release) -> bool {
         activations(release).iter().any(|one| self.is_of_this_workload(one))
     }
@@ -120,12 +131,12 @@ impl<'a> Target<'a> {
         let end = Some(time::plus(created, RESTORE_WINDOW)).filter(|end| self.now < *end)?;
         let mut owners = self.workload.annotation_held_by.iter();
         let was_applied_here = owners.any(|one| self.is_belay(one) && one.time >= Some(created));
-        // After `kubectl rollout undo` the annotation has another owner, and an update here has ended.
+        // After `kubectl rollout undo` the annotation has another owner, and a Release that Belay applied here has ended.
         // The Releases that have arrived so far prove nothing else: Belay itself gives a status and an
         // activation to one that came without.
         let was_undone = self.releases().any(|release| {
             let mut ended = activations(release).iter().filter(|one| one.end_time.is_some());
-            ended.any(|one| self.is_of_this_workload(one) && is_update(release, one))
+            ended.any(|one| self.is_of_this_workload(one) && is_applied(release, one))
         });
         (!was_applied_here && !was_undone).then_some(end)
     }

@@ -1,11 +1,11 @@
 //! The blocks on a target's Releases, and the annotation `allow` that overrides them once.
 
-use belay_api::{Release, annotations::AnnotationKey, reasons::BlockedReason};
+use belay_api::{Release, reasons::BlockedReason};
 
 use super::Target;
 use crate::{
     block::{Allowed, Block, MAX_TEMPORARY, MIGRATION, Mark},
-    history::{activations, created, is_same, last_activation, tag},
+    history::{activations, created, is_same, tag},
     migration::Record,
     neighbours::failed_by_environment,
     plan::{Step, common::objects::write_block},
@@ -14,28 +14,6 @@ use crate::{
 };
 
 impl<'a> Target<'a> {
-    pub(crate) fn parse_block(&self, release: &Release) -> Option<Block> {
-        let key = self.settings.prefix.key(AnnotationKey::Blocked);
-        let text = release.metadata.annotations.as_ref()?.get(&key)?;
-        // An unreadable annotation still blocks its own Release.
-        let block = Block::parse(text).unwrap_or_else(|_| Block {
-            from: self.mark(tag(release)),
-            to: None,
-            reason: BlockedReason::RolledBack,
-            until: None,
-            count: 1,
-            ordinal: last_activation(release).map_or(0, |last| last.ordinal),
-            allowed: None,
-            left: None,
-            last_patch: None,
-        });
-        let activation = activations(release).iter().find(|one| one.ordinal == block.ordinal);
-        let left = activation.and_then(|one| Some(one.end_time.as_ref()?.0));
-        let migrated = || self.migration(release).filter(|_| block.ordinal == MIGRATION);
-        let left = left.or_else(|| Some(migrated()?.since));
-        Some(Block { left, ..block })
-    }
-
     /// Every block, expired ones too, with the Release that carries it.
     pub(crate) fn blocks(&self) -> impl Iterator<Item = (&'a Release, &Block)> {
         self.blocks.iter().map(|(release, block)| (*release, block))
@@ -56,6 +34,20 @@ impl<'a> Target<'a> {
 
     pub(crate) fn is_blocked(&self, release: &Release) -> bool {
         self.blocks().any(|(_, block)| self.blocks_release(block, release))
+    }
+
+    /// Whether any member of the group has blocked a Release's version. A failure on another member says
+    /// nothing about the versions that this member has skipped.
+    pub(crate) fn is_blocked_in_group(&self, release: &Release) -> bool {
+        let has_failed = |block: &Block| {
+            matches!(block.reason, BlockedReason::RolloutFailed | BlockedReason::BlockedTemporarily)
+        };
+        let mut theirs = self.peers.iter().flat_map(|peer| &peer.blocks).map(|(_, block)| block);
+        self.is_blocked(release)
+            || theirs.any(|block| {
+                block.from.tag == tag(release)
+                    || (!has_failed(block) && self.blocks_release(block, release))
+            })
     }
 
     pub(crate) fn blocks_release(&self, block: &Block, release: &Release) -> bool {

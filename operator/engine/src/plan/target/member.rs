@@ -8,68 +8,75 @@ use belay_api::{
 };
 
 use crate::{
-    annotations::{ParsedAnnotations, TargetSettings},
+    annotations::{Source, TargetSettings},
     block::Block,
-    history::{has_ended, is_healthy, is_same, name, open_activation, reason, tag},
-    observed::{DryRun, Peer},
+    group::{Peer, Summary},
+    history::{
+        has_ended, is_healthy, is_same, last_activation, name, open_activation, reason, tag,
+    },
+    migration::Record,
+    observed::DryRun,
     plan::target::{Conditions, Target},
-    version::VersionId,
     workload::WorkloadKind,
 };
 
 pub(crate) struct Member<'a> {
-    /// Its target name, or its workload's if its annotations are invalid.
-    pub(crate) name: String,
+    pub(crate) name: &'a str,
     /// `None` if its annotations are invalid.
-    pub(crate) config: Option<Box<TargetSettings>>,
+    pub(crate) config: Option<&'a TargetSettings>,
     pub(crate) active: Option<&'a Release>,
     /// Without an active Release: the version of its live image.
     pub(crate) unrecorded: Option<String>,
     /// The blocks in force. One that `allow` has since overridden on the active Release is left out.
-    pub(crate) blocks: Vec<(&'a Release, Block)>,
-    /// Its last accepted dry run, unless its workload has changed since.
-    dry_run: Option<&'a DryRun>,
+    pub(crate) blocks: Vec<(&'a Release, &'a Block)>,
     pub(crate) peer: &'a Peer,
+    pub(crate) summary: &'a Summary,
     pub(crate) conditions: Conditions<'a>,
 }
 
 impl<'a> Member<'a> {
     pub(crate) fn new(target: &Target<'a>, peer: &'a Peer) -> Self {
-        let config = match peer.workload.parse_annotations(target.settings) {
-            ParsedAnnotations::Followed { settings, .. } => Some(settings),
-            ParsedAnnotations::NotFollowed | ParsedAnnotations::Problems(_) => None,
-        };
-        let releases = || peer.releases.iter().map(|one| &**one);
-        let active = releases().find(|release| {
-            open_activation(release).is_some_and(|open| {
-                open.workload.as_ref().is_none_or(|workload| workload.uid == peer.workload.uid)
-            })
-        });
-        let in_force = |release: &'a Release| {
-            let block = target.parse_block(release).filter(|one| one.counts_at(target.now))?;
+        let summary = peer.summary(target.settings);
+        let (config, active) = (summary.config.as_deref(), summary.active.as_deref());
+        let is_in_force = |(release, block): &(&Release, &Block)| {
             let is_retried = active.is_some_and(|active| is_same(active, release))
                 && open_activation(release).is_some_and(|open| open.ordinal != block.ordinal);
-            (!is_retried).then_some((release, block))
+            block.counts_at(target.now) && !is_retried
         };
-        let container = config.as_ref().and_then(|config| config.containers.first());
-        let live = container.and_then(|name| peer.workload.image(name));
-        let dry_runs = &target.observed.automation.dry_runs;
-        let dry_run = config.as_ref().and_then(|config| dry_runs.get(config.target.as_str()));
+        let blocks = summary.blocks.iter().map(|(release, block)| (&**release, block));
+        let container = config.and_then(|config| config.containers.first());
+        let live =
+            container.filter(|_| active.is_none()).and_then(|name| peer.workload.image(name));
         Self {
-            dry_run: dry_run.filter(|one| one.intent.is_for(&peer.workload)),
-            unrecorded: live
-                .filter(|_| active.is_none())
-                .map(|live| target.version_of_image(live).0),
-            name: config
-                .as_ref()
-                .map_or(&*peer.workload.name, |one| one.target.as_str())
-                .to_owned(),
+            name: &summary.name,
             config,
             active,
-            blocks: releases().filter_map(in_force).collect(),
+            unrecorded: live.map(|live| target.version_of_image(live).0),
+            blocks: blocks.filter(is_in_force).collect(),
             peer,
+            summary,
             conditions: Conditions::of(peer.status.as_ref()),
         }
+    }
+
+    pub(crate) fn follows(&self, repo: &Source) -> bool {
+        self.config.is_some_and(|config| config.repo == *repo)
+    }
+
+    /// Its active Release, or the last one if its workload has the bare tag now.
+    pub(crate) fn active_or_replaced(&self) -> Option<&'a Release> {
+        let replaced = || {
+            let config = self.config?;
+            let live = self.peer.workload.image(config.containers.first()?)?;
+            let started = |one: &&Release| Some(last_activation(one)?.start_time.0);
+            let last = self.releases().filter(|one| started(one).is_some()).max_by_key(started);
+            last.filter(|_| config.repo.is_unpinned(live))
+        };
+        self.active.or_else(replaced)
+    }
+
+    pub(crate) fn migrations(&self) -> impl Iterator<Item = (&'a Release, &'a Record)> + use<'a> {
+        self.summary.migrations.iter().map(|(release, record)| (&**release, record))
     }
 
     /// The other operator that follows it, whose dry runs this one cannot know.
@@ -99,11 +106,7 @@ impl<'a> Member<'a> {
     /// its finished rollout counts.
     pub(crate) fn is_done(&self, tag: &str) -> bool {
         let Some(active) = self.active else {
-            let rollout = &self.peer.workload.rollout;
-            return !self.is_behind(tag)
-                && rollout.observed_generation >= rollout.generation
-                && !rollout.is_unfinished()
-                && rollout.available >= rollout.wanted;
+            return !self.is_behind(tag) && self.peer.workload.rollout.is_settled();
         };
         self.runs(tag)
             && (is_healthy(active)
@@ -119,10 +122,13 @@ impl<'a> Member<'a> {
         self.releases().find(|release| tag(release) == wanted)
     }
 
-    /// The accepted dry run of its move to `tag`.
-    pub(crate) fn dry_run(&self, tag: &str) -> Option<&'a DryRun> {
-        let release = self.release(tag)?;
-        self.dry_run.filter(|one| one.intent.release == name(release))
+    /// The accepted dry run of its move to `tag`, unless its workload has changed since.
+    pub(crate) fn dry_run(&self, target: &Target<'a>, tag: &str) -> Option<&'a DryRun> {
+        let (release, sent) =
+            (self.release(tag)?, target.observed.automation.dry_runs.get(self.name));
+        sent.filter(|one| {
+            one.intent.is_for(&self.peer.workload) && one.intent.release == name(release)
+        })
     }
 
     /// Whether its `allow` lets it try `tag` once more.
@@ -141,7 +147,7 @@ impl<'a> Member<'a> {
 
     /// Whether its `allow` lets it try `tag` in spite of this block.
     pub(crate) fn overrides(&self, block: &Block, tag: &str) -> bool {
-        let Some(allow) = self.config.as_ref().and_then(|config| config.allow.as_deref()) else {
+        let Some(allow) = self.config.and_then(|config| config.allow.as_deref()) else {
             return false;
         };
         let wanted = self.peer.status.as_ref().and_then(|status| status.wanted.as_ref());
@@ -154,9 +160,9 @@ impl<'a> Member<'a> {
 
     /// A member names a Release in `wanted` only after it has checked the image.
     fn wants(&self, tag: &str) -> bool {
-        let (Some(config), Some(status)) = (&self.config, &self.peer.status) else { return false };
-        let wanted = status.wanted.as_ref().and_then(|wanted| wanted.release.as_ref());
-        wanted == Some(&VersionId::of(tag).release_name(&config.target))
+        let wanted = self.peer.status.as_ref().and_then(|status| status.wanted.as_ref());
+        let wanted = wanted.and_then(|wanted| wanted.release.as_deref());
+        self.release(tag).is_some_and(|release| wanted == Some(name(release)))
     }
 
     /// Whether its status says that its image for `tag` exists, and that it waits only for the group, the

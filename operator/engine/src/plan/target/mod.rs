@@ -3,6 +3,7 @@
 mod active;
 mod blocks;
 mod images;
+mod line;
 mod member;
 mod owners;
 mod route;
@@ -21,6 +22,7 @@ pub(super) use self::{active::Replaced, member::Member, owners::NOBODY, stored::
 use crate::{
     annotations::{ParsedAnnotations, TargetSettings},
     block::Block,
+    group::View,
     history::{History, created, name},
     judge::{Facts, Terms},
     observed::{Neighbours, Observed, Refusal, WorkloadFacts},
@@ -47,6 +49,8 @@ pub(super) struct Target<'a> {
     pub(super) history: History<'a>,
     /// The Release that the pod template runs.
     pub(super) active: Option<&'a Release>,
+    /// What holds for its whole group. It is empty without one.
+    pub(super) group: &'a View,
     /// The other members of its group.
     pub(super) peers: Vec<Member<'a>>,
     blocks: Vec<(&'a Release, Block)>,
@@ -69,7 +73,7 @@ impl<'a> Target<'a> {
         let workload = observed.workload.get().map_err(NoTarget::Unknown)?;
         let workload = workload.as_ref().ok_or(NoTarget::Unknown("the workload is gone"))?;
         let record = observed.target.get().map_err(NoTarget::Unknown)?;
-        let (config, unknown_annotations) = match workload.parse_annotations(settings) {
+        let (mut config, unknown_annotations) = match workload.parse_annotations(settings) {
             ParsedAnnotations::Followed { settings, unknown } => (settings, unknown),
             ParsedAnnotations::NotFollowed => return Err(NoTarget::NotFollowed),
             ParsedAnnotations::Problems(problems) => {
@@ -88,6 +92,8 @@ impl<'a> Target<'a> {
         rollbacks.sort_by_key(|one| (created(&one.metadata), &one.metadata.name));
         let namespace = &observed.namespace;
         let stored = record.as_ref().map(|record| &record.status);
+        let neighbours = observed.neighbours.get().map_err(NoTarget::Unknown)?;
+        config.is_frozen = neighbours.is_frozen;
         let mut target = Self {
             observed,
             settings,
@@ -97,7 +103,7 @@ impl<'a> Target<'a> {
             unknown_annotations,
             stored,
             was: Conditions::of(stored),
-            neighbours: observed.neighbours.get().map_err(NoTarget::Unknown)?,
+            neighbours,
             history: History {
                 namespace,
                 target,
@@ -108,13 +114,17 @@ impl<'a> Target<'a> {
                 now,
             },
             active: None,
+            group: neighbours.group.view(settings),
             peers: Vec::new(),
             blocks: Vec::new(),
         };
-        target.blocks =
-            target.releases().filter_map(|one| Some((one, target.parse_block(one)?))).collect();
-        target.peers =
-            target.neighbours.peers.iter().map(|one| Member::new(&target, one)).collect();
+        target.blocks = target
+            .releases()
+            .filter_map(|one| Some((one, Block::of(one, &settings.prefix)?)))
+            .collect();
+        let others =
+            neighbours.group.members().iter().filter(|one| one.workload.uid != workload.uid);
+        target.peers = others.map(|one| Member::new(&target, one)).collect();
         target.active = target.find_active();
         target.history.active = target.active;
         Ok(target)
@@ -143,6 +153,10 @@ impl<'a> Target<'a> {
 
     pub(super) fn is_cron_job(&self) -> bool {
         self.workload.kind == WorkloadKind::CronJob.as_str()
+    }
+
+    pub(super) fn has_pods(&self) -> bool {
+        !self.is_cron_job() && self.workload.rollout.wanted != 0
     }
 
     /// A command of the plugin for this target.

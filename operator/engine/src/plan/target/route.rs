@@ -4,7 +4,7 @@ use belay_api::{Release, reasons::Rejection};
 
 use super::Target;
 use crate::{
-    history::{images, is_same, name, version, was_healthy},
+    history::{images, is_same, name, tag, version, was_healthy},
     observed::Registries,
 };
 
@@ -23,32 +23,44 @@ impl<'a> Target<'a> {
             None if self.is_name_taken(named) => Err(Rejection::OtherTarget),
             None => Err(Rejection::ReleaseNotFound),
             Some(to) if self.history.is_active(to) => Err(Rejection::AlreadyActive),
+            Some(to) if !self.has_run(to) => Err(Rejection::NoReleaseToGoTo),
             Some(to) if !self.has_our_images(to) => Err(Rejection::OtherRepository),
             Some(to) if !self.has_permitted_registries(to) => Err(Rejection::NotAllowed),
             Some(to) if !force && self.floats(to) => Err(Rejection::NoReleaseToGoTo),
             Some(to) if !force && !was_healthy(to) => Err(Rejection::NotHealthy),
-            Some(to) if !force && self.is_blocked(to) => Err(Rejection::Blocked),
+            Some(to) if !force && self.is_blocked_in_group(to) => Err(Rejection::Blocked),
             Some(to) => Ok(to),
         }
     }
 
     /// The Releases that a Rollback may go to without force, in the order in which it tries them.
     pub(crate) fn destinations(&self, from: &'a Release) -> Vec<&'a Release> {
-        let is_eligible = |release: &Release| {
+        let mut line = self.line();
+        // Another member's rollback has skipped these, and this one has not followed it yet.
+        for (_, block) in self.peers.iter().flat_map(|peer| &peer.blocks) {
+            let place = |version: &str| line.iter().position(|one| tag(one) == version);
+            let to = block
+                .to
+                .as_ref()
+                .and_then(|to| place(&to.tag))
+                .filter(|_| version(from).is_digest());
+            if let Some((to, left)) = to.zip(place(&block.from.tag)).filter(|(to, left)| to < left)
+            {
+                line.drain(to + 1..left);
+            }
+        }
+        if let Some(place) = line.iter().position(|one| is_same(one, from)) {
+            line.truncate(place);
+        }
+        let rank = self.rank(from);
+        let is_eligible = |release: &&Release| {
             was_healthy(release)
-                && !self.is_blocked(release)
+                && !self.rank(release).is_above(&rank)
+                && !self.is_blocked_in_group(release)
                 && !self.history.is_active(release)
                 && self.has_our_images(release)
-                && !self.floats(release)
         };
-        // A tag can return to a digest, whose `previousRelease` is that of its first activation.
-        if version(from).is_digest() {
-            let mut all: Vec<_> =
-                self.releases().filter(|one| !is_same(one, from) && is_eligible(one)).collect();
-            all.sort_by(|one, other| self.by_age(other, one));
-            return all;
-        }
-        self.history.destinations(from, is_eligible, |one, other| self.by_age(one, other))
+        line.into_iter().rev().filter(is_eligible).collect()
     }
 
     /// Whether any observed Release has this name, whatever its target.

@@ -4,13 +4,16 @@ pub mod args;
 mod create;
 mod follow;
 
-use belay_api::{NamedValue as _, annotations::AnnotationKey, rollback::Driver, shell::quote};
+use belay_api::{
+    NamedValue as _, annotations::AnnotationKey, reasons::Rejection, rollback::Driver, shell::quote,
+};
 use serde_json::Value;
 
 use self::{args::RollbackArgs, create::Started};
 use super::{
     adopt::row,
     change::{self, Subject, Target, confirm_plan, suffix},
+    review::running,
     who,
 };
 use crate::{
@@ -34,7 +37,7 @@ pub async fn run(args: &RollbackArgs, session: &mut Session<'_>) -> Result<Exit,
     let [name] = names.as_slice() else {
         return Box::pin(several(args, &to, &names, session)).await;
     };
-    Box::pin(one(args, &to, name, session)).await
+    Box::pin(one(args, &to, name, &mut Vec::new(), session)).await
 }
 
 /// Returns the selected targets. More than one needs `--yes`.
@@ -71,9 +74,14 @@ async fn several(
     if names.is_empty() {
         session.out.note("No targets found.")?;
     }
-    let mut exit = Exit::Done;
+    let (mut exit, mut followers) = (Exit::Done, Vec::new());
     for name in names {
-        match Box::pin(one(args, to, name, session)).await {
+        // A Rollback of its own could take it, and so the group, two steps back.
+        if followers.contains(name) {
+            print_line(format!("{name} goes back with its group"), args, session)?;
+            continue;
+        }
+        match Box::pin(one(args, to, name, &mut followers, session)).await {
             Ok(Exit::Done) => {}
             Ok(bad) => exit = bad,
             Err(error) => {
@@ -87,10 +95,12 @@ async fn several(
     Ok(exit)
 }
 
+/// Adds the members that will follow this target to `followers`.
 async fn one(
     args: &RollbackArgs,
     to: &Destination,
     name: &str,
+    followers: &mut Vec<String>,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
     let parts =
@@ -110,8 +120,21 @@ async fn one(
     }
     let target = Target::of(cluster, snapshot, session).await?;
     let now = session.out.now();
-    let plan = match plan(&target.snapshot, &target.live, &target.prefix, &request, now) {
+    // A group that cannot be read must not stop a rollback. The operator checks it again.
+    let members = target.members().await.unwrap_or_default();
+    let plan_for = |member| plan(member, &members, &target.live, &target.prefix, &request, now);
+    let alike = || members.iter().filter(|one| running(one) == running(&target.snapshot));
+    let plan = match plan_for(&target.snapshot) {
         Ok(plan) => plan,
+        Err(PlanError::Rejected(Rejection::NoReleaseToGoTo | Rejection::ReleaseNotFound, _))
+            if let Some(older) = alike().find(|one| one.name != name && plan_for(one).is_ok()) =>
+        {
+            let other = &older.name;
+            session.out.note(format!(
+                "note: {name} has no such earlier Release, so {other} leads its group back"
+            ))?;
+            return Box::pin(one(args, to, other, followers, session)).await;
+        }
         Err(PlanError::Unchanged(tag)) => {
             print_line(unchanged(name, &tag), args, session)?;
             if args.hold {
@@ -125,6 +148,7 @@ async fn one(
         return Ok(Exit::Done);
     }
     let started = create::create(target.subject(), &plan, args, session).await?;
+    followers.extend(alike().map(|one| one.name.clone()));
     print_started(&started, args, session)?;
     if args.hold {
         hold(&target, &plan.to_tag, args, session).await.map_err(|error| {

@@ -1,0 +1,130 @@
+//! Tells whether a change of one member concerns the others.
+//!
+//! During a release all members pass through the same few states. The others decide by which states
+//! occur, and not by how often, so a release changes a group's fingerprint a few times, whatever its size.
+
+use std::{
+    collections::BTreeMap,
+    hash::{DefaultHasher, Hash as _, Hasher as _},
+};
+
+use belay_api::{
+    AnnotationPrefix, Release, annotations::AnnotationKey, conditions::find, gates::WaitReason,
+    reasons::ReleaseReadyReason, target::Gate,
+};
+
+use super::{Peer, Summary};
+use crate::history::{
+    condition, from_release, has_ended, is_healthy, is_same, last_activation, must_roll_back,
+    reason, tag,
+};
+
+/// Two hashes. They are never stored.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Fingerprint {
+    /// Of everything that another member decides by.
+    pub facts: u64,
+    /// Of the names and messages that another member only quotes in its status.
+    pub wording: u64,
+}
+
+#[derive(Default)]
+struct Hashers {
+    facts: DefaultHasher,
+    wording: DefaultHasher,
+}
+
+impl Fingerprint {
+    pub(super) fn of<'a>(members: impl Iterator<Item = &'a Summary>) -> Self {
+        let mut states = BTreeMap::<_, Vec<_>>::new();
+        for Summary { fingerprint, .. } in members {
+            // Each member looks for the first one other than itself, so two of each state matter.
+            let first = states.entry(fingerprint.facts).or_default();
+            if first.len() < 2 {
+                first.push(fingerprint.wording);
+            }
+        }
+        let mut hashers = Hashers::default();
+        for (facts, first) in states {
+            (facts, first.len()).hash(&mut hashers.facts);
+            first.hash(&mut hashers.wording);
+        }
+        hashers.finish()
+    }
+
+    pub(super) fn of_member(peer: &Peer, summary: &Summary, prefix: &AnnotationPrefix) -> Self {
+        let mut hashers = Hashers::default();
+        summary.name.hash(&mut hashers.wording);
+        hashers.workload(peer, summary, prefix);
+        hashers.status(peer);
+        // Releases are sorted by their names, which differ from member to member.
+        let mut releases: Vec<&Release> = peer.releases.iter().map(|one| &**one).collect();
+        releases.sort_by_key(|one| tag(one));
+        for release in releases {
+            summary
+                .active
+                .as_ref()
+                .is_some_and(|one| is_same(one, release))
+                .hash(&mut hashers.facts);
+            hashers.release(release, prefix);
+        }
+        if let Some(rollback) = &peer.rollback {
+            (has_ended(rollback), from_release(rollback).is_some()).hash(&mut hashers.facts);
+        }
+        hashers.finish()
+    }
+}
+
+impl Hashers {
+    fn workload(&mut self, peer: &Peer, summary: &Summary, prefix: &AnnotationPrefix) {
+        let (workload, rollout) = (&peer.workload, &peer.workload.rollout);
+        (&workload.kind, summary.config.is_some(), rollout.wanted == 0).hash(&mut self.facts);
+        let own = [AnnotationKey::Release, AnnotationKey::Target].map(|key| prefix.key(key));
+        let shared = workload.annotations.iter().filter(|(key, _)| !own.contains(key));
+        shared.for_each(|annotation| annotation.hash(&mut self.facts));
+        if summary.active.is_none() {
+            workload.containers.iter().for_each(|one| one.live.image.hash(&mut self.facts));
+            rollout.is_settled().hash(&mut self.facts);
+        }
+    }
+
+    fn status(&mut self, peer: &Peer) {
+        let Some(status) = &peer.status else { return };
+        let wanted = status.wanted.as_ref().map(|one| (&one.tag, one.release.is_some()));
+        let waiting = status.waiting.as_ref().and_then(|one| one.reason.known());
+        let has_failed_write = waiting == Some(WaitReason::ApiBackoff);
+        (&status.instance, wanted, has_failed_write).hash(&mut self.facts);
+        for candidate in &status.candidates {
+            let gate = candidate.known_gate();
+            let state =
+                (gate.is_some_and(Gate::holds_group), gate == Some(Gate::WaitingForMigration));
+            (&candidate.tag, state).hash(&mut self.facts);
+            if gate != Some(Gate::WaitingForGroup) {
+                candidate.message.hash(&mut self.wording);
+            }
+        }
+        let stall = find(&status.conditions, "Stalled");
+        stall.map(|one| &one.reason).hash(&mut self.facts);
+        stall.map(|one| &one.message).hash(&mut self.wording);
+        let progress = find(&status.conditions, "Progressing");
+        let quoted = progress.filter(|one| has_failed_write || one.reason == "Migrating");
+        quoted.map(|one| &one.message).hash(&mut self.wording);
+    }
+
+    fn release(&mut self, release: &Release, prefix: &AnnotationPrefix) {
+        let last = last_activation(release).map(|last| (last.ordinal, last.end_time.is_some()));
+        let has_no_pods = reason(release, "Ready") == Some(ReleaseReadyReason::ScaledToZero);
+        let health = (is_healthy(release), must_roll_back(release), has_no_pods);
+        // The end of a temporary block shows in this condition.
+        let blocked = condition(release, "Blocked").map(|one| &one.status);
+        (tag(release), last, health, blocked).hash(&mut self.facts);
+        crate::review::pinned_images(release).hash(&mut self.facts);
+        let saved = prefix.key(AnnotationKey::SavedStatus);
+        let annotations = release.metadata.annotations.iter().flatten();
+        annotations.filter(|(key, _)| **key != saved).for_each(|one| one.hash(&mut self.facts));
+    }
+
+    fn finish(self) -> Fingerprint {
+        Fingerprint { facts: self.facts.finish(), wording: self.wording.finish() }
+    }
+}

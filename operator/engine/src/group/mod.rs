@@ -1,0 +1,67 @@
+//! What all members of a group see, derived from their stored objects alone.
+//!
+//! A [`Peer`] is read once for each change of its objects, and the [`View`] is folded from all of them
+//! once for each change of any. Every member plans from the same [`Group`].
+
+mod fingerprint;
+mod peer;
+mod view;
+
+use std::sync::{Arc, OnceLock};
+
+use serde::{Deserialize, Serialize};
+
+pub use self::{fingerprint::Fingerprint, peer::Peer};
+pub(crate) use self::{peer::Summary, view::View};
+use crate::settings::Settings;
+
+/// All members of a group, including the one that plans. It is empty for a target without a group.
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Group {
+    members: Vec<Arc<Peer>>,
+    #[serde(skip)]
+    view: Derived<View>,
+}
+
+impl Group {
+    /// Each member's plan looks at all others, so the size of a group is limited.
+    pub const MAX_MEMBERS: usize = 50;
+
+    pub fn new(members: Vec<Arc<Peer>>) -> Self {
+        Self { members, view: Derived::default() }
+    }
+
+    pub fn members(&self) -> &[Arc<Peer>] {
+        &self.members
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.members.is_empty()
+    }
+
+    pub(crate) fn view(&self, settings: &Settings) -> &View {
+        self.view.0.get_or_init(|| View::of(&self.members, settings))
+    }
+
+    /// While this stays the same, no member needs a reconcile because of another.
+    pub fn fingerprint(&self, settings: &Settings) -> Fingerprint {
+        self.view(settings).fingerprint
+    }
+}
+
+/// A value that follows from the fields beside it, so debug files and comparisons leave it out.
+#[derive(Debug)]
+struct Derived<T>(OnceLock<T>);
+
+impl<T> Default for Derived<T> {
+    fn default() -> Self {
+        Self(OnceLock::new())
+    }
+}
+
+impl<T> PartialEq for Derived<T> {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}

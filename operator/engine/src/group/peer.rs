@@ -1,0 +1,104 @@
+//! One member of a group, as the others read it.
+
+use std::sync::Arc;
+
+use belay_api::{
+    AnnotationPrefix, Release, Rollback, annotations::AnnotationKey, reasons::ActiveReason,
+    target::TargetStatus,
+};
+use serde::{Deserialize, Serialize};
+
+use super::{Derived, Fingerprint};
+use crate::{
+    annotations::{ParsedAnnotations, TargetSettings},
+    block::Block,
+    history::{created, has_ended, open_activation, reason},
+    migration::Record,
+    observed::WorkloadFacts,
+    settings::Settings,
+};
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Peer {
+    pub(crate) workload: WorkloadFacts,
+    /// Its ReleaseTarget's status, which may lag behind its Releases.
+    pub(crate) status: Option<TargetStatus>,
+    pub(crate) releases: Vec<Arc<Release>>,
+    /// A Rollback that has not ended, or else the newest.
+    pub(crate) rollback: Option<Arc<Rollback>>,
+    #[serde(skip)]
+    summary: Derived<Summary>,
+}
+
+/// A member's objects, parsed.
+#[derive(Debug)]
+pub(crate) struct Summary {
+    /// Its target name, or its workload's if its annotations are invalid.
+    pub(crate) name: String,
+    /// `None` if its annotations are invalid.
+    pub(crate) config: Option<Box<TargetSettings>>,
+    pub(crate) active: Option<Arc<Release>>,
+    /// Expired ones too.
+    pub(crate) blocks: Vec<(Arc<Release>, Block)>,
+    pub(crate) migrations: Vec<(Arc<Release>, Record)>,
+    pub(super) fingerprint: Fingerprint,
+}
+
+impl Peer {
+    /// `releases` must include those for which [`Self::needs`] holds, and the one that `status` names as
+    /// wanted.
+    pub fn new(
+        workload: WorkloadFacts,
+        status: Option<TargetStatus>,
+        releases: Vec<Arc<Release>>,
+        rollbacks: impl Iterator<Item = Arc<Rollback>>,
+    ) -> Self {
+        let rollback = rollbacks.max_by_key(|one| (!has_ended(one), created(&one.metadata)));
+        Self { workload, status, releases, rollback, summary: Derived::default() }
+    }
+
+    /// Whether other members must see this Release. It is active, or was until its image was replaced.
+    /// Or it holds a block or a rejection, or an approval or migration that no later Release has superseded.
+    pub fn needs(release: &Release, prefix: &AnnotationPrefix) -> bool {
+        let state = reason(release, "Active");
+        let is_current = state != Some(ActiveReason::Superseded);
+        let annotations = release.metadata.annotations.as_ref();
+        let has = |key| annotations.is_some_and(|all| all.contains_key(&prefix.key(key)));
+        open_activation(release).is_some()
+            || state == Some(ActiveReason::ImageChanged)
+            || has(AnnotationKey::Blocked)
+            || has(AnnotationKey::Rejected)
+            || (is_current && (has(AnnotationKey::Migration) || has(AnnotationKey::Approved)))
+    }
+
+    pub(crate) fn summary(&self, settings: &Settings) -> &Summary {
+        self.summary.0.get_or_init(|| self.read(settings))
+    }
+
+    fn read(&self, settings: &Settings) -> Summary {
+        let config = match self.workload.parse_annotations(settings) {
+            ParsedAnnotations::Followed { settings, .. } => Some(settings),
+            ParsedAnnotations::NotFollowed | ParsedAnnotations::Problems(_) => None,
+        };
+        let is_active = |release: &&Arc<Release>| {
+            open_activation(release).is_some_and(|open| {
+                open.workload.as_ref().is_none_or(|workload| workload.uid == self.workload.uid)
+            })
+        };
+        let (all, prefix) = (|| self.releases.iter(), &settings.prefix);
+        let name = config.as_ref().map_or(&*self.workload.name, |one| one.target.as_str());
+        let mut summary = Summary {
+            name: name.to_owned(),
+            config,
+            active: all().find(is_active).cloned(),
+            blocks: all().filter_map(|one| Some((one.clone(), Block::of(one, prefix)?))).collect(),
+            migrations: all()
+                .filter_map(|one| Some((one.clone(), Record::of(one, prefix)?.ok()?)))
+                .collect(),
+            fingerprint: Fingerprint::default(),
+        };
+        summary.fingerprint = Fingerprint::of_member(self, &summary, prefix);
+        summary
+    }
+}

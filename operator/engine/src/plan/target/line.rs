@@ -1,0 +1,54 @@
+//! The line of Releases that led to the running one.
+//!
+//! Digests have no order, and a version's number does not say whether it was left. So "back" is
+//! defined by what happened: an update adds a Release to the line, and a rollback cuts the line off
+//! after its destination.
+
+use belay_api::{Release, release::Activation};
+use jiff::Timestamp;
+
+use super::Target;
+use crate::history::{activations, is_applied, is_same, is_update};
+
+type Run<'a> = (&'a Release, &'a Activation);
+
+impl<'a> Target<'a> {
+    /// Oldest first. The bare tag is no version, so it has no place here.
+    pub(crate) fn line(&self) -> Vec<&'a Release> {
+        let mut runs: Vec<Run<'a>> = Vec::new();
+        for release in self.releases().filter(|one| !self.floats(one)) {
+            runs.extend(activations(release).iter().map(|activation| (release, activation)));
+        }
+        let times = |run: &Activation| {
+            (run.start_time.0, run.end_time.as_ref().map_or(Timestamp::MAX, |end| end.0))
+        };
+        runs.sort_by(|one, other| {
+            times(one.1).cmp(&times(other.1)).then_with(|| self.by_age(one.0, other.0))
+        });
+        let (mut line, mut previous) = (Vec::<&Release>::new(), None);
+        for run @ (release, activation) in runs {
+            let place = line.iter().position(|one| is_same(one, release));
+            let is_rollback = previous.replace(run).is_some_and(|left| self.is_rollback(left, run));
+            match place {
+                Some(place) if is_update(release, activation) => _ = line.remove(place),
+                Some(place) if is_rollback => line.truncate(place),
+                // Helm's reset and its repair change nothing.
+                Some(_) => continue,
+                // A member follows its group to a version from before it joined.
+                None if is_rollback && activation.ordinal == 1 => {
+                    line.retain(|one| self.rank(one).is_below(&self.rank(release)));
+                }
+                None => {}
+            }
+            line.push(release);
+        }
+        line
+    }
+
+    /// Whether a Rollback began a run, or somebody else's write that Belay took for a rollback.
+    fn is_rollback(&self, (left, ended): Run<'_>, (release, began): Run<'_>) -> bool {
+        let was_replaced = ended.changed_by().is_some() || ended.workload != began.workload;
+        let is_blocked = self.block_of(left, ended.ordinal).is_some_and(|one| one.to.is_some());
+        !is_applied(release, began) && (!was_replaced || is_blocked)
+    }
+}

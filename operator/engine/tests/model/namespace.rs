@@ -1,0 +1,220 @@
+//! A namespace: several worlds that share a clock, a source and their Jobs, and see each other.
+
+use std::{mem::replace, sync::Arc};
+
+use belay_engine::{
+    group::{Fingerprint, Group, Peer},
+    plan::{Lookup, Plan, Step},
+};
+
+use crate::{
+    jobs::Jobs,
+    operator::{Crash, Effects},
+    promises::{FOREIGN, Ledger},
+    world::{World, value_mut},
+};
+
+pub(crate) const HOUR: i64 = 3_600;
+
+#[derive(Default)]
+pub(crate) struct Namespace {
+    pub(crate) members: Vec<World>,
+    /// A member has them while it is reconciled.
+    pub(crate) jobs: Jobs,
+    pub(crate) is_frozen: bool,
+    /// The operator crashes after every write.
+    pub(crate) is_crashing: bool,
+    /// The targets in the order in which they applied images.
+    pub(crate) applied: Vec<String>,
+    pub(crate) ledger: Ledger,
+    pub(crate) group: Arc<Group>,
+}
+
+fn peer(world: &World) -> Peer {
+    let wanted = world.target().and_then(|record| record.status.wanted.as_ref()?.release.as_ref());
+    let releases = world.seen.releases.value().unwrap().iter().filter(|one| {
+        Peer::needs(one, &world.settings.prefix) || one.metadata.name.as_ref() == wanted
+    });
+    let status = world.target().map(|record| record.status.clone());
+    let rollbacks = world.rollbacks().iter().cloned().map(Into::into);
+    Peer::new(world.deployment.facts(), status, releases.cloned().collect(), rollbacks)
+}
+
+impl Namespace {
+    pub(crate) fn now(&self) -> i64 {
+        self.members[0].now
+    }
+
+    pub(crate) fn set_time(&mut self, now: i64) {
+        self.members.iter_mut().for_each(|one| one.now = now);
+    }
+
+    pub(crate) fn publish(&mut self, version: &str) {
+        self.members.iter_mut().for_each(|one| one.publish(version, true));
+    }
+
+    pub(crate) fn annotate(&mut self, name: &str, value: Option<&str>) {
+        self.members.iter_mut().for_each(|one| one.annotate(name, value));
+    }
+
+    /// Ends the running migrations.
+    pub(crate) fn end_jobs(&mut self, succeeds: bool) {
+        for version in self.jobs.running() {
+            self.members[0].show_all(|| format!("the Job of {version} ends, well: {succeeds}"));
+        }
+        self.jobs.end(succeeds);
+    }
+
+    pub(crate) fn lift_refusals(&mut self) {
+        for member in &mut self.members {
+            member.unsigned.clear();
+            if member.deployment.containers[0].owners.remove(FOREIGN).is_some() {
+                member.touch(true);
+            }
+        }
+    }
+
+    /// The indexes of a world and of the other members of its group.
+    pub(crate) fn group_of(&self, index: usize) -> Vec<usize> {
+        let group = self.members[index].group();
+        let is_member = |other: &usize| {
+            *other == index || group.is_some() && self.members[*other].group() == group
+        };
+        (0..self.members.len()).filter(is_member).collect()
+    }
+
+    /// The other members of a world's group.
+    pub(crate) fn peers(&self, index: usize) -> impl Iterator<Item = &World> {
+        let others = self.group_of(index).into_iter().filter(move |other| *other != index);
+        others.map(|other| &self.members[other])
+    }
+
+    pub(crate) fn reconcile(
+        &mut self,
+        index: usize,
+        crash: Crash,
+    ) -> Result<(Effects, Plan), String> {
+        self.show_group(index);
+        self.notice_changes();
+        let member = &mut self.members[index];
+        let plan = member.plan()?;
+        let checked =
+            if crash == Crash::BeforeTheStep { Ok(None) } else { self.check_plan(index, &plan) };
+        let kind = checked.map_err(|what| format!("{}: {what}", self.members[index].name()))?;
+        let (member, started) = (&mut self.members[index], self.jobs.started.len());
+        let generation = member.deployment.generation;
+        std::mem::swap(&mut self.jobs, &mut member.jobs);
+        let effects = member.carry_out(&plan, crash);
+        std::mem::swap(&mut self.jobs, &mut member.jobs);
+        let effects = effects?;
+        if self.is_crashing && effects.wrote && member.seen.refused.is_none() {
+            member.forget();
+        }
+        if let (Some(Step::Apply(intent)), Some(kind)) = (&plan.step, kind)
+            && member.deployment.generation != generation
+        {
+            self.applied.push(member.name().to_owned());
+            self.note_apply(index, intent, kind);
+        }
+        if self.jobs.started.len() > started {
+            self.note_migration(index)?;
+        }
+        for lookup in plan.lookups.iter().filter(|_| crash == Crash::Never) {
+            let Lookup::DryRun { target, intent } = lookup else { continue };
+            let other = self.members.iter().position(|one| one.name() == target);
+            if let Some(other) = other.filter(|other| *other != index) {
+                self.members[other].dry_run(intent);
+            }
+        }
+        Ok((effects, plan))
+    }
+
+    /// The group of a world as the operator's stores have it. Like them, it reads only what has changed.
+    fn stored_group(&mut self, index: usize) -> Arc<Group> {
+        if self.members[index].group().is_none() {
+            return Arc::default();
+        }
+        let indexes = self.group_of(index);
+        let stored = |other: usize| {
+            let world = &mut self.members[other];
+            let version = world.stored_version();
+            if world.as_peer.as_ref().is_none_or(|(read, _)| *read != version) {
+                world.as_peer = Some((version, peer(world).into()));
+            }
+            world.as_peer.clone().unwrap().1
+        };
+        let members: Vec<_> = indexes.into_iter().map(stored).collect();
+        let old = self.group.members();
+        if old.len() != members.len()
+            || old.iter().zip(&members).any(|(old, new)| !Arc::ptr_eq(old, new))
+        {
+            self.group = Group::new(members).into();
+        }
+        self.group.clone()
+    }
+
+    /// The operator's stores catch up with the rest of the namespace.
+    fn show_group(&mut self, index: usize) {
+        let group = self.stored_group(index);
+        let own = |other: usize| {
+            let one = &self.members[other];
+            Some((one.name().to_owned(), one.seen.automation.dry_runs.get(one.name())?.clone()))
+        };
+        let dry_runs = self.group_of(index).into_iter().filter_map(own).collect();
+        let seen = &mut self.members[index].seen;
+        let neighbours = value_mut(&mut seen.neighbours);
+        (neighbours.group, neighbours.is_frozen) = (group, self.is_frozen);
+        seen.automation.dry_runs = dry_runs;
+    }
+
+    /// Runs the operator and Kubernetes for `seconds`, and returns when the operator last wrote.
+    ///
+    /// As in the controller, a member is reconciled only if its own objects change, its plan asks for it, or
+    /// the group's fingerprint changes. So a change that the fingerprint misses leaves work undone.
+    pub(crate) fn work(&mut self, seconds: i64) -> Result<i64, String> {
+        let end = self.now() + seconds;
+        let mut due = vec![self.now(); self.members.len()];
+        let (mut last_write, mut idle_wakes, mut announced) = (i64::MIN, 0, Fingerprint::default());
+        for _ in 0..1_000 {
+            let now = self.now();
+            for index in 0..self.members.len() {
+                // Mostly a member takes several steps before the others look, as in the controller.
+                let steps = if end % 7 == 0 { 1 } else { 20 };
+                for _ in 0..steps {
+                    if !self.members[index].settle() && due[index] > now {
+                        break;
+                    }
+                    let (effects, plan) = self.reconcile(index, Crash::Never)?;
+                    if effects.wrote {
+                        (last_write, idle_wakes) = (now, 0);
+                    }
+                    let fingerprint = self.group.fingerprint(&self.members[index].settings);
+                    let is_dry_run = |one: &Lookup| matches!(one, Lookup::DryRun { .. });
+                    if replace(&mut announced, fingerprint) != fingerprint
+                        || plan.lookups.iter().any(is_dry_run)
+                    {
+                        due.fill(now);
+                    }
+                    if effects == Effects::default() {
+                        due[index] = plan.wake.map_or(i64::MAX, jiff::Timestamp::as_second);
+                    } else {
+                        due[index] = now;
+                    }
+                }
+            }
+            let wake = due.iter().copied().min().unwrap();
+            if wake <= now {
+                continue;
+            }
+            if wake > end {
+                self.set_time(end);
+                return Ok(last_write);
+            }
+            // A poll that has had the same answer for long will keep getting it.
+            idle_wakes += 1;
+            let skip = if idle_wakes > 4 { 15 << (2 * (idle_wakes - 4)).min(12) } else { 0 };
+            self.set_time(wake.max(now + skip).min(end));
+        }
+        Err("the namespace does not come to rest".to_owned())
+    }
+}

@@ -1,0 +1,532 @@
+//! What Belay promises its users, checked against a ledger of what happened.
+//!
+//! Nothing here asks the engine. The ledger knows versions by the numbers in their images, and takes
+//! from Belay's objects only what a user would read there: verdicts, blocks and conditions.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use belay_api::{
+    Release,
+    conditions::{APPROVAL_REQUESTED, find},
+    gates::Verdict,
+    release::ReleaseStatus,
+    rollback::RollbackStatus,
+    target::{Gate, TargetStatus},
+};
+use belay_engine::{
+    plan::{Intent, Plan, Step},
+    workload::WorkloadKind,
+};
+
+use crate::{
+    namespace::Namespace,
+    rules::{last, verdict},
+    world::{US, World, image, number_of},
+};
+
+pub(crate) const WINDOW: &str = "00:00-06:00 UTC; 12:00-18:00 UTC";
+pub(crate) const MIN_AGE: (&str, i64) = ("10m", 600);
+/// The annotations in which the members of a group must agree.
+pub(crate) const SHARED: [&str; 4] = ["range", "approval", "window", "min-age"];
+/// A field manager that Belay does not force.
+pub(crate) const FOREIGN: &str = "terraform";
+
+pub(crate) fn is_open(now: i64) -> bool {
+    now % (12 * 3_600) < 6 * 3_600
+}
+
+/// What happened in the namespace.
+#[derive(Default)]
+pub(crate) struct Ledger {
+    /// The versions whose update the group has begun, with the members that have made it.
+    begun: BTreeMap<String, BTreeSet<String>>,
+    /// Since when the annotations of the group's members differ.
+    differs_since: Option<i64>,
+    /// The versions that have run on any member, also on one that is gone.
+    ran: BTreeSet<String>,
+}
+
+/// What happened to one target.
+#[derive(Default)]
+pub(crate) struct Past {
+    /// The versions that led to the running one, oldest first. A rollback shortens it.
+    line: Vec<String>,
+    ran: BTreeSet<String>,
+    updated_to: BTreeSet<String>,
+    /// The versions that a rollback left or skipped.
+    left: BTreeSet<String>,
+    /// Belay's last apply, until its Release is active.
+    applied: Option<(String, Kind)>,
+    /// Since when the workload has named the bare tag.
+    bare_since: Option<i64>,
+    /// The running version, or the last one before the bare tag, and since when it is healthy.
+    healthy: Option<(String, i64)>,
+    /// Approvals that no attempt has used, and whether each holds outside a window.
+    pub(crate) approved: BTreeMap<String, bool>,
+    pub(crate) rejected: BTreeSet<String>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Update,
+    Rollback,
+    Other,
+}
+
+/// `None` for the bare tag.
+pub(crate) fn number(release: &Release) -> Option<String> {
+    number_of(&release.status.as_ref()?.images.first()?.asked)
+}
+
+impl World {
+    pub(crate) fn is_bare(&self) -> bool {
+        self.named.is_some()
+            && self.deployment.containers.iter().any(|one| !one.image.contains('@'))
+    }
+
+    pub(crate) fn runs(&self, version: &str) -> bool {
+        self.deployment
+            .containers
+            .iter()
+            .all(|one| number_of(&one.image).as_deref() == Some(version))
+    }
+
+    pub(crate) fn release_of(&self, version: &str) -> Option<&Release> {
+        self.releases().find(|one| number(one).as_deref() == Some(version))
+    }
+
+    fn active(&self) -> Option<&Release> {
+        self.releases().find(|one| last(one).is_some_and(|last| last.end_time.is_none()))
+    }
+
+    pub(crate) fn condition(&self, kind: &str) -> Option<(&str, &str)> {
+        let one = find(&self.target()?.status.conditions, kind)?;
+        Some((&one.status, &one.reason))
+    }
+
+    pub(crate) fn has_run(&self, version: &str) -> bool {
+        self.past.ran.contains(version)
+    }
+
+    fn has_had(&self, version: &str) -> bool {
+        self.registry.contains(&image(version)) || self.was_deleted.contains(version)
+    }
+
+    fn owns_images(&self) -> bool {
+        self.deployment.containers.iter().all(|one| one.owners.contains_key(US))
+    }
+
+    /// Whether its own blocks refuse a version.
+    fn blocks(&self, version: &str) -> bool {
+        self.is_refused(
+            &self.tag_of(version),
+            belay_engine::version::Version::parse(version).as_ref(),
+        )
+    }
+}
+
+impl Namespace {
+    fn group(&self, index: usize) -> impl Iterator<Item = &World> {
+        self.group_of(index).into_iter().map(|other| &self.members[other])
+    }
+
+    /// Starts and stops the clocks that depend on what others have written.
+    pub(crate) fn notice_changes(&mut self) {
+        let now = self.now();
+        for member in &mut self.members {
+            member.past.bare_since =
+                member.is_bare().then(|| member.past.bare_since.unwrap_or(now));
+        }
+        let mut members = self.members.iter().filter(|one| one.group().is_some());
+        let first = members.next().map(|one| SHARED.map(|key| one.annotation(key)));
+        let differs = members.any(|one| Some(SHARED.map(|key| one.annotation(key))) != first);
+        self.ledger.differs_since = differs.then(|| self.ledger.differs_since.unwrap_or(now));
+    }
+
+    /// Returns the reason for an apply.
+    pub(crate) fn check_plan(&mut self, index: usize, plan: &Plan) -> Result<Option<Kind>, String> {
+        match (&plan.step, &plan.status) {
+            (Some(Step::Apply(intent)), _) => return self.reason_for(index, intent).map(Some),
+            (Some(Step::ReleaseStatus { name, status, .. }), _) => {
+                self.note_release(index, name, status)?;
+            }
+            (Some(Step::RollbackStatus { name, status, .. }), _) => {
+                self.check_destination(index, name, status)?;
+            }
+            (Some(Step::DeleteRelease { name, .. }), _) => self.check_cull(index, name)?,
+            (None, Some(status)) => self.check_alarms(index, status)?,
+            _ => {}
+        }
+        Ok(None)
+    }
+
+    /// Every image is an update, a way back, a repair or a first pin.
+    fn reason_for(&self, index: usize, intent: &Intent) -> Result<Kind, String> {
+        let member = &self.members[index];
+        let Some(version) = number_of(&intent.images[0].image).or_else(|| {
+            // A rollback names only the digest if the tag has moved.
+            number(member.release(&intent.release)?)
+        }) else {
+            return Ok(Kind::Rollback);
+        };
+        let ran = |one: &World| one.past.ran.contains(&version);
+        if intent.attempt.is_some() {
+            let has_run = self.ledger.ran.contains(&version);
+            return has_run
+                .then_some(Kind::Rollback)
+                .ok_or(format!("a rollback to {version}, which never ran"));
+        }
+        let gate = self.gate(index, &version).err();
+        let is_replaced = !member.owns_images() || member.is_bare();
+        if is_replaced && (ran(member) || member.is_bare() && self.peers(index).any(ran)) {
+            let is_new = self.gate(index, &version).is_ok() && !member.past.line.contains(&version);
+            if self.group(index).any(|one| one.past.rejected.contains(&version) && !ran(one))
+                && !self.group(index).any(|one| one.past.line.last() == Some(&version))
+            {
+                return Err(format!("{version} comes back although it is rejected"));
+            }
+            return Ok(if is_new { Kind::Update } else { Kind::Other });
+        }
+        let Some(gate) = gate else { return Ok(Kind::Update) };
+        let pulled = &intent.images[0].image;
+        let has_no_pods =
+            member.deployment.wanted == 0 || member.deployment.kind == WorkloadKind::CronJob;
+        if !member.is_bare() || !(member.has_pulled(pulled) || has_no_pods) {
+            return Err(format!("an update to {version} although {gate}"));
+        }
+        match self.standing(index) {
+            Some(standing) => {
+                Err(format!("{version} is pinned in place of {standing}, although {gate}"))
+            }
+            None => Ok(Kind::Other),
+        }
+    }
+
+    /// The version that a workload with the bare tag should have: it was healthy before, on this target
+    /// or in its group, and nothing speaks against it.
+    fn standing(&self, index: usize) -> Option<&str> {
+        let member = &self.members[index];
+        let since = member.past.bare_since?;
+        let healthy = self.group(index).filter_map(|one| {
+            let (version, at) = one.past.healthy.as_ref()?;
+            let is_there = one.name() == member.name() || one.runs(version);
+            (*at < since && is_there && one.release_of(version).is_some()).then_some(&**version)
+        });
+        let is_calm = self.group(index).all(|one| {
+            one.rollbacks()
+                .iter()
+                .all(|it| it.status.as_ref().is_some_and(RollbackStatus::is_terminal))
+        });
+        healthy.filter(|_| is_calm).find(|version| {
+            member.registry.contains(&image(version))
+                && !member.was_deleted.contains(*version)
+                && !self
+                    .group(index)
+                    .any(|one| one.blocks(version) || one.past.left.contains(*version))
+        })
+    }
+
+    /// The gate that an update to `version` has not passed.
+    fn gate(&self, index: usize, version: &str) -> Result<(), &'static str> {
+        self.gate_of_start(index, version)?;
+        let member = &self.members[index];
+        let migrates = self.group(index).any(|one| one.annotation("before").is_some());
+        if migrates && !self.jobs.has_succeeded(version) {
+            return Err("its migration has not succeeded");
+        }
+        let is_judged = |one: &&World| one.deployment.kind != WorkloadKind::CronJob;
+        let is_done =
+            |one: &World| match one.active().filter(|it| number(it).as_deref() == Some(version)) {
+                Some(active) => {
+                    verdict(last(active)) == Some(Verdict::Healthy) || one.was_scaled_to_zero
+                }
+                None => number_of(one.image()).as_deref() == Some(version),
+            };
+        if !is_judged(&member) && !migrates && !self.peers(index).filter(is_judged).all(is_done) {
+            return Err("a member is not healthy on it");
+        }
+        Ok(())
+    }
+
+    /// The gates that come before anything that cannot be undone, such as a migration.
+    fn gate_of_start(&self, index: usize, version: &str) -> Result<(), &'static str> {
+        let member = &self.members[index];
+        let has_failed = |one: &World| {
+            one.runs(version)
+                && one.active().is_some_and(|active| {
+                    number(active).as_deref() == Some(version)
+                        && verdict(last(active)) == Some(Verdict::Failed)
+                })
+        };
+        let is_refused = |one: &World| {
+            number_of(one.image()).as_deref() != Some(version)
+                && (one.unsigned.contains(&image(version))
+                    || one.deployment.containers[0].owners.contains_key(FOREIGN)
+                        && one.annotation("adopt").is_none())
+        };
+        let is_allowed = |one: &World| one.annotation("allow").is_some();
+        let wrong = [
+            (self.group(index).any(|one| one.annotation("hold").is_some()), "a member is held"),
+            (self.group(index).any(|one| one.past.rejected.contains(version)), "it is rejected"),
+            (self.peers(index).any(has_failed), "it has failed on a member"),
+            (
+                self.peers(index)
+                    .any(|one| one.blocks(version) && !is_allowed(one) && !one.runs(version))
+                    && !self.peers(index).any(|one| one.runs(version)),
+                "a member has blocked it",
+            ),
+            (
+                self.peers(index).any(|one| {
+                    !one.has_had(version) && number_of(one.image()).as_deref() != Some(version)
+                }),
+                "a member lacks the image",
+            ),
+            (self.peers(index).any(is_refused), "a member's write would be refused"),
+        ];
+        if let Some((_, what)) = wrong.into_iter().find(|(is_wrong, _)| *is_wrong) {
+            return Err(what);
+        }
+        let has_begun = self.ledger.begun.get(&self.key(index, version));
+        if has_begun.is_some_and(|moved| !moved.contains(member.name())) {
+            return Ok(());
+        }
+        let approvals = || self.group(index).filter_map(|one| one.past.approved.get(version));
+        let is_proven = self.group(index).any(|one| one.past.updated_to.contains(version))
+            || member.past.ran.contains(version) && member.named.is_none();
+        if self.is_frozen {
+            Err("the namespace is frozen")
+        } else if member.annotation("approval").is_some() && approvals().next().is_none() {
+            Err("nobody has approved it")
+        } else if member.annotation("window").is_some()
+            && !is_open(member.now)
+            && !approvals().any(|now| *now)
+        {
+            Err("the window is closed")
+        } else if member.annotation("min-age").is_some()
+            && member.pushed.get(version).is_none_or(|at| member.now < at + MIN_AGE.1)
+            && !is_proven
+        {
+            Err("it is too young")
+        } else {
+            Ok(())
+        }
+    }
+
+    fn key(&self, index: usize, version: &str) -> String {
+        let member = &self.members[index];
+        format!("{} {version}", member.group().unwrap_or(member.name()))
+    }
+
+    fn begin(&mut self, index: usize, version: &str) -> &mut BTreeSet<String> {
+        let (key, name) = (self.key(index, version), self.members[index].name());
+        let moved = self.ledger.begun.entry(key).or_default();
+        if moved.contains(name) {
+            moved.clear();
+        }
+        moved
+    }
+
+    pub(crate) fn note_migration(&mut self, index: usize) -> Result<(), String> {
+        let version = self.jobs.started.last().and_then(|images| number_of(&images[0])).unwrap();
+        self.gate_of_start(index, &version)
+            .map_err(|gate| format!("the migration of {version} began although {gate}"))?;
+        self.begin(index, &version);
+        Ok(())
+    }
+
+    pub(crate) fn note_apply(&mut self, index: usize, intent: &Intent, kind: Kind) {
+        let member = &mut self.members[index];
+        let Some(version) = member.release(&intent.release).and_then(number) else { return };
+        member.past.applied = Some((version.clone(), kind));
+        if kind == Kind::Update {
+            member.past.approved.remove(&version);
+            member.past.updated_to.insert(version.clone());
+            let name = member.name().to_owned();
+            self.begin(index, &version).insert(name);
+        }
+    }
+
+    /// Follows activations and verdicts, and checks requests for an approval.
+    fn note_release(
+        &mut self,
+        index: usize,
+        name: &str,
+        new: &ReleaseStatus,
+    ) -> Result<(), String> {
+        let Some(version) = new.images.first().and_then(|one| number_of(&one.asked)) else {
+            return Ok(());
+        };
+        let member = &self.members[index];
+        let old = member.release(name).and_then(|one| one.status.clone()).unwrap_or_default();
+        let is_requested =
+            |status: &ReleaseStatus| find(&status.conditions, APPROVAL_REQUESTED).is_some();
+        let is_left = |one: &World| one.blocks(&version) && one.annotation("allow").is_none();
+        if is_requested(new)
+            && !is_requested(&old)
+            && self.group(index).any(is_left)
+            && !self.group(index).any(|one| one.runs(&version))
+        {
+            return Err(format!(
+                "it asks for an approval of {version}, which a member has blocked"
+            ));
+        }
+        let (before, after) = (old.activations.last(), new.activations.last());
+        if before.map(|one| one.ordinal) != after.map(|one| one.ordinal) {
+            self.note_activation(index, &version);
+        }
+        let member = &mut self.members[index];
+        if verdict(after) == Some(Verdict::Healthy) && verdict(before) != verdict(after) {
+            member.past.healthy = Some((version, member.now));
+        } else if verdict(after) == Some(Verdict::Failed) && verdict(before).is_none() {
+            let reason = find(&new.conditions, "Healthy").map(|one| &*one.reason);
+            if reason == Some("BakeUnstable") && member.waits_for_a_node() {
+                return Err(format!("{version} is blamed for a cluster without room"));
+            }
+        }
+        Ok(())
+    }
+
+    fn note_activation(&mut self, index: usize, version: &str) {
+        self.members.iter_mut().for_each(|one| _ = one.past.left.remove(version));
+        self.ledger.ran.insert(version.to_owned());
+        let member = &mut self.members[index];
+        let has_blocked = member.past.line.last().is_some_and(|last| member.blocks(last));
+        let (has_no_order, past) = (member.named.is_some(), &mut member.past);
+        let applied = past.applied.take().filter(|(applied, _)| applied == version);
+        let kind = applied.map_or(Kind::Other, |(_, kind)| kind);
+        let place = past.line.iter().position(|one| one == version);
+        let is_first = past.ran.insert(version.to_owned());
+        let left = match (kind, place) {
+            (Kind::Update, _) => {
+                past.line.retain(|one| one != version);
+                Vec::new()
+            }
+            // Helm's reset and a recreated workload leave nothing behind.
+            (Kind::Other, Some(_)) if !has_blocked => {
+                past.healthy = None;
+                return;
+            }
+            (_, Some(place)) => past.line.split_off(place),
+            (Kind::Rollback, None) if is_first => {
+                let is_left = |one: &mut String| has_no_order || **one > *version;
+                past.line.extract_if(.., is_left).collect()
+            }
+            (_, None) => Vec::new(),
+        };
+        past.left.extend(left.into_iter().filter(|one| kind == Kind::Rollback && one != version));
+        past.line.push(version.to_owned());
+        past.healthy = None;
+    }
+
+    /// A rollback that names no Release only goes back.
+    fn check_destination(
+        &self,
+        index: usize,
+        name: &str,
+        new: &RollbackStatus,
+    ) -> Result<(), String> {
+        let member = &self.members[index];
+        let rollback = member.rollback(name).unwrap();
+        let has_started = rollback.status.as_ref().is_some_and(|old| old.start_time.is_some());
+        if has_started || !rollback.spec.to_release_ref.name.is_empty() {
+            return Ok(());
+        }
+        let to = new.to_release_ref.as_ref().and_then(|to| number(member.release(&to.name)?));
+        let Some(to) = to else { return Ok(()) };
+        let is_on_the_line = |one: &World| one.past.line.contains(&to);
+        let has_left = |one: &World| {
+            one.past.left.contains(&to) && (one.name() == member.name() || one.blocks(&to))
+        };
+        if self.group(index).any(has_left) || !self.group(index).any(is_on_the_line) {
+            return Err(format!(
+                "the Rollback {name} goes forward to {to}: {:?}",
+                member.past.line
+            ));
+        }
+        Ok(())
+    }
+
+    /// The Release that a rollback needs is never deleted.
+    fn check_cull(&self, index: usize, name: &str) -> Result<(), String> {
+        let member = &self.members[index];
+        let running = member.active().and_then(number);
+        let [.., before, last_one] = &member.past.line[..] else { return Ok(()) };
+        let Some(release) = member.release(name).filter(|one| number(one).as_ref() == Some(before))
+        else {
+            return Ok(());
+        };
+        let is_lower = member.named.is_some() || before < last_one;
+        let is_way_back = running.as_ref() == Some(last_one)
+            && is_lower
+            && verdict(last(release)) == Some(Verdict::Healthy)
+            && !self.group(index).any(|one| one.blocks(before) || one.past.left.contains(before));
+        if is_way_back {
+            Err(format!("{before}, the way back from {last_one}, is deleted"))
+        } else {
+            Ok(())
+        }
+    }
+
+    fn check_alarms(&self, index: usize, status: &TargetStatus) -> Result<(), String> {
+        let is_mismatch = |reason: &str| reason == "GroupMismatch";
+        let member = &self.members[index];
+        let begins = find(&status.conditions, "Stalled")
+            .is_some_and(|one| is_mismatch(&one.reason))
+            && !member.condition("Stalled").is_some_and(|(_, reason)| is_mismatch(reason));
+        let is_brief = self.ledger.differs_since.is_some_and(|since| member.now < since + 60);
+        if begins && is_brief {
+            return Err("it stalls while Helm is still writing the other members".to_owned());
+        }
+        Ok(())
+    }
+
+    /// What must hold once nothing moves any more.
+    pub(crate) fn check_at_rest(&self, index: usize) -> Result<(), String> {
+        let member = &self.members[index];
+        member.check_rest()?;
+        if member.annotation("repo").is_none() {
+            return Ok(());
+        }
+        let version = number_of(member.image());
+        let is_ready = member.condition("Ready").is_some_and(|(status, _)| status == "True");
+        let other = self.peers(index).find(|one| number_of(one.image()) != version);
+        if let Some(other) = other.filter(|_| is_ready) {
+            return Err(format!(
+                "{} is Ready, and {} runs {}",
+                member.name(),
+                other.name(),
+                other.image()
+            ));
+        }
+        let is_told = member.condition("Stalled").is_some()
+            || member.condition("Progressing") == Some(("True", "CouldNotFreeze"))
+            || member.deployment.paused;
+        if let Some(standing) = self.standing(index).filter(|_| !is_told) {
+            return Err(format!("{} keeps the bare tag in place of {standing}", member.name()));
+        }
+        let awaited = |one: &World| {
+            let status = &one.target()?.status;
+            let waits = |it: &&belay_api::target::CandidateStatus| {
+                it.known_gate() == Some(Gate::WaitingForGroup)
+                    && it
+                        .message
+                        .as_ref()
+                        .is_some_and(|text| text.ends_with(" yet") || text.ends_with("every gate"))
+                    && it.message.as_ref().is_some_and(|text| text.contains("cannot take"))
+            };
+            Some(status.candidates.iter().find(waits)?.tag.clone())
+        };
+        let own = awaited(member);
+        let is_calm = self
+            .group(index)
+            .all(|one| one.condition("Stalled").is_none() && one.active().is_some());
+        match self
+            .peers(index)
+            .filter_map(awaited)
+            .find(|other| is_calm && own.as_ref().is_some_and(|own| own != other))
+        {
+            Some(other) => Err(format!("the members wait for each other, on {own:?} and {other}")),
+            None => Ok(()),
+        }
+    }
+}

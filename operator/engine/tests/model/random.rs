@@ -1,0 +1,470 @@
+//! The random test. Each sequence draws its features, and then what users and the cluster do.
+
+use std::collections::BTreeSet;
+
+use belay_engine::{observed::ReleaseLimit, workload::WorkloadKind};
+
+use crate::{
+    namespace::{HOUR, Namespace},
+    operator::Crash,
+    promises::{FOREIGN, MIN_AGE, SHARED, WINDOW},
+    world::{Rng, World, image, number_of, value_mut},
+};
+
+/// The fewest and the most actions of a sequence. Short ones are easier to read when they fail.
+const MOVES: (usize, usize) = (8, 40);
+/// The patch number says what the pods do: 3 cannot pull, 5 crashes and 7 never starts.
+const VERSIONS: [&str; 16] = [
+    "1.0.1", "1.1.0", "1.1.1", "1.1.3", "1.2.0", "1.2.1", "1.2.5", "1.3.0", "1.4.0", "1.4.7",
+    "1.5.0", "1.6.0", "1.6.5", "1.7.0", "2.0.0", "2.0.5",
+];
+const LAST_VERSION: &str = "4.0.0";
+
+/// A setting, or something that happens. Any two must meet in some sequence.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Feature {
+    GitHub,
+    Tags,
+    FixedTag,
+    Alone,
+    Group,
+    Migration,
+    Approval,
+    Window,
+    MinAge,
+    Keda,
+    LowLimit,
+    Joins,
+    Leaves,
+    Recreated,
+    OldImageOnNode,
+    ChartAppliedAgain,
+    RegistryDeletes,
+    NoRoom,
+    Hold,
+    Freeze,
+    Resume,
+    Approve,
+    Reject,
+    Rollback,
+    Leave,
+}
+
+impl Feature {
+    pub(crate) const ALL: [Self; 25] = [
+        Self::GitHub,
+        Self::Tags,
+        Self::FixedTag,
+        Self::Alone,
+        Self::Group,
+        Self::Migration,
+        Self::Approval,
+        Self::Window,
+        Self::MinAge,
+        Self::Keda,
+        Self::LowLimit,
+        Self::Joins,
+        Self::Leaves,
+        Self::Recreated,
+        Self::OldImageOnNode,
+        Self::ChartAppliedAgain,
+        Self::RegistryDeletes,
+        Self::NoRoom,
+        Self::Hold,
+        Self::Freeze,
+        Self::Resume,
+        Self::Approve,
+        Self::Reject,
+        Self::Rollback,
+        Self::Leave,
+    ];
+
+    /// `other` comes later in [`Self::ALL`].
+    pub(crate) fn excludes(self, other: Self) -> bool {
+        matches!(
+            (self, other),
+            (Self::GitHub | Self::Tags, Self::Tags | Self::FixedTag | Self::OldImageOnNode)
+                | (Self::Alone, Self::Group | Self::Joins | Self::Leaves)
+        )
+    }
+}
+
+pub(crate) struct Sequence {
+    pub(crate) shop: Namespace,
+    pub(crate) features: BTreeSet<Feature>,
+    rng: Rng,
+    is_shown: bool,
+    /// Whether people, tools and faults also disturb single workloads, which often keeps all from moving.
+    is_rough: bool,
+    joined: u32,
+}
+
+impl Sequence {
+    pub(crate) fn new(seed: u64, is_shown: bool) -> Self {
+        let mut rng = Rng::new(seed);
+        let mut features = BTreeSet::from([
+            *rng.pick(&[Feature::GitHub, Feature::Tags, Feature::FixedTag, Feature::FixedTag]),
+            *rng.pick(&[Feature::Alone, Feature::Group]),
+        ]);
+        let optional = [
+            Feature::Migration,
+            Feature::Approval,
+            Feature::Window,
+            Feature::MinAge,
+            Feature::Keda,
+            Feature::LowLimit,
+        ];
+        features.extend(optional.into_iter().filter(|_| rng.roll(3) == 0));
+        let is_rough = rng.roll(3) < if features.contains(&Feature::Alone) { 2 } else { 1 };
+        let mut this =
+            Self { shop: Namespace::default(), features, rng, is_shown, is_rough, joined: 0 };
+        this.add("web", WorkloadKind::Deployment);
+        if this.has(Feature::Group) {
+            this.add("jobs", WorkloadKind::Deployment);
+            if this.rng.roll(2) == 0 {
+                this.add("report", WorkloadKind::CronJob);
+            }
+        }
+        this.shop.jobs.template = vec![this.shop.members[0].image().to_owned()];
+        this.show(|| format!("{:?}", this.features));
+        this
+    }
+
+    fn has(&self, feature: Feature) -> bool {
+        self.features.contains(&feature)
+    }
+
+    fn show(&self, what: impl FnOnce() -> String) {
+        self.shop.members[0].show_all(what);
+    }
+
+    /// Notes a feature that the sequence has reached.
+    fn reach(&mut self, feature: Feature, index: usize) {
+        self.shop.members[index].show(|| format!("{feature:?}"));
+        self.features.insert(feature);
+    }
+
+    /// The chart gains a workload.
+    fn add(&mut self, name: &str, kind: WorkloadKind) {
+        let mut world = World::new(self.rng.next(), self.is_shown);
+        (world.settings.migrations, world.settings.scaled_objects) = (true, true);
+        world.settings.kinds = WorkloadKind::FOLLOWABLE.into();
+        world.deployment.kind = kind;
+        world.vary();
+        world.annotate("target", Some(name));
+        if self.has(Feature::FixedTag) {
+            world.follow_fixed_tag();
+        } else if self.has(Feature::Tags) {
+            world.follow_tags();
+        }
+        if self.has(Feature::LowLimit) {
+            value_mut(&mut world.seen.neighbours).release_limit = ReleaseLimit::Set("3".to_owned());
+        }
+        let settings = [
+            (Feature::Group, "group", "shop"),
+            (Feature::Migration, "before", "migrate"),
+            (Feature::Approval, "approval", "all"),
+            (Feature::Window, "window", WINDOW),
+            (Feature::MinAge, "min-age", MIN_AGE.0),
+        ];
+        for (feature, key, value) in settings {
+            world.annotate(key, self.has(feature).then_some(value));
+        }
+        match self.shop.members.first() {
+            Some(first) => world.install_beside(first),
+            None => {
+                // The windows open and close at some point of the sequence.
+                world.now += *self.rng.pick(&[0, 3 * HOUR, 4 * HOUR - 300, 10 * HOUR - 300]);
+                if self.has(Feature::Keda) {
+                    world.scale();
+                }
+            }
+        }
+        self.shop.members.push(world);
+    }
+
+    pub(crate) fn run(&mut self) -> Result<(), String> {
+        if self.rng.roll(4) > 0 {
+            self.shop.work(100)?;
+        }
+        let moves = MOVES.0 + self.rng.roll(MOVES.1 - MOVES.0 + 1);
+        (0..moves).try_for_each(|_| self.random_move())?;
+        self.come_to_rest()?;
+        self.mend()
+    }
+
+    fn random_move(&mut self) -> Result<(), String> {
+        let index = self.rng.roll(self.shop.members.len());
+        match self.rng.roll(12) {
+            0..=4 => self.end_jobs(),
+            5 => self.shop.jobs.delete(),
+            _ => {}
+        }
+        match self.rng.roll(if self.is_rough { 60 } else { 40 }) {
+            0..=3 | 40..=43 => {
+                for _ in 0..=self.rng.roll(8) {
+                    self.shop.reconcile(index, Crash::Never)?;
+                }
+            }
+            4 | 44 => {
+                let crash = *self.rng.pick(&[Crash::BeforeTheStep, Crash::AfterTheStep]);
+                self.shop.members[index].show(|| format!("crash {crash:?}"));
+                self.shop.reconcile(index, crash)?;
+            }
+            5 | 45 => _ = self.shop.members[index].settle(),
+            6..=11 | 46 => _ = self.shop.work(*self.rng.pick(&[0, 20, 70, 120, 700]))?,
+            12 | 13 => {
+                let seconds =
+                    *self.rng.pick(&[1, 5, 29, 31, 60, 61, 601, HOUR, 6 * HOUR, 25 * HOUR]);
+                self.show(|| format!("time passes: {seconds} s"));
+                self.shop.set_time(self.shop.now() + seconds);
+            }
+            14..=16 => self.push(index),
+            17..=20 => {
+                self.push(index);
+                self.ship()?;
+            }
+            21..=30 => self.run_verb(index),
+            31..=39 => self.change_cluster(index)?,
+            47 if self.rng.roll(4) == 0 => self.fight(index)?,
+            48 => self.refuse_writes(index),
+            _ => self.shop.members[index].disturb(),
+        }
+        Ok(())
+    }
+
+    fn end_jobs(&mut self) {
+        let succeeds = self.rng.roll(4) > 0;
+        self.shop.end_jobs(succeeds);
+    }
+
+    fn push(&mut self, index: usize) {
+        // Mostly a higher version, as in life.
+        let highest = self.shop.members[0].pushed.keys().next_back().cloned().unwrap_or_default();
+        let higher: Vec<_> = VERSIONS.into_iter().filter(|one| **one > *highest).take(3).collect();
+        let is_higher = !higher.is_empty() && self.rng.roll(4) > 0;
+        let version = *self.rng.pick(if is_higher { &higher } else { &VERSIONS[..] });
+        self.show(|| format!("{version} is pushed"));
+        let lacking = (self.rng.roll(8) == 0).then_some(index);
+        for (at, member) in self.shop.members.iter_mut().enumerate() {
+            member.publish(version, lacking != Some(at));
+        }
+        let member = &mut self.shop.members[index];
+        if self.rng.roll(10) == 0 && !member.has_run(version) {
+            member.crashing.insert(image(version));
+        }
+    }
+
+    /// The team does what it takes to get the last push out.
+    fn ship(&mut self) -> Result<(), String> {
+        self.shop.work(if self.has(Feature::MinAge) { MIN_AGE.1 + 10 } else { 10 })?;
+        if self.has(Feature::Approval) || self.has(Feature::Window) {
+            self.shop.approve(0, 0, true);
+            self.shop.work(10)?;
+        }
+        if self.has(Feature::Migration) {
+            self.shop.end_jobs(true);
+        }
+        self.shop.work(*self.rng.pick(&[20, 150, 150])).map(drop)
+    }
+
+    /// The writes of the plugin's verbs.
+    fn run_verb(&mut self, index: usize) {
+        let (pick, flag) = (self.rng.roll(4), self.rng.roll(3) == 0);
+        let verb = *self.rng.pick(&[
+            Feature::Hold,
+            Feature::Freeze,
+            Feature::Resume,
+            Feature::Resume,
+            Feature::Resume,
+            Feature::Approve,
+            Feature::Approve,
+            Feature::Approve,
+            Feature::Reject,
+            Feature::Rollback,
+            Feature::Rollback,
+            Feature::Rollback,
+            Feature::Leave,
+        ]);
+        self.reach(verb, index);
+        let member = &mut self.shop.members[index];
+        match verb {
+            Feature::Hold => member.annotate("hold", Some(if flag { "1.0.0" } else { "true" })),
+            Feature::Freeze => self.shop.is_frozen = true,
+            Feature::Resume => {
+                let version = member.pushed.keys().nth_back(pick % 2).filter(|_| flag).cloned();
+                self.shop.is_frozen = false;
+                self.shop.annotate("hold", None);
+                self.shop.resume(index, version.as_deref());
+            }
+            Feature::Approve => self.shop.approve(index, pick, flag),
+            Feature::Reject => self.shop.reject(index, pick),
+            Feature::Rollback => member.roll_back(),
+            _ => member.leave_or_return(),
+        }
+    }
+
+    fn change_cluster(&mut self, index: usize) -> Result<(), String> {
+        let (is_group, is_fixed) = (self.has(Feature::Group), self.has(Feature::FixedTag));
+        let member = &mut self.shop.members[index];
+        let versions: Vec<_> = member.pushed.keys().cloned().collect();
+        let version = self.rng.pick(&versions).clone();
+        match self.rng.roll(12) {
+            0 | 1 if is_group && self.joined < 2 => {
+                self.joined += 1;
+                self.add(&format!("mailer{}", self.joined), WorkloadKind::Deployment);
+                self.reach(Feature::Joins, self.shop.members.len() - 1);
+            }
+            2 if is_group && index > 0 => {
+                self.reach(Feature::Leaves, index);
+                if self.rng.roll(2) == 0 {
+                    self.shop.members.remove(index);
+                } else {
+                    self.toggle_membership(index);
+                }
+            }
+            3 if is_group => self.upgrade_chart()?,
+            4 | 5 => {
+                member.recreate_workload();
+                self.shop.set_time(self.shop.members[index].now);
+                self.reach(Feature::Recreated, index);
+            }
+            6 if is_fixed => {
+                self.shop.members.iter_mut().for_each(|one| one.cached = Some(version.clone()));
+                self.reach(Feature::OldImageOnNode, index);
+            }
+            7 | 8 => {
+                member.apply_chart(*self.rng.pick(&["helm", "kubectl-client-side-apply"]));
+                self.reach(Feature::ChartAppliedAgain, index);
+            }
+            9 => {
+                self.shop.members.iter_mut().for_each(|one| one.delete_image(&version));
+                self.reach(Feature::RegistryDeletes, index);
+            }
+            10 => {
+                member.drain_or_add_node();
+                self.reach(Feature::NoRoom, index);
+            }
+            _ => member.scale_to(*self.rng.pick(&[0, 1, 2, 2, 3])),
+        }
+        Ok(())
+    }
+
+    /// A member moves to a chart of its own, which has no gates, or comes back.
+    fn toggle_membership(&mut self, index: usize) {
+        let joins = self.shop.members[index].annotation("group").is_none();
+        let keys = ["group", "before", "approval", "window", "min-age"];
+        for key in keys {
+            let value = self.shop.members[0].annotation(key).filter(|_| joins).map(str::to_owned);
+            self.shop.members[index].annotate(key, value.as_deref());
+        }
+    }
+
+    /// Helm changes the window of one member after the other, and the operator sees each write.
+    fn upgrade_chart(&mut self) -> Result<(), String> {
+        let window = self.shop.members[0].annotation("window").is_none().then_some(WINDOW);
+        self.show(|| format!("the chart's window becomes {window:?}"));
+        for index in 0..self.shop.members.len() {
+            if self.shop.members[index].annotation("group").is_some() {
+                self.shop.members[index].annotate("window", window);
+                self.shop.work(5)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Helm restores its image each time the operator changes it.
+    fn fight(&mut self, index: usize) -> Result<(), String> {
+        for _ in 0..4 {
+            self.shop.members[index].helm();
+            self.shop.work(600)?;
+        }
+        Ok(())
+    }
+
+    /// Another owner or an admission policy begins or ceases to refuse a member's next updates.
+    fn refuse_writes(&mut self, index: usize) {
+        let member = &mut self.shop.members[index];
+        match self.rng.roll(4) {
+            0 => {
+                member.deployment.containers[0].owners.insert(FOREIGN.to_owned(), member.now);
+                member.touch(true);
+            }
+            1 => {
+                let new = VERSIONS.into_iter().filter(|one| !member.pushed.contains_key(*one));
+                member.unsigned = new.map(image).collect();
+            }
+            _ => self.shop.lift_refusals(),
+        }
+    }
+
+    /// Only the operator and Kubernetes run, until neither has work left.
+    fn come_to_rest(&mut self) -> Result<(), String> {
+        self.show(|| "now the namespace is left alone".to_owned());
+        self.shop.members.iter_mut().for_each(World::end_outages);
+        for _ in 0..2 {
+            self.shop.end_jobs(true);
+            self.shop.work(10)?;
+        }
+        // Longer than all of the operator's delays combined: a day after repeated reverts, and an hour
+        // for each missing image.
+        let last_write = self.shop.work(48 * HOUR)?;
+        let is_waiting = self.shop.members.iter().any(|one| one.annotation("window").is_some());
+        if last_write > self.shop.now() - HOUR && !is_waiting {
+            return Err("the operator still writes after two days".to_owned());
+        }
+        if is_waiting {
+            // Nothing wakes a member when a window closes, because nothing can start then.
+            self.shop.work(0)?;
+        }
+        let count = self.shop.members.len();
+        (0..count).try_for_each(|index| self.shop.check_at_rest(index))?;
+        for pass in 0..count.max(4) {
+            let (effects, plan) = self.shop.reconcile(pass % count, Crash::Never)?;
+            if effects.wrote {
+                return Err(format!("a quiet pass wrote: {:?} {:?}", plan.step, plan.status));
+            }
+            self.shop.set_time(self.shop.now() + i64::from(!is_waiting));
+        }
+        Ok(())
+    }
+
+    /// Whatever has happened, a team that removes the causes gets its next release to every member.
+    fn mend(&mut self) -> Result<(), String> {
+        self.show(|| "now the team mends everything".to_owned());
+        self.shop.is_frozen = false;
+        self.shop.lift_refusals();
+        for index in 0..self.shop.members.len() {
+            if self.has(Feature::Group) && self.shop.members[index].annotation("group").is_none() {
+                self.toggle_membership(index);
+            }
+            self.shop.members[index].mend();
+        }
+        let range = (!self.has(Feature::FixedTag)).then_some(">=1");
+        self.shop.annotate(SHARED[0], range);
+        self.shop.publish(LAST_VERSION);
+        let is_done = |one: &World| {
+            number_of(one.image()).as_deref() == Some(LAST_VERSION)
+                && one.condition("Ready") == Some(("True", "Ready"))
+        };
+        for seconds in [10, 150, 700, 150, 700, 25 * HOUR, 150, 700, 25 * HOUR, 150, 700] {
+            self.shop.work(seconds)?;
+            if self.shop.members.iter().all(is_done) {
+                return Ok(());
+            }
+            self.shop.end_jobs(true);
+            for index in 0..self.shop.members.len() {
+                self.shop.approve(index, 0, true);
+                self.shop.members[index].adopt();
+            }
+        }
+        let states =
+            self.shop.members.iter().map(|one| (one.image(), one.target().map(|it| &it.status)));
+        let states = states.map(|(image, status)| {
+            let ready = status.and_then(|it| it.conditions.first()).map(|it| &it.message);
+            let gate = status.and_then(|it| it.candidates.first()).map(|it| &it.message);
+            (number_of(image), ready, gate)
+        });
+        Err(format!("the last release does not arrive: {:?}", states.collect::<Vec<_>>()))
+    }
+}

@@ -1,0 +1,189 @@
+//! What the plugin's verbs write.
+
+use std::sync::Arc;
+
+use belay_api::{
+    Release, Rollback,
+    rollback::{Driver, Initiator, InitiatorType, RollbackSpec, ToReleaseRef},
+    target::Gate,
+};
+use belay_engine::review::Approved;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
+
+use crate::{
+    namespace::Namespace,
+    promises::number,
+    rules::{last, tag},
+    world::{US, World, at, value_mut},
+};
+
+const REJECTED: &str = "belay.dev/rejected";
+
+impl World {
+    /// Changes an annotation of each Release that `is_meant`.
+    fn annotate_releases(
+        &mut self,
+        key: &str,
+        is_meant: impl Fn(&Release) -> bool,
+        value: impl Fn(&Release, &str) -> String,
+    ) {
+        self.version += 1;
+        for release in value_mut(&mut self.seen.releases).iter_mut().filter(|one| is_meant(one)) {
+            let old = release.metadata.annotations.as_ref().and_then(|all| all.get(key));
+            let new = value(release, old.map_or("", String::as_str));
+            let metadata = &mut Arc::make_mut(release).metadata;
+            metadata.resource_version = Some(self.version.to_string());
+            let all = metadata.annotations.get_or_insert_default();
+            if new.is_empty() {
+                all.remove(key)
+            } else {
+                all.insert(key.to_owned(), new)
+            };
+        }
+    }
+
+    /// `approve`, as far as it concerns this member.
+    pub(crate) fn approve(&mut self, version: &str, now: bool, members: &[String]) {
+        self.show(|| format!("{version} is approved, now: {now}"));
+        let is_meant = |one: &Release| number(one).as_deref() == Some(version);
+        let prefix = self.settings.prefix.clone();
+        let approval = |one: &Release, _: &str| {
+            Approved { members: members.to_vec(), ..Approved::new(one, &prefix, "alice", now) }
+                .to_annotation()
+        };
+        self.annotate_releases("belay.dev/approved", is_meant, approval);
+        self.past.approved.insert(version.to_owned(), now);
+    }
+
+    /// `rollback`, now and then with `--to`, `--force` or `--hold`.
+    pub(crate) fn roll_back(&mut self) {
+        let names: Vec<_> =
+            self.releases().filter_map(|release| release.metadata.name.clone()).collect();
+        let name = if self.rng.roll(3) > 0 || names.is_empty() {
+            String::new()
+        } else {
+            self.rng.pick(&names).clone()
+        };
+        self.next += 1;
+        let own = format!("web-by-hand-{}", self.next);
+        let force = self.rng.roll(3) == 0;
+        if let Some(to) = self.release(&name).filter(|_| self.next.is_multiple_of(4)) {
+            let held = tag(to).to_owned();
+            self.annotate("hold", Some(&held));
+        }
+        self.request_rollback(&own, name, force);
+    }
+
+    /// A user creates a Rollback. An empty `name` selects the latest healthy Release.
+    pub(crate) fn request_rollback(&mut self, own: &str, name: String, force: bool) {
+        let own = own.to_owned();
+        self.show(|| format!("a person creates the Rollback {own} to {name:?}, force: {force}"));
+        let spec = RollbackSpec {
+            to_release_ref: ToReleaseRef { target: self.name().to_owned(), name },
+            reason: "because".to_owned(),
+            initiated_by: Initiator { principal: "alice".to_owned(), type_: InitiatorType::User },
+            driver: Driver::Native,
+            deployment_options: std::collections::BTreeMap::new(),
+            force,
+            timeout: belay_api::rollback::DEFAULT_TIMEOUT,
+        };
+        let metadata = ObjectMeta {
+            name: Some(own.clone()),
+            uid: Some(own),
+            resource_version: Some("0".to_owned()),
+            creation_timestamp: Some(Time(at(self.now))),
+            ..ObjectMeta::default()
+        };
+        self.version += 1;
+        value_mut(&mut self.seen.rollbacks).push(Rollback { metadata, spec, status: None });
+    }
+
+    /// `adopt`, if somebody else owns the image.
+    pub(crate) fn adopt(&mut self) {
+        let stall = self.condition("Stalled").map(|(_, reason)| reason);
+        if !matches!(stall, Some("ChangedByPerson" | "FieldConflict")) {
+            return;
+        }
+        let part = &self.deployment.containers[0];
+        let manager = part.owners.keys().find(|one| *one != US).map_or("unknown", String::as_str);
+        let value = format!("{manager}={}", self.image());
+        self.show(|| format!("adopt {value}"));
+        self.annotate("adopt", Some(&value));
+    }
+
+    /// `leave`, or the annotation with which the workload is followed again.
+    pub(crate) fn leave_or_return(&mut self) {
+        if let Some(repo) = self.former_repo.take() {
+            return self.annotate("repo", Some(&repo));
+        }
+        // The controller, not the plan, ends the pause of a workload that has left.
+        if self.keda.objects.iter().all(|one| one.claim.is_none()) {
+            self.former_repo = self.annotation("repo").map(str::to_owned);
+            self.deployment.containers.iter_mut().for_each(|one| _ = one.owners.remove(US));
+            self.deployment.release = None;
+            self.deployment.release_by.clear();
+            self.annotate("repo", None);
+        }
+    }
+
+    /// The versions that its status lists at one of these gates, best first.
+    fn candidates(&self, is_meant: impl Fn(Option<Gate>) -> bool) -> Vec<String> {
+        let all = self.target().into_iter().flat_map(|record| &record.status.candidates);
+        let all = all.filter(|one| is_meant(one.known_gate()));
+        all.filter_map(|one| self.pushed.keys().find(|it| self.tag_of(it) == one.tag).cloned())
+            .collect()
+    }
+}
+
+impl Namespace {
+    /// Approves one of the versions that wait, for all members or for none.
+    pub(crate) fn approve(&mut self, index: usize, pick: usize, now: bool) {
+        let waiting = self.members[index].candidates(|gate| {
+            matches!(
+                gate,
+                None | Some(Gate::Approval | Gate::Window | Gate::Hold | Gate::WaitingForGroup)
+            )
+        });
+        let Some(version) = waiting.get(pick % waiting.len().max(1)) else { return };
+        let mut behind = self.group_of(index);
+        let names: Vec<_> = behind.iter().map(|one| self.members[*one].name().to_owned()).collect();
+        behind.retain(|one| !self.members[*one].runs(version));
+        if behind.iter().all(|one| self.members[*one].release_of(version).is_some()) {
+            behind.into_iter().for_each(|one| self.members[one].approve(version, now, &names));
+        }
+    }
+
+    pub(crate) fn reject(&mut self, index: usize, pick: usize) {
+        let all = self.members[index].candidates(|gate| gate != Some(Gate::Lower));
+        let Some(version) = all.get(pick % all.len().max(1)) else { return };
+        let group = self.group_of(index);
+        if group.iter().any(|one| self.members[*one].runs(version)) {
+            return;
+        }
+        for index in group {
+            let member = &mut self.members[index];
+            let line = format!("{} by bob\n", member.tag_of(version));
+            let is_active = |one: &Release| last(one).is_some_and(|it| it.end_time.is_none());
+            if member.releases().any(is_active) {
+                member.show(|| format!("{version} is rejected"));
+                member.annotate_releases(REJECTED, is_active, |_, old| format!("{old}{line}"));
+                member.past.rejected.insert(version.clone());
+            }
+        }
+    }
+
+    /// `resume`, with `--allow` if a version is given.
+    pub(crate) fn resume(&mut self, index: usize, version: Option<&str>) {
+        self.members[index].adopt();
+        let Some(version) = version else { return };
+        let tag = self.members[index].tag_of(version);
+        self.members[index].show(|| format!("allow {tag}"));
+        self.members[index].annotate("allow", Some(&tag));
+        for index in self.group_of(index) {
+            let member = &mut self.members[index];
+            let rest = |_: &Release, old: &str| old.replace(&format!("{tag} by bob\n"), "");
+            member.annotate_releases(REJECTED, |_| true, rest);
+            member.past.rejected.remove(version);
+        }
+    }
+}
