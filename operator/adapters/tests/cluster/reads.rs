@@ -2,7 +2,9 @@
 
 use anyhow::{Result, bail};
 use belay_adapters::{
-    cluster::{self, Events, SchemaProblem, SecretsError, ServerClock, check_crds, keyring},
+    cluster::{
+        self, Events, SchemaProblem, SecretsError, ServerClock, check_crds, keyring, regarding,
+    },
     registry::{Image, PullCredential},
 };
 use belay_api::{AnnotationPrefix, target::EventReason};
@@ -83,10 +85,12 @@ async fn notices_become_events_of_the_workload() -> Result<()> {
     bed.deploy(&web()).await?;
     let workload = bed.facts().await?;
     let access = bed.with_rights(&[("create,patch", "events.k8s.io/events")]).await?;
-    let events = Events::new(client(&access)?, "belay-operator", "pod-1");
+    let (events, publish) = Events::new(client(&access)?, "belay-operator", "pod-1");
     let moving = || Notice::of(EventReason::Applying, "to v2");
-    let notices = [moving(), moving(), Notice::of(EventReason::Failed, "to v3")];
-    events.send(&bed.namespace, &workload, &notices).await;
+    let notices = vec![moving(), moving(), Notice::of(EventReason::Failed, "to v3")];
+    events.queue(regarding(&bed.namespace, &workload), notices);
+    drop(events);
+    publish.await;
     let params = ListParams::default().fields("reportingController=belay-operator");
     let mut found: Vec<_> = bed
         .api::<Event>()

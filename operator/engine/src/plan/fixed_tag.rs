@@ -65,23 +65,29 @@ pub(super) fn unsteady(
     )
 }
 
-/// The digest that the tag has left while its migration had begun or another member had moved to it.
-/// The rest of that update comes before the one of `selection`.
+/// The digest of an update that has begun, if the tag has moved on since. That update ends first, because
+/// its migration has started or another member already runs it. `selection` is about the newer digest.
 pub(super) fn begun(target: &Target<'_>, selection: &Selection) -> Option<Versions> {
     let (named, _) = target.versions()?.pinned()?;
     let since = open_activation(target.active?)?.start_time.0;
-    let release = moved_by_peer(target, since).or_else(|| migrated(target, since))?;
-    let image = images(release).first().filter(|_| tag(release) != named.tag)?;
+    let moved = moved_by_peer(target, since);
+    let release = moved.or_else(|| migrated(target, since))?;
+    let image = images(release).first()?;
     let answer = target.observed.images.get(&image.asked).and_then(Fact::value);
-    if answer == Some(&ImageAnswer::Missing) {
+    if tag(release) == named.tag || answer == Some(&ImageAnswer::Missing) {
         return None;
     }
-    // Once any member has turned to the new digest, all must, or they would wait for each other.
-    let has_turned = group::releases(target, &named.tag).next().is_some()
-        || target.refusal(name(release)).is_some();
+    // Once a member has turned to the new digest, all must, or they would wait for each other. A member
+    // that already runs the older digest holds nobody back by preparing the new one.
+    let has_turned = match moved {
+        Some(_) => target.group.begun.contains_key(&named.tag),
+        None => group::releases(target, &named.tag).next().is_some(),
+    };
+    if selection.choice.is_some() && (has_turned || target.refusal(name(release)).is_some()) {
+        return None;
+    }
     let pin = Pin { digest: image.digest.clone()?, since };
-    (!has_turned || selection.choice.is_none())
-        .then(|| Some(Versions::of_fixed_tag(target.config.repo.fixed_tag()?, pin)))?
+    Some(Versions::of_fixed_tag(target.config.repo.fixed_tag()?, pin))
 }
 
 /// Whether another member has blocked what `selection` chose.

@@ -8,7 +8,7 @@ use super::{
     Outcome, Step,
     common::{
         analysis::Deployer,
-        cull::{DEFAULT_RELEASES, parse_limit},
+        cull::{DEFAULT_RELEASES, parse_limit, releases_to_keep},
     },
     consent,
     decide::policy_steps,
@@ -69,17 +69,20 @@ fn cull(target: &Target<'_>, wanted: &[String], findings: &mut Findings) -> Opti
             && target.active.is_none_or(|one| !target.rank(release).is_below(&target.rank(one)))
     };
     let way_back = LazyCell::new(|| target.destinations(target.active_or_last()?).first().copied());
+    // Releases that were only offered go first, and never displace one that was tried.
+    let was_tried =
+        |one: &Release| last_activation(one).is_some() || target.migration(one).is_some();
+    let tried =
+        LazyCell::new(|| target.history.releases.iter().filter(|one| was_tried(one)).count());
     let is_needed = |release: &Release| {
-        wanted.iter().any(|one| one == name(release))
+        (was_tried(release) && *tried <= releases_to_keep(limit))
+            || wanted.iter().any(|one| one == name(release))
             || way_back.is_some_and(|way_back| is_same(way_back, release))
             || is_blocking(release)
             || consent::is_needed(target, release)
             || target.migration(release).is_some_and(|one| one.outcome == JobOutcome::Running)
             || target.replaced().is_some_and(|replaced| is_same(replaced.release, release))
     };
-    // Those that were only offered go first, so that waiting pushes cannot displace the history.
-    let was_tried =
-        |one: &Release| last_activation(one).is_some() || target.migration(one).is_some();
     target.history.cull(limit, is_needed, |one, other| {
         was_tried(one).cmp(&was_tried(other)).then_with(|| target.by_age(one, other))
     })

@@ -53,6 +53,8 @@ pub(crate) struct Deployment {
     pub(crate) env: u32,
     pub(crate) release: Option<String>,
     pub(crate) release_by: BTreeSet<String>,
+    /// When Belay last wrote that annotation.
+    pub(crate) released_at: i64,
     pub(crate) annotations: BTreeMap<String, String>,
     pub(crate) wanted: i32,
     pub(crate) paused: bool,
@@ -93,6 +95,7 @@ impl Deployment {
             env: 0,
             release: None,
             release_by: BTreeSet::new(),
+            released_at: 0,
             annotations,
             wanted: 2,
             paused: false,
@@ -154,7 +157,11 @@ impl Deployment {
             created: at(self.created),
             deleting: false,
             annotations,
-            annotation_held_by: self.release_by.iter().map(|manager| held(manager, 0)).collect(),
+            annotation_held_by: self
+                .release_by
+                .iter()
+                .map(|manager| held(manager, self.released_at))
+                .collect(),
             containers: self.containers.iter().map(state).collect(),
             rollout: Facts {
                 max_unavailable: 0,

@@ -142,7 +142,7 @@ fn run_all(seeds: std::ops::RangeInclusive<u64>, is_shown: bool) -> Sum {
             scope.spawn(|| {
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed > *seeds.end() || sum.lock().unwrap().broken.len() >= 300 {
+                    if seed > *seeds.end() || sum.lock().unwrap().broken.len() >= 10 {
                         return;
                     }
                     let mut sequence = Sequence::new(seed, is_shown);

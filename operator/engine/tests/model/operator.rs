@@ -326,6 +326,7 @@ impl World {
         }
         self.deployment.release = Some(intent.release.clone());
         self.deployment.release_by = [US.to_owned()].into();
+        self.deployment.released_at = self.now;
         self.seen.refused = None;
         self.by_person = None;
         self.touch(true);

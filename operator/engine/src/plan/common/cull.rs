@@ -20,6 +20,14 @@ pub(crate) fn parse_limit(text: &str) -> Option<usize> {
     text.parse().ok().filter(|limit| *limit > 0)
 }
 
+pub(crate) fn releases_to_keep(limit: &ReleaseLimit) -> usize {
+    match limit {
+        ReleaseLimit::Unset => DEFAULT_RELEASES,
+        ReleaseLimit::Set(text) => parse_limit(text).unwrap_or(DEFAULT_RELEASES),
+        ReleaseLimit::Unknown { .. } => usize::MAX,
+    }
+}
+
 impl History<'_> {
     /// Deletes the oldest Release or Rollback that is over its limit and not needed.
     pub(crate) fn cull(
@@ -28,12 +36,7 @@ impl History<'_> {
         is_needed: impl Fn(&Release) -> bool,
         by_age: impl Fn(&Release, &Release) -> Ordering,
     ) -> Option<Step> {
-        let kept = match limit {
-            ReleaseLimit::Unset => DEFAULT_RELEASES,
-            ReleaseLimit::Set(text) => parse_limit(text).unwrap_or(DEFAULT_RELEASES),
-            ReleaseLimit::Unknown { .. } => self.releases.len(),
-        };
-        if self.releases.len() > kept {
+        if self.releases.len() > releases_to_keep(limit) {
             let all = || self.releases.iter().copied();
             let newest_healthy = all().filter(|one| was_healthy(one)).max_by(|a, b| by_age(a, b));
             let is_kept = |release: &Release| {

@@ -165,8 +165,10 @@ fn awaits_apply(target: &Target<'_>, facts: &ClaimFacts) -> bool {
     facts.claim.as_ref().is_some_and(|claim| {
         let last = target.history.release(&claim.release).and_then(last_activation);
         // Times are whole seconds, so an activation may have begun and ended in that of the claim.
-        let is_earlier =
-            |last: &Activation| last.start_time.0 < claim.since || last.end_time.is_some();
+        let is_earlier = |last: &Activation| {
+            last.start_time.0 < claim.since
+                || last.end_time.as_ref().is_some_and(|end| end.0 <= claim.since)
+        };
         may_pause(target) && last.is_none_or(is_earlier)
     })
 }

@@ -131,7 +131,8 @@ impl<'a> Target<'a> {
         let end = Some(time::plus(created, RESTORE_WINDOW)).filter(|end| self.now < *end)?;
         let mut owners = self.workload.annotation_held_by.iter();
         let was_applied_here = owners.any(|one| self.is_belay(one) && one.time >= Some(created));
-        // After `kubectl rollout undo` the annotation has another owner, and a Release that Belay applied here has ended.
+        // After `kubectl rollout undo` the annotation has another owner, and a Release that Belay
+        // applied here has ended.
         // The Releases that have arrived so far prove nothing else: Belay itself gives a status and an
         // activation to one that came without.
         let was_undone = self.releases().any(|release| {
