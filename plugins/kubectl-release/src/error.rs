@@ -65,14 +65,16 @@ pub struct Details {
 }
 
 impl Error {
+    /// A message that quotes a refusal by RBAC gets a hint about the right that is missing.
     pub fn new(class: Class, message: impl Into<String>) -> Self {
+        let message = message.into();
         Self(Box::new(Details {
             class,
             reason: None,
             names_object: false,
-            message: message.into(),
+            hints: missing_right(&message).map(str::to_owned).into_iter().collect(),
+            message,
             causes: Vec::new(),
-            hints: Vec::new(),
             detail: None,
         }))
     }
@@ -103,7 +105,6 @@ impl Error {
         let reason = Some(&status.reason).filter(|reason| !reason.is_empty()).cloned();
         let reason = reason.unwrap_or_else(|| status.code.to_string());
         let mut error = Self::new(class, said).reason(reason);
-        error.hints.extend(missing_right(&status.message).map(str::to_owned));
         error.names_object = status.details.as_ref().is_some_and(|one| !one.name.is_empty());
         error
     }
@@ -177,7 +178,7 @@ impl Error {
 }
 
 /// Says what grants the right that RBAC has refused with this message.
-pub fn missing_right(message: &str) -> Option<&'static str> {
+fn missing_right(message: &str) -> Option<&'static str> {
     let (verb, rest) = message.split_once(" cannot ")?.1.split_once(" resource \"")?;
     let is_ours = rest.contains(&format!("API group \"{}\"", belay_api::GROUP));
     Some(match (verb, rest.split('"').next()?) {
@@ -195,6 +196,9 @@ pub fn missing_right(message: &str) -> Option<&'static str> {
         }
         ("get" | "list" | "watch", _) if is_ours => {
             "you need a RoleBinding to the role view, which covers Belay unless the chart's rbac.aggregateToPeople is false"
+        }
+        ("get" | "list", "deployments" | "statefulsets" | "cronjobs") => {
+            "you need a RoleBinding to the role view in this namespace"
         }
         ("patch", _) => "you need a RoleBinding to the role edit in this namespace",
         _ => return None,

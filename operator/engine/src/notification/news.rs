@@ -189,8 +189,10 @@ impl Subject<'_> {
         let verb = match kind {
             Kind::Succeeded | Kind::RolledBack | Kind::Blocked => "history",
             Kind::Stalled | Kind::Offered => "why",
-            Kind::Withdrawn => "rollback",
+            // Only the plan knows whether there is a way back.
+            Kind::Withdrawn if why.message.contains(&self.command("rollback")) => "rollback",
             Kind::Failed
+            | Kind::Withdrawn
             | Kind::RollbackFailed
             | Kind::Unavailable
             | Kind::Resumed

@@ -91,12 +91,18 @@ fn denial(target: &Target<'_>, is_anonymous: bool, status: u16) -> String {
     let verb = if repo.fixed_tag().is_some() { "show" } else { "list" };
     match (repo.is_registry(), is_anonymous) {
         (true, true) => {
-            format!("the registry does not {verb} {repo} without a pull secret ({status})")
+            format!(
+                "the registry does not {verb} {repo} without a pull secret ({status}); see the \
+                 chart's registry.readPullSecrets"
+            )
         }
         (true, false) => {
             format!("the registry refuses the credentials for {verb}ing {repo} ({status})")
         }
-        (false, true) => format!("GitHub refuses to show {repo} without a token ({status})"),
+        (false, true) => format!(
+            "GitHub refuses to show {repo} without a token ({status}); see the chart's \
+             github.tokenSecret"
+        ),
         (false, false) => format!(
             "GitHub refuses the credential for {repo} ({status}); check the operator's token or App"
         ),

@@ -24,14 +24,25 @@ fn a_held_target_does_not_move_forward(#[case] hold: &str, #[case] reason: &str)
     assert_eq!(case.reason("Held").as_deref(), Some(reason));
     assert_eq!(case.reason("Ready").as_deref(), Some("Held"));
     assert_eq!(case.status().hold.as_deref(), Some(hold));
-    if reason == "Mismatch" {
-        let command = format!("kubectl release rollback web -n shop --to {hold}");
-        assert!(case.message("Held").contains(&command));
-    }
+    assert!(!case.message("Held").contains("rollback"));
     // A release that was published during the hold is applied when the hold is removed.
     case.strip(AnnotationKey::Hold);
     assert!(writes_workload(&case.work(100)));
     assert_eq!(case.reason("Held"), None);
+}
+
+#[rstest]
+#[case::its_release("v1.0.0", true)]
+#[case::its_image("1.0.0", true)]
+#[case::never_ran("v0.9.0", false)]
+fn a_rollback_is_advised_only_to_a_version_that_ran(#[case] hold: &str, #[case] is_advised: bool) {
+    let mut case = Case::new();
+    case.publish("v1.1.0");
+    case.work(HOUR);
+    case.annotate(AnnotationKey::Hold, hold);
+    case.work(HOUR);
+    let command = format!("kubectl release rollback web -n shop --to {hold}");
+    assert_eq!(case.message("Held").ends_with(&command), is_advised, "{}", case.message("Held"));
 }
 
 #[test]

@@ -142,7 +142,8 @@ Examples:
     #[command(after_help = "\
 Examples:
   kubectl release approve web                   show the version that waits, and ask
-  kubectl release approve web 2.0.0 --yes       without asking, which needs the version
+  kubectl release approve web --yes             the only version that waits, without asking
+  kubectl release approve web 2.0.0 --yes       exactly this version, as a script should
   kubectl release approve web 2.0.0 --now       even outside its window")]
     Approve(ApproveArgs),
     /// Block one version that has not been deployed

@@ -8,7 +8,7 @@ use super::{
     live::Live,
     obstacle::TroubledPod,
     pipeline,
-    plan::{Destination, PlanError, RollbackRequest, plan},
+    plan::{Destination, PlanError, RollbackRequest, way_back},
     summary::Summary,
 };
 use crate::read::{MigrationJob, Snapshot};
@@ -70,12 +70,14 @@ pub fn can_roll_back(
     let request = RollbackRequest { to, force: false, hold: false };
     let planned = match snapshot.workload() {
         _ if snapshot.is_from_pipeline(Some(prefix)) => {
-            pipeline::plan(snapshot, prefix.clone(), &request)
+            pipeline::plan(snapshot, prefix.clone(), &request).map(drop)
         }
-        Some(workload) => plan(snapshot, &[], &Live::of(workload, prefix), prefix, &request, now),
+        Some(workload) => {
+            way_back(snapshot, &Live::of(workload, prefix), prefix, &request, now).map(drop)
+        }
         None => return true,
     };
-    matches!(planned, Ok(_) | Err(PlanError::Unknown(_)))
+    matches!(planned, Ok(()) | Err(PlanError::Unknown(_)))
 }
 
 /// What the placeholders in next steps stand for. `None` if it is unknown or does not exist.
@@ -109,7 +111,7 @@ pub enum Holder {
 
 const RESUME: &str = "kubectl release resume {t}";
 const RESUME_ALL: &str = "kubectl release resume --all";
-const NO_WAY_BACK: &str =
+pub const NO_WAY_BACK: &str =
     "no Release is left to go back to: publish a release that corrects the cause";
 const NO_DRIVER: &str =
     "roll back in your pipeline, or with `kubectl release rollback` and its --driver";

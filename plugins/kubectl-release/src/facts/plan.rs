@@ -113,8 +113,52 @@ pub struct RollbackRequest<'a> {
 /// The maximum number of names to try.
 const MAX_NAMES: u16 = 100;
 
-/// `members` are those of the target's group, if it has one.
-pub fn plan(
+/// How a target goes back.
+pub enum Way<'s> {
+    Own(Box<Plan>),
+    /// It joined its group later and lacks the Release, so it follows the rollback of this member.
+    Behind(&'s str),
+}
+
+/// The one answer to whether and how `rollback` works, for the verb and for every advice that names it.
+pub fn way_back<'s>(
+    snapshot: &'s Snapshot,
+    live: &Live,
+    prefix: &AnnotationPrefix,
+    request: &RollbackRequest<'_>,
+    now: Timestamp,
+) -> Result<Way<'s>, PlanError> {
+    // A group that cannot be read must not stop a rollback. The operator checks it again.
+    let members = snapshot.members().unwrap_or_default();
+    let plan_for = |member| plan(member, members, live, prefix, request, now);
+    let can_lead = |one: &&'s Snapshot| one.name != snapshot.name && plan_for(*one).is_ok();
+    match plan_for(snapshot) {
+        Err(PlanError::Rejected(Rejection::NoReleaseToGoTo | Rejection::ReleaseNotFound, _))
+            if let Some(older) = in_step(snapshot).find(can_lead) =>
+        {
+            Ok(Way::Behind(&older.name))
+        }
+        planned => planned.map(|plan| Way::Own(Box::new(plan))),
+    }
+}
+
+/// The members of its group that run the same version as the target, and so go back with it.
+pub fn in_step(snapshot: &Snapshot) -> impl Iterator<Item = &Snapshot> {
+    let members = snapshot.members().unwrap_or_default();
+    members.iter().filter(|one| running(one) == running(snapshot))
+}
+
+pub fn active(member: &Snapshot) -> Option<&Release> {
+    member.releases.values().find(|one| history::open_activation(one).is_some())
+}
+
+/// The version that a member runs.
+pub fn running(member: &Snapshot) -> &str {
+    let image_tag = || member.status()?.current.as_ref()?.tag.as_deref();
+    active(member).map(history::tag).or_else(image_tag).unwrap_or("-")
+}
+
+fn plan(
     snapshot: &Snapshot,
     members: &[Snapshot],
     live: &Live,

@@ -98,10 +98,9 @@ fn pull_secrets(
             .any(|it| it.contains(words))
     };
     let is_denied = says("without a pull secret");
-    let has_secrets = workload(object)
-        .spec
-        .pod()
-        .is_some_and(|pod| pod.image_pull_secrets.iter().flatten().count() > 0);
+    let workload = workload(object);
+    let secrets = workload.spec.pod().and_then(|pod| pod.image_pull_secrets.as_ref());
+    let secrets: Vec<_> = secrets.into_iter().flatten().map(|one| &*one.name).collect();
     let account = operator
         .and_then(|it| it.0.spec.as_ref()?.template.spec.as_ref()?.service_account_name.as_deref());
     let role = format!("{home}:{name}:pull-secrets");
@@ -121,7 +120,7 @@ fn pull_secrets(
                 .annotations()
                 .iter()
                 .any(|(key, value)| key.ends_with("/image-check") && value == "skip");
-            if !is_denied && (!has_secrets || has_own || skips) {
+            if !is_denied && (secrets.is_empty() || has_own || skips) {
                 return None;
             }
             let what =
@@ -132,6 +131,14 @@ fn pull_secrets(
                 "{what}, but the operator reads no pull secrets: the chart's registry.readPullSecrets is false"
             );
             return Some(Problem { message, fixes: fixes.collect(), is_guess: !is_denied });
+        }
+        Some(_) if is_denied && !secrets.is_empty() => {
+            let secrets = secrets.join(", ");
+            let message = format!(
+                "its registry is private, and the pods' pull secret {secrets} is missing or has no login \
+                 for that host"
+            );
+            (message, Vec::new())
         }
         _ if is_denied => {
             let message = format!(

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use belay_api::{Release, ReleaseTarget, Rollback, target::Workload};
 use belay_engine::workload::WorkloadKind;
-use futures::join;
+use futures::{future::join_all, join};
 use k8s_openapi::{
     api::{
         apps::v1::{Deployment, ReplicaSet},
@@ -41,8 +41,16 @@ impl Cluster {
     /// snapshot, with the reason.
     pub async fn snapshot(&self, namespace: &str, name: &str, parts: Parts) -> Snapshot {
         let mut snapshot = Box::pin(self.read(namespace, name, parts)).await;
-        if parts.group {
+        if parts.group || parts.members {
             snapshot.group = Box::pin(self.group_of(&snapshot)).await;
+        }
+        if parts.members {
+            let members = snapshot.group.iter().flat_map(|group| group.members.items());
+            let names = members.map(|member| member.target.value.name_any());
+            let others: Vec<_> = names.filter(|other| other != name).collect();
+            let parts = Parts { releases: true, ..Parts::default() };
+            let others = join_all(others.iter().map(|one| self.read(namespace, one, parts))).await;
+            snapshot.members = std::iter::once(snapshot.clone()).chain(others).collect();
         }
         if parts.surroundings && snapshot.target().is_some() {
             let prefix = snapshot.prefix(None);

@@ -7,7 +7,7 @@ use super::{
     Fact, Snapshot,
     fleet::{Depth, Member},
 };
-use crate::Cluster;
+use crate::{Cluster, Error};
 
 /// The targets of a namespace whose workloads have the same `group`.
 #[derive(Debug, Clone)]
@@ -36,6 +36,24 @@ impl Cluster {
         };
         let members = members.map(|all| all.into_iter().filter(is_member).collect());
         Some(Group { name, members })
+    }
+}
+
+impl Snapshot {
+    /// The target itself, and then the other members of its group. It fails if one of them, or its Releases,
+    /// could not be read.
+    pub fn members(&self) -> Result<&[Self], Error> {
+        if let Some(group) = &self.group {
+            group.members.get().map_err(|why| {
+                Error::other(format!("read the group {}: {}", group.name, why.describe()))
+            })?;
+        }
+        for member in &self.members {
+            member.releases.get().map_err(|why| {
+                Error::other(format!("read the Releases of {}: {}", member.name, why.describe()))
+            })?;
+        }
+        Ok(&self.members)
     }
 }
 

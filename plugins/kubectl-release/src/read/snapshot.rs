@@ -19,7 +19,7 @@ use super::{
     surroundings::MigrationJob,
 };
 use crate::{
-    error::{Class, Error, missing_right},
+    error::{Class, Error},
     facts::left_behind::LeftBehind,
 };
 
@@ -52,6 +52,8 @@ pub struct Parts {
     pub operator: bool,
     /// The members of its group.
     pub group: bool,
+    /// The same, each with its Releases. A plan for a rollback needs them.
+    pub members: bool,
     /// The migration's Job, the workloads that it has left behind, and the namespace's hold.
     pub surroundings: bool,
     /// Whether its operator runs.
@@ -88,6 +90,8 @@ pub struct Snapshot {
     pub is_frozen: bool,
     /// Its group, if it has one and that was asked for.
     pub group: Option<Group>,
+    /// Itself, and then the other members of its group, if they were asked for.
+    pub members: Vec<Snapshot>,
     /// The migration's Job that the status names, if that exists.
     pub job: Option<MigrationJob>,
     /// The pairs of workloads that its own is one of.
@@ -121,8 +125,7 @@ impl Snapshot {
             Fact::Unknown(Why::NotServed(words)) => Err(not_installed(words)),
             Fact::Unknown(why) => Err(match why {
                 Why::Forbidden(words) => {
-                    let error = Error::new(Class::Forbidden, words.as_str()).reason("Forbidden");
-                    missing_right(words).into_iter().fold(error, Error::hint)
+                    Error::new(Class::Forbidden, words.as_str()).reason("Forbidden")
                 }
                 Why::Unreachable(error) => error.clone(),
                 _ => Error::other(why.describe()),

@@ -22,11 +22,17 @@ use kube::ResourceExt as _;
 use super::{
     adopt::row,
     change::{Target, confirm_plan, print_result},
-    review::{self, active, candidates, running},
+    review::{self, candidates},
     who,
 };
 use crate::{
-    Error, Exit, Session, cli::change::ChangeArgs, facts::chain::is_same, print::Line,
+    Error, Exit, Session,
+    cli::change::ChangeArgs,
+    facts::{
+        chain::is_same,
+        plan::{active, running},
+    },
+    print::Line,
     read::Snapshot,
 };
 
@@ -40,7 +46,7 @@ pub struct ApproveArgs {
     #[arg(long)]
     pub now: bool,
     /// Skip the confirmation
-    #[arg(short, long, requires = "tag")]
+    #[arg(short, long)]
     pub yes: bool,
     #[command(flatten)]
     pub change: ChangeArgs,
@@ -58,7 +64,7 @@ pub async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result<Exit, 
         Some(text) => &target.candidate_called(text)?.tag,
         None => &only_waiting(&target)?.tag,
     };
-    let members = target.members().await?;
+    let members = target.snapshot.members()?;
     let behind = members.iter().filter(|member| !is_same(running(member), version));
     let moves: Vec<Move<'_>> = behind
         .map(|member| Ok((member, stored_release(&target, member, version)?)))
@@ -95,8 +101,8 @@ pub async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result<Exit, 
             error.hint(format!("kubectl release why {said}"))
         });
     }
-    let starts = starts(&target, &members, version, args.now, session.out.now());
-    let refusal = "refusing to approve without confirmation; name the version, and pass --yes";
+    let starts = starts(&target, members, version, args.now, session.out.now());
+    let refusal = "refusing to approve without confirmation; pass --yes";
     if !confirm_plan(plan(&target, &moves, starts), !args.yes, refusal, &args.change, session)? {
         return Ok(Exit::Done);
     }

@@ -45,7 +45,8 @@ pub async fn run(args: &HoldArgs, session: &mut Session<'_>) -> Result<Exit, Err
     if value.trim().is_empty() || value.chars().any(char::is_control) {
         return Err(Error::usage("the tag to hold is empty, or has control characters"));
     }
-    let parts = Parts { group: true, releases: args.tag.is_some(), ..Parts::default() };
+    let has_tag = args.tag.is_some();
+    let parts = Parts { group: true, releases: has_tag, members: has_tag, ..Parts::default() };
     let target = Target::read(name, None, parts, session).await?;
     let version = args.tag.as_deref().filter(|tag| *tag != NO_TAG);
     let version = version.map(|text| target.version_called(text)).transpose()?;

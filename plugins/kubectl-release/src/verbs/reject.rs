@@ -6,10 +6,18 @@ use clap::Args;
 
 use super::{
     change::{Target, print_result},
-    review::{self, active, running},
-    who,
+    review, who,
 };
-use crate::{Error, Exit, Session, cli::change::ChangeArgs, facts::chain::is_same};
+use crate::{
+    Error, Exit, Session,
+    cli::change::ChangeArgs,
+    facts::{
+        chain::is_same,
+        explanation::{NO_WAY_BACK, can_roll_back},
+        plan::{Destination, active, running},
+    },
+    read::Snapshot,
+};
 
 #[derive(Debug, Clone, Args)]
 pub struct RejectArgs {
@@ -28,14 +36,20 @@ pub async fn run(args: &RejectArgs, session: &mut Session<'_>) -> Result<Exit, E
     let target = Target::read(&args.name, None, review::parts(), session).await?;
     let (version, said) =
         (&target.candidate_called(&args.tag)?.tag, target.subject().command_args());
-    let members = target.members().await?;
+    let members = target.snapshot.members()?;
     let mut holders = Vec::new();
-    for member in &members {
+    for member in members {
         let name = &member.name;
         let refuse = |why| Error::other(format!("reject {version}: {name} {why}"));
         if is_same(running(member), version) {
-            let rollback = format!("kubectl release rollback {name} -n {}", member.namespace);
-            return Err(refuse("runs it already").hint(rollback));
+            let member = &Snapshot { members: members.to_vec(), ..member.clone() };
+            let (to, now) = (Destination::Latest, session.out.now());
+            let hint = if can_roll_back(member, &target.prefix, &to, now) {
+                format!("kubectl release rollback {name} -n {}", member.namespace)
+            } else {
+                NO_WAY_BACK.to_owned()
+            };
+            return Err(refuse("runs it already").hint(hint));
         }
         let holder = active(member).or_else(|| member.releases.values().next());
         let hold = || {

@@ -57,7 +57,7 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
     };
     let parts = Parts {
         releases: true,
-        group: args.allow.is_some(),
+        members: args.allow.is_some(),
         surroundings: true,
         ..Parts::default()
     };
@@ -97,8 +97,7 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
         lines.push(row("takes over", words));
     }
     // A member that joined later has no copy of its group's rejection.
-    let members = if args.allow.is_some() { target.members().await } else { Ok(Vec::new()) };
-    let members = members.unwrap_or_else(|_| vec![target.snapshot.clone()]);
+    let members = target.snapshot.members().unwrap_or(std::slice::from_ref(&target.snapshot));
     let rejected_by = |tag| members.iter().find_map(|member| target.rejected_by(member, tag));
     if let Some(tag) = &args.allow {
         let by = rejected_by(tag).map(|by| format!(", although {by} rejected it"));

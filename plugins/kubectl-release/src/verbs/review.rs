@@ -1,11 +1,7 @@
 //! Code shared by the verbs that approve or reject a version for a target and its group.
 
 use belay_api::{Release, annotations::AnnotationKey, target::CandidateStatus};
-use belay_engine::{
-    history::{name, open_activation, tag},
-    review::Rejected,
-};
-use futures::future::join_all;
+use belay_engine::{history::name, review::Rejected};
 use kube::{
     ResourceExt as _,
     api::{Patch, PatchParams},
@@ -24,34 +20,10 @@ use crate::{
 const ATTEMPTS: usize = 5;
 
 pub(super) fn parts() -> Parts {
-    Parts { releases: true, group: true, ..Parts::default() }
+    Parts { releases: true, members: true, ..Parts::default() }
 }
 
 impl Target {
-    /// The target itself, and then the other members of its group, each with its Releases.
-    pub(super) async fn members(&self) -> Result<Vec<Snapshot>, Error> {
-        let Snapshot { namespace, name, group, .. } = &self.snapshot;
-        let mut all = vec![self.snapshot.clone()];
-        if let Some(group) = group {
-            let members = group.members.get().map_err(|why| {
-                Error::other(format!("read the group {}: {}", group.name, why.describe()))
-            })?;
-            let names = members.iter().map(|member| member.target.value.name_any());
-            let others: Vec<_> = names.filter(|other| other != name).collect();
-            let parts = Parts { releases: true, ..Parts::default() };
-            all.extend(
-                join_all(others.iter().map(|one| self.cluster.snapshot(namespace, one, parts)))
-                    .await,
-            );
-        }
-        for member in &all {
-            member.releases.get().map_err(|why| {
-                Error::other(format!("read the Releases of {}: {}", member.name, why.describe()))
-            })?;
-        }
-        Ok(all)
-    }
-
     /// The candidate that a person's `text` names.
     pub(super) fn candidate_called(&self, text: &str) -> Result<&CandidateStatus, Error> {
         let version = self.version_called(text)?;
@@ -78,7 +50,7 @@ impl Target {
     /// Lets each member take a rejected version again.
     pub(super) async fn undo_rejection(&self, version: &str, dry_run: DryRun) -> Result<(), Error> {
         // The target's own goes last, so that running it again finishes a group.
-        for member in self.members().await?.iter().rev() {
+        for member in self.snapshot.members()?.iter().rev() {
             let is_it = |one: &Rejected<'_>| is_same(one.tag, version);
             let holds_it = |one: &&Release| Rejected::all(one, &self.prefix).any(|one| is_it(&one));
             for release in member.releases.values().filter(holds_it) {
@@ -133,14 +105,4 @@ impl Target {
 
 pub(super) fn candidates(member: &Snapshot) -> impl Iterator<Item = &CandidateStatus> {
     member.status().into_iter().flat_map(|status| &status.candidates)
-}
-
-pub(super) fn active(member: &Snapshot) -> Option<&Release> {
-    member.releases.values().find(|one| open_activation(one).is_some())
-}
-
-/// The version that a member runs.
-pub(super) fn running(member: &Snapshot) -> &str {
-    let image_tag = || member.status()?.current.as_ref()?.tag.as_deref();
-    active(member).map(tag).or_else(image_tag).unwrap_or("-")
 }

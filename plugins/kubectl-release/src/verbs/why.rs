@@ -48,6 +48,7 @@ pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Erro
         pods: true,
         policies: true,
         helm: true,
+        members: true,
         surroundings: true,
         lease: true,
         operator: true,

@@ -31,8 +31,9 @@ async fn another_namespace_learns_and_reaches_nothing() -> Result<()> {
     shop.wait_for_image("web", &format!("{ECR}/shop/web:1.1.0")).await?;
 
     let ecr = |path| format!("{ECR}/{path}");
-    let (denied, refused) =
-        ("is denied without a pull secret", "is not permitted, or does not exist");
+    let denied = "is denied without a pull secret; see the chart's registry.readPullSecrets";
+    let refused =
+        "is not permitted, or does not exist; see the chart's registry.allow and allowHosts";
     let images = [
         (tenant, "web", ecr("shop/private"), denied),
         (tenant, "missing", ecr("shop/missing"), denied),
@@ -59,7 +60,7 @@ async fn another_namespace_learns_and_reaches_nothing() -> Result<()> {
     for (name, repo) in repos {
         assert_eq!(
             stalled(tenant, name, StalledReason::NotAllowed).await?,
-            format!("{repo} {refused}")
+            format!("{repo} is not permitted, or does not exist; see the chart's allowRepos")
         );
     }
     let mut answers = Vec::new();

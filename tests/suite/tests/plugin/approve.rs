@@ -25,6 +25,9 @@ async fn one_approval_moves_a_group_and_one_rejection_stops_it() -> Result<()> {
     bed.wait_for_healthy("jobs", "v1.0.0").await?;
     let nothing = cli(&bed, &["approve", "web"]).run().await;
     has(&nothing.stderr, &["no version of web waits"])?;
+    gated(&bed, "web", "v1.0.0", Gate::Lower).await?;
+    let first = cli(&bed, &["reject", "web", "v1.0.0"]).run().await;
+    has(&first.stderr, &["runs it already", "no Release is left to go back to"])?;
     bed.release("v1.1.0").await?;
     let all_at = async |gate| {
         for name in ["web", "jobs"] {
@@ -47,7 +50,9 @@ async fn one_approval_moves_a_group_and_one_rejection_stops_it() -> Result<()> {
     let unasked = cli(&bed, &["approve", "web"]).run().await;
     ensure!(unasked.exit == Exit::Usage, "{unasked:?}");
     has(&unasked.stdout, &["web from v1.0.0 to v1.1.0", "jobs from v1.0.0", ":1.1.0@sha256:"])?;
-    cli(&bed, &["approve", "web", "v1.1.0", "--dry-run=server"]).run().await.ok()?;
+    let dry = cli(&bed, &["approve", "deploy/web", "--yes", "--dry-run=server"]).run().await;
+    has(&dry.ok()?, &["to v1.1.0", "approved (server dry run)"])?;
+    cli(&bed, &["reject", "web", "v1.1.0", "--yes", "--dry-run=server"]).run().await.ok()?;
     operator.stop().await?;
     let approve = async |name| cli(&bed, &["approve", name, "v1.1.0", "--yes"]).run().await.ok();
     tokio::try_join!(approve("web"), approve("jobs"))?;
@@ -58,5 +63,16 @@ async fn one_approval_moves_a_group_and_one_rejection_stops_it() -> Result<()> {
     bed.wait_for_healthy("web", "v1.1.0").await?;
     bed.wait_for_healthy("jobs", "v1.1.0").await?;
     has(&cli(&bed, &["history", "jobs"]).run().await.ok()?, &["approved by "])?;
+
+    // A member that joins later has no way back of its own, but its group has.
+    let late = bed.workload("late", "1.1.0").annotation("belay.dev/group", "shop");
+    bed.create(&late.annotation("belay.dev/approval", "all"), "helm").await?;
+    bed.wait_for_healthy("late", "v1.1.0").await?;
+    gated(&bed, "late", "v1.1.0", Gate::Lower).await?;
+    for words in [["reject", "late", "v1.1.0"], ["hold", "late", "1.0.0"]] {
+        has(&cli(&bed, &words).run().await.stderr, &["hint: kubectl release rollback late -n "])?;
+    }
+    let back = cli(&bed, &["rollback", "late", "--to", "1.0.0", "--dry-run"]).run().await;
+    ensure!(back.exit == Exit::Done && back.stderr.contains("leads its group back"), "{back:?}");
     operator.stop().await
 }

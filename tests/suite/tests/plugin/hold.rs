@@ -47,7 +47,7 @@ async fn a_hold_at_another_tag_advises_a_rollback_only_if_one_can_go_there() -> 
     bed.wait_for_condition("web", "Held", "Mismatch").await?;
     for verb in ["status", "why"] {
         let said = cli(&bed, &[verb, "web"]).run().await.ok()?;
-        ensure!(!said.contains("  kubectl release rollback"), "{said}");
+        ensure!(!said.contains("kubectl release rollback"), "{said}");
     }
     cli(&bed, &["resume", "web"]).run().await.ok()?;
     bed.release("v1.1.0").await?;

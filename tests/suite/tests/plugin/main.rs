@@ -27,7 +27,11 @@ mod proxies;
 mod rollback;
 mod run;
 mod scene;
+#[expect(dead_code, reason = "the operator's tests use the rest")]
+#[path = "../operator/scripted_registry.rs"]
+mod scripted_registry;
 mod shown;
 mod status;
+mod tasks;
 mod terminal;
 mod why;

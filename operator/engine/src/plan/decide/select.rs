@@ -105,7 +105,10 @@ pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option
             return Some(selection);
         }
         Ok(SourceAnswer::NotAllowed) => {
-            let message = format!("{repo} is not permitted, or does not exist");
+            let values =
+                if repo.is_registry() { "registry.allow and allowHosts" } else { "allowRepos" };
+            let message =
+                format!("{repo} is not permitted, or does not exist; see the chart's {values}");
             findings.stall(Stall::NotAllowed, message);
         }
         _ => source::explain_wait(target, findings),

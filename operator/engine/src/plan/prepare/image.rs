@@ -98,10 +98,16 @@ fn ask_registry(
             (Gate::RegistryDenied, format!("{image} is denied with the pull secret {secret}"))
         }
         Ok(ImageAnswer::Denied { secret: None }) => {
-            (Gate::RegistryDenied, format!("{image} is denied without a pull secret"))
+            let message = format!(
+                "{image} is denied without a pull secret; see the chart's registry.readPullSecrets"
+            );
+            (Gate::RegistryDenied, message)
         }
         Ok(ImageAnswer::NotAllowed) => {
-            let message = format!("{image} is not permitted, or does not exist");
+            let message = format!(
+                "{image} is not permitted, or does not exist; see the chart's registry.allow and \
+                 allowHosts"
+            );
             findings.stall(Stall::NotAllowed, &message);
             (Gate::RegistryDenied, message)
         }

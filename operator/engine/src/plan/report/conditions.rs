@@ -7,7 +7,6 @@ use belay_api::{
         State as _, carry_transition_times,
     },
     reasons::{HeldReason, TargetReadyReason},
-    shell::quote,
     target::{ProgressingReason, TargetState, TargetStatus},
 };
 use jiff::Timestamp;
@@ -141,12 +140,11 @@ fn held(target: &Target<'_>) -> Option<(HeldReason, String)> {
             (HeldReason::OnHold, format!("held at {tag}"))
         }
         Hold::Tag(tag) => {
-            let message = format!(
-                "held at {tag}, which does not run; to go there: {} --to {}",
-                target.command("rollback"),
-                quote(tag)
+            let advice = target.rollback_command(Some(tag)).map_or_else(
+                || "a hold moves nothing by itself".to_owned(),
+                |command| format!("to go there: {command}"),
             );
-            (HeldReason::Mismatch, message)
+            (HeldReason::Mismatch, format!("held at {tag}, which does not run; {advice}"))
         }
     })
 }

@@ -1,10 +1,11 @@
 //! Where a Rollback may go.
 
-use belay_api::{Release, reasons::Rejection};
+use belay_api::{Release, reasons::Rejection, shell::quote};
 
 use super::Target;
 use crate::{
-    history::{images, is_same, name, tag, version, was_healthy},
+    history::{first_image, images, is_same, name, tag, version, was_healthy},
+    image::ImageRef,
     observed::Registries,
 };
 
@@ -31,6 +32,19 @@ impl<'a> Target<'a> {
             Some(to) if !force && self.is_blocked_in_group(to) => Err(Rejection::Blocked),
             Some(to) => Ok(to),
         }
+    }
+
+    /// The command that rolls back to this tag, or to the last healthy Release. `None` if it would be refused.
+    pub(crate) fn rollback_command(&self, to: Option<&str>) -> Option<String> {
+        let from = self.active_or_last().filter(|_| self.gitops().is_none())?;
+        let command = self.command("rollback");
+        let Some(to) = to else { return self.resolve(from, None, false).ok().map(|_| command) };
+        let is_called = |release: &&Release| {
+            let image = first_image(release).and_then(|image| image.parse::<ImageRef>().ok());
+            tag(release) == to || image.is_some_and(|image| image.tag() == Some(to))
+        };
+        self.resolve(from, Some(name(self.releases().find(is_called)?)), false).ok()?;
+        Some(format!("{command} --to {}", quote(to)))
     }
 
     /// The Releases that a Rollback may go to without force, in the order in which it tries them.

@@ -4,16 +4,13 @@ pub mod args;
 mod create;
 mod follow;
 
-use belay_api::{
-    NamedValue as _, annotations::AnnotationKey, reasons::Rejection, rollback::Driver, shell::quote,
-};
+use belay_api::{NamedValue as _, annotations::AnnotationKey, rollback::Driver, shell::quote};
 use serde_json::Value;
 
 use self::{args::RollbackArgs, create::Started};
 use super::{
     adopt::row,
     change::{self, Subject, Target, confirm_plan, suffix},
-    review::running,
     who,
 };
 use crate::{
@@ -23,7 +20,7 @@ use crate::{
         explanation::Explanation,
         live::version,
         pipeline,
-        plan::{Destination, Plan, PlanError, RollbackRequest, plan},
+        plan::{Destination, Plan, PlanError, RollbackRequest, Way, in_step, way_back},
     },
     print::{Line, Paint, object},
     read::Parts,
@@ -104,7 +101,7 @@ async fn one(
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
     let parts =
-        Parts { releases: true, rollbacks: true, helm: true, group: true, ..Parts::default() };
+        Parts { releases: true, rollbacks: true, helm: true, members: true, ..Parts::default() };
     let cluster = session.cluster()?;
     let snapshot = cluster.snapshot(&cluster.namespace, name, parts).await;
     let request = RollbackRequest { to, force: args.force, hold: args.hold };
@@ -120,16 +117,9 @@ async fn one(
     }
     let target = Target::of(cluster, snapshot, session).await?;
     let now = session.out.now();
-    // A group that cannot be read must not stop a rollback. The operator checks it again.
-    let members = target.members().await.unwrap_or_default();
-    let plan_for = |member| plan(member, &members, &target.live, &target.prefix, &request, now);
-    let alike = || members.iter().filter(|one| running(one) == running(&target.snapshot));
-    let plan = match plan_for(&target.snapshot) {
-        Ok(plan) => plan,
-        Err(PlanError::Rejected(Rejection::NoReleaseToGoTo | Rejection::ReleaseNotFound, _))
-            if let Some(older) = alike().find(|one| one.name != name && plan_for(one).is_ok()) =>
-        {
-            let other = &older.name;
+    let plan = match way_back(&target.snapshot, &target.live, &target.prefix, &request, now) {
+        Ok(Way::Own(plan)) => plan,
+        Ok(Way::Behind(other)) => {
             session.out.note(format!(
                 "note: {name} has no such earlier Release, so {other} leads its group back"
             ))?;
@@ -148,7 +138,7 @@ async fn one(
         return Ok(Exit::Done);
     }
     let started = create::create(target.subject(), &plan, args, session).await?;
-    followers.extend(alike().map(|one| one.name.clone()));
+    followers.extend(in_step(&target.snapshot).map(|one| one.name.clone()));
     print_started(&started, args, session)?;
     if args.hold {
         hold(&target, &plan.to_tag, args, session).await.map_err(|error| {

@@ -44,6 +44,7 @@ pub const PARTS: Parts = Parts {
     helm: true,
     operator: false,
     group: true,
+    members: false,
     surroundings: false,
     lease: true,
 };
@@ -85,7 +86,7 @@ async fn one(args: &StatusArgs, name: &str, session: &mut Session<'_>) -> Result
     let parts = if args.output.machine_format().is_some() {
         Parts { lease: true, ..Parts::default() }
     } else {
-        Parts { operator: true, policies: true, surroundings: true, ..PARTS }
+        Parts { operator: true, policies: true, members: true, surroundings: true, ..PARTS }
     };
     let snapshot = cluster.snapshot(&cluster.namespace, name, parts).await;
     if snapshot.is_from_pipeline(session.global.annotation_prefix.as_ref()) {
