@@ -184,9 +184,8 @@ fn a_hold_that_is_not_met_stops_answers_too(#[case] hold: &str, #[case] answers:
     assert_eq!(writes_workload(&case.work(HOUR)), answers);
     let reason = if answers { "OnHold" } else { "Mismatch" };
     assert_eq!(case.reason("Held").as_deref(), Some(reason));
-    if !answers {
-        assert!(case.message("Held").contains("kubectl release rollback web -n shop --to"));
-    }
+    let is_advised = case.message("Held").contains("kubectl release rollback web -n shop --to");
+    assert_eq!(is_advised, hold == "v1.1.0", "only that version has run");
 }
 
 /// All other field managers.

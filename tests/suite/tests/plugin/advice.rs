@@ -77,6 +77,7 @@ async fn every_printed_command_works(#[case] updates: &[&str]) -> Result<()> {
     gated(&bed, "web", "v1.2.0", Gate::Approval).await?;
     wait_for_release(&bed, "web", "v1.2.0", ("ApprovalRequested", "True", "Approval")).await?;
     operator.stop().await?;
+    bed.annotate("web", "window", json!("02:00-03:00 Europe/Berlin")).await?;
     bed.patch("web", "kubectl", &json!({ "spec": { "paused": true } })).await?;
     let mut pasted = BTreeSet::new();
     for status in statuses()? {

@@ -36,11 +36,15 @@ async fn one_approval_moves_a_group_and_one_rejection_stops_it() -> Result<()> {
         anyhow::Ok(())
     };
     all_at(Gate::Approval).await?;
+    let pipeline = ["status", "web", "--until", "ready", "--for", "1.1.0", "--timeout", "2s"];
+    let late = cli(&bed, &pipeline).run().await;
+    ensure!(late.exit == Exit::Timeout && late.stderr.contains("waits at Approval"), "{late:?}");
     let typo = cli(&bed, &["reject", "web", "v1.10"]).run().await;
     has(&typo.stderr, &["v1.10 is no candidate of web", "Belay sees: v1.1.0"])?;
 
     cli(&bed, &["reject", "jobs", "1.1.0"]).run().await.ok()?;
     all_at(Gate::Blocked).await?;
+    cli(&bed, &pipeline).run().await.ended(Exit::Bad)?;
     let rejected = cli(&bed, &["approve", "web", "v1.1.0", "--yes"]).run().await;
     has(&rejected.stderr, &["has rejected it", "--allow v1.1.0"])?;
     cli(&bed, &["resume", "web", "--allow", "v1.1.0"]).run().await.ok()?;
