@@ -2,11 +2,11 @@
 apiVersion: v1
 kind: Secret
 metadata:
-  name: ghcr
+  name: registry
 type: kubernetes.io/dockerconfigjson
 stringData:
   # Create your own with `kubectl create secret docker-registry`.
-  .dockerconfigjson: '{"auths":{"ghcr.io":{"username":"acme-bot","password":"a token that may read packages"}}}'
+  .dockerconfigjson: '{"auths":{"registry.example.com":{"username":"deploy-bot","password":"a token that may pull"}}}'
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -26,7 +26,7 @@ spec:
       labels: {app: web}
     spec:
       imagePullSecrets:
-      - name: ghcr
+      - name: registry
       containers:
       - name: app
-        image: ghcr.io/acme/web:1.0.0
+        image: registry.example.com/acme/web:1.0.0

@@ -79,8 +79,8 @@ enum Task {
     Demo {
         /// `--keda` adds the pause of autoscaling, `--rollouts` a rollback by a metric (both need Go),
         /// `--fast` waits less, `--keep` leaves all up until Ctrl-C, `--kubeconfig FILE` plays on an existing
-        /// cluster (and asks first, but with `--yes`), `--record` writes docs/demo.cast and the README's
-        /// excerpt.
+        /// cluster (and asks first, but with `--yes`), `--record` writes docs/demo.cast and its excerpt
+        /// in docs/demo.md.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },

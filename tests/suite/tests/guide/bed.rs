@@ -1,8 +1,9 @@
 //! The clusters that the pages run on: one with Belay installed, and one without.
 //!
-//! Pages show what a reader types. Here `ghcr.io` is a local registry, GitHub is a mock, and
-//! `charts/belay` is a copy whose defaults point to both. Each page gets its own names in place of
-//! `shop` and `acme`, and starts with the release v1.0.0 of `acme/web`.
+//! Pages show what a reader types. Here `ghcr.io` is a local registry, `registry.example.com` is the
+//! same behind a password, GitHub is a mock, and `charts/belay` is a copy whose defaults point to
+//! them. Each page gets its own names in place of `shop` and `acme`, and starts with the release
+//! v1.0.0 of `acme/web`.
 
 use std::{
     fs,
@@ -21,7 +22,7 @@ use belay_testkit::{
     Cluster,
     github::{GitHub, LimitSettings, NewRelease, Rights},
     operator::ChartNode,
-    registry::Registry,
+    registry::{Front, Registry},
 };
 use tokio::sync::OnceCell;
 
@@ -37,6 +38,10 @@ const HOME: &str = "belay-system";
 /// The public project that the quick start follows. Here it is scripted like the others.
 const SAMPLE: &str = "stefanprodan/podinfo";
 
+/// The private registry of the page about access, and the login in its example's pull secret.
+const PRIVATE: &str = "registry.example.com";
+const LOGIN: (&str, &str) = ("deploy-bot", "a token that may pull");
+
 pub(crate) fn read_page(name: &str) -> Result<String> {
     fs::read_to_string(top(&format!("docs/guide/{name}.md")))
         .with_context(|| format!("read the page {name}"))
@@ -46,6 +51,7 @@ pub(crate) fn read_page(name: &str) -> Result<String> {
 pub(crate) struct Bed {
     pub(crate) cluster: &'static Cluster,
     desk: Arc<Desk>,
+    private: Front,
     port: u16,
     token: String,
     node: ChartNode,
@@ -64,7 +70,8 @@ impl Bed {
             desk.publish(SAMPLE, NewRelease::new(tag)).await?;
         }
         let port = desk.open()?;
-        Ok(Self { cluster, desk, port, token, node: ChartNode::start(cluster)? })
+        let private = desk.registry.front("acme-access/web", Some(LOGIN)).await?;
+        Ok(Self { cluster, desk, private, port, token, node: ChartNode::start(cluster)? })
     }
 
     /// The shared cluster in which Belay watches all namespaces.
@@ -119,7 +126,7 @@ impl Bed {
     ) -> Result<PathBuf> {
         let owner = format!("acme-{name}{more}");
         let text = text.replace("acme", &owner).replace("shop", &format!("shop-{name}{more}"));
-        let page = Page::read(&text, major)?;
+        let page = Page::read(&text.replace(PRIVATE, self.private.host()), major)?;
         let folder = self.cluster.run().folder().join(format!("page-{name}{more}"));
         let work = folder.join("work");
         self.furnish(&work, &owner)?;
@@ -152,7 +159,7 @@ impl Bed {
     fn furnish(&self, work: &Path, owner: &str) -> Result<()> {
         fs::create_dir_all(work.join("docs"))?;
         copy(&top("charts"), &work.join("charts"), &|text| text)?;
-        let own = |text: String| text.replace("acme", owner);
+        let own = |text: String| text.replace("acme", owner).replace(PRIVATE, self.private.host());
         copy(&top("docs/examples"), &work.join("docs/examples"), &own)?;
         // The chart of the post-renderer's page, with an image that exists and a short bake.
         copy(&top("tests/suite/charts/guide"), &work.join("chart"), &|text| {
@@ -162,12 +169,16 @@ impl Bed {
         })?;
         let values = work.join("charts/belay/values.yaml");
         let registry = self.desk.registry.host();
+        let private = self.private.host();
         let github = self.desk.github.base_url();
         let mut text = fs::read_to_string(&values)?;
         for (old, new) in [
             ("url: https://api.github.com", format!("url: {github}")),
             ("mirrors: {}", format!("mirrors: {{ghcr.io: {registry:?}}}")),
-            ("allowHosts: []", format!("allowHosts: [\"http://{registry}\"]")),
+            (
+                "allowHosts: []",
+                format!("allowHosts: [\"http://{registry}\", \"http://{private}\"]"),
+            ),
             ("pollInterval: 60s", "pollInterval: 1s".to_owned()),
         ] {
             ensure!(text.matches(old).count() == 1, "the chart's values have not one {old:?}");

@@ -23,12 +23,15 @@ const RECONFIGURING: &[&str] = &["keda", "access", "migrate"];
 /// Pages that share one installation. Each also needs a case in the test below.
 const INSTALLED: &[&str] = &[
     "annotate",
+    "charts",
     "helm",
     "hold",
+    "incident",
     "pipelines",
     "quickstart",
     "registry-tags",
     "rollback",
+    "staging",
     "troubleshooting",
 ];
 
@@ -37,12 +40,15 @@ const NOT_RUN: &str = include_str!("not-run.txt");
 
 #[rstest]
 #[case("annotate")]
+#[case("charts")]
 #[case("helm")]
 #[case("hold")]
+#[case("incident")]
 #[case("pipelines")]
 #[case("quickstart")]
 #[case("registry-tags")]
 #[case("rollback")]
+#[case("staging")]
 #[case("troubleshooting")]
 #[tokio::test]
 async fn the_commands_of_a_page_do_what_it_shows(#[case] page: &str) -> Result<()> {
@@ -102,6 +108,16 @@ fn every_page_with_commands_is_run() -> Result<()> {
             name == "README" || index.contains(&format!("({name}.md)")),
             "the index lacks {name}"
         );
+    }
+    Ok(())
+}
+
+#[test]
+fn the_rules_show_no_session_because_nothing_would_run_it() -> Result<()> {
+    for entry in fs::read_dir(top("docs/reference/rules"))? {
+        let path = entry?.path();
+        let page = Page::read(&fs::read_to_string(&path)?, Major::Four)?;
+        assert_eq!(page, Page::default(), "{}", path.display());
     }
     Ok(())
 }

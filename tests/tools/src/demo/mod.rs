@@ -49,7 +49,7 @@ pub struct Options {
     /// Skips the confirmation before creating objects in that cluster.
     #[arg(long, requires = "kubeconfig")]
     pub yes: bool,
-    /// Records the output of --fast in docs/demo.cast, and its excerpt in README.md.
+    /// Records the output of --fast in docs/demo.cast, and its excerpt in docs/demo.md.
     #[arg(long, conflicts_with_all = ["keda", "keep", "kubeconfig"])]
     pub record: bool,
     /// Only compares the output with the recording.

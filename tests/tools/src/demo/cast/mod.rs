@@ -1,4 +1,4 @@
-//! The demo's recording, `docs/demo.cast` (asciicast version 2), and its excerpt in the README.
+//! The demo's recording, `docs/demo.cast` (asciicast version 2), and its excerpt in `docs/demo.md`.
 //!
 //! The recording is the output of a real run, with long waits shortened. Two recordings are equal if their
 //! lines match after [`mask`] has hidden what differs between runs.
@@ -23,7 +23,10 @@ use super::{acts::ACTS, tell};
 /// Relative to the repository root.
 const CAST: &str = "docs/demo.cast";
 
-/// The markers around the excerpt in the README.
+/// The page that shows the excerpt.
+const PAGE: &str = "docs/demo.md";
+
+/// The markers around the excerpt in that page.
 const BEGIN: &str = "<!-- demo:begin -->";
 const END: &str = "<!-- demo:end -->";
 
@@ -53,18 +56,18 @@ pub(super) fn record(check: bool) -> Result<()> {
         let written = fs::read_to_string(file(CAST)).with_context(|| format!("read {CAST}"))?;
         let written = texts(&written).with_context(|| format!("understand {CAST}"))?;
         compare(&written, &shown)?;
-        let readme = readme()?;
+        let page = page()?;
         ensure!(
-            with_excerpt(&readme, &written)? == readme,
-            "README.md holds another excerpt than {CAST}: write both with `cargo xtask demo --record`"
+            with_excerpt(&page, &written)? == page,
+            "{PAGE} holds another excerpt than {CAST}: write both with `cargo xtask demo --record`"
         );
-        tell::say(&format!("{CAST} and README.md show what was shown."));
+        tell::say(&format!("{CAST} and {PAGE} show what was shown."));
         return Ok(());
     }
-    let readme = with_excerpt(&readme()?, &shown)?;
+    let page = with_excerpt(&page()?, &shown)?;
     fs::write(file(CAST), cast(&lines)).with_context(|| format!("write {CAST}"))?;
-    fs::write(file("README.md"), readme).context("write README.md")?;
-    tell::say(&format!("{CAST} and the excerpt in README.md are written."));
+    fs::write(file(PAGE), page).with_context(|| format!("write {PAGE}"))?;
+    tell::say(&format!("{CAST} and the excerpt in {PAGE} are written."));
     Ok(())
 }
 
@@ -134,17 +137,17 @@ fn compare(written: &[String], shown: &[String]) -> Result<()> {
     let differ: Vec<String> = gone.chain(come).collect();
     bail!(
         "the demo no longer shows what {CAST} does; with times, names and ports masked:\n{}\nif that is meant, run \
-         `cargo xtask demo --record`, and commit {CAST} and README.md",
+         `cargo xtask demo --record`, and commit {CAST} and {PAGE}",
         differ.join("\n")
     )
 }
 
-/// Replaces the README's excerpt with one made from `lines`.
-fn with_excerpt(readme: &str, lines: &[String]) -> Result<String> {
-    let place = readme
+/// Replaces the page's excerpt with one made from `lines`.
+fn with_excerpt(page: &str, lines: &[String]) -> Result<String> {
+    let place = page
         .split_once(BEGIN)
         .and_then(|(before, rest)| rest.split_once(END).map(|(_, after)| (before, after)));
-    let (before, after) = place.with_context(|| format!("README.md lacks {BEGIN} and {END}"))?;
+    let (before, after) = place.with_context(|| format!("{PAGE} lacks {BEGIN} and {END}"))?;
     let act = chapter(lines, ACTS[SHOWN].title)?;
     let summary = chapter(lines, tell::SUMMARY)?;
     let excerpt = [act, summary].map(|lines| lines.join("\n")).join("\n\n");
@@ -165,8 +168,8 @@ fn chapter<'l>(lines: &'l [String], title: &str) -> Result<Vec<&'l str>> {
     Ok(chapter)
 }
 
-fn readme() -> Result<String> {
-    fs::read_to_string(file("README.md")).context("read README.md")
+fn page() -> Result<String> {
+    fs::read_to_string(file(PAGE)).with_context(|| format!("read {PAGE}"))
 }
 
 /// Resolves a path from the repository root.
@@ -217,11 +220,11 @@ mod tests {
     }
 
     #[test]
-    fn the_readme_holds_the_excerpt_of_the_recording() {
+    fn the_page_holds_the_excerpt_of_the_recording() {
         let lines = texts(&fs::read_to_string(file(CAST)).unwrap()).unwrap();
-        let readme = readme().unwrap();
-        assert_eq!(with_excerpt(&readme, &lines).unwrap(), readme);
-        let (_, rest) = readme.split_once(BEGIN).unwrap();
+        let page = page().unwrap();
+        assert_eq!(with_excerpt(&page, &lines).unwrap(), page);
+        let (_, rest) = page.split_once(BEGIN).unwrap();
         let excerpt = rest.split_once(END).unwrap().0;
         assert!(excerpt.lines().count() <= 30, "{excerpt}");
         with_excerpt("no place", &lines).unwrap_err();
