@@ -65,7 +65,12 @@ pub(super) async fn run(
     let mut is_last = false;
     loop {
         let view = TargetView::of(&snapshot, session.global.annotation_prefix.as_ref());
+        // The operator polls namespaces, so it sees the end of a freeze a few seconds late.
+        let is_thawing = view.summary.word == "Held"
+            && view.status.hold.is_none()
+            && cluster.is_frozen(&namespace, &view.prefix).await == Some(false);
         let (verdict, why) = match &mut awaited {
+            _ if is_thawing => (None, None),
             // Do not end on a status that describes a previous image.
             _ if view.stale_note().is_some() => (None, None),
             None => (verdict(&view.summary, args.until), None),
@@ -103,8 +108,9 @@ pub(super) async fn run(
                 continue;
             }
             Tick::Interval => continue,
-            // No watch reports what happens to the other members of a group.
-            Tick::Lease if snapshot.group.is_none() => {
+            // No watch reports what happens to the other members of a group, or that a Release has
+            // recorded the awaited digest as a rebuild.
+            Tick::Lease if snapshot.group.is_none() && awaited.is_none() => {
                 let later = cluster.operators_of(snapshot.status()).await;
                 news = snapshot.lease.update(later);
                 continue;
