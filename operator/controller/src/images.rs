@@ -8,11 +8,12 @@ use std::{
 use belay_adapters::{
     cluster::{ServerClock, keyring},
     registry::{
-        Access, Content, Credentials, Head, Image, Platform, Refusal, Registry, RegistryError,
+        Access, Content, Credentials, Head, Image, Member, Platform, Refusal, Registry,
+        RegistryError,
     },
 };
 use belay_connect::error_chain;
-use belay_engine::observed::{Fact, ImageAnswer};
+use belay_engine::observed::{Fact, ImageAnswer, ImageDetails};
 
 use crate::{
     config::{Allow, RegistryConfig},
@@ -38,7 +39,7 @@ pub(crate) struct ImageCheck {
     pub(crate) asked_before: Vec<String>,
     /// The platforms of the nodes that the workload's pods can run on.
     pub(crate) platforms: BTreeSet<(String, String)>,
-    /// Whether the image's date is needed, and the details of a digest.
+    /// Whether the image's date and details are needed.
     pub(crate) with_date: bool,
 }
 
@@ -160,41 +161,81 @@ impl Images {
         access: &Access,
     ) -> Result<ImageAnswer, RegistryError> {
         let with_platforms = self.config.check_platforms && !check.platforms.is_empty();
-        let mut content = Content::Image { platforms: Vec::new(), built: None };
+        let mut content = None;
         if with_platforms || check.with_date {
             match self.registry.content(image, &digest, access, check.with_date).await {
-                Ok(read) => content = read,
+                Ok(read) => content = Some(read),
                 Err(error) if !with_platforms && error.hides_for_good() => {}
                 Err(error) => return Err(error),
             }
         }
         let (found, built) = match content {
-            Content::Image { platforms, built } => (platforms, built),
-            Content::Other { is_chart } => return Ok(ImageAnswer::NoImage { is_chart }),
+            Some(Content::Image { platforms, built }) => (platforms, built),
+            Some(Content::Other { is_chart }) => return Ok(ImageAnswer::NoImage { is_chart }),
+            None => {
+                return Ok(ImageAnswer::Present {
+                    digest: Some(digest),
+                    missing_platforms: Vec::new(),
+                    built: None,
+                    details: None,
+                });
+            }
         };
-        let lacks = |(os, architecture): &&(String, String)| {
-            with_platforms
-                && !found.is_empty()
-                && !found
-                    .iter()
-                    .any(|one: &Platform| one.os == *os && one.architecture == *architecture)
+        let nodes: Vec<_> = check.platforms.iter().filter(|_| with_platforms).collect();
+        let mut members = self.registry.members(image, &digest, access).await?;
+        let is_index = !members.is_empty();
+        members.retain(|member| nodes.is_empty() || nodes.iter().any(|node| runs_on(member, node)));
+        let mut present = Vec::new();
+        for member in &members {
+            // A mirror may hold only the platforms that its nodes use. If those are unknown, one will do.
+            if nodes.is_empty() && !present.is_empty() {
+                break;
+            }
+            if self.registry.has_member(image, member, access).await? {
+                present.push(member);
+            }
+        }
+        if let Some(first) = members.first().filter(|_| present.is_empty()) {
+            return Ok(ImageAnswer::ManifestMissing { manifest: first.digest.clone() });
+        }
+        let is_missing = |node: &&&(String, String)| {
+            if is_index {
+                !present.iter().any(|member| runs_on(member, node))
+            } else {
+                !found.is_empty() && !found.iter().any(|platform| is_platform_of(platform, node))
+            }
         };
-        let missing = check.platforms.iter().filter(lacks);
+        let missing = nodes.iter().filter(is_missing);
         let missing_platforms =
             missing.map(|(os, architecture)| format!("{os}/{architecture}")).collect();
         let mut details = None;
-        if check.with_date && image.digest().is_some() {
-            details = Some(self.registry.details(image, &digest, access).await?.into());
+        if check.with_date {
+            let mut for_nodes: Vec<_> = members.into_iter().map(|member| member.digest).collect();
+            for_nodes.extend((!is_index).then(|| digest.clone()));
+            let labels = self.registry.details(image, &digest, access).await?;
+            details = Some(ImageDetails { for_nodes, ..labels }.into());
         }
         Ok(ImageAnswer::Present { digest: Some(digest), missing_platforms, built, details })
     }
+}
+
+fn runs_on(member: &Member, node: &(String, String)) -> bool {
+    member.platform.as_ref().is_none_or(|platform| is_platform_of(platform, node))
+}
+
+fn is_platform_of(platform: &Platform, (os, architecture): &(String, String)) -> bool {
+    platform.os == *os && platform.architecture == *architecture
 }
 
 /// The label of a result in metrics.
 pub(crate) fn category(answer: &Fact<ImageAnswer>) -> &'static str {
     match answer.value() {
         Some(ImageAnswer::Present { .. }) => "present",
-        Some(ImageAnswer::Missing | ImageAnswer::NoImage { .. }) => "missing",
+        Some(
+            ImageAnswer::Missing
+            | ImageAnswer::ManifestMissing { .. }
+            | ImageAnswer::NoImage { .. },
+        ) => "missing",
         Some(ImageAnswer::Denied { .. }) => "denied",
         Some(ImageAnswer::NotAllowed) => "not-allowed",
         Some(ImageAnswer::Throttled { .. }) => "throttled",

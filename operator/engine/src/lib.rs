@@ -9,6 +9,7 @@
 pub mod analysis;
 pub mod annotations;
 pub mod block;
+pub mod digests;
 pub mod driver;
 pub mod group;
 pub mod history;

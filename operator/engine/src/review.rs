@@ -6,6 +6,7 @@ use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, limits};
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    digests::Digests,
     history::{images, last_activation},
     migration::{Outcome, Record},
     text,
@@ -34,7 +35,7 @@ impl Approved {
     pub fn new(release: &Release, prefix: &AnnotationPrefix, by: &str, now: bool) -> Self {
         Self {
             by: by.to_owned(),
-            images: pinned_images(release),
+            images: pinned_images(release, prefix),
             ordinal: last_activation(release).map_or(1, |last| last.ordinal.saturating_add(1)),
             now,
             migration: failed_migration(release, prefix),
@@ -54,7 +55,7 @@ impl Approved {
         Self::of(release, prefix).filter(|it| {
             !it.is_used(release, prefix)
                 && !it.images.is_empty()
-                && it.images == pinned_images(release)
+                && it.images == pinned_images(release, prefix)
         })
     }
 
@@ -77,7 +78,7 @@ impl Approved {
                 let is_first_attempt = last_activation(release).is_none()
                     && failed_migration(release, prefix).is_none();
                 is_first_attempt
-                    && pinned_images(release).iter().all(|one| self.images.contains(one))
+                    && pinned_images(release, prefix).iter().all(|one| self.images.contains(one))
             })
     }
 
@@ -92,13 +93,16 @@ fn failed_migration(release: &Release, prefix: &AnnotationPrefix) -> Option<u32>
     matches!(record.outcome, Outcome::Failed(_)).then_some(record.attempt)
 }
 
-/// A Release's distinct images, each with its digest if that is known.
-pub fn pinned_images(release: &Release) -> Vec<String> {
+/// A Release's distinct images and those of its migration, each with its digest if that is known.
+pub fn pinned_images(release: &Release, prefix: &AnnotationPrefix) -> Vec<String> {
     let all = images(release).iter().map(|image| match &image.digest {
         Some(digest) if !image.asked.contains('@') => format!("{}@{digest}", image.asked),
         _ => image.asked.clone(),
     });
     let mut all: Vec<_> = all.collect();
+    if !all.is_empty() {
+        all.extend(Digests::of(release, prefix).migration);
+    }
     all.sort();
     all.dedup();
     all

@@ -1,5 +1,6 @@
 //! A small OCI registry, and helpers that push images without a container engine.
 
+mod distribution;
 mod front;
 
 use std::{
@@ -14,10 +15,11 @@ use std::{
 use belay_components::{Binary, Cache};
 use data_encoding::HEXLOWER;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use reqwest::{Method, Response, StatusCode};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-pub use self::front::Front;
+pub use self::{distribution::Distribution, front::Front};
 use crate::{
     TestbedError,
     cluster::{Cluster, chain},
@@ -26,6 +28,7 @@ use crate::{
 };
 
 const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
+const INDEX: &str = "application/vnd.oci.image.index.v1+json";
 
 /// The digest of each `PATH:TAG` that [`Registry::push_version`] has pushed, for the scripted kubelet.
 static PUSHED: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
@@ -89,11 +92,15 @@ impl Registry {
         } else {
             command.args(["-port", &port.to_string()]);
         }
+        Self::serve(command, format!("127.0.0.1:{port}"), run).await
+    }
+
+    async fn serve(command: Command, host: String, run: &Run) -> Result<Self, TestbedError> {
         let process = run.spawn("registry", command)?;
         // Tests on several runtimes share it, and a connection ends with the runtime it was made on.
         let http = reqwest::Client::builder().pool_max_idle_per_host(0).build();
         let http = http.unwrap_or_default();
-        let registry = Self { process, host: format!("127.0.0.1:{port}"), http };
+        let registry = Self { process, host, http };
         let url = format!("http://{}/v2/", registry.host);
         registry
             .process
@@ -216,7 +223,14 @@ impl Registry {
         for blob in layers.iter().copied().chain([&config]).filter(|blob| !blob.is_missing) {
             let upload = format!("/v2/{repository}/blobs/uploads/?digest={}", blob.digest);
             let octets = "application/octet-stream";
-            self.send(reqwest::Method::POST, &upload, octets, blob.bytes.clone()).await?;
+            let answer = self.send(Method::POST, &upload, octets, blob.bytes.clone()).await?;
+            // Distribution takes no blob in a single request, and names an upload instead.
+            let place = answer.headers().get("location").and_then(|it| it.to_str().ok());
+            let path = place.and_then(|place| place.get(place.find("/v2/")?..));
+            if let Some(path) = path.filter(|_| answer.status() == StatusCode::ACCEPTED) {
+                let path = format!("{path}&digest={}", blob.digest);
+                self.send(Method::PUT, &path, octets, blob.bytes.clone()).await?;
+            }
         }
         let describe = |kind: &str, blob: &Layer| json!({ "mediaType": kind, "digest": blob.digest, "size": blob.bytes.len() });
         let tar = "application/vnd.oci.image.layer.v1.tar";
@@ -228,17 +242,52 @@ impl Registry {
         let manifest = manifest.to_string().into_bytes();
         let own = digest(&manifest);
         let path = format!("/v2/{repository}/manifests/{tag}");
-        self.send(reqwest::Method::PUT, &path, MANIFEST, manifest).await?;
+        self.send(Method::PUT, &path, MANIFEST, manifest).await?;
         Ok(own)
+    }
+
+    /// Moves a tag to a new index of an image, and returns its digest. As with BuildKit, each `build` has an
+    /// attestation of its own, and so another digest.
+    pub async fn push_index(
+        &self,
+        repository: &str,
+        tag: &str,
+        (image, architecture): (&str, &str),
+        build: &str,
+    ) -> Result<String, TestbedError> {
+        let provenance = json!({ "Labels": { "build": build } });
+        let attestation =
+            self.push_image(repository, "attestation", "unknown", &provenance, &[]).await?;
+        let mut manifests = Vec::new();
+        for (digest, os, architecture) in
+            [(image, "linux", architecture), (&attestation, "unknown", "unknown")]
+        {
+            let path = format!("/v2/{repository}/manifests/{digest}");
+            let size = self.send(Method::GET, &path, MANIFEST, Vec::new()).await?.content_length();
+            let platform = json!({ "os": os, "architecture": architecture });
+            manifests.push(
+                json!({ "mediaType": MANIFEST, "digest": digest, "size": size, "platform": platform }),
+            );
+        }
+        let index = json!({ "schemaVersion": 2, "mediaType": INDEX, "manifests": manifests });
+        let (index, path) = (index.to_string(), format!("/v2/{repository}/manifests/{tag}"));
+        self.send(Method::PUT, &path, INDEX, index.clone().into_bytes()).await?;
+        Ok(digest(index.as_bytes()))
+    }
+
+    /// Deletes a manifest, as Quay, Artifactory and zot do once its tag has left it.
+    pub async fn delete(&self, repository: &str, digest: &str) -> Result<(), TestbedError> {
+        let path = format!("/v2/{repository}/manifests/{digest}");
+        self.send(Method::DELETE, &path, MANIFEST, Vec::new()).await.map(drop)
     }
 
     async fn send(
         &self,
-        method: reqwest::Method,
+        method: Method,
         path: &str,
         kind: &str,
         body: Vec<u8>,
-    ) -> Result<(), TestbedError> {
+    ) -> Result<Response, TestbedError> {
         let failed = |status: String, stderr: String| TestbedError::Tool {
             command: format!("{method} {path}"),
             status,
@@ -248,13 +297,14 @@ impl Registry {
             .http
             .request(method.clone(), format!("http://{}{path}", self.host))
             .header("content-type", kind)
+            .header("accept", kind)
             .body(body)
             .send()
             .await
             .map_err(|error| failed("no answer".to_owned(), chain(&error)))?;
         let status = answer.status();
         if status.is_success() {
-            return Ok(());
+            return Ok(answer);
         }
         Err(failed(status.to_string(), answer.text().await.unwrap_or_default()))
     }

@@ -9,7 +9,7 @@ use std::{
 };
 
 use belay_engine::observed::ImageDetails;
-use http::Method;
+use http::{Method, StatusCode};
 use jiff::Timestamp;
 use oci_client::manifest::{ImageIndexEntry, OciManifest};
 use serde::Deserialize;
@@ -48,12 +48,21 @@ pub enum Content {
     },
 }
 
+/// An image of an index.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Member {
+    /// `None` if it may run on any.
+    pub platform: Option<Platform>,
+    pub digest: String,
+}
+
 #[derive(Clone)]
 enum Manifest {
     /// `first` is the digest of one of its images.
     Index {
         platforms: Vec<Platform>,
         first: Option<String>,
+        members: Vec<Member>,
         details: ImageDetails,
     },
     Image {
@@ -139,8 +148,9 @@ impl Registry {
             let mut manifest = self.read_manifest(image, digest, access).await?;
             let mut all = ImageDetails::default();
             let rest = async {
-                if let Manifest::Index { first, details, .. } = manifest {
-                    all = details;
+                if let Manifest::Index { first, members, details, .. } = manifest {
+                    let members = members.into_iter().map(|member| member.digest).collect();
+                    all = ImageDetails { members, ..details };
                     let Some(first) = first else { return Ok(()) };
                     manifest = self.read_manifest(image, &first, access).await?;
                 }
@@ -156,6 +166,38 @@ impl Registry {
             }
         };
         self.timed(image.host(), read).await
+    }
+
+    /// The images of an index. Empty for any other manifest, and for an index of too many platforms.
+    pub async fn members(
+        &self,
+        image: &Image,
+        digest: &str,
+        access: &Access,
+    ) -> Result<Vec<Member>, RegistryError> {
+        match self.timed(image.host(), self.read_manifest(image, digest, access)).await? {
+            Manifest::Index { members, .. } => Ok(members),
+            Manifest::Image { .. } | Manifest::Other { .. } => Ok(Vec::new()),
+        }
+    }
+
+    /// Whether the registry still has a member. A cleanup of untagged manifests deletes those and leaves
+    /// their index, so the answer is never cached.
+    pub async fn has_member(
+        &self,
+        image: &Image,
+        member: &Member,
+        access: &Access,
+    ) -> Result<bool, RegistryError> {
+        let base = self.base(image.host(), Stage::Manifest)?;
+        let head = self.manifest(Method::HEAD, &base, image, &member.digest, access);
+        let reply = self.timed(image.host(), head).await?;
+        match reply.status {
+            StatusCode::NOT_FOUND => Ok(false),
+            // A GET would count as a pull.
+            StatusCode::METHOD_NOT_ALLOWED => Ok(true),
+            _ => reply.ok().map(|_| true),
+        }
     }
 
     async fn read_member(
@@ -266,7 +308,11 @@ fn labelled(labels: Option<&BTreeMap<String, String>>) -> ImageDetails {
         let value = labels?.get(&format!("org.opencontainers.image.{name}"))?;
         (1..=MAX_LABEL).contains(&value.len()).then(|| value.clone())
     };
-    ImageDetails { version: label("version"), revision: label("revision"), members: Vec::new() }
+    ImageDetails {
+        version: label("version"),
+        revision: label("revision"),
+        ..ImageDetails::default()
+    }
 }
 
 fn complete(all: &mut ImageDetails, more: ImageDetails) {
@@ -299,10 +345,13 @@ fn of_index(entries: &[ImageIndexEntry], labels: ImageDetails) -> Manifest {
     let is_common =
         |entry: &&&ImageIndexEntry| platform(entry).is_some_and(|it| it.architecture == "amd64");
     let first = images.iter().find(is_common).or(images.first()).map(|entry| entry.digest.clone());
-    let members = images.iter().map(|entry| &entry.digest).filter(|digest| is_sha256(digest));
-    let details =
-        ImageDetails { members: members.take(MAX_PLATFORMS).cloned().collect(), ..labels };
-    Manifest::Index { platforms, first: first.filter(|digest| is_sha256(digest)), details }
+    let members = images.iter().filter(|entry| is_sha256(&entry.digest));
+    let members =
+        members.map(|entry| Member { platform: platform(entry), digest: entry.digest.clone() });
+    // A part of the list would let two different images look equal.
+    let members = if images.len() > MAX_PLATFORMS { Vec::new() } else { members.collect() };
+    let first = first.filter(|digest| is_sha256(digest));
+    Manifest::Index { platforms, first, members, details: labels }
 }
 
 /// Validates a digest before it becomes part of a URL path.

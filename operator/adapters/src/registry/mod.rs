@@ -33,7 +33,7 @@ mod token;
 
 pub(crate) use self::resolver::CheckedResolver;
 pub use self::{
-    content::Content,
+    content::{Content, Member},
     credential::PullCredential,
     error::{RegistryError, Stage},
     exchange::{Access, Registry, Settings},

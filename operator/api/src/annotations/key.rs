@@ -150,6 +150,9 @@ table! {
         Journal = "journal", Place::Own,
         /// On a Release: the Job of its migration, and the result.
         Migration = "migration", Place::Own,
+        /// On a Release of a fixed tag: the manifests of its image, later indexes of that image, and the
+        /// digest of its migration's own image.
+        Digests = "digests", Place::Own,
         /// On a ReleaseTarget: since when Belay has seen each tag that waits for `min-age`.
         Sightings = "sightings", Place::Own,
         /// On the operator's Lease: how often it polls. `kubectl release status --for` learns from it when

@@ -159,6 +159,10 @@ table! {
         /// release may start.
         MigrationFailed = "MigrationFailed", Release
             => [JOB_LOGS, DESCRIBE_JOB, "publish a newer release, or correct the cause and retry"],
+        /// The registry has dropped the digest that the workload is pinned to, so no new pod can start.
+        /// The fixed tag's newer image still waits.
+        Withdrawn = "Withdrawn", Image
+            => [WHY, "give each push a second tag, so that the registry keeps its digest"],
     }
 }
 
@@ -220,8 +224,8 @@ named_values! {
             => ["do what the message says, if you want that release"],
         /// The workload names a fixed tag without a digest, so a new pod may pull any image of that tag.
         NotPinned = "NotPinned",
-        /// A rollback would have no digest to go to: the registry has deleted it, or it is unknown.
-        NoWayBack = "NoWayBack" => ["make the registry's cleanup rules keep untagged images"],
+        /// A rollback may have no digest to go to: the registry drops digests, or the earlier one is unknown.
+        NoWayBack = "NoWayBack" => ["give each push a second tag, so that the registry keeps its digest"],
         /// The tag keeps moving sooner than `min-age`, so no digest gets old enough to deploy.
         NeverOldEnough = "NeverOldEnough" => ["shorten `min-age`, or follow a tag that moves less often"],
         /// The running release, its tag or its digest was deleted. Belay does not roll back for that,

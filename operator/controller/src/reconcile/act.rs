@@ -413,6 +413,7 @@ pub(super) fn step_name(step: &Step) -> &'static str {
         Step::CreateAnalysisRun(_) => "create-analysis-run",
         Step::WriteJob(_) => "write-job",
         Step::RecordMigration { .. } => "record-migration",
+        Step::RecordDigests { .. } => "record-digests",
         Step::Apply(_) => "apply",
         Step::ClaimPause(_) => "claim-pause",
         Step::DropPause { .. } => "drop-pause",
@@ -436,6 +437,7 @@ fn object_name(step: &Step) -> &str {
         | Step::Annotate { name, .. }
         | Step::MarkActive { name, .. }
         | Step::RecordMigration { name, .. }
+        | Step::RecordDigests { name, .. }
         | Step::PolicyStatus { name, .. }
         | Step::BlockRelease { name, .. }
         | Step::RollbackStatus { name, .. }

@@ -118,7 +118,7 @@ impl Hashers {
         // The end of a temporary block shows in this condition.
         let blocked = condition(release, "Blocked").map(|one| &one.status);
         (tag(release), last, health, blocked).hash(&mut self.facts);
-        crate::review::pinned_images(release).hash(&mut self.facts);
+        crate::review::pinned_images(release, prefix).hash(&mut self.facts);
         let saved = prefix.key(AnnotationKey::SavedStatus);
         let annotations = release.metadata.annotations.iter().flatten();
         annotations.filter(|(key, _)| **key != saved).for_each(|one| one.hash(&mut self.facts));

@@ -12,7 +12,7 @@ use belay_api::{
     },
     rollback::Driver,
     shell,
-    target::{Note, TargetStatus},
+    target::{Gate, Note, StalledReason, TargetStatus},
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
@@ -79,7 +79,7 @@ impl Subject<'_> {
         }
         // Other images need an approval of their own.
         let is_new = condition(before, APPROVAL_REQUESTED).is_none()
-            || pinned_images(before) != pinned_images(after);
+            || pinned_images(before, self.prefix) != pinned_images(after, self.prefix);
         if let Some(request) = condition(after, APPROVAL_REQUESTED).filter(|_| is_new) {
             let mut event = self.event(Kind::Offered, self.active(), Some(tag(after)), request);
             event.next = format!("{} {}", self.command("approve"), shell::quote(tag(after)));
@@ -170,7 +170,25 @@ impl Subject<'_> {
         let withdrawn = withdrawn(&after.conditions).filter(|_| withdrawn(before).is_none());
         let running = self.active().or(from);
         let withdrawn = withdrawn.map(|note| self.event(Kind::Withdrawn, running, None, note));
-        stall.into_iter().chain(withdrawn).chain(observed).collect()
+        let mut events: Vec<_> = stall.into_iter().chain(withdrawn).collect();
+        if let Some(next) = self.past_dropped_pin(after) {
+            events.iter_mut().for_each(|event| event.next.clone_from(&next));
+        }
+        events.extend(observed);
+        events
+    }
+
+    /// The command that helps a target whose digest is gone while the next one waits. A rollback does not.
+    fn past_dropped_pin(&self, status: &TargetStatus) -> Option<String> {
+        find(&status.conditions, "Stalled").filter(|one| is(one, StalledReason::Withdrawn))?;
+        let next = status.candidates.first()?;
+        Some(match next.known_gate() {
+            Some(Gate::Approval | Gate::Window) => {
+                format!("{} {} --now", self.command("approve"), shell::quote(&next.tag))
+            }
+            Some(Gate::Hold) if status.hold.is_some() => self.command("resume"),
+            _ => self.command("why"),
+        })
     }
 
     /// A policy that should roll back and cannot. This is how a pipeline's target stalls: it has no

@@ -180,7 +180,7 @@ pub enum ImageAnswer {
         /// The date in its configuration. It is read only for a target that follows a registry.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         built: Option<Timestamp>,
-        /// Read only for such a target, and only of an image that was asked for by its digest.
+        /// Read only for such a target too.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         details: Option<Box<ImageDetails>>,
     },
@@ -189,6 +189,10 @@ pub enum ImageAnswer {
         is_chart: bool,
     },
     Missing,
+    /// The index exists, but none of the manifests that the nodes would pull from it.
+    ManifestMissing {
+        manifest: String,
+    },
     /// The registry denied access.
     Denied {
         /// The pull secret that was used.
@@ -203,6 +207,17 @@ pub enum ImageAnswer {
     },
 }
 
+impl ImageAnswer {
+    /// Whether the registry has said that no node could pull the image.
+    pub fn is_gone(&self) -> bool {
+        matches!(self, Self::Missing | Self::ManifestMissing { .. })
+    }
+
+    pub(crate) fn details(&self) -> Option<&ImageDetails> {
+        if let Self::Present { details, .. } = self { details.as_deref() } else { None }
+    }
+}
+
 /// What tells one digest from another.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -213,6 +228,8 @@ pub struct ImageDetails {
     pub revision: Option<String>,
     /// The digests of an index's images. Some runtimes report one of these for a pod.
     pub members: Vec<String>,
+    /// The manifests that the nodes would pull: some of the members, or the image's own digest.
+    pub for_nodes: Vec<String>,
 }
 
 impl ImageDetails {

@@ -3,16 +3,16 @@
 use belay_api::{Release, annotations::AnnotationKey, gates::WaitReason, target::Note};
 use jiff::{SignedDuration, Timestamp};
 
-use super::{findings::Findings, group, registry, target::Target, withdrawn};
+use super::{findings::Findings, group, rebuild, registry, target::Target, withdrawn};
 use crate::{
     annotations::Source,
     history::{
-        activations, first_image, group_update, images, last_activation, name, open_activation,
-        remark, tag, version,
+        activations, group_update, images, last_activation, name, open_activation, remark, tag,
+        version,
     },
     image::ImageRef,
     migration::Outcome,
-    observed::{Fact, ImageAnswer},
+    observed::ImageAnswer,
     selection::{Candidate, Pin, Selection, Versions},
     time,
 };
@@ -21,8 +21,6 @@ use crate::{
 const STEADY: SignedDuration = SignedDuration::from_mins(5);
 /// An unchanged answer wakes nobody, so the target looks for it this often.
 const NEXT_ANSWER: SignedDuration = SignedDuration::from_secs(15);
-/// Cleanup takes the oldest images first, so if this many are gone, all are.
-const WAYS_BACK: usize = 3;
 
 /// Why one digest cannot be that of every followed container.
 pub(super) fn unrelated_images(target: &Target<'_>) -> Option<String> {
@@ -70,19 +68,17 @@ pub(super) fn unsteady(
 pub(super) fn begun(target: &Target<'_>, selection: &Selection) -> Option<Versions> {
     let (named, _) = target.versions()?.pinned()?;
     let since = open_activation(target.active?)?.start_time.0;
-    let moved = moved_by_peer(target, since);
-    let release = moved.or_else(|| migrated(target, since))?;
+    let release = moved_by_peer(target, since).or_else(|| migrated(target, since))?;
     let image = images(release).first()?;
-    let answer = target.observed.images.get(&image.asked).and_then(Fact::value);
-    if tag(release) == named.tag || answer == Some(&ImageAnswer::Missing) {
+    if tag(release) == named.tag || registry::is_gone(target, &image.asked) {
         return None;
     }
     // Once a member has turned to the new digest, all must, or they would wait for each other. A member
     // that already runs the older digest holds nobody back by preparing the new one.
-    let has_turned = match moved {
-        Some(_) => target.group.begun.contains_key(&named.tag),
-        None => group::releases(target, &named.tag).next().is_some(),
-    };
+    let mut behind = target.peers.iter().filter(|peer| !peer.runs(tag(release)));
+    let has_turned = target.history.release(&target.release_name(&named.tag)).is_some()
+        || behind.any(|peer| peer.release(&named.tag).is_some())
+        || target.group.begun.contains_key(&named.tag);
     if selection.choice.is_some() && (has_turned || target.refusal(name(release)).is_some()) {
         return None;
     }
@@ -147,17 +143,34 @@ pub(super) fn report(target: &Target<'_>, findings: &mut Findings) {
         }
         return;
     }
-    let Some(interval) = target.settings.windows.running_tag else { return };
-    let mut gone = Vec::new();
-    for release in destinations.into_iter().take(WAYS_BACK) {
-        let Some(image) = first_image(release) else { return };
-        match registry::head(target, image, Some(interval), findings).map(registry::verdict) {
-            Some(Ok(ImageAnswer::Missing)) => gone.push(tag(release)),
-            Some(Ok(_)) => return,
-            Some(Err(_)) | None => return withdrawn::keep(target, Note::NoWayBack, findings),
+    report_dropped(target, active, &destinations, findings);
+}
+
+/// A registry that has dropped the digest before the running one will drop the running one too.
+fn report_dropped(
+    target: &Target<'_>,
+    active: &Release,
+    destinations: &[&Release],
+    findings: &mut Findings,
+) {
+    let (Some(interval), Some(previous), Some(open)) =
+        (target.settings.windows.running_tag, destinations.first(), open_activation(active))
+    else {
+        return;
+    };
+    let Some(image) = images(previous).first() else { return };
+    let image = rebuild::written(target, previous, image);
+    let answer = registry::head_of_left(target, &image, open.start_time.0, interval, findings);
+    match answer.map(registry::verdict) {
+        Some(Ok(ImageAnswer::Missing)) => {
+            let message = format!(
+                "the registry has deleted what a rollback would go to: {}; after the next push it \
+                 may delete the running digest too",
+                tag(previous)
+            );
+            findings.note(Note::NoWayBack, message);
         }
+        Some(Ok(_)) => {}
+        Some(Err(_)) | None => withdrawn::keep(target, Note::NoWayBack, findings),
     }
-    let message =
-        format!("the registry has deleted what a rollback would go to: {}", gone.join(", "));
-    findings.note(Note::NoWayBack, message);
 }

@@ -21,6 +21,7 @@ mod passed_over;
 mod pause;
 mod pipeline;
 mod prepare;
+mod rebuild;
 mod record;
 mod registry;
 mod report;
@@ -52,6 +53,7 @@ pub use self::{
 use self::{
     findings::{Findings, Stall},
     output::Outcome,
+    rebuild::Rebuild,
     rollout::Rollout,
     target::Target,
 };
@@ -60,10 +62,12 @@ use crate::{observed::Observed, settings::Settings, time::whole_second};
 
 /// Decides what to do about one target at `now`.
 pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan {
-    let target = match admit::admit(observed, settings, whole_second(now)) {
+    let mut target = match admit::admit(observed, settings, whole_second(now)) {
         Continue(target) => target,
         Break(plan) => return plan,
     };
+    let rebuild = Rebuild::find(&target);
+    target.rebuild = rebuild.as_ref();
     let mut findings = Findings::default();
     let (rollout, outcome) = stages(&target, &mut findings);
     let outcome = match outcome {

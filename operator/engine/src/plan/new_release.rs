@@ -1,14 +1,16 @@
 //! Builds the Release of a followed workload.
 
 use belay_api::{
-    Release, limits,
+    Release,
+    annotations::AnnotationKey,
+    limits,
     release::{ReleaseConfig, ReleaseFields, Revision, RevisionMetadata, WorkloadRef},
     target::EventReason,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::{Step, common::objects::FROM_IMAGE, findings::Findings, target::Target};
-use crate::{history::APPLICATION, image::ImageRef};
+use super::{Step, common::objects::FROM_IMAGE, findings::Findings, rebuild, target::Target};
+use crate::{digests::Digests, history::APPLICATION, image::ImageRef};
 
 #[derive(Clone, Copy)]
 pub(crate) enum Origin<'o> {
@@ -53,9 +55,14 @@ pub(crate) fn create_release(
             container: target.config.containers.first().map(ToString::to_string),
         }),
     };
+    let digests = Digests { manifests: rebuild::manifests(target, tag), ..Digests::default() };
+    let annotations = (digests != Digests::default()).then(|| {
+        [(target.settings.prefix.key(AnnotationKey::Digests), digests.to_annotation())].into()
+    });
     Step::CreateRelease(Box::new(Release {
         metadata: ObjectMeta {
             name: Some(target.release_name(tag)),
+            annotations,
             labels: Some([target.history.target_label()].into()),
             namespace: Some(target.observed.namespace.clone()),
             ..ObjectMeta::default()

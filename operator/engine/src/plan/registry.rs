@@ -5,7 +5,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{IntendedImage, Lookup, findings::Findings, target::Target};
 use crate::{
-    history::{created, is_system},
+    history::{created, is_healthy, is_same, is_system, version},
     image::ImageRef,
     observed::{Fact, ImageAnswer},
     time,
@@ -13,6 +13,7 @@ use crate::{
 
 pub(super) const THROTTLED: &str = "the registry is rate-limiting requests";
 const MAX_POLL_INTERVAL: SignedDuration = SignedDuration::from_mins(5);
+const FIRST_LOOK_AGAIN: SignedDuration = SignedDuration::from_secs(30);
 /// An image may be pushed over a chart of the same version.
 const NO_IMAGE_INTERVAL: SignedDuration = SignedDuration::from_hours(1);
 
@@ -35,12 +36,7 @@ pub(super) fn lookup<'a>(
         Some(ImageAnswer::Present { .. }) => time::after(answer.read(), windows.image_answer),
         Some(ImageAnswer::Throttled { until }) => *until,
         Some(ImageAnswer::NoImage { .. }) => time::plus(answer.read(), NO_IMAGE_INTERVAL),
-        _ => {
-            let first = time::signed(windows.image);
-            let waited =
-                waiting_since.map_or(MAX_POLL_INTERVAL, |at| time::between(at, answer.read()));
-            time::plus(answer.read(), waited.clamp(first, MAX_POLL_INTERVAL.max(first)))
-        }
+        _ => next_poll(target, answer, waiting_since),
     };
     if target.now >= stale_at {
         findings.look_up(Lookup::Image(image.to_owned()));
@@ -50,6 +46,59 @@ pub(super) fn lookup<'a>(
         findings.wake(stale_at);
     }
     Some(answer)
+}
+
+fn next_poll(
+    target: &Target<'_>,
+    answer: &Fact<ImageAnswer>,
+    waiting_since: Option<Timestamp>,
+) -> Timestamp {
+    let first = time::signed(target.settings.windows.image);
+    let waited = waiting_since.map_or(MAX_POLL_INTERVAL, |at| time::between(at, answer.read()));
+    time::plus(answer.read(), waited.clamp(first, MAX_POLL_INTERVAL.max(first)))
+}
+
+/// Keeps asking about a tag that exists, but does not name the awaited image yet.
+pub(super) fn poll(
+    target: &Target<'_>,
+    image: &str,
+    waiting_since: Option<Timestamp>,
+    findings: &mut Findings,
+) {
+    match target.observed.images.get(image).map(|it| next_poll(target, it, waiting_since)) {
+        Some(due) if target.now < due => findings.wake(due),
+        _ => findings.look_up(Lookup::Image(image.to_owned())),
+    }
+}
+
+/// Whether the registry's newest answer says that no node can pull the image.
+pub(super) fn is_gone(target: &Target<'_>, image: &str) -> bool {
+    let answers =
+        target.observed.heads.get(image).into_iter().chain(target.observed.images.get(image));
+    let answers: Vec<_> = answers.filter_map(|one| Some((one.read(), one.value()?))).collect();
+    // A HEAD finds an index whose manifests are missing.
+    answers.iter().any(|(_, answer)| matches!(answer, ImageAnswer::ManifestMissing { .. }))
+        || answers.iter().max_by_key(|(read, _)| *read).is_some_and(|(_, answer)| answer.is_gone())
+}
+
+/// Like [`head`], for a digest that its tag left at `left`. Most registries that drop such a digest do so
+/// within minutes, so Belay asks at once, and then less and less often.
+pub(super) fn head_of_left<'a>(
+    target: &Target<'a>,
+    image: &str,
+    left: Timestamp,
+    longest: Duration,
+    findings: &mut Findings,
+) -> Option<&'a Fact<ImageAnswer>> {
+    let Some(answer) = target.observed.heads.get(image).filter(|answer| answer.read() >= left)
+    else {
+        findings.look_up(Lookup::Head(image.to_owned()));
+        return None;
+    };
+    let half = (time::between(left, answer.read()) / 2).max(FIRST_LOOK_AGAIN);
+    let interval = Duration::from_secs(half.as_secs().try_into().unwrap_or_default());
+    let is_gone = answer.value().is_some_and(ImageAnswer::is_gone);
+    head(target, image, Some(if is_gone { longest } else { interval.min(longest) }), findings)
 }
 
 /// The registry's last answer about an image's digest. Asks if there is none, and after each `interval`.
@@ -81,10 +130,7 @@ pub(super) fn verdict(answer: &Fact<ImageAnswer>) -> Result<&ImageAnswer, String
 
 /// The labels of an image that has been checked.
 pub(super) fn labels(target: &Target<'_>, image: &str) -> Option<String> {
-    let ImageAnswer::Present { details, .. } = target.observed.images.get(image)?.value()? else {
-        return None;
-    };
-    details.as_ref()?.labels(target.config.repo.fixed_tag()?)
+    target.observed.images.get(image)?.value()?.details()?.labels(target.config.repo.fixed_tag()?)
 }
 
 /// Whether a Rollback's destination is checked first. A registry often deletes a digest that its tag has
@@ -116,10 +162,18 @@ pub(super) fn recheck(target: &Target<'_>, rollback: &Rollback, release: &Releas
     let mut images = target.images_of(release);
     for one in images.iter_mut().filter(|_| target.config.image_check != ImageCheck::Skip) {
         let Some(image) = target.image_in(release, target.leader(&one.container)) else { continue };
-        let Some(answer) = fresh(&image.asked) else { return Recheck::Ask(image.asked.clone()) };
+        let Some(answer) = fresh(&one.image) else { return Recheck::Ask(one.image.clone()) };
+        if answer.value().is_some_and(ImageAnswer::is_gone) {
+            if still_serves(target, release) {
+                continue;
+            }
+            return Recheck::Gone;
+        }
         let healthy = match (answer.value(), &image.digest) {
-            (Some(ImageAnswer::Missing | ImageAnswer::NoImage { .. }), _) => return Recheck::Gone,
-            (Some(ImageAnswer::Present { digest: Some(now), .. }), Some(then)) if now != then => {
+            (Some(ImageAnswer::NoImage { .. }), _) => return Recheck::Gone,
+            (Some(ImageAnswer::Present { digest: Some(now), .. }), Some(then))
+                if now != then && !one.image.contains('@') =>
+            {
                 then
             }
             _ => continue,
@@ -128,9 +182,20 @@ pub(super) fn recheck(target: &Target<'_>, rollback: &Rollback, release: &Releas
         let pinned = format!("{}@{healthy}", parsed.repository());
         match fresh(&pinned).map(Fact::value) {
             None => return Recheck::Ask(pinned),
-            Some(Some(ImageAnswer::Missing)) => return Recheck::Gone,
+            Some(Some(answer)) if answer.is_gone() => return Recheck::Gone,
             Some(_) => one.image = pinned,
         }
     }
     Recheck::Deployable(images)
+}
+
+/// Whether the pods of a fixed tag's earlier digest still run beside those of a rollout that has not ended.
+/// Kubernetes keeps them if the template returns to that digest, so they need no pull.
+fn still_serves(target: &Target<'_>, release: &Release) -> bool {
+    let rollout = &target.workload.rollout;
+    version(release).is_digest()
+        && rollout.available > 0
+        && (rollout.replicas > rollout.updated || rollout.observed_generation < rollout.generation)
+        && target.active.is_some_and(|active| !is_healthy(active))
+        && target.last_active().is_some_and(|last| is_same(last, release))
 }

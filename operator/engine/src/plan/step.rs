@@ -83,6 +83,12 @@ pub enum Step {
         from: Precondition,
         value: String,
     },
+    /// Write a Release's annotation `digests`.
+    RecordDigests {
+        name: String,
+        from: Precondition,
+        value: String,
+    },
     RollbackStatus {
         name: String,
         from: Precondition,

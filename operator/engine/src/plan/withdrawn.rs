@@ -1,15 +1,30 @@
 //! Notices that the running release, its tag or its digest has been deleted.
 
-use belay_api::{Release, annotations::ImageCheck, target::Note};
+use belay_api::{
+    Release,
+    annotations::{AnnotationKey, ImageCheck},
+    shell::quote,
+    target::{Gate, Note},
+};
+use jiff::{SignedDuration, Timestamp};
 
-use super::{findings::Findings, registry, target::Target};
+use super::{
+    findings::{Findings, Stall},
+    rebuild::{self, Rebuild},
+    registry,
+    target::Target,
+};
 use crate::{
     annotations::Source,
     history::{images, open_activation, tag},
     image::ImageRef,
     neighbours::is_rolling,
     observed::{ImageAnswer, SourceAnswer},
+    time,
 };
+
+/// How long the update that replaces a dropped digest may take to start, if nobody has to act for it.
+const PATIENCE: SignedDuration = SignedDuration::from_mins(5);
 
 enum Found {
     /// It exists, or is not Belay's to judge.
@@ -28,12 +43,61 @@ pub(super) fn report(target: &Target<'_>, findings: &mut Findings) {
     }
     let gone =
         all.iter().find_map(|one| if let Found::Gone(what) = one { Some(what) } else { None });
-    if let Some(what) = gone {
-        let message = format!("{what}; to go back: {}", target.command("rollback"));
-        findings.note(Note::Withdrawn, message);
+    if let Some((what, (next, since))) = gone.zip(successor(target, active)) {
+        report_dropped_pin(target, what, next, since, findings);
+    } else if let Some(what) = gone {
+        let back = target.rollback_command(None).map(|it| format!("; to go back: {it}"));
+        findings.note(Note::Withdrawn, format!("{what}{}", back.unwrap_or_default()));
     } else if all.iter().any(|one| matches!(one, Found::Unknown)) {
         keep(target, Note::Withdrawn, findings);
+        if let Some((stall, message)) = target.was.stalled_by(&[Stall::Withdrawn]) {
+            findings.stall(stall, message);
+        }
     }
+}
+
+/// The version that the fixed tag has moved on to, and since when. It is the running one after a rebuild.
+fn successor<'a>(target: &Target<'a>, active: &Release) -> Option<(&'a str, Timestamp)> {
+    let (named, pin) = target.versions()?.pinned()?;
+    (named.tag != tag(active) || target.rebuild.is_some()).then_some((&named.tag, pin.since))
+}
+
+/// Every pod that is replaced from now on is lost, until the next version runs. Belay still passes no gate.
+fn report_dropped_pin(
+    target: &Target<'_>,
+    what: &str,
+    next: &str,
+    since: Timestamp,
+    findings: &mut Findings,
+) {
+    let Some(gate) = findings.gate_of(next) else { return };
+    let (approve, resume, version) =
+        (target.command("approve"), target.command("resume"), quote(next));
+    let advice = match gate {
+        Gate::Approval | Gate::Window => format!("{approve} {version} --now"),
+        Gate::Hold if target.config.hold.is_none() => {
+            format!("kubectl release resume --all -n {}", target.observed.namespace)
+        }
+        Gate::Hold => resume,
+        Gate::Age => {
+            let key = target.settings.prefix.key(AnnotationKey::MinAge);
+            format!("kubectl annotate {} {key}-", target.kubectl_args())
+        }
+        Gate::Blocked | Gate::FailedElsewhere => {
+            format!("push a corrected image, or try it anyway with {resume} --allow {version}")
+        }
+        _ => {
+            let due = time::plus(since, PATIENCE);
+            if target.now < due && target.was.stalled_by(&[Stall::Withdrawn]).is_none() {
+                return findings.wake(due);
+            }
+            format!("see why it waits with {}", target.command("why"))
+        }
+    };
+    let message =
+        format!("{what}, so no new pod can start, and {next} waits at {gate}; to go on: {advice}");
+    findings.note(Note::Withdrawn, &message);
+    findings.stall(Stall::Withdrawn, message);
 }
 
 /// While nobody answers, a note about the running activation stays. So an outage or a restart announces
@@ -67,7 +131,7 @@ fn running_images(target: &Target<'_>, active: &Release) -> Vec<String> {
     let was_listed = target.config.repo.is_registry() && target.is_from_source(active);
     let mut all = Vec::new();
     for image in images(active).iter().filter(|image| was_listed || image.digest.is_some()) {
-        all.push(image.asked.clone());
+        all.push(rebuild::written(target, active, image));
         let parsed = image.asked.parse::<ImageRef>().ok();
         // The poll asks for a fixed tag.
         let parsed = parsed.filter(|it| target.config.repo.pinned_version(it).is_none());
@@ -82,14 +146,19 @@ fn in_registry(target: &Target<'_>, image: &str, findings: &mut Findings) -> Fou
     let Some(interval) = target.settings.windows.running_tag else { return Found::Nothing };
     let repo = &target.config.repo;
     let named = target.versions().and_then(|all| all.pinned());
-    if named.is_some_and(|(_, pin)| image.ends_with(&pin.digest)) {
+    let polled = target.rebuild.map(Rebuild::index).or(named.map(|(_, pin)| pin.digest.as_str()));
+    if polled.is_some_and(|digest| image.ends_with(digest)) {
         return Found::Nothing;
     }
     // Some registries answer 404 to those whom they do not let in.
     let has_access = !repo.is_registry() || target.versions().is_some();
     let lost_tag = matches!(repo, Source::FixedTag(..))
         && target.observed.source.value() == Some(&SourceAnswer::NotFound);
-    match registry::head(target, image, Some(interval), findings).map(registry::verdict) {
+    let answer = match named {
+        Some((_, pin)) => registry::head_of_left(target, image, pin.since, interval, findings),
+        None => registry::head(target, image, Some(interval), findings),
+    };
+    match answer.map(registry::verdict) {
         Some(Ok(ImageAnswer::Missing)) if has_access => {
             Found::Gone(format!("the registry no longer has {image}"))
         }

@@ -194,8 +194,9 @@ impl World {
                 if self.release(name).is_some() {
                     return Ok(false);
                 }
-                let (metadata, spec) = (self.created(name), release.spec.clone());
-                let release = Release { metadata, spec, status: None };
+                let annotations = release.metadata.annotations.clone();
+                let metadata = ObjectMeta { annotations, ..self.created(name) };
+                let release = Release { metadata, spec: release.spec.clone(), status: None };
                 value_mut(&mut self.seen.releases).push(release.into());
             }
             Step::ReleaseStatus { name, from, status } => {
@@ -208,9 +209,14 @@ impl World {
                 release.status = Some(status.as_ref().clone());
                 release.metadata.resource_version = Some(version);
             }
-            Step::BlockRelease { name, value, .. } | Step::RecordMigration { name, value, .. } => {
-                let is_block = matches!(step, Step::BlockRelease { .. });
-                let key = if is_block { "belay.dev/blocked" } else { "belay.dev/migration" };
+            Step::BlockRelease { name, value, .. }
+            | Step::RecordMigration { name, value, .. }
+            | Step::RecordDigests { name, value, .. } => {
+                let key = match step {
+                    Step::BlockRelease { .. } => "belay.dev/blocked",
+                    Step::RecordDigests { .. } => "belay.dev/digests",
+                    _ => "belay.dev/migration",
+                };
                 let release = named(&mut self.seen.releases, name);
                 let annotations = release.metadata.annotations.get_or_insert_default();
                 annotations.insert(key.to_owned(), value.clone());
@@ -404,6 +410,7 @@ pub(crate) fn kind(step: &Step) -> &'static str {
         | Step::WriteJob(_)
         | Step::RecordSightings { .. }
         | Step::RecordMigration { .. }
+        | Step::RecordDigests { .. }
         | Step::DeletePod { .. }
         | Step::MarkActive { .. }
         | Step::PolicyStatus { .. }
@@ -445,7 +452,9 @@ fn brief(step: &Step) -> String {
             format!("status of {name}: {:?}", status.message)
         }
         Step::CreateRollback(one) => format!("create {:?}: {}", one.metadata.name, one.spec.reason),
-        Step::BlockRelease { name, value, .. } | Step::RecordMigration { name, value, .. } => {
+        Step::BlockRelease { name, value, .. }
+        | Step::RecordMigration { name, value, .. }
+        | Step::RecordDigests { name, value, .. } => {
             format!("annotate {name}: {value}")
         }
         other => format!("{other:?}").chars().take(400).collect(),

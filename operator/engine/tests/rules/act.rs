@@ -126,7 +126,8 @@ impl Case {
             Step::CreateRelease(release) => {
                 let metadata = self.metadata(release.metadata.name.as_ref());
                 let mut release = release.as_ref().clone();
-                release.metadata = ObjectMeta { labels: release.metadata.labels, ..metadata };
+                let ObjectMeta { labels, annotations, .. } = release.metadata;
+                release.metadata = ObjectMeta { labels, annotations, ..metadata };
                 self.releases().push(release.into());
             }
             Step::ReleaseStatus { name, from, status } => {
@@ -179,10 +180,12 @@ impl Case {
             }
             Step::CreateAnalysisRun(run) => self.create_run(run),
             Step::WriteJob(write) => self.write_job(write),
-            Step::RecordMigration { name, value, .. } => {
+            Step::RecordMigration { name, value, .. } | Step::RecordDigests { name, value, .. } => {
+                let is_migration = matches!(step, Step::RecordMigration { .. });
+                let key = if is_migration { "belay.dev/migration" } else { "belay.dev/digests" };
                 let metadata = &mut Self::named(self.releases(), name).metadata;
                 let annotations = metadata.annotations.get_or_insert_default();
-                annotations.insert("belay.dev/migration".to_owned(), value.clone());
+                annotations.insert(key.to_owned(), value.clone());
             }
             Step::Apply(intent) => self.apply(intent),
             Step::ClaimPause(intent) => self.claim_pause(intent),

@@ -47,7 +47,7 @@ impl Case {
         self.push_with(letter, ImageDetails::default());
     }
 
-    fn push_with(&mut self, letter: char, details: ImageDetails) {
+    pub(crate) fn push_with(&mut self, letter: char, details: ImageDetails) {
         let answer = ImageAnswer::Present {
             digest: Some(digest(letter)),
             missing_platforms: Vec::new(),
@@ -61,13 +61,13 @@ impl Case {
     }
 
     /// Pushes and lets an hour pass.
-    fn ship(&mut self, letter: char) {
+    pub(crate) fn ship(&mut self, letter: char) {
         self.push(letter);
         self.work(HOUR);
     }
 
     /// Pushes an image whose pods never become ready, and lets Belay return from it.
-    fn ship_broken(&mut self, letter: char) {
+    pub(crate) fn ship_broken(&mut self, letter: char) {
         self.fate = Fate::Hangs;
         self.push(letter);
         self.work(10);
@@ -106,7 +106,7 @@ impl Case {
         self.observed.heads.clear();
     }
 
-    fn moves(&mut self, seconds: i64) -> Vec<String> {
+    pub(crate) fn moves(&mut self, seconds: i64) -> Vec<String> {
         applies(&self.work(seconds)).into_iter().map(|(image, _)| image).collect()
     }
 }
@@ -302,8 +302,10 @@ fn pushes_that_wait_do_not_displace_the_history() {
 fn a_rollback_skips_a_deleted_digest() {
     let mut case = Case::pinned();
     case.ship('b');
+    case.ship('c');
     case.registry.remove(&pinned('b'));
-    case.ship_broken('c');
+    case.request_rollback("back", "", User);
+    case.work(HOUR);
     assert_eq!(case.live(), pinned('a'));
 }
 
@@ -312,12 +314,12 @@ fn the_loss_of_the_last_way_back_is_noted_before_it_is_needed() {
     let mut case = Case::pinned();
     case.check_hourly();
     "bc".chars().for_each(|letter| case.ship(letter));
-    for letter in "ba".chars() {
+    for letter in "ab".chars() {
         assert_eq!(case.reason("NoWayBack"), None);
         case.registry.remove(&pinned(letter));
         case.work(2 * HOUR);
     }
-    assert!(case.message("NoWayBack").ends_with(&version('a')));
+    assert!(case.message("NoWayBack").contains(&version('b')));
     case.request_rollback("back", "", User);
     assert!(!writes_workload(&case.work(HOUR)));
 }
@@ -349,7 +351,10 @@ fn labels_tell_digests_apart(
 ) {
     let mut case = Case::pinned();
     let [version_label, revision] = [version_label, revision].map(|it| Some(it.to_owned()));
-    case.push_with('b', ImageDetails { version: version_label, revision, members: Vec::new() });
+    case.push_with(
+        'b',
+        ImageDetails { version: version_label, revision, ..ImageDetails::default() },
+    );
     let event = news(&mut case, HOUR).into_iter().find(|one| one.kind == Kind::Succeeded).unwrap();
     let shown = label(case.release_mut(&version('b')));
     assert_eq!(shown.as_deref().and_then(|all| all.split([' ', ',']).next()), expected);

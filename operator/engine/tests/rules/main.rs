@@ -33,6 +33,7 @@ mod pause;
 mod pipeline;
 mod pods;
 mod policy;
+mod real_registries;
 mod registry;
 mod repositories;
 mod restart;

@@ -19,11 +19,11 @@ use crate::case::{Case, DAY, at, held_by, image};
 #[derive(Default)]
 pub(crate) struct Jobs {
     all: BTreeMap<String, Job>,
-    starts: usize,
+    pub(crate) starts: usize,
     /// A pod of a deleted Job that still runs.
     earlier: Option<EarlierPod>,
     /// The image of a second container that the template names.
-    own_image: Option<&'static str>,
+    pub(crate) own_image: Option<&'static str>,
 }
 
 impl Jobs {

@@ -73,7 +73,13 @@ fn it_is_told_once_and_nothing_moves(
     events.extend(news(&mut case, DAY));
     events.retain(|one| one.kind == Kind::Withdrawn);
     let [event] = &events[..] else { panic!("{events:?}") };
-    assert_eq!(event.next, "kubectl release rollback web -n shop");
+    // The fixed tags have only ever run one digest, so they have no way back.
+    let verb = match (live.contains(":main@"), case.reason("Held")) {
+        (false, _) => "rollback",
+        (true, Some(_)) => "resume",
+        (true, None) => "status",
+    };
+    assert_eq!(event.next, format!("kubectl release {verb} web -n shop"));
     assert!(case.message("Withdrawn").contains(words), "{}", case.message("Withdrawn"));
     assert_eq!(case.live(), live);
 }

@@ -64,7 +64,8 @@ impl Cluster {
             let (job, mut pairs, is_frozen) = Box::pin(reads).await;
             pairs.retain(|pair| pair.concerns(name));
             pairs.truncate(MAX_LEFT_BEHIND);
-            (snapshot.job, snapshot.left_behind, snapshot.is_frozen) = (job, pairs, is_frozen);
+            (snapshot.job, snapshot.left_behind) = (job, pairs);
+            snapshot.is_frozen = is_frozen == Some(true);
         }
         snapshot
     }

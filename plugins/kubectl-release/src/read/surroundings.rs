@@ -49,12 +49,12 @@ impl Cluster {
         })
     }
 
-    /// Whether the namespace has the annotation `hold`.
-    pub(super) async fn is_frozen(&self, namespace: &str, prefix: &AnnotationPrefix) -> bool {
-        let found = self.get(&kind_of::<Namespace>(), None, namespace).await.ok().flatten();
+    /// Whether the namespace has the annotation `hold`. `None` if it cannot be read.
+    pub async fn is_frozen(&self, namespace: &str, prefix: &AnnotationPrefix) -> Option<bool> {
+        let found = self.get(&kind_of::<Namespace>(), None, namespace).await.ok()?;
         let hold = found
             .and_then(|one| one.metadata.annotations?.remove(&prefix.key(AnnotationKey::Hold)));
-        hold.is_some_and(|hold| hold != "false")
+        Some(hold.is_some_and(|hold| hold != "false"))
     }
 
     /// The workloads of a namespace that ran a target's image, and now run another version than it does.

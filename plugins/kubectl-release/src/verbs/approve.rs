@@ -125,7 +125,7 @@ pub async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result<Exit, 
         let release = release.await.map_err(|error| {
             error.hint(format!("to finish it: kubectl release approve {said} {}", quote(version)))
         })?;
-        if pinned_images(&release) != own.images {
+        if pinned_images(&release, &target.prefix) != own.images {
             return Err(Error::other(format!(
                 "approve {version}: its image for {} has just changed",
                 member.name
@@ -204,7 +204,9 @@ fn plan(target: &Target, moves: &[Move<'_>], starts: String) -> Vec<Line> {
         let label = label(release).map(|label| format!(" ({label})")).unwrap_or_default();
         let way = format!("{} from {} to {}{label}", member.name, running(member), tag(release));
         lines.push(row("updates", way));
-        lines.extend(pinned_images(release).into_iter().map(|image| row("  image", image)));
+        lines.extend(
+            pinned_images(release, &target.prefix).into_iter().map(|image| row("  image", image)),
+        );
     }
     let notes = moves.iter().find_map(|(_, one)| revision(one)?.metadata.as_ref()?.url.as_ref());
     lines.extend(notes.map(|url| row("notes", url)));

@@ -13,7 +13,7 @@ use belay_suite::programs::beside_test;
 use belay_testkit::{
     cluster::real_node::{PAUSE, RealNode},
     fate::Fate,
-    registry::Layer,
+    registry::{Layer, Registry},
 };
 use flate2::Compression;
 use serde_json::{Value, json};
@@ -22,16 +22,23 @@ use serde_json::{Value, json};
 const SERVE: &str =
     "trap 'exit 0' TERM; while [ ! -e /flags/crash ]; do sleep 2 & wait; done; exit 1";
 
+pub(crate) const ARCHITECTURE: &str = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
+
 pub(crate) struct Images<'n> {
     node: &'n RealNode,
+    registry: &'n Registry,
     /// `sh` and `sleep`. An image's configuration says what they do.
     shell: Layer,
 }
 
 impl<'n> Images<'n> {
     pub(crate) async fn new(node: &'n RealNode) -> Result<Self> {
+        Self::in_registry(node, &node.registry).await
+    }
+
+    pub(crate) async fn in_registry(node: &'n RealNode, registry: &'n Registry) -> Result<Self> {
         let shell = layer(&["/bin/sh".into(), "/bin/sleep".into()], "bin")?;
-        let images = Self { node, shell: Layer::of(shell.tar()?) };
+        let images = Self { node, registry, shell: Layer::of(shell.tar()?) };
         let config = json!({ "Entrypoint": ["/bin/sleep", "infinity"] });
         images.push(PAUSE.0, PAUSE.1, &config, &images.shell).await?;
         Ok(images)
@@ -97,8 +104,7 @@ impl<'n> Images<'n> {
         config: &Value,
         layer: &Layer,
     ) -> Result<String> {
-        let arch = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
-        Ok(self.node.registry.push_image(repository, tag, arch, config, &[layer]).await?)
+        Ok(self.registry.push_image(repository, tag, ARCHITECTURE, config, &[layer]).await?)
     }
 }
 

@@ -4,6 +4,7 @@
 
 mod app;
 mod application;
+mod cleanup;
 mod consent;
 mod images;
 
@@ -13,7 +14,7 @@ use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
 use belay_suite::rollouts::node::{SCENARIOS, Scenario};
 use belay_testkit::{
-    cluster::real_node::{self, GITHUB, REGISTRY, RealNode},
+    cluster::real_node::{self, GITHUB, OTHER_REGISTRY, REGISTRY, RealNode},
     fate::Fate,
     github::Rights,
     operator::chart,
@@ -95,6 +96,19 @@ async fn a_major_version_waits_for_a_person_and_its_window() -> Result<()> {
     .await
 }
 
+#[tokio::test]
+async fn the_real_registry_s_cleanup_leaves_the_workload_serving() -> Result<()> {
+    real_node::isolated("the_real_registry_s_cleanup_leaves_the_workload_serving", async |node| {
+        let images = Images::new(node).await?;
+        // Only the registry's notifications can announce a push in time.
+        let hosts = format!("--set=allowHosts={{http://{OTHER_REGISTRY}}}");
+        let options = ["--set=pollInterval=1h,webhook.secretName=github", &hosts];
+        let namespace = install(node, &images, &[], &options).await?;
+        cleanup::play(node, &namespace).await
+    })
+    .await
+}
+
 /// Returns the operator's namespace.
 async fn install(
     node: &RealNode,
@@ -109,7 +123,8 @@ async fn install(
     let namespace = node.cluster.namespace("belay").await?;
     let secret = ["create", "secret", "generic", "github", "--from-file=token=/dev/stdin"];
     let kubectl = node.cluster.tool(Binary::Kubectl)?;
-    kubectl.args(secret).args(["--namespace", &namespace]).input(token).ok().await?;
+    let webhook = format!("--from-literal=secret={}", cleanup::WEBHOOK_SECRET);
+    kubectl.args(secret).args([&webhook, "--namespace", &namespace]).input(token).ok().await?;
     images.load_operator().await?;
     let values = json!({
         "github": { "url": format!("http://{GITHUB}"), "tokenSecret": { "name": "github" } },

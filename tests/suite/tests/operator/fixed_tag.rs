@@ -1,7 +1,7 @@
 //! Targets that follow the digest of a tag in a real registry, and a pipeline that waits for its push.
 
 use anyhow::{Result, ensure};
-use belay_suite::operator::{Bed, Running, condition};
+use belay_suite::operator::{Bed, Running, Wiring, condition};
 use belay_testkit::objects::Workload;
 
 use crate::{
@@ -55,12 +55,49 @@ async fn a_pipeline_learns_what_became_of_its_push_and_a_person_goes_back_by_lab
     operator.stop().await
 }
 
+#[tokio::test]
+async fn an_image_is_the_manifests_that_a_node_can_pull() -> Result<()> {
+    let bed = Bed::new("indexes").await?;
+    let (registry, path) = (&bed.world.registry, format!("{}/web", bed.namespace));
+    let index = async |image: &str, build: &str| {
+        registry.push_index(&path, "main", (image, "amd64"), build).await
+    };
+    let arrives = async |digest: &str| {
+        let words = format!("status web --until ready --for {digest} --timeout 1m");
+        let shown = plugin(&bed, &words).await;
+        ensure!(shown.trim_end().ends_with(" runs"), "{shown}");
+        bed.live("web").await
+    };
+    let (_, first) = bed.push_main("indexes-1").await?;
+    bed.create(&following("web", &bed.image("main")), "helm").await?;
+    let mut wiring = Wiring::default();
+    wiring.settings.windows.running_tag = Some(belay_api::Duration::from_secs(2));
+    let operator = Running::start(&bed, wiring)?;
+    bed.wait_for_healthy("web", &first).await?;
+
+    let image = registry.push(&path, "two").await?;
+    let built = index(&image, "1").await?;
+    let live = arrives(&built).await?;
+    assert_eq!(arrives(&index(&image, "2").await?).await?, live);
+    registry.delete(&path, &built).await?;
+    let rebuilt = index(&image, "3").await?;
+    bed.wait_for_image("web", &bed.image(&format!("main@{rebuilt}"))).await?;
+
+    let image = registry.push(&path, "three").await?;
+    operator.stop().await?;
+    index(&image, "4").await?;
+    registry.delete(&path, &image).await?;
+    let operator = bed.operator()?;
+    shows(&bed, "why web", "lacks its manifest").await?;
+    assert_eq!(bed.live("web").await?, bed.image(&format!("main@{rebuilt}")));
+    operator.stop().await
+}
+
 mod exhaustive {
     use std::time::{Duration, Instant};
 
     use belay_api::target::Gate;
     use belay_operator::admin::Hint;
-    use belay_suite::operator::Wiring;
     use belay_testkit::fault::{FaultPlan, Relay};
     use serde_json::json;
 

@@ -16,11 +16,10 @@ use crate::{
         activations, condition, is_first_pin, is_healthy, is_same, last_activation, must_roll_back,
         tag,
     },
-    observed::{Fact, ImageAnswer},
     plan::{
         Reason,
         findings::{Findings, Progress},
-        fixed_tag, group, registry,
+        fixed_tag, group, rebuild, registry,
         target::Target,
     },
     selection::Versions,
@@ -45,10 +44,13 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
     for release in releases {
         let Some(copy) = group::Copy::of(target, release) else { continue };
         // The bare tag can at least be pulled.
-        match registry::lookup(target, copy.image(), None, findings).map(Fact::value) {
-            None => return Break(Decision::Undecided),
-            Some(Some(ImageAnswer::Missing)) => continue,
-            Some(_) => {}
+        if registry::lookup(target, copy.image(), None, findings).is_none() {
+            return Break(Decision::Undecided);
+        }
+        if registry::is_gone(target, copy.image())
+            && rebuild::replacement(target, tag(release), copy.image()).is_none()
+        {
+            continue;
         }
         let own = copy.store(target, findings).map_break(Decision::Write)?;
         findings.want_release(own);

@@ -20,7 +20,7 @@ pub(super) use self::{advance::concurrency_gate, failure::policy_steps, select::
 use super::{
     Reason, Step,
     findings::{Findings, Stall, gitops_message},
-    group,
+    group, rebuild,
     rollout::Rollout,
     target::Target,
 };
@@ -74,9 +74,16 @@ fn rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findings) ->
 
     let may_move = baseline::record(target, findings)? && change != ImageChange::Contested;
     baseline::restore(target, may_move, findings)?;
+    if rebuild::is_pending(target, findings) {
+        return Break(Decision::Undecided);
+    }
+    write(rebuild::record(target))?;
     let gitops = target.gitops();
     if let Some(manager) = gitops {
         findings.stall(Stall::GitOpsOwnsImage, gitops_message(manager));
+    }
+    if let Some(active) = rebuild::to_repair(target).filter(|_| may_move && gitops.is_none()) {
+        return Break(Decision::Apply(Reason::Repair, active));
     }
     if !may_move || gitops.is_some() || !target.config.unread_gates.is_empty() {
         select::list_only(target, findings);

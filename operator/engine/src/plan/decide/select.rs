@@ -72,7 +72,7 @@ pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option
             let live = repo.fixed_tag().map(|_| target.live_version().0);
             running.release_tag = live.as_deref().or(running.release_tag);
             let context = Context {
-                releases: &sightings.complete(target, releases),
+                releases: &sightings.complete(target, target.versions().unwrap_or(releases)),
                 prefix: &target.settings.prefix,
                 namespace: Some(&target.observed.namespace),
                 running,

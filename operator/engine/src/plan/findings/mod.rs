@@ -130,6 +130,12 @@ impl Findings {
         self.found.gates.extend(first.map(|first| (tag.to_owned(), first)));
     }
 
+    /// What holds a candidate back, as far as the stages have found.
+    pub(crate) fn gate_of(&self, tag: &str) -> Option<Gate> {
+        let selected = || self.found.selection.candidates.iter().find(|one| one.tag == tag)?.gate;
+        self.found.gates.get(tag).map(|(gate, _)| *gate).or_else(selected)
+    }
+
     pub(crate) fn note(&mut self, note: Note, message: impl Into<String>) {
         self.found.notes.insert(note.as_str(), (note, message.into()));
     }

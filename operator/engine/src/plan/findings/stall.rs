@@ -24,6 +24,7 @@ pub(crate) enum Stall {
     FirstRolloutStuck,
     RolloutFailed,
     RollbackFailed,
+    Withdrawn,
     // The next update could not start.
     GitOpsOwnsImage,
     GroupMismatch,
@@ -71,6 +72,7 @@ impl Stall {
                 StalledReason::Broken
             }
             Self::RollbackFailed => StalledReason::RollbackFailed,
+            Self::Withdrawn => StalledReason::Withdrawn,
             Self::GroupMismatch => StalledReason::GroupMismatch,
             Self::MigrationCannotStart => StalledReason::MigrationCannotStart,
             Self::MigrationOverdue => StalledReason::MigrationOverdue,

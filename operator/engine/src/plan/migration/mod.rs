@@ -14,10 +14,11 @@ pub(super) use self::report::report;
 use super::{
     Lookup, Notice, Outcome, Precondition, Step,
     findings::{Findings, Progress, Stall},
-    group,
+    group, rebuild,
     target::Target,
 };
 use crate::{
+    annotations::LiveContainer,
     history::{first_image, images, is_same, name, tag},
     image::ImageRef,
     migration::{Decision, JobWrite, Migration, Next, Outcome as JobOutcome, Record, Tags},
@@ -54,18 +55,48 @@ pub(super) fn gate(
         findings.stall(Stall::MigrationCannotStart, message);
         return Break(Outcome::Idle);
     }
+    let decision = begin(target, release, template, &[]);
+    wait(release, &decision, findings);
+    Break(act(target, release, decision, findings))
+}
+
+/// The containers that the Job of `release` would get, if this target is to create one. `own` are the
+/// images of a Release that has none stored yet.
+pub(super) fn planned_images(
+    target: &Target<'_>,
+    release: &Release,
+    own: &[&str],
+    findings: &mut Findings,
+) -> ControlFlow<Outcome, Option<Vec<LiveContainer>>> {
+    let template = group::migration_template(target, tag(release));
+    // A running migration needs the one query that a target has.
+    let Some(template) = template.filter(|_| running(target).is_none()) else {
+        return Continue(None);
+    };
+    let decision = begin(target, release, template, own);
+    match decision.next {
+        Next::Read => Break(act(target, release, decision, findings)),
+        Next::Write(JobWrite::Create { images, .. }) => Continue(Some(images)),
+        _ => Continue(None),
+    }
+}
+
+fn begin(target: &Target<'_>, release: &Release, template: &str, own: &[&str]) -> Decision {
     let of_group = || group::releases(target, tag(release));
     // The block is written before the failure, so only `allow` leads past a failed attempt.
     let attempts = of_group().filter_map(|one| target.migration(one)).map(|record| {
         record.attempt.saturating_add(u32::from(record.outcome != JobOutcome::Postponed))
     });
-    let images: Vec<_> = of_group().flat_map(images).map(|image| image.asked.as_str()).collect();
+    let stored = of_group().flat_map(images).map(|image| image.asked.as_str());
+    let pullable = |image: &str| {
+        rebuild::replacement(target, tag(release), image).unwrap_or_else(|| image.to_owned())
+    };
+    let images: Vec<_> = own.iter().copied().chain(stored).map(pullable).collect();
+    let images: Vec<_> = images.iter().map(String::as_str).collect();
     let earlier = earlier_tags(target, release);
     let earlier: Vec<_> = earlier.iter().map(|(old, new)| (&**old, &**new)).collect();
     let tags = Tags { images: &images, earlier: &earlier };
-    let decision = migration(target, release).begin(template, attempts.max().unwrap_or(1), tags);
-    wait(release, &decision, findings);
-    Break(act(target, release, decision, findings))
+    migration(target, release).begin(template, attempts.max().unwrap_or(1), tags)
 }
 
 /// Pairs the release tag and the image tag of each other version with those of `release`.

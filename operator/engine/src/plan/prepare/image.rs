@@ -17,7 +17,7 @@ use crate::{
     plan::{
         IntendedImage, Outcome,
         findings::{Findings, Stall},
-        passed_over,
+        passed_over, rebuild,
         registry::{self, THROTTLED},
         target::Target,
     },
@@ -42,7 +42,14 @@ pub(super) fn check(
     findings: &mut Findings,
 ) -> Check<Checked> {
     let digest = match target.config.image_check {
-        ImageCheck::Required => ask_registry(target, candidate, &container, &image, findings)?,
+        ImageCheck::Required => match rebuild::replacement(target, &candidate.tag, &image) {
+            // The Release keeps its own digest, and so its approval.
+            Some(equal) => {
+                ask_registry(target, candidate, &container, &equal, findings)?;
+                image.split_once('@').map(|(_, digest)| digest.to_owned())
+            }
+            None => ask_registry(target, candidate, &container, &image, findings)?,
+        },
         ImageCheck::Skip => None,
     };
     match (&digest, target.pins_digest(&container)) {
@@ -92,6 +99,13 @@ fn ask_registry(
             findings.waiting(WaitReason::ImageBackoff, None);
             let hint = template_hint(target, candidate);
             (Gate::WaitingForImage, format!("the registry does not have {image}{hint}"))
+        }
+        Ok(ImageAnswer::ManifestMissing { manifest }) => {
+            findings.waiting(WaitReason::ImageBackoff, None);
+            let message = format!(
+                "no node can pull it, because the registry lacks its manifest {manifest:.19}: {image}"
+            );
+            (Gate::WaitingForImage, message)
         }
         Ok(ImageAnswer::NoImage { .. }) => (Gate::WaitingForImage, format!("{image} is no image")),
         Ok(ImageAnswer::Denied { secret: Some(secret) }) => {

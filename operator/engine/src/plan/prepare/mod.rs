@@ -2,6 +2,7 @@
 
 mod dry_run;
 mod image;
+mod migration_image;
 mod ownership;
 mod reason;
 mod release;

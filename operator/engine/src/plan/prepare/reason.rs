@@ -26,7 +26,8 @@ pub(super) fn check(target: &Target<'_>, release: &Release, reason: Reason) -> R
         }
         Reason::Repair => {
             let is_replaced = target.last_active().is_some_and(|last| is_same(last, release));
-            (!is_replaced).then_some("it is not the Release that was replaced")
+            (!is_replaced && !target.history.is_active(release))
+                .then_some("it is not the Release that was replaced")
         }
         Reason::FirstPin => (!target.is_unpinned()).then_some("the workload is pinned already"),
     };

@@ -13,14 +13,13 @@ use belay_api::{
 use super::{
     Check, Move, dry_run,
     image::{self, Checked},
-    ownership,
+    migration_image, ownership,
 };
 use crate::{
     annotations::ContainerName,
     block::{Allowed, Block},
     history::{images, last_activation},
     image::ImageRef,
-    migration::JobWrite,
     plan::{
         IntendedImage, Outcome, Reason, Step,
         common::objects::{put, write_block, write_release},
@@ -62,7 +61,7 @@ pub(super) fn for_candidate<'a>(
     }
     let job = match migration::gate(target, release, findings) {
         Break(Outcome::Write(Step::WriteJob(write))) => {
-            Some(check_job(target, candidate, *write, findings)?)
+            Some(migration_image::check_job(target, candidate, release, *write, findings)?)
         }
         Break(outcome) => return Break(outcome),
         Continue(()) => None,
@@ -172,35 +171,14 @@ fn store<'a>(
         return Break(Outcome::Idle);
     }
     want(findings);
+    if candidate.gate.is_some() && self::images(release).is_empty() {
+        let own: Vec<_> = checked.iter().map(|one| one.image.as_str()).collect();
+        migration_image::record_for_offer(target, candidate, release, &own, findings)?;
+    }
     if let Some(step) = store_images(target, release, candidate, &checked) {
         return Break(Outcome::Write(step));
     }
     Continue(release)
-}
-
-/// Checks the images of a new Job that no member has checked.
-fn check_job(
-    target: &Target<'_>,
-    candidate: &Candidate,
-    mut write: JobWrite,
-    findings: &mut Findings,
-) -> Check<JobWrite> {
-    let (JobWrite::Create { images: containers, .. }, Some(first)) =
-        (&mut write, target.config.containers.first())
-    else {
-        return Continue(write);
-    };
-    let checked = group::releases(target, &candidate.tag).flat_map(images);
-    let checked: Vec<ImageRef> = checked.filter_map(|one| one.asked.parse().ok()).collect();
-    let is_checked = |own: ImageRef| {
-        let is_alike = |one: &ImageRef| one.repository().is_mirror_of(own.repository());
-        checked.iter().any(|one| is_alike(one) && one.tag() == own.tag())
-    };
-    for container in containers.iter_mut().filter(|one| !one.image.parse().is_ok_and(is_checked)) {
-        let image = IntendedImage { container: first.clone(), image: container.image.clone() };
-        container.image = image::check(target, candidate, image, findings)?.image;
-    }
-    Continue(write)
 }
 
 fn stall<T>(stall: Stall, message: String, findings: &mut Findings) -> Check<T> {

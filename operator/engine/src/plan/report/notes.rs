@@ -13,7 +13,7 @@ use crate::{
     history::images,
     plan::{
         findings::{Findings, Found, Stall},
-        fixed_tag, group, migration, pause, sightings, source,
+        fixed_tag, group, migration, pause, rebuild, sightings, source,
         target::Target,
         withdrawn,
     },
@@ -47,10 +47,13 @@ pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
         let message = "nodes cannot be listed, so image platforms are not checked";
         findings.note(Note::PlatformsNotChecked, message);
     }
-    let applied = target.active.filter(|_| target.owns_images()).into_iter().flat_map(images);
-    let mut stored = applied.filter_map(|image| Some((&image.asked, image.stored.as_ref()?)));
-    if let Some((asked, stored)) = stored.find(|(asked, stored)| asked != stored) {
-        findings.note(Note::ChangedByAdmission, format!("asked for {asked}, stored {stored}"));
+    if let Some(active) = target.active.filter(|_| target.owns_images()) {
+        let mut stored = images(active).iter().filter_map(|image| {
+            Some((rebuild::written(target, active, image), image.stored.as_ref()?))
+        });
+        if let Some((asked, stored)) = stored.find(|(asked, stored)| asked != *stored) {
+            findings.note(Note::ChangedByAdmission, format!("asked for {asked}, stored {stored}"));
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use crate::{
     annotations::ContainerName,
     history::{images, name},
     image::{ImageRef, Repository},
-    plan::{IntendedImage, findings::Stall},
+    plan::{IntendedImage, findings::Stall, rebuild},
 };
 
 impl<'a> Target<'a> {
@@ -95,7 +95,7 @@ impl<'a> Target<'a> {
     /// The images that deploy a Release.
     pub(crate) fn images_of(&self, release: &Release) -> Vec<IntendedImage> {
         let image = |container: &ContainerName| {
-            let image = self.image_in(release, container)?.asked.clone();
+            let image = rebuild::pullable(self, release, self.image_in(release, container)?);
             Some(IntendedImage { container: container.clone(), image })
         };
         self.config.containers.iter().filter_map(image).collect()

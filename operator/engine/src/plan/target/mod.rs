@@ -10,7 +10,6 @@ mod route;
 mod stored;
 mod versions;
 
-use super::findings::Stall;
 use belay_api::{
     Release,
     annotations::{AnnotationKey, PauseMode},
@@ -19,6 +18,7 @@ use belay_api::{
 use jiff::Timestamp;
 
 pub(super) use self::{active::Replaced, member::Member, owners::NOBODY, stored::Conditions};
+use super::{findings::Stall, rebuild::Rebuild};
 use crate::{
     annotations::{ParsedAnnotations, TargetSettings},
     block::Block,
@@ -53,6 +53,8 @@ pub(super) struct Target<'a> {
     pub(super) group: &'a View,
     /// The other members of its group.
     pub(super) peers: Vec<Member<'a>>,
+    /// Set if the fixed tag names another index of a Release's image.
+    pub(super) rebuild: Option<&'a Rebuild>,
     blocks: Vec<(&'a Release, Block)>,
 }
 
@@ -116,6 +118,7 @@ impl<'a> Target<'a> {
             active: None,
             group: neighbours.group.view(settings),
             peers: Vec::new(),
+            rebuild: None,
             blocks: Vec::new(),
         };
         target.blocks = target

@@ -20,7 +20,9 @@ impl<'a> Target<'a> {
     /// The published versions, if the source has answered.
     pub(crate) fn versions(&self) -> Option<&'a Versions> {
         match self.observed.source.value()? {
-            SourceAnswer::Found { releases, .. } => Some(releases),
+            SourceAnswer::Found { releases, .. } => {
+                Some(self.rebuild.map_or(releases, |rebuild| &rebuild.versions))
+            }
             _ => None,
         }
     }

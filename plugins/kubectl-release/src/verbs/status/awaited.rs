@@ -6,13 +6,14 @@
 use std::time::Duration;
 
 use belay_api::{
-    Release,
+    AnnotationPrefix, Release,
     annotations::AnnotationKey,
     reasons::TargetReadyReason,
     target::{CandidateStatus, Gate, Note, StalledReason, TargetStatus, UpdateStep},
 };
 use belay_engine::{
     annotations::Source,
+    digests::Digests,
     history::{self, images, is_healthy, must_roll_back, open_activation},
     image::ImageRef,
     version::{TagPattern, VersionId},
@@ -50,6 +51,7 @@ pub(super) struct Awaited {
     is_in_group: bool,
     has_range: bool,
     pattern: TagPattern,
+    prefix: AnnotationPrefix,
     /// Whether it has run, or been the fixed tag's digest, during this wait.
     was_there: bool,
     /// The fixed tag's digest before the operator could know of the push.
@@ -102,6 +104,7 @@ impl Awaited {
             is_in_group: annotation(AnnotationKey::Group).is_some(),
             has_range: annotation(AnnotationKey::Range).is_some(),
             pattern: pattern.unwrap_or_default(),
+            prefix: view.prefix.clone(),
             ..Self::default()
         }))
     }
@@ -152,9 +155,13 @@ impl Awaited {
     }
 
     fn is_release(&self, release: &Release) -> bool {
+        let is_awaited = |index: &String| {
+            self.is_digest(Some(index)) || index.starts_with(&format!("sha256:{}", self.text))
+        };
         self.is_version(history::tag(release))
             || self.is_version(&image_tag(release))
             || images(release).iter().any(|image| self.is_digest(image.digest.as_ref()))
+            || Digests::of(release, &self.prefix).indexes.iter().any(is_awaited)
     }
 
     /// Whether `tag` is the awaited version, whose Release may know it by another name.
@@ -296,13 +303,13 @@ fn refusal(candidate: &CandidateStatus) -> Option<String> {
 /// A stall that keeps the version out. Others are about what ran before, and a push may end them.
 fn stall(summary: &Summary, candidate: Option<&CandidateStatus>) -> Option<String> {
     use StalledReason::{
-        Broken, InvalidConfig, MigrationFailed, RollbackFailed, SourceUnavailable,
+        Broken, InvalidConfig, MigrationFailed, RollbackFailed, SourceUnavailable, Withdrawn,
     };
 
     let cause = summary.stalled.as_ref()?;
     let stops_it = match cause.reason {
         Some(InvalidConfig) => true,
-        Some(Broken | MigrationFailed | RollbackFailed | SourceUnavailable) => false,
+        Some(Broken | MigrationFailed | RollbackFailed | SourceUnavailable | Withdrawn) => false,
         _ => candidate.is_some(),
     };
     stops_it.then(|| format!("is not deployed: {}", cause.sentence()))

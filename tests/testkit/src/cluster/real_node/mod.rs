@@ -30,7 +30,7 @@ use crate::{
     cluster::{KUBERNETES_SERVICE, Options, chain},
     github::GitHub,
     process::Process,
-    registry::Registry,
+    registry::{Distribution, Registry},
     tool::Tool,
 };
 
@@ -38,6 +38,8 @@ use crate::{
 const API_SERVER: SocketAddrV4 = SocketAddrV4::new(KUBERNETES_SERVICE, 443);
 /// The registry's address in image names and from pods. It serves plain HTTP.
 pub const REGISTRY: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(10, 0, 0, 20), 5000);
+/// Where a test may start [`RealNode::distribution`].
+pub const OTHER_REGISTRY: SocketAddrV4 = SocketAddrV4::new(*REGISTRY.ip(), 5001);
 /// The scripted GitHub's address from pods. It serves plain HTTP.
 pub const GITHUB: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(10, 0, 0, 22), 8000);
 /// Repository and tag of the sandbox image, which the test pushes before its first pod.
@@ -55,6 +57,8 @@ pub struct RealNode {
     ctr: PathBuf,
     /// Holds the images that pods pull.
     pub registry: Registry,
+    /// For a test to start on [`OTHER_REGISTRY`].
+    pub distribution: Distribution,
     pub github: GitHub,
     pub cluster: Cluster,
 }
@@ -70,8 +74,9 @@ pub async fn isolated(test: &str, body: impl AsyncFnOnce(&RealNode) -> Result<()
     let packages = ["containerd", "runc", "containernetworking-plugins"];
     let runtime =
         crate::debian::unpacked(components.cache(), "container-runtime", &packages).await?;
+    let distribution = Distribution::unpack(components.cache()).await?;
     let Some(inside) = Inside::check()? else { return isolation::run(&components, test).await };
-    body(&RealNode::start(&inside, &runtime).await?).await?;
+    body(&RealNode::start(&inside, &runtime, distribution).await?).await?;
     inside.passed()
 }
 
@@ -92,7 +97,7 @@ impl RealNode {
         Ok((address, tasks))
     }
 
-    async fn start(inside: &Inside, runtime: &Path) -> Result<Self> {
+    async fn start(inside: &Inside, runtime: &Path, distribution: Distribution) -> Result<Self> {
         let options = Options { nodes: 0, publishes_root_ca: true, ..Options::default() };
         let cluster = Cluster::start(options).await?;
         let (registry, github) = (Registry::start(&cluster).await?, GitHub::start().await?);
@@ -118,6 +123,7 @@ impl RealNode {
             _forwards: forwards,
             ctr: runtime.join("usr/bin/ctr"),
             registry,
+            distribution,
             github,
             cluster,
         })
@@ -166,6 +172,7 @@ restrict_oom_score_adj = true
 disable_apparmor = true
 cni = {{ bin_dir = {plugins}, conf_dir = {net} }}
 registry.mirrors."{REGISTRY}".endpoint = ["http://{REGISTRY}"]
+registry.mirrors."{OTHER_REGISTRY}".endpoint = ["http://{OTHER_REGISTRY}"]
 "#
     );
     fs::write(&config, text)?;

@@ -1,0 +1,139 @@
+//! Checks the images that only a migration's Job runs.
+//!
+//! A fixed tag does not tie such an image to the application's: a pipeline pushes one after the other. So
+//! both must name the same revision, and the Release records the digest that did.
+
+use std::ops::ControlFlow::{Break, Continue};
+
+use belay_api::{Release, target::Gate};
+
+use super::{Check, image};
+use crate::{
+    annotations::LiveContainer,
+    digests::Digests,
+    history::images,
+    image::ImageRef,
+    migration::JobWrite,
+    plan::{
+        IntendedImage, Outcome, findings::Findings, group, migration, rebuild, registry,
+        target::Target,
+    },
+    selection::Candidate,
+    text,
+};
+
+const REVISION: &str = "org.opencontainers.image.revision";
+
+/// Checks the images of a new Job that no member has checked.
+pub(super) fn check_job(
+    target: &Target<'_>,
+    candidate: &Candidate,
+    release: &Release,
+    mut write: JobWrite,
+    findings: &mut Findings,
+) -> Check<JobWrite> {
+    if let JobWrite::Create { images: containers, .. } = &mut write {
+        let own: Vec<_> = images(release).iter().map(|one| one.asked.as_str()).collect();
+        Job { target, candidate, release, own: &own }.check(containers, findings)?;
+    }
+    Continue(write)
+}
+
+/// Records those images before a Release is offered, so that its approval covers them. `own` are the images
+/// that the Release is about to get.
+pub(super) fn record_for_offer(
+    target: &Target<'_>,
+    candidate: &Candidate,
+    release: &Release,
+    own: &[&str],
+    findings: &mut Findings,
+) -> Check {
+    if target.config.repo.fixed_tag().is_none() {
+        return Continue(());
+    }
+    match migration::planned_images(target, release, own, findings)? {
+        Some(mut containers) => {
+            Job { target, candidate, release, own }.check(&mut containers, findings)
+        }
+        None => Continue(()),
+    }
+}
+
+/// The migration of one candidate.
+struct Job<'t, 'a> {
+    target: &'t Target<'a>,
+    candidate: &'t Candidate,
+    release: &'t Release,
+    /// The images of the Release.
+    own: &'t [&'t str],
+}
+
+impl Job<'_, '_> {
+    fn check(&self, containers: &mut [LiveContainer], findings: &mut Findings) -> Check {
+        let Self { target, candidate, release, own } = *self;
+        let of_group = group::releases(target, &candidate.tag).flat_map(images);
+        let checked = own.iter().copied().chain(of_group.map(|one| one.asked.as_str()));
+        let checked: Vec<ImageRef> = checked.filter_map(|one| one.parse().ok()).collect();
+        let is_checked = |own: ImageRef| {
+            let is_alike = |one: &ImageRef| one.repository().is_mirror_of(own.repository());
+            checked.iter().any(|one| is_alike(one) && one.tag() == own.tag())
+        };
+        let (digests, mut pinned) = (Digests::of(release, &target.settings.prefix), Vec::new());
+        for container in containers.iter_mut().filter(|it| !it.image.parse().is_ok_and(is_checked))
+        {
+            if target.config.repo.fixed_tag().is_some() {
+                container.image = self.pin(&container.image, &digests.migration, findings)?;
+                pinned.push(container.image.clone());
+            } else {
+                container.image = self.ask(&container.image, findings)?.image;
+            }
+        }
+        if pinned == digests.migration {
+            return Continue(());
+        }
+        Break(Outcome::Write(rebuild::write(release, &Digests { migration: pinned, ..digests })))
+    }
+
+    fn ask(&self, image: &str, findings: &mut Findings) -> Check<image::Checked> {
+        let Some(container) = self.target.config.containers.first().cloned() else {
+            return Break(Outcome::Idle);
+        };
+        let image = IntendedImage { container, image: image.to_owned() };
+        image::check(self.target, self.candidate, image, findings)
+    }
+
+    /// The image with the digest of this build: the recorded one while it exists, or else the tag's.
+    fn pin(&self, image: &str, recorded: &[String], findings: &mut Findings) -> Check<String> {
+        let Self { target, candidate, own, .. } = *self;
+        let is_of_image =
+            |one: &&String| one.split_once('@').is_some_and(|(name, _)| name == image);
+        if let Some(recorded) = recorded.iter().find(is_of_image)
+            && !registry::is_gone(target, recorded)
+        {
+            return Continue(self.ask(recorded, findings)?.image);
+        }
+        let digest = self.ask(image, findings)?.digest;
+        let application = own.first().copied().unwrap_or_default();
+        let asked = rebuild::replacement(target, &candidate.tag, application);
+        let revision = |image: &str| {
+            let details = target.observed.images.get(image)?.value()?.details()?;
+            text::one_line(details.revision.as_ref()?, 40).zip(details.revision.as_ref())
+        };
+        let message = match (revision(image), revision(asked.as_deref().unwrap_or(application))) {
+            (Some((_, its)), Some((_, ours))) if its == ours => {
+                return Continue(digest.map_or(image.to_owned(), |it| format!("{image}@{it}")));
+            }
+            (Some((its, _)), Some((ours, _))) => format!(
+                "it is of the revision {ours}, but the migration's image {image} is of {its}"
+            ),
+            (None, _) => format!("the migration's image {image} lacks the label {REVISION}"),
+            (_, None) => {
+                format!("it lacks the label {REVISION}, which ties the migration's image to it")
+            }
+        };
+        let pushed = target.version(&candidate.tag).and_then(|one| Some(one.pin.as_ref()?.since));
+        registry::poll(target, image, pushed, findings);
+        findings.gate(&candidate.tag, Gate::WaitingForImage, message);
+        Break(Outcome::Idle)
+    }
+}

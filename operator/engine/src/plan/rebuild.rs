@@ -1,0 +1,164 @@
+//! An image is its manifests, not its index.
+//!
+//! A cached rebuild gets a new attestation, and so a new index. If the nodes would pull the manifests of a
+//! Release from it, the plan treats the fixed tag as if it still named that Release. So the Release's block,
+//! rejection, approval and migration all hold. Belay writes the new index only once the old one is gone.
+
+use belay_api::{Release, annotations::ImageCheck, release::ContainerImage};
+
+use super::{Precondition, Step, findings::Findings, group, registry, target::Target};
+use crate::{
+    digests::Digests,
+    history::{created, images, name, tag, version},
+    observed::{ImageAnswer, ImageDetails},
+    selection::{Pin, Versions},
+};
+
+/// How many later indexes a Release remembers.
+const MAX_INDEXES: usize = 8;
+
+/// The fixed tag names another index of a Release's image.
+pub(super) struct Rebuild {
+    /// The tag's digest.
+    index: String,
+    /// What the plan sees in place of the source's answer.
+    pub(super) versions: Versions,
+}
+
+impl Rebuild {
+    pub(super) fn find(target: &Target<'_>) -> Option<Self> {
+        let (pin, prefix) = (new_pin(target)?, &target.settings.prefix);
+        // Another member's nodes may be of other platforms, so only the target's own record counts.
+        let is_recorded = |one: &&Release| Digests::of(one, prefix).indexes.contains(&pin.digest);
+        let recorded = target.releases().find(is_recorded);
+        let release = recorded.or_else(|| with_manifests(target, details(target, &pin.digest)?))?;
+        let digest = images(release).first()?.digest.clone()?;
+        let versions = Versions::of_fixed_tag(
+            target.config.repo.fixed_tag()?,
+            Pin { digest, since: pin.since },
+        );
+        Some(Self { index: pin.digest.clone(), versions })
+    }
+
+    pub(super) fn index(&self) -> &str {
+        &self.index
+    }
+}
+
+/// The tag's digest, if no member has a Release of it.
+fn new_pin<'a>(target: &Target<'a>) -> Option<&'a Pin> {
+    let (named, pin) = target.versions()?.pinned()?;
+    let is_new = group::releases(target, &named.tag).next().is_none();
+    (is_new && target.config.image_check == ImageCheck::Required).then_some(pin)
+}
+
+/// The oldest Release of any member that has all the manifests that the nodes would pull.
+fn with_manifests<'t>(target: &'t Target<'_>, details: &ImageDetails) -> Option<&'t Release> {
+    let has_all = |release: &&Release| {
+        let own = images(release).first().and_then(|image| image.digest.as_ref());
+        let members = Digests::of(release, &target.settings.prefix).manifests;
+        version(release).is_digest()
+            && own.is_some()
+            && !details.for_nodes.is_empty()
+            && details.for_nodes.iter().all(|one| own == Some(one) || members.contains(one))
+    };
+    let peers = target.peers.iter().filter(|peer| peer.follows(&target.config.repo));
+    let all = target.releases().chain(peers.flat_map(|peer| peer.releases()));
+    all.filter(has_all).min_by_key(|release| (created(&release.metadata), tag(release)))
+}
+
+fn image_with(target: &Target<'_>, digest: &str) -> Option<String> {
+    let fixed = target.config.repo.fixed_tag()?;
+    Some(target.repository().ok()?.with_tag(&format!("{fixed}@{digest}")))
+}
+
+/// What a digest names never changes, so an answer of any age counts.
+fn details<'a>(target: &Target<'a>, digest: &str) -> Option<&'a ImageDetails> {
+    target.observed.images.get(&image_with(target, digest)?)?.value()?.details()
+}
+
+/// Asks for the manifests of a new digest. True until the registry has answered or failed, because the
+/// digest must not count as a new version before that.
+pub(super) fn is_pending(target: &Target<'_>, findings: &mut Findings) -> bool {
+    let Some(pin) = new_pin(target).filter(|_| target.rebuild.is_none()) else { return false };
+    let Some(image) = image_with(target, &pin.digest) else { return false };
+    let answer = target.observed.images.get(&image).and_then(|answer| answer.value());
+    !matches!(answer, Some(ImageAnswer::Present { .. }))
+        && registry::lookup(target, &image, Some(pin.since), findings).is_none()
+}
+
+/// Notes the new index on the Release. A pipeline that waits for that digest finds it there, and a
+/// restarted operator need not ask again.
+pub(super) fn record(target: &Target<'_>) -> Option<Step> {
+    let Rebuild { index, versions } = target.rebuild?;
+    let release = target.history.release(&target.release_name(&versions.pinned()?.0.tag))?;
+    let mut digests = Digests::of(release, &target.settings.prefix);
+    if digests.indexes.contains(index) {
+        return None;
+    }
+    if digests.indexes.len() >= MAX_INDEXES {
+        let mut stored = images(release).iter().filter_map(|image| image.stored.as_ref());
+        let written = stored.next().map_or("", String::as_str);
+        let oldest = digests.indexes.iter().position(|one| !written.ends_with(one))?;
+        digests.indexes.remove(oldest);
+    }
+    digests.indexes.push(index.clone());
+    Some(write(release, &digests))
+}
+
+pub(super) fn write(release: &Release, digests: &Digests) -> Step {
+    Step::RecordDigests {
+        name: name(release).to_owned(),
+        from: Precondition::of(&release.metadata),
+        value: digests.to_annotation(),
+    }
+}
+
+/// The manifests that a new Release of a version records.
+pub(super) fn manifests(target: &Target<'_>, version: &str) -> Vec<String> {
+    let of_version = target.observed.images.iter().find_map(|(image, answer)| {
+        let pinned = target.config.repo.pinned_version(&image.parse().ok()?)?;
+        answer.value()?.details().filter(|_| pinned == version)
+    });
+    let rebuild = target.rebuild.filter(|one| one.versions.get(version).is_some());
+    let details = of_version.or_else(|| details(target, &rebuild?.index));
+    details.map(|details| details.members.clone()).unwrap_or_default()
+}
+
+/// The image as Belay last wrote it, which may be with a later index than the Release's own.
+pub(super) fn written(target: &Target<'_>, release: &Release, image: &ContainerImage) -> String {
+    let stored = image.stored.as_deref().and_then(|stored| stored.split_once('@'));
+    if let (Some((name, own)), Some((_, stored))) = (image.asked.split_once('@'), stored)
+        && own != stored
+        && Digests::of(release, &target.settings.prefix).indexes.iter().any(|one| one == stored)
+    {
+        return format!("{name}@{stored}");
+    }
+    image.asked.clone()
+}
+
+/// The image with the tag's index, if that is a rebuild of `version` and the registry has dropped `image`.
+pub(super) fn replacement(target: &Target<'_>, version: &str, image: &str) -> Option<String> {
+    let Rebuild { index, versions } = target.rebuild?;
+    let (name, digest) = image.split_once('@')?;
+    let is_replaced =
+        versions.get(version).is_some() && digest != index && registry::is_gone(target, image);
+    is_replaced.then(|| format!("{name}@{index}"))
+}
+
+/// The image to write for a Release.
+pub(super) fn pullable(target: &Target<'_>, release: &Release, image: &ContainerImage) -> String {
+    let written = written(target, release, image);
+    replacement(target, tag(release), &written).unwrap_or(written)
+}
+
+/// The active Release, if its workload names an index that is gone, and the tag has an equal one.
+pub(super) fn to_repair<'a>(target: &Target<'a>) -> Option<&'a Release> {
+    target.rebuild?;
+    let active = target.active?;
+    let image = written(target, active, images(active).first()?);
+    // If admission has written another digest, a new apply would change nothing.
+    let is_live = target.live_image().ends_with(image.split_once('@')?.1);
+    let may_write = !target.history.has_pending() && !target.workload.rollout.paused;
+    (is_live && may_write && replacement(target, tag(active), &image).is_some()).then_some(active)
+}
