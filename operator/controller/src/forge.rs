@@ -1,4 +1,5 @@
-//! Converts the poller's shared results into what one target may know.
+//! Converts what the GitHub poller has read, which all targets share, into what one target is allowed to
+//! see.
 
 use belay_adapters::forge::{Unknown, View};
 use belay_engine::{
@@ -14,7 +15,7 @@ pub(crate) struct RepoAccess {
     pub(crate) is_anonymous: bool,
 }
 
-/// `None` until the poller has read all that the query wants.
+/// Returns `None` until the poller has read everything that the query asks for.
 pub(crate) fn fact(
     view: &View,
     query: &ReleaseQuery,
@@ -33,7 +34,8 @@ pub(crate) fn fact(
     };
     Some(match answer {
         Ok(answer) => Fact::known(answer, read),
-        // A different message would tell a tenant which private repositories exist.
+        // Answer as for a private repository that is not allowed. Otherwise a tenant could find out which
+        // private repositories exist.
         Err(Unknown::Hidden) if !access.private => Fact::known(SourceAnswer::NotAllowed, read),
         Err(Unknown::Hidden) => Fact::known(SourceAnswer::NotFound, read),
         Err(Unknown::Throttled { until }) => {
@@ -44,7 +46,8 @@ pub(crate) fn fact(
                 SourceAnswer::Denied { is_anonymous: access.is_anonymous, status: *status };
             Fact::known(answer, read)
         }
-        // Any other status comes from something in between, and may pass.
+        // Any other status comes from something between Belay and GitHub, such as a proxy, and may be
+        // temporary.
         Err(Unknown::Denied { status }) => {
             let why = format!("GitHub refuses the request for {} ({status})", query.repo);
             Fact::Unknown { why, read }

@@ -35,7 +35,7 @@ pub(crate) struct Images {
 pub(crate) struct ImageCheck {
     pub(crate) workload: Arc<Workload>,
     pub(crate) image: String,
-    /// The images that Belay applied, where an admission webhook rewrote them to the live ones.
+    /// The images that Belay applied and that an admission webhook then rewrote to the live images.
     pub(crate) asked_before: Vec<String>,
     /// The platforms of the nodes that the workload's pods can run on.
     pub(crate) platforms: BTreeSet<(String, String)>,
@@ -61,7 +61,8 @@ impl PullIdentity {
     }
 }
 
-/// Only the administrator learns the reason, because it would reveal the network to a tenant.
+/// Logs why a host was refused. The reason is kept out of the status, because it would tell a tenant about
+/// the operator's network.
 pub(crate) fn refused_host(host: &str, why: &Refusal) {
     let list =
         if matches!(why, Refusal::Notifications { .. }) { "registry.allow" } else { "allowHosts" };
@@ -69,8 +70,9 @@ pub(crate) fn refused_host(host: &str, why: &Refusal) {
 }
 
 impl Images {
-    /// Returns the lock that serializes the checks of digests, which are all due at once after a
-    /// start. Each registry has its own, so one that hangs delays no other.
+    /// Returns the lock that makes digest checks run one at a time, because all of them are due at once when
+    /// the operator starts. Each registry has its own lock, so a registry that hangs does not delay the
+    /// others.
     pub(crate) fn lock_for(&self, image: &str) -> Arc<tokio::sync::Mutex<()>> {
         let registry = Image::parse(image).map(|image| image.registry().to_owned());
         let mut locks = self.locks.lock().unwrap_or_else(PoisonError::into_inner);
@@ -105,7 +107,8 @@ impl Images {
         })
     }
 
-    /// `asked` is the image on the host that is contacted, because a mirror needs its own credentials.
+    /// `asked` is the image on the host that Belay will contact. That may be a mirror, which needs its own
+    /// credentials.
     pub(crate) async fn credentials(
         &self,
         identity: &PullIdentity,
@@ -152,7 +155,8 @@ impl Images {
         }
     }
 
-    /// Reads as much of an image that exists as the check needs.
+    /// For an image that exists, reads the platforms, the date and the labels, as far as the check needs
+    /// them.
     async fn describe(
         &self,
         check: &ImageCheck,
@@ -187,7 +191,8 @@ impl Images {
         members.retain(|member| nodes.is_empty() || nodes.iter().any(|node| runs_on(member, node)));
         let mut present = Vec::new();
         for member in &members {
-            // A mirror may hold only the platforms that its nodes use. If those are unknown, one will do.
+            // A mirror may hold only the platforms that the cluster uses. If the nodes' platforms are
+            // unknown, one manifest that exists is enough.
             if nodes.is_empty() && !present.is_empty() {
                 break;
             }

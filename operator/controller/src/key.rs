@@ -10,9 +10,11 @@ use kube::api::ObjectMeta;
 pub(crate) enum Key {
     /// A target, whether a workload or a pipeline deploys it. All rollouts run under this key.
     Target(TargetId),
-    /// A workload whose target name is invalid or taken, or that has left a ReleaseTarget behind.
+    /// A workload whose target name is invalid or belongs to another workload, or whose former ReleaseTarget
+    /// must be deleted.
     Workload(WorkloadId),
-    /// A ScaledObject that no workload names, with a pause that names no target.
+    /// A ScaledObject that has a pause claim, when the claim names no target and no workload names the
+    /// ScaledObject.
     ScaledObject(NamespacedName),
 }
 

@@ -1,16 +1,9 @@
 //! Slow reads that run in the background, so that no reconcile waits for them.
 //!
-//! A request starts once. Its answer is stored and queues the key again, unless the request was
-//! cancelled in the meantime.
+//! A request that is already pending is not started again. When its answer arrives, the answer is stored and
+//! the key is queued, unless the request was cancelled in the meantime.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicU64, Ordering},
-};
-
-use tracing::Instrument as _;
-
-use crate::{key::Key, memory::State, operator::Operator};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The pending requests of one kind, and the latest answer to each request.
 pub(crate) struct Lookups<Request, Answer> {
@@ -18,7 +11,8 @@ pub(crate) struct Lookups<Request, Answer> {
     answers: Vec<(Request, Answer)>,
 }
 
-/// Identifies one run of a request. It is unique in the process, so it outlives a reset of the state.
+/// Identifies one run of a request. Tickets are unique in the process, so a late answer cannot be mistaken
+/// for that of a request made after the state was reset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Ticket(u64);
 
@@ -30,7 +24,7 @@ impl<Request, Answer> Default for Lookups<Request, Answer> {
 
 impl<Request: PartialEq, Answer> Lookups<Request, Answer> {
     /// Returns `None` if the request is already pending.
-    fn start(&mut self, request: Request) -> Option<Ticket> {
+    pub(crate) fn start(&mut self, request: Request) -> Option<Ticket> {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         if self.pending.iter().any(|(pending, _)| *pending == request) {
             return None;
@@ -42,7 +36,7 @@ impl<Request: PartialEq, Answer> Lookups<Request, Answer> {
     }
 
     /// Stores the answer. Returns false if the request was cancelled.
-    fn finish(&mut self, ticket: Ticket, answer: Answer) -> bool {
+    pub(crate) fn finish(&mut self, ticket: Ticket, answer: Answer) -> bool {
         let Some(index) = self.pending.iter().position(|(_, one)| *one == ticket) else {
             return false;
         };
@@ -93,33 +87,6 @@ impl<Request: PartialEq, Answer> Lookups<Request, Answer> {
     /// Cancels all requests and drops all answers.
     pub(crate) fn clear(&mut self) {
         *self = Self::default();
-    }
-}
-
-impl Operator {
-    /// Runs `read` in the background, unless `request` is already pending in the chosen `lookups`.
-    pub(crate) fn look_up<Request, Answer, Read>(
-        self: &Arc<Self>,
-        key: &Key,
-        lookups: fn(&mut State) -> &mut Lookups<Request, Answer>,
-        request: Request,
-        read: impl FnOnce(Arc<Self>, Ticket) -> Read + Send + 'static,
-    ) where
-        Request: PartialEq + 'static,
-        Answer: 'static,
-        Read: Future<Output = Answer> + Send,
-    {
-        let Some(ticket) = self.memory.of(key, |state| lookups(state).start(request)) else {
-            return;
-        };
-        let (this, key) = (self.clone(), key.clone());
-        let task = async move {
-            let answer = read(this.clone(), ticket).await;
-            if this.memory.with(&key, |state| lookups(state).finish(ticket, answer)) == Some(true) {
-                this.queue.enqueue(&key);
-            }
-        };
-        self.spawn(task.in_current_span());
     }
 }
 

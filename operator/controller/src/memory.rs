@@ -3,20 +3,20 @@
 //! All of it is disposable: losing it costs a request, a rejected write or a repeated event.
 
 use std::{
-    collections::HashMap,
+    collections::{BTreeMap, HashMap},
     mem,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
 use belay_adapters::cluster::{JumpGuard, PodWatch, PodsOf, TemplatesUnknown};
-use belay_api::target::TargetStatus;
+use belay_api::{Release, Rollback, target::TargetStatus};
 use belay_engine::{
     Timestamp,
     analysis::{TemplateQuery, Templates},
     driver::{Answer, Request},
     migration::{Found, Query, RefusedJob},
-    observed::{DryRun, Fact, ImageAnswer, PauseRefused, Refusal, Refused},
+    observed::{DryRun, Fact, ImageAnswer, PauseRefused, Refusal, Refused, Scaler},
     placement::Placement,
     plan::{Intent, Notice},
     selection::ReleaseQuery,
@@ -26,12 +26,10 @@ use tokio::time::Instant;
 use crate::{
     key::{Key, WorkloadId},
     lookups::Lookups,
-    reconcile::Unreported,
-    scaler::ScalerRead,
     stores::Workload,
 };
 
-/// The delay after a failed write doubles from the first to the second.
+/// The delay after a failed write starts at the minimum and doubles up to the maximum.
 const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 const MAX_RETRY_DELAY: Duration = Duration::from_mins(5);
 
@@ -40,7 +38,7 @@ pub(crate) struct Memory(Mutex<HashMap<Key, Box<State>>>);
 
 #[derive(Default)]
 pub(crate) struct State {
-    // These four belong to the target, and survive a change of its workload.
+    // This field and the next three belong to the target, so they are kept when its workload is replaced.
     pub(crate) templates: Lookups<Vec<TemplateQuery>, Result<Templates, TemplatesUnknown>>,
     pub(crate) analysis_error: Option<AnalysisError>,
     /// The answer is `None` if the operator lost the lead during the call.
@@ -51,11 +49,11 @@ pub(crate) struct State {
     workload: Option<WorkloadId>,
     /// What the poller reads for this target.
     pub(crate) followed: Option<ReleaseQuery>,
-    /// Since when the source's first answer has been awaited.
+    /// When the target began to wait for the first answer from its source.
     pub(crate) source_pending_since: Option<Instant>,
     /// Registry answers by image.
     pub(crate) images: Lookups<String, Fact<ImageAnswer>>,
-    /// The same for images of which only the digest was asked for.
+    /// Registry answers by image, for checks that ask only for the digest.
     pub(crate) heads: Lookups<String, Fact<ImageAnswer>>,
     /// By the name of the ScaledObject.
     pub(crate) scaler: Lookups<String, ScalerRead>,
@@ -64,7 +62,7 @@ pub(crate) struct State {
     pub(crate) job_refused: Option<Box<RefusedJob>>,
     /// The pull secrets, ServiceAccount and placement that `images` were checked with.
     checked_with: Option<(Vec<String>, String, Placement)>,
-    /// Only what is pending. The answer goes to `dry_run` or to `refused`.
+    /// Tracks pending dry runs only. Their results are stored in `dry_run` or `refused`.
     pub(crate) dry_runs: Lookups<Box<Intent>, ()>,
     /// The last dry run, if it was accepted and no apply has followed.
     pub(crate) dry_run: Option<Box<DryRun>>,
@@ -76,16 +74,46 @@ pub(crate) struct State {
     pub(crate) pods: Option<(PodsOf, PodWatch, JumpGuard)>,
     /// Whether an event has said that the pods cannot be watched.
     pub(crate) limitation_recorded: bool,
-    /// The claim time of the last proven pause, so that it is counted once.
+    /// When the last pause that was proven to work was claimed, so that the metrics count each pause once.
     pub(crate) proven: Option<Timestamp>,
-    /// Whether the last reconcile ran before the first list of Releases ended, and its step got an answer.
+    /// Whether the last reconcile ran before all Releases were listed, and the API server answered its
+    /// write. The next reconcile then need not list the target's Releases again.
     pub(crate) continues_warm_up: bool,
     /// The notices of the last reconcile, so that each is sent once.
     pub(crate) recorded: Vec<Notice>,
-    /// When the failed write is due again, and the delay that led there.
+    /// When to retry the failed write, and the current backoff delay.
     retry: Option<(Instant, Duration)>,
-    /// The last status that the API server altered. It is not sent again until it changes.
+    /// The last status that the API server stored differently from how it was sent. Sending the same status
+    /// again would have the same result, so it is skipped.
     pub(crate) altered_status: Option<Box<TargetStatus>>,
+}
+
+/// Releases and Rollbacks as they were before the operator wrote their status, for comparison afterwards.
+/// The stores cannot provide that, because the watch may deliver the new version before the response to the
+/// write arrives, or the response may be lost.
+#[derive(Default, Clone)]
+pub(crate) struct Unreported {
+    pub(crate) releases: BTreeMap<String, Arc<Release>>,
+    pub(crate) rollbacks: BTreeMap<String, Arc<Rollback>>,
+}
+
+impl Unreported {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.releases.is_empty() && self.rollbacks.is_empty()
+    }
+}
+
+/// One read of a ScaledObject and its HPA.
+pub(crate) struct ScalerRead {
+    pub(crate) found: Fact<Scaler>,
+    pub(crate) started: Instant,
+}
+
+impl ScalerRead {
+    /// The result, unless the watch saw the ScaledObject change after the read had started.
+    pub(crate) fn unless_changed(&self, changed: Option<Instant>) -> Option<&Fact<Scaler>> {
+        changed.is_none_or(|changed| changed <= self.started).then_some(&self.found)
+    }
 }
 
 /// Why analysis could not be started.
@@ -143,7 +171,7 @@ impl Memory {
 }
 
 impl State {
-    /// Forgets what no longer holds for the key's current workload.
+    /// Forgets what was learned about another workload, or with other pull secrets or node constraints.
     pub(crate) fn set_workload(&mut self, workload: Option<&Workload>) {
         let id = workload.map(|workload| &workload.id);
         if id.is_none() || id != self.workload.as_ref() {
@@ -154,7 +182,7 @@ impl State {
                 analysis_error,
                 driver,
                 unreported,
-                // The poller has to be told, which `Operator::follow` does.
+                // Kept so that `Operator::follow` can tell the poller to stop reading for this target.
                 followed,
                 workload: id.cloned(),
                 ..Self::default()
@@ -167,7 +195,8 @@ impl State {
             workload.placement.clone(),
         ));
         if self.checked_with != checked_with {
-            // With other credentials or nodes, a registry that said no may say yes.
+            // An image check that failed may pass with other credentials or nodes, so keep only those that
+            // passed.
             self.images.retain_answers(|_, answer| {
                 matches!(
                     answer.value(),
@@ -178,8 +207,9 @@ impl State {
         }
     }
 
-    /// Counts a failed write and returns the delay before the next. An attempt that an event brought
-    /// forward does not count: the events of one rollout would turn seconds of outage into minutes.
+    /// Counts a failed write and returns the delay before the next attempt. An early attempt, caused by a
+    /// watch event, does not double the delay. Otherwise the many events of one rollout would turn an outage
+    /// of seconds into a wait of minutes.
     pub(crate) fn failed(&mut self, now: Instant) -> Duration {
         let delay = match self.retry {
             Some((due, _)) if now < due => return due - now,
@@ -205,7 +235,8 @@ impl State {
         self.dry_run = None;
     }
 
-    /// Stores an accepted dry run. A conflict stays, because it is what makes the apply use force.
+    /// Stores an accepted dry run. An earlier conflict is not forgotten, because the plan forces the apply
+    /// only if it knows of that conflict.
     pub(crate) fn accept(&mut self, intent: Intent, at: Timestamp) {
         self.refused.take_if(|refused| {
             refused.attempt.is_none() && !matches!(refused.cause, Refusal::Conflict { .. })

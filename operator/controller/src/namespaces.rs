@@ -15,11 +15,13 @@ use tokio::time::{Instant, interval};
 
 use crate::{queue::Queue, stores::Stores};
 
-/// How long an answer counts for a namespace that is not polled, because only pipelines deploy there.
+/// How long a namespace stays cached. This matters only for namespaces that are not polled, because all of
+/// their targets are deployed by pipelines.
 const CACHE_TTL: Duration = Duration::from_mins(5);
 /// A poll only keeps the status current. Belay reads the namespace again before each update.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
-/// With many namespaces, a round takes longer than the interval.
+/// The delay between two requests. With many namespaces, polling all of them takes longer than
+/// `POLL_INTERVAL`.
 const BETWEEN_REQUESTS: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -77,7 +79,8 @@ impl Namespaces {
                 NamespaceSettings {
                     release_limit: take(AnnotationKey::ReleaseLimit)
                         .map_or(ReleaseLimit::Unset, ReleaseLimit::Set),
-                    // Whoever misspells `true` still wants a freeze.
+                    // Any value but `false` is a freeze, because someone who misspells `true` still wants
+                    // one.
                     is_frozen: take(AnnotationKey::Hold).is_some_and(|value| value != "false"),
                 }
             }
@@ -103,7 +106,7 @@ impl Namespaces {
         settings
     }
 
-    /// Reads the namespaces that have followed workloads, for ever.
+    /// Polls the namespaces that have followed workloads. Never returns.
     pub(crate) async fn poll(&self) {
         let [mut rounds, mut requests] = [POLL_INTERVAL, BETWEEN_REQUESTS].map(interval);
         for timer in [&mut rounds, &mut requests] {

@@ -13,12 +13,14 @@ use belay_adapters::{
 };
 use belay_engine::settings::Settings;
 use tokio::{sync::Semaphore, task::JoinSet};
+use tracing::Instrument as _;
 
 use crate::{
     config::{Allow, AnalysisConfig},
     images::Images,
     key::Key,
-    memory::Memory,
+    lookups::{Lookups, Ticket},
+    memory::{Memory, State},
     metrics::Metrics,
     namespaces::Namespaces,
     queue::Queue,
@@ -63,6 +65,31 @@ pub(crate) struct Operator {
 }
 
 impl Operator {
+    /// Runs `read` in the background, unless `request` is already pending in the chosen `lookups`.
+    pub(crate) fn look_up<Request, Answer, Read>(
+        self: &Arc<Self>,
+        key: &Key,
+        lookups: fn(&mut State) -> &mut Lookups<Request, Answer>,
+        request: Request,
+        read: impl FnOnce(Arc<Self>, Ticket) -> Read + Send + 'static,
+    ) where
+        Request: PartialEq + 'static,
+        Answer: 'static,
+        Read: Future<Output = Answer> + Send,
+    {
+        let Some(ticket) = self.memory.of(key, |state| lookups(state).start(request)) else {
+            return;
+        };
+        let (this, key) = (self.clone(), key.clone());
+        let task = async move {
+            let answer = read(this.clone(), ticket).await;
+            if this.memory.with(&key, |state| lookups(state).finish(ticket, answer)) == Some(true) {
+                this.queue.enqueue(&key);
+            }
+        };
+        self.spawn(task.in_current_span());
+    }
+
     pub(crate) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
         let Some(background) = self.background.upgrade() else { return };
         let mut background = background.lock().unwrap_or_else(PoisonError::into_inner);

@@ -128,7 +128,7 @@ fn raise_open_file_limit() {
         return;
     }
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
-        tracing::warn!(%error, current, "no more files may be open at once");
+        tracing::warn!(%error, current, "could not raise the limit on open files");
     }
 }
 

@@ -15,7 +15,7 @@ use crate::key::Key;
 /// Longer delays are cut to this, because timers stop while a machine sleeps.
 const MAX_REQUEUE: Duration = Duration::from_mins(15);
 
-/// Of the keys that are due, those with an earlier priority go first.
+/// Among the keys that are due, a variant that is listed earlier is reconciled first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Priority {
     Rollback,
@@ -24,8 +24,8 @@ pub(crate) enum Priority {
     Routine,
 }
 
-/// The keys that are due, by priority and then by age. The scheduler could hold them back itself,
-/// but it releases them in no order, so that busy keys could starve another.
+/// The keys that are due, ordered by priority and then by waiting time. kube's scheduler could hold them
+/// instead, but it releases keys in no particular order, so busy keys could starve the others.
 #[derive(Default)]
 struct Line {
     order: BTreeMap<(Priority, u64), Key>,
@@ -34,7 +34,7 @@ struct Line {
 }
 
 impl Line {
-    /// A key that is already in the line can only move up.
+    /// Adds a key. A key that is already waiting keeps its place, unless the new priority is more urgent.
     fn join(&mut self, key: Key, priority: Priority) {
         self.joined += 1;
         let new = (priority, self.joined);
@@ -65,7 +65,7 @@ impl Queue {
         self.enqueue_after(key, Duration::ZERO);
     }
 
-    /// Of several requests for one key, the earliest counts.
+    /// If a key is queued several times, it runs at the earliest of those times.
     pub(crate) fn enqueue_after(&self, key: &Key, wait: Duration) {
         let run_at = Instant::now() + wait.min(MAX_REQUEUE);
         // The receiver is gone during shutdown.

@@ -68,6 +68,10 @@ pub(crate) async fn release_pauses(
         if Instant::now() + wait >= end {
             return Err(failure(&round));
         }
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "the wait between two rounds over all claims"
+        )]
         tokio::time::sleep_until(Instant::now() + wait).await;
     }
 }
@@ -123,7 +127,7 @@ async fn round(
     Ok(round)
 }
 
-/// Removes one layer of a pause per call: first the fields that our manager owns, then an earlier
+/// Removes one part of a pause per call: first the fields that Belay's field manager owns, then an earlier
 /// operator's marks, then Belay's annotations that another manager owns.
 async fn release(writer: &Writer, found: &Found) -> Result<(), WriteError> {
     let claim = &found.claim;
@@ -167,7 +171,7 @@ fn failure(round: &Round) -> anyhow::Error {
     }
     if round.left.is_empty() {
         return anyhow::anyhow!(
-            "pauses are claimed again as soon as they are dropped: stop the operator first, by --stop"
+            "pauses are claimed again as soon as they are dropped: stop the operator first with --stop"
         );
     }
     let left: Vec<_> = round.left.iter().map(|(name, why)| format!("{name} ({why})")).collect();
@@ -188,11 +192,16 @@ async fn stop(stopper: &Stopper, namespace: &str, name: &str, end: Instant) -> R
             }
             Err(error) => {
                 tracing::warn!(error = error_chain(&error), "stop the operator; it is tried again");
+                #[expect(
+                    clippy::disallowed_methods,
+                    reason = "the wait between two rounds over all claims"
+                )]
                 tokio::time::sleep_until(Instant::now() + RETRY_DELAY).await;
             }
         }
     };
-    // A standby that stops a little later may take the Lease over first.
+    // With several pods, a standby may take over the Lease just before it stops too. So the Lease must stay
+    // free for a while.
     let grace = if pods > 1 { 2 * belay_adapters::cluster::LEASE_RETRY } else { Duration::ZERO };
     let mut held = Instant::now();
     let deadline = (Instant::now() + STOP_TIMEOUT).min(end - RETRY_DELAY);
@@ -207,10 +216,15 @@ async fn stop(stopper: &Stopper, namespace: &str, name: &str, end: Instant) -> R
             Err(error) => error_chain(&error),
         };
         if Instant::now() >= deadline {
-            // A killed operator never releases its Lease. The rounds find any new claim anyway.
+            // A killed operator never releases its Lease. If the operator is in fact still running, the
+            // following rounds find any pause that it claims.
             tracing::warn!(said, "the operator has not said that it stopped; going on");
             return Ok(());
         }
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "the wait between two rounds over all claims"
+        )]
         tokio::time::sleep_until(Instant::now() + STOP_POLL_INTERVAL).await;
     }
 }

@@ -116,7 +116,7 @@ impl Handle {
         *self.0.unready.lock().unwrap_or_else(PoisonError::into_inner) = why;
     }
 
-    /// Polls what a webhook names.
+    /// Polls the repository that a webhook has named.
     pub fn hint(&self, hint: &crate::admin::Hint) {
         use crate::admin::Hint;
 
@@ -218,7 +218,8 @@ pub async fn operate(
     outcome
 }
 
-/// Waits for the lead. A standby watches and polls nothing, but is ready: otherwise no upgrade would complete.
+/// Waits until this replica leads. A standby watches and polls nothing, but reports that it is ready,
+/// because otherwise a rolling update of the operator would never complete.
 async fn stand_by(lead: &Leadership, handle: &Handle) -> Option<Role> {
     if lead.until(|role| *role != Role::Unknown).await? == Role::Standby {
         tracing::info!("another replica leads; standing by");
@@ -362,7 +363,7 @@ async fn wait_for_crds(client: &kube::Client, settings: &Settings, handle: &Hand
         let Err(problem) = check_crds(client, &settings.prefix).await else { return };
         let why = error_chain(&problem);
         if recorded.as_ref() != Some(&why) {
-            tracing::error!(problem = why, "the CRDs do not fit; nothing is written");
+            tracing::error!(problem = why, "the CRDs do not match; nothing is written");
         }
         handle.unready(Some(why.clone()));
         recorded = Some(why);
@@ -400,7 +401,8 @@ where
     watches.start(watches.api::<WatchedWorkload<K>>(), None);
 }
 
-/// Queues all pause claims once an hour. Those of an operator that is gone end only by expiring.
+/// Once an hour, queues every key that has a pause claim. The claim of an operator that is gone causes no
+/// watch event when it expires.
 async fn sweep(stores: Arc<Stores>, queue: queue::Queue) {
     let mut sweeps = tokio::time::interval(Duration::from_hours(1));
     loop {

@@ -8,7 +8,13 @@ use belay_engine::observed::{Fact, Scaler};
 use jiff::SignedDuration;
 use tokio::time::Instant;
 
-use crate::{key::Key, lookups::Ticket, memory::wait_until, operator::Operator, stores::Workload};
+use crate::{
+    key::Key,
+    lookups::Ticket,
+    memory::{ScalerRead, wait_until},
+    operator::Operator,
+    stores::Workload,
+};
 
 /// The poll interval starts at this step and grows by it.
 const INTERVAL_STEP: Duration = Duration::from_millis(100);
@@ -17,20 +23,9 @@ const MAX_INTERVAL: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for HPAs without a `generation`, where only time can prove that a pause took hold.
 const TIMEOUT_WITHOUT_GENERATION: Duration = Duration::from_secs(1);
-/// If the plan rejects a result younger than this, it waits for a change. An older one is only stale.
+/// If the plan asks again although it has a result younger than this, it is waiting for a change, so the
+/// poll goes on until one occurs. An older result is simply read again.
 const FRESH: SignedDuration = SignedDuration::from_secs(5);
-
-pub(crate) struct ScalerRead {
-    found: Fact<Scaler>,
-    started: Instant,
-}
-
-impl ScalerRead {
-    /// The result, unless the watch saw the ScaledObject change after the read had started.
-    fn unless_changed(&self, changed: Option<Instant>) -> Option<&Fact<Scaler>> {
-        changed.is_none_or(|changed| changed <= self.started).then_some(&self.found)
-    }
-}
 
 impl Operator {
     /// The last read of the workload's ScaledObject, unless it is out of date.
@@ -74,6 +69,10 @@ impl Operator {
                 return ScalerRead { found, started };
             }
             interval = interval.saturating_add(INTERVAL_STEP).min(MAX_INTERVAL).max(min_delay);
+            #[expect(
+                clippy::disallowed_methods,
+                reason = "the wait between two reads of a ScaledObject"
+            )]
             tokio::time::sleep_until(Instant::now() + interval).await;
         }
     }

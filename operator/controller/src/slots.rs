@@ -16,8 +16,9 @@ pub(crate) struct Slots(Mutex<Inner>);
 struct Inner {
     /// Targets whose rollout is decided but does not show in a Release yet.
     starting: HashSet<TargetId>,
-    /// Only the first is woken, and wakes the next as it leaves. Waking all at the end of each rollout would
-    /// make the cost of a release grow with the square of its targets.
+    /// The targets that wait for a rollout slot. Only the first is woken, and it wakes the next when it
+    /// leaves the line. Waking all of them after each rollout would take a number of reconciles that grows
+    /// with the square of the number of targets.
     line: VecDeque<TargetId>,
     in_line: HashSet<TargetId>,
     waiting_for_success: HashSet<TargetId>,
@@ -28,7 +29,8 @@ impl Slots {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records what a target's plan demands. Returns the target whose turn it may now be.
+    /// Records whether the target's plan holds or waits for a slot. Returns the waiting target to wake, if a
+    /// slot may have become free for it.
     pub(crate) fn update(&self, target: &TargetId, demand: Demand) -> Option<TargetId> {
         let mut inner = self.inner();
         let held = inner.starting.remove(target);

@@ -24,8 +24,8 @@ use crate::{
 
 /// The Lease duration: how long a standby waits for a leader that is gone.
 const LEASE_DURATION: Duration = Duration::from_secs(15);
-/// Another installation counts as gone after this long. It is more than it needs to recover from a
-/// lost node.
+/// Another installation counts as gone once its Lease has not been renewed for this long. That is longer
+/// than it needs to recover from the loss of a node.
 const TAKEOVER_DELAY: Duration = Duration::from_mins(5);
 /// Concurrent reconciles. Each has at most one request to the API server open.
 const MAX_RECONCILES: usize = 16;

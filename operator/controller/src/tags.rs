@@ -1,5 +1,6 @@
-//! Polls the tags of image repositories. Each repository has one task, which lists it, or asks for a
-//! fixed tag, once for each distinct set of credentials. So a tenant sees only what its own show.
+//! Polls the tags of image repositories. Each repository has one task, which lists the tags or reads the
+//! digest of a fixed tag. It does so once for each distinct set of credentials, so a tenant sees only what
+//! its own credentials allow.
 
 mod hints;
 
@@ -34,11 +35,14 @@ use crate::{
 
 /// Lists in progress per registry. A registry that hangs delays no other.
 const CONCURRENT_LISTS: usize = 4;
-/// Targets that appear together, as they do after a start, share the list that follows this delay.
+/// The delay before a list, so that targets which subscribe at about the same time, as when the operator
+/// starts, share one request.
 const DEBOUNCE: Duration = Duration::from_millis(250);
-/// The most polls that a failing request skips, so that a wrong password locks no account.
+/// The most polls that are skipped after a request has failed. Skipping keeps a wrong password from locking
+/// the account.
 const MAX_SKIPPED: u32 = 4;
-/// When a list has waited and run for this long, the one before it is no longer recent.
+/// If a list has not finished after this long, including its wait for a slot, the previous result counts as
+/// out of date.
 const OVERDUE: Duration = Duration::from_mins(5);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -117,7 +121,8 @@ impl TagLists {
         self.state().repositories.get(repository)?.hints.due
     }
 
-    /// Returns a repository that now needs a task.
+    /// Replaces the target's subscription. Returns the repository if it is new, so that the caller starts a
+    /// task to poll it.
     fn subscribe(&self, target: &TargetId, request: Option<TagRequest>) -> Option<Repository> {
         let mut state = self.state();
         let current = request.as_ref().and_then(|request| state.subscription(request));
@@ -155,7 +160,8 @@ impl TagLists {
         is_new.then_some(repository)
     }
 
-    /// The requests to answer now: between polls and hints only the new ones. `None` ends the task.
+    /// Returns the requests that are due. Without a regular poll or a hint, those are only the requests that
+    /// have no answer yet. Returns `None` if nobody follows the repository any more, which ends its task.
     fn due(
         &self,
         repository: &Repository,
@@ -170,7 +176,8 @@ impl TagLists {
         let is_hinted = polled.hints.take(Instant::now(), is_poll);
         let mut due = Vec::new();
         for one in &mut polled.subscriptions {
-            // A hint must not try a wrong password more often than polls do.
+            // Ignore hints after access was denied, so that they do not retry a wrong password more often
+            // than polls do.
             let answer = one.answer.as_ref().and_then(Fact::value);
             let obeys_hint = is_hinted && !matches!(answer, Some(SourceAnswer::Denied { .. }));
             if one.answer.is_none() || obeys_hint || (is_poll && one.polls_to_skip == 0) {
@@ -182,11 +189,11 @@ impl TagLists {
         Some((due, polled.wake.clone()))
     }
 
-    /// Returns the targets for which the answer is news.
+    /// Stores an answer. If it differs from the previous one, returns the targets to queue.
     fn store(&self, request: &TagRequest, answer: Fact<SourceAnswer>) -> BTreeSet<TargetId> {
         let mut state = self.state();
         let Some(one) = state.subscription(request) else { return BTreeSet::new() };
-        // While the registry throttles, the adapter sends nothing anyway.
+        // Throttling needs no backoff here, because the adapter sends nothing until it ends.
         let is_failure = !matches!(
             answer.value(),
             Some(SourceAnswer::Found { .. } | SourceAnswer::Throttled { .. })
@@ -230,8 +237,8 @@ impl State {
 }
 
 impl TagLists {
-    /// Replaces what a target follows. It is queued whenever the answer changes. Returns the task of a
-    /// repository that nobody followed, which the caller must run.
+    /// Sets what a target follows. The target is queued whenever the answer changes. If nobody followed the
+    /// repository before, returns the task that polls it, which the caller must run.
     pub(crate) fn follow(
         self: &Arc<Self>,
         target: &TargetId,
@@ -271,7 +278,7 @@ impl TagLists {
         }
     }
 
-    /// Withdraws the lists from before `started`.
+    /// Replaces the tag lists that were read before `started` with an error, so that no plan relies on them.
     fn report_overdue(&self, requests: &[TagRequest], started: Timestamp) {
         let is_outdated = |request: &&TagRequest| {
             let answer = self.answer(request).filter(|answer| answer.read() <= started);
@@ -306,7 +313,7 @@ impl TagLists {
             for request in requests {
                 by_tag.entry(request.query.fixed_tag.clone()).or_default().push(request);
             }
-            // The list comes last, because it may take long.
+            // Read the fixed tags first, because listing all tags may take long.
             for (tag, requests) in by_tag.into_iter().rev() {
                 match tag {
                     Some(tag) => {
@@ -387,8 +394,8 @@ impl TagLists {
     }
 }
 
-/// What was found, or else the answer for all who asked. None of those names a Secret, because the same
-/// credential may have another name in another namespace.
+/// Returns what the registry found, or else the answer for all targets that share the request. That answer
+/// never names a Secret, because the same credential may have another name in another namespace.
 fn found<T>(tried: Result<Tried<T>, String>) -> Result<T, Result<SourceAnswer, String>> {
     let Tried { found, secret } = tried.map_err(Err)?;
     Err(match found {

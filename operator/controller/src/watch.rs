@@ -28,9 +28,10 @@ pub(crate) struct Watches<'a> {
     pub(crate) only: Option<String>,
     pub(crate) stores: Arc<Stores>,
     pub(crate) tasks: &'a mut JoinSet<()>,
-    /// Each watch holds a copy until reconciles can start, so the channel closes when all agree.
+    /// Each watch holds a clone of this sender until it has read enough for reconciles to start. The channel
+    /// closes when the last clone is dropped.
     pub(crate) starting: mpsc::Sender<()>,
-    /// The same, until the watch has its first list.
+    /// Like `starting`, but each watch holds its clone until its first list is complete.
     pub(crate) listing: mpsc::Sender<()>,
 }
 
@@ -70,7 +71,8 @@ struct Feed {
     stores: Arc<Stores>,
     starting: Option<mpsc::Sender<()>>,
     listing: Option<mpsc::Sender<()>>,
-    /// What was stored when the running list started. Later objects may be newer than the list.
+    /// The objects that were in the store when the current list started. Only these are removed if the list
+    /// lacks them, because any other may be newer than the list.
     before_list: Vec<NamespacedName>,
     received: u32,
     failures: u32,
@@ -82,7 +84,8 @@ impl<K: Cached> Cache<K> for Feed {
     fn put(&mut self, object: K) {
         object.put(&self.stores);
         self.received = self.received.saturating_add(1);
-        // A list of less than one page ends at once, and needs no warm-up.
+        // Let reconciles start early only once a full page has arrived. A shorter list is about to end
+        // anyway.
         self.starting.take_if(|_| K::WARMS_UP && self.received >= K::PAGE_SIZE);
     }
 
@@ -124,6 +127,10 @@ impl<K: Cached> Cache<K> for Feed {
             Cache::<K>::retain(self, &Names::new());
         }
         (self.starting, self.listing, self.refused) = (None, None, Some(code));
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "the wait for a kind that the cluster does not have"
+        )]
         tokio::time::sleep_until(Instant::now() + RETRY_DELAY).await;
         Recovery::Relist
     }

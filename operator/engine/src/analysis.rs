@@ -170,13 +170,17 @@ impl Subject<'_> {
             let name = self.run_name(id, template, &template["spec"].to_string());
             let stored = checks.get(id).and_then(Check::run).map(str::to_owned);
             // Earlier versions of Belay stored no checks, and did not hash the spec into the name.
-            let earlier = Some(self.run_name(id, template, "")).filter(|_| old.is_none());
+            let earlier = self.run_name(id, template, "");
             // If the run ended in an error and the spec has changed since, the new name starts a
             // new run.
-            let kept = stored
-                .filter(|run| *run == name || result(run).is_some_and(|is| is != RunResult::Error))
-                .or(earlier.filter(|run| result(run).is_some_and(|is| is != RunResult::Error)))
-                .or_else(|| result(&name).map(|_| name.clone()));
+            let is_usable = |run: &str| result(run).is_some_and(|is| is != RunResult::Error);
+            let kept = if stored.as_ref().is_some_and(|run| *run == name || is_usable(run)) {
+                stored
+            } else if old.is_none() && is_usable(&earlier) {
+                Some(earlier)
+            } else {
+                result(&name).map(|_| name.clone())
+            };
             let state = match (kept, self.run(&name, template)) {
                 (Some(run), _) => CheckState::Run(run),
                 (None, Err(why)) => {

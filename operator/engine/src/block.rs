@@ -48,8 +48,8 @@ pub struct Block {
     /// annotations that older versions wrote.
     #[serde(skip)]
     pub left: Option<Timestamp>,
-    /// For versions without dates: the highest patch of T's minor version when F was left. Higher
-    /// patches came later.
+    /// For versions without dates: the highest patch of the minor version of `to` that existed when `from`
+    /// was abandoned. Higher patches were published later, so the block does not refuse them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_patch: Option<String>,
 }
@@ -59,7 +59,7 @@ pub struct Block {
 #[serde(rename_all = "camelCase")]
 pub struct Mark {
     /// The release tag, or the image tag if no release is known.
-    pub tag: String,
+    pub tag: VersionId,
     /// The publication time, which orders releases that have no version number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub published: Option<Timestamp>,
@@ -92,9 +92,10 @@ impl Block {
         let undated = versions.items.iter().filter(|one| one.published.is_none() && !one.draft);
         let patches = undated.filter_map(|one| {
             let version = Rank::of(&one.tag, pattern, None).version?;
-            (version.is_in_line_of(&to) && !version.is_prerelease()).then_some((version, &one.tag))
+            (version.is_in_line_of(&to) && !version.is_prerelease())
+                .then_some((version, one.tag.as_str()))
         });
-        patches.max().map(|(_, tag)| tag.clone())
+        patches.max().map(|(_, tag)| tag.to_owned())
     }
 
     /// The block that a Release carries. An unreadable annotation still blocks that Release.
@@ -102,7 +103,7 @@ impl Block {
         let text =
             release.metadata.annotations.as_ref()?.get(&prefix.key(AnnotationKey::Blocked))?;
         let block = Self::parse(text).unwrap_or_else(|_| Self {
-            from: Mark { tag: tag(release).to_owned(), published: None },
+            from: Mark { tag: tag(release).into(), published: None },
             to: None,
             reason: BlockedReason::RolledBack,
             until: None,
@@ -150,8 +151,8 @@ impl Block {
         if tag == self.from.tag {
             return true;
         }
-        // No digest lies between two others.
-        if rank.digest.is_some() || VersionId::of(&self.from.tag).is_digest() {
+        // Digests have no order, so a digest is never within a blocked range.
+        if rank.digest.is_some() || self.from.tag.is_digest() {
             return false;
         }
         if self.left.zip(rank.published).is_some_and(|(left, published)| published > left) {
@@ -190,7 +191,7 @@ mod tests {
     }
 
     fn mark(tag: &str, published: Option<i64>) -> Mark {
-        Mark { tag: tag.to_owned(), published: published.map(at) }
+        Mark { tag: tag.into(), published: published.map(at) }
     }
 
     fn block(from: Mark, to: Option<Mark>) -> Block {

@@ -1,6 +1,7 @@
 //! The annotation `digests` of a Release that follows a fixed tag. This is a stored format.
 //!
-//! The registry may delete an index soon after its tag moves, so Belay keeps what it needs of it.
+//! The registry may delete an image index soon after its tag moves, so Belay records the digests that it
+//! will need later.
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey};
 use serde::{Deserialize, Serialize};

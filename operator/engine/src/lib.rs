@@ -8,6 +8,7 @@
 
 pub mod analysis;
 pub mod annotations;
+pub mod approval;
 pub mod block;
 pub mod digests;
 pub mod driver;
@@ -15,6 +16,7 @@ pub mod group;
 pub mod history;
 pub mod image;
 pub mod judge;
+pub mod message;
 pub mod migration;
 pub mod neighbours;
 pub mod notification;
@@ -24,7 +26,6 @@ pub mod placement;
 pub mod plan;
 pub mod post_render;
 pub mod reverted;
-pub mod review;
 pub mod selection;
 pub mod settings;
 pub mod stored;

@@ -13,7 +13,7 @@ pub fn reverted<'s>(target: &str, status: &'s TargetStatus) -> Option<&'s BlockS
     let name = target.parse().ok()?;
     let image = status.current.as_ref()?.image.as_deref()?;
     let is_running = |tag: &str| match &status.active {
-        Some(active) => *active == VersionId::of(tag).release_name(&name),
+        Some(active) => *active == VersionId::from(tag).release_name(&name),
         // Without a Release, the block holds either the image's tag or its GitHub release's tag.
         None => image.contains(tag.trim_start_matches('v')),
     };

@@ -6,7 +6,7 @@
 //!
 //! One more is public API and so lives in `belay-api`: `Activation::changed_by`.
 
-use belay_api::AnnotationPrefix;
+use belay_api::{AnnotationPrefix, names::is_dns1123_subdomain};
 
 /// Message of a Release's `Healthy`. Any other message of a running rollout describes a pod.
 pub const WORKLOAD_PAUSED: &str = "the workload is paused (spec.paused)";
@@ -46,6 +46,12 @@ pub const FOREIGN_ROLLOUT: &str = "a rollout that Belay did not begin is under w
 /// activations that ended in the same second.
 pub fn replaced_by(name: &str) -> String {
     format!("replaced by {name}")
+}
+
+/// The first Job of a migration that a stored message names. The plugin shows that Job's pod.
+pub fn job_in(message: &str) -> Option<&str> {
+    let (_, rest) = message.split_once("the migration's Job ")?;
+    rest.split([' ', ':', ';']).next().filter(|name| is_dns1123_subdomain(name))
 }
 
 const GROUP_PRINCIPAL: &str = "group ";

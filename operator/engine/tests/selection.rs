@@ -53,7 +53,7 @@ fn releases(words: &str) -> Versions {
                 _ => (word, 500 - i64::try_from(index).unwrap()),
             };
             ListedVersion {
-                tag: tag.trim_matches(['!', '~']).to_owned(),
+                tag: tag.trim_matches(['!', '~']).into(),
                 draft: tag.contains('!'),
                 prerelease: tag.contains('~'),
                 published: Some(at(hour * HOUR)),
@@ -65,7 +65,7 @@ fn releases(words: &str) -> Versions {
         })
         .collect();
     let latest = items.first().map(|release| release.tag.clone());
-    Versions { items, latest, truncated: false }
+    Versions { items, latest: latest.map(|tag| tag.to_string()), truncated: false }
 }
 
 struct Case<'a> {
@@ -101,7 +101,7 @@ impl<'a> Case<'a> {
                 allowed: self.allowed,
                 missing: &self.missing,
                 flaws: &BTreeMap::new(),
-                consents: &BTreeMap::new(),
+                standings: &BTreeMap::new(),
                 seen: &BTreeMap::new(),
                 now: at(NOW),
             },
@@ -109,7 +109,7 @@ impl<'a> Case<'a> {
     }
 
     fn chosen(&self) -> Option<String> {
-        self.select().chosen().map(|candidate| candidate.tag.clone())
+        self.select().chosen().map(|candidate| candidate.tag.to_string())
     }
 }
 
@@ -321,7 +321,7 @@ fn a_gate_keeps_the_only_candidate_back(
 }
 
 fn block(from: &str, to: Option<&str>, until: Option<i64>) -> Block {
-    let mark = |tag: &str| Mark { tag: tag.to_owned(), published: None };
+    let mark = |tag: &str| Mark { tag: tag.into(), published: None };
     Block {
         from: mark(from),
         to: to.map(mark),

@@ -63,7 +63,7 @@ pub enum ParseProblem {
     /// Both a release name and a flag that generates one.
     #[error("the release is both named and to be named")]
     NamedTwice,
-    #[error("an argument is no UTF-8 text")]
+    #[error("an argument is not UTF-8 text")]
     Encoding,
     #[error("its command runs no post-renderer")]
     Command,

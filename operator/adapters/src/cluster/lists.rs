@@ -50,6 +50,10 @@ where
         let path = head.uri.path();
         loop {
             if let Some(time) = self.allowed_from(path) {
+                #[expect(
+                    clippy::disallowed_methods,
+                    reason = "the wait that a refused list asks for"
+                )]
                 tokio::time::sleep_until(time).await;
             }
             let request = Request::from_parts(head.clone(), Body::empty());

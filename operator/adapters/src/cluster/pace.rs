@@ -47,6 +47,10 @@ fn lasting(body: UnsyncBoxBody<Bytes, BoxError>, until: Instant) -> UnsyncBoxBod
     let frames = BodyStream::new(body).map(Some).chain(stream::iter([None]));
     StreamBody::new(frames.filter_map(move |frame| async move {
         if !matches!(frame, Some(Ok(_))) {
+            #[expect(
+                clippy::disallowed_methods,
+                reason = "the wait before a watch is opened again"
+            )]
             tokio::time::sleep_until(until).await;
         }
         frame

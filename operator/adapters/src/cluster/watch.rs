@@ -70,6 +70,10 @@ where
                         break;
                     }
                     let wait = backoff.next().unwrap_or_default();
+                    #[expect(
+                        clippy::disallowed_methods,
+                        reason = "the back-off after a failed list"
+                    )]
                     tokio::time::sleep_until(Instant::now() + wait).await;
                 }
             }

@@ -44,7 +44,7 @@ impl<'de> Deserialize<'de> for ReleaseBody {
             belay_api::limits::clip(&it.login, belay_api::limits::PRINCIPAL)
         };
         Ok(Self(ListedVersion {
-            tag: wire.tag_name,
+            tag: wire.tag_name.into(),
             draft: wire.draft,
             prerelease: wire.prerelease,
             published: wire.published_at,

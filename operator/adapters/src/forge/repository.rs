@@ -239,7 +239,7 @@ impl Attempt<'_> {
             let listed = list.iter().flatten().flatten().flat_map(|listing| &listing.items);
             let page = recent.iter().chain(&backport).flatten().flatten().flatten();
             let all = single.chain(listed).chain(page);
-            let wanted = all.filter(|one| !one.draft).map(|one| one.tag.clone()).collect();
+            let wanted = all.filter(|one| !one.draft).map(|one| one.tag.to_string()).collect();
             Some(self.commits(&base, state, wanted).await?)
         } else {
             None
@@ -337,7 +337,7 @@ impl Attempt<'_> {
         latest: &ListedVersion,
         page: Option<Part<Vec<ListedVersion>>>,
     ) -> Result<Part<Vec<ListedVersion>>, Restart> {
-        if state.no_backport.as_ref() != Some(&latest.tag) {
+        if state.no_backport.as_deref() != Some(&latest.tag) {
             let page = match page {
                 Some(page) => page,
                 None => self.recent(base, state, Some(&Ok(Some(latest.clone())))).await?,
@@ -345,7 +345,7 @@ impl Attempt<'_> {
             if !matches!(&page, Ok(Some(items)) if !is_backport(latest, items)) {
                 return Ok(page);
             }
-            state.no_backport = Some(latest.tag.clone());
+            state.no_backport = Some(latest.tag.to_string());
         }
         Ok(Ok(Some(Vec::new())))
     }

@@ -25,7 +25,7 @@ impl PollResult {
         let mut versions = Versions::default();
         if wants.latest {
             let latest = known(self.latest.as_ref())?;
-            versions.latest = latest.as_ref().map(|release| release.tag.clone());
+            versions.latest = latest.as_ref().map(|release| release.tag.to_string());
             versions.items.extend(latest.clone());
         }
         if wants.list {
@@ -45,7 +45,7 @@ impl PollResult {
         if wants.commits {
             let commits = known(self.commits.as_ref())?;
             for release in &mut versions.items {
-                release.commit = commits.get(&release.tag).cloned();
+                release.commit = commits.get(release.tag.as_str()).cloned();
             }
         }
         // A leftover draft can have the tag of a published release.

@@ -58,6 +58,10 @@ impl Pace {
                 }
                 (turn, is_booked)
             };
+            #[expect(
+                clippy::disallowed_methods,
+                reason = "the pace of requests to a registry that throttles"
+            )]
             sleep_until(turn).await;
             if is_booked && self.state().opens <= turn {
                 return;

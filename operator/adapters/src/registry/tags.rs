@@ -66,6 +66,10 @@ impl Registry {
             let access = &mut session.access;
             let mut reply = self.page(&base, &url, image, credential, access).await;
             if let Some(pause) = self.pause(&reply).filter(|_| !paging.is_at_start()) {
+                #[expect(
+                    clippy::disallowed_methods,
+                    reason = "the wait that a throttled page asks for"
+                )]
                 sleep_until(Instant::now() + pause).await;
                 reply = self.page(&base, &url, image, credential, access).await;
             }

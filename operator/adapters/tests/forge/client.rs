@@ -93,7 +93,7 @@ async fn a_page_tells_whether_another_follows_also_when_it_is_unchanged() {
             let Answer::Found { page, .. } = answer else { panic!("{answer:?}") };
             found.push((page.value[0].0.tag.clone(), page.more));
         }
-        assert_eq!(found, [("v1.1.0".to_owned(), true), ("v1.0.0".to_owned(), false)]);
+        assert_eq!(found, [("v1.1.0".into(), true), ("v1.0.0".into(), false)]);
     }
     assert_eq!(github.log().count(belay_testkit::github::Request::not_modified), 2);
 }

@@ -37,7 +37,7 @@ impl Polled {
     }
 
     async fn latest(&self, repo: &str) -> String {
-        self.a_minute_later(repo, "v1.0.0").await.latest.unwrap().unwrap().unwrap().tag
+        self.a_minute_later(repo, "v1.0.0").await.latest.unwrap().unwrap().unwrap().tag.to_string()
     }
 
     fn answer(&self, matching: Matching, status: u16) {
@@ -76,7 +76,7 @@ async fn recent_releases_and_commits_cost_little_at_rest_although_assets_are_dow
         polled.github.advance(Duration::from_mins(1));
         let reading = polled.forge.read(&slug(REPO), &wants).await;
         let newest = reading.recent.unwrap().unwrap().remove(0).tag;
-        assert_eq!(reading.commits.unwrap().unwrap()[&newest].len(), 40);
+        assert_eq!(reading.commits.unwrap().unwrap()[newest.as_str()].len(), 40);
         newest
     };
     newest().await;

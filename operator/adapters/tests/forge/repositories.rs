@@ -20,7 +20,7 @@ async fn read(forge: &Forge) -> PollResult {
 }
 
 fn latest(reading: &PollResult) -> Result<Option<String>, Unknown> {
-    reading.latest.clone().unwrap().map(|it| it.map(|release| release.tag))
+    reading.latest.clone().unwrap().map(|it| it.map(|release| release.tag.to_string()))
 }
 
 #[tokio::test]

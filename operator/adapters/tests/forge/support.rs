@@ -99,7 +99,7 @@ pub(crate) trait Tag {
 
 impl Tag for ReleaseBody {
     fn tag(&self) -> String {
-        self.0.tag.clone()
+        self.0.tag.to_string()
     }
 }
 

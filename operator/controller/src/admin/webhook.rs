@@ -18,8 +18,8 @@ use super::{
 
 const MAX_BYTES: usize = 1 << 20;
 const SIGNATURE: &str = "x-hub-signature-256";
-/// The secret follows in the path, because many registries can neither sign nor set a header. A
-/// repository may follow the secret, because Harbor removes the query from a webhook's address.
+/// The path continues with the secret, because many registries can neither sign a request nor set a header.
+/// It may then name a repository, because Harbor removes the query string from a webhook's URL.
 const REGISTRY_PATH: &str = "/registry/";
 
 /// What to poll now.
@@ -39,7 +39,7 @@ const TOO_LARGE: Refusal =
 const NO_SECRET: Refusal =
     (StatusCode::SERVICE_UNAVAILABLE, "the operator's webhook secret is empty or cannot be read");
 const WRONG_PATH: Refusal =
-    (StatusCode::UNAUTHORIZED, "no webhook secret of the operator follows /registry/");
+    (StatusCode::UNAUTHORIZED, "the path after /registry/ is not a webhook secret");
 const NO_REPOSITORY: Refusal = (
     StatusCode::BAD_REQUEST,
     "name the repository as /HOST/PATH after the secret, or as repository=HOST/PATH",
@@ -54,7 +54,7 @@ impl<F: Fn(Hint) + Send + Sync + 'static> Handler for Receiver<F> {
     async fn answer(&self, request: Request<Incoming>) -> Sent {
         match (request.method(), request.uri().path()) {
             (&Method::POST, _) => {}
-            // Load balancers, such as GKE's, send nothing to a port that does not answer this.
+            // Health checks. Load balancers, such as GKE's, send no traffic to a port that fails them.
             (&Method::GET | &Method::HEAD, "/") => return answer::line(StatusCode::OK, "ok"),
             _ => return answer::missing(),
         }
@@ -84,7 +84,7 @@ impl<F: Fn(Hint) + Sync> Receiver<F> {
                 }
                 return Ok(());
             }
-            // GitHub may deliver to any path.
+            // A signed request is checked below as one from GitHub, which may be configured with any path.
             if !head.headers.contains_key(SIGNATURE) {
                 return Err(WRONG_PATH);
             }
@@ -107,11 +107,12 @@ impl<F: Fn(Hint) + Sync> Receiver<F> {
         Ok(())
     }
 
-    /// The rest of a path that begins with a secret, which may itself have slashes.
+    /// If `path` starts with one of the secrets, returns the rest of the path. A secret may contain slashes.
     async fn after_secret<'p>(&self, path: &'p str) -> Result<Option<&'p str>, Refusal> {
         let rest = |secret: &String| {
             let (guess, rest) = path.split_at_checked(secret.len())?;
-            // Comparing signatures takes the same time however much of a guess is right.
+            // Compare signatures instead of the texts, so that the time taken does not reveal how much of a
+            // guess is right.
             let guess = hmac::sign(&key(guess), REGISTRY_PATH.as_bytes());
             hmac::verify(&key(secret), REGISTRY_PATH.as_bytes(), guess.as_ref()).ok()?;
             if rest.is_empty() { Some(rest) } else { rest.strip_prefix('/') }
@@ -151,14 +152,15 @@ fn image_repository(path: &str, query: Option<&str>) -> Result<Option<Repository
     Ok(Some(image.ok_or(NO_REPOSITORY)?.repository().clone()))
 }
 
-/// Whether a registry reports only pulls, or uploads that have no tag yet. Distribution reports each of
-/// Belay's polls as a pull, so a poll in answer to that would never end. An unknown format may be a push.
+/// Whether a registry's webhook reports only pulls, or uploads that have no tag yet. The Distribution
+/// registry reports each of Belay's polls as a pull, so polling again in response would loop forever. A body
+/// in an unknown format is treated as a push.
 fn moves_no_tag(body: &[u8]) -> bool {
     #[derive(Deserialize)]
     struct Delivery {
-        /// Distribution's and GitLab's.
+        /// Sent by the Distribution registry and by GitLab.
         events: Option<Vec<Event>>,
-        /// Harbor's.
+        /// Sent by Harbor.
         #[serde(rename = "type")]
         kind: Option<String>,
     }

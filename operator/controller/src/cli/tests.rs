@@ -111,7 +111,7 @@ fn lists_are_repeatable_or_separated_by_commas() {
 #[case("--scope team", "--scope", "[possible values: cluster, namespace]")]
 #[case("--annotation-prefix a/b", "--annotation-prefix", "must be a DNS subdomain")]
 #[case("--field-manager helm", "--field-manager", "Helm writes under this name")]
-#[case("--migrate-from-field-manager kubectl-edit", "--migrate-from-field-manager", "people write")]
+#[case("--migrate-from-field-manager kubectl-edit", "--migrate-from-field-manager", "manual edits")]
 #[case("--migrate-pause-mark paused-by", "--migrate-pause-mark", "PREFIX/NAME")]
 #[case("--migrate-pause-mark old.example/-", "--migrate-pause-mark", "PREFIX/NAME")]
 #[case(

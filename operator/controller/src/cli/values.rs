@@ -81,7 +81,7 @@ pub(super) fn manager(text: &str) -> Value<String> {
         return Err(InvalidValue::new(rule));
     }
     if is_kubectl(text) {
-        return Err(InvalidValue::new("people write under names that begin with kubectl"));
+        return Err(InvalidValue::new("names that begin with kubectl belong to manual edits"));
     }
     if is_gitops(text) {
         return Err(InvalidValue::new("a GitOps controller writes under this name"));

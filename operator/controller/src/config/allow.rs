@@ -20,9 +20,9 @@ pub struct Allow {
 }
 
 impl Allow {
-    /// `shared_credential` is whether several tenants share one GitHub credential, which can see
-    /// more than each of them should. A private repository needs a rule in that case, and also
-    /// whenever `repos` is not empty.
+    /// `shared_credential` says whether several tenants share one GitHub credential, which can see more than
+    /// each of them should. In that case, and whenever `repos` is not empty, a private repository can be
+    /// followed only if a rule allows it.
     pub fn new(
         shared_credential: bool,
         repos: Vec<RepoRule>,

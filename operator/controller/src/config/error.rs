@@ -32,15 +32,15 @@ pub enum ConfigError {
     MigratesFromItself { manager: String },
     /// GitHub's token would be sent without TLS.
     #[error(
-        "--github-url {url}: it would be asked without TLS; \
+        "--github-url {url}: it would be contacted without TLS; \
          use https, or name it with --allow-host http://HOST:PORT"
     )]
     PlainForge { url: String },
-    #[error("--registry-mirror {registry}={second}: {first} is its mirror already; choose one")]
+    #[error("--registry-mirror {registry}={second}: {first} is already its mirror; choose one")]
     TwoMirrors { registry: String, first: String, second: String },
     #[error("read the certificates of {option} from {path:?}")]
     Certificates { option: &'static str, path: PathBuf, source: std::io::Error },
-    #[error("read the certificates of {option} from {path:?}: expected PEM blocks CERTIFICATE")]
+    #[error("read the certificates of {option} from {path:?}: expected PEM CERTIFICATE blocks")]
     NoCertificate { option: &'static str, path: PathBuf },
     #[error("{option} {text}: {problem}")]
     Subscription { option: &'static str, text: String, problem: String },

@@ -27,7 +27,7 @@ pub struct ForgeConfig {
     pub ca_file: Option<PathBuf>,
     /// The minimum interval between two polls of a repository.
     pub interval: Duration,
-    /// Without it, the proxy variables apply.
+    /// If not set, the proxy environment variables apply.
     pub proxy: Option<Proxy>,
 }
 
@@ -92,7 +92,8 @@ pub(super) fn certificates(
     };
     match CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>() {
         Ok(found) if !found.is_empty() => Ok(found),
-        // This is usually the wrong key of a Secret, so do not quote the content.
+        // The usual cause is that the wrong key of a Secret was mounted, so the error must not quote the
+        // file.
         Ok(_) | Err(_) => Err(ConfigError::NoCertificate { option, path }),
     }
 }

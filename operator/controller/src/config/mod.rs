@@ -70,7 +70,8 @@ impl Scope {
     }
 }
 
-/// Five polls, but long enough for the first lists after a start.
+/// How long a source may fail before its targets stall: five poll intervals, but at least 30 seconds, so
+/// that the first lists after a start have time to finish.
 fn lasting_failure(poll_interval: belay_api::Duration) -> belay_api::Duration {
     belay_api::Duration::from_secs(poll_interval.as_secs().saturating_mul(5).max(30))
 }

@@ -1,4 +1,4 @@
-//! What each webhook gets.
+//! Parses the options that say which notifications each webhook receives, and in which format.
 
 use std::collections::BTreeMap;
 

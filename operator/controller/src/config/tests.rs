@@ -52,7 +52,7 @@ fn the_scope_is_the_cluster_or_the_own_namespace(
     assert_eq!(config(words).unwrap().scope.namespace(), expected);
 }
 
-/// Only a credential that several namespaces share can show one of them too much.
+/// A credential can reveal too much to a namespace only if several namespaces share it.
 #[rstest]
 #[case("", true)]
 #[case("--github-token-file /token", false)]
@@ -121,8 +121,8 @@ fn an_image_is_asked_for_on_the_mirror(
 
 #[rstest]
 #[case::gone(None, "read the certificates of --github-ca-file")]
-#[case::no_pem(Some("hello"), "expected PEM blocks CERTIFICATE")]
-#[case::empty(Some(""), "expected PEM blocks CERTIFICATE")]
+#[case::no_pem(Some("hello"), "expected PEM CERTIFICATE blocks")]
+#[case::empty(Some(""), "expected PEM CERTIFICATE blocks")]
 fn certificates_that_cannot_be_used_are_an_error(
     #[case] content: Option<&str>,
     #[case] problem: &str,

@@ -66,7 +66,8 @@ fn judge(
     now: Timestamp,
 ) -> Judged {
     let read = releases.items.len();
-    // Tags have no dates to be newer by, but with a range every version follows an unknown one.
+    // Registry tags have no publication dates, so without a running version none would count as newer. With
+    // a range, every version in it counts as an update, so use the range `*`.
     let mut settings = settings.clone();
     if matches!(settings.repo, Source::Registry(_)) && running.is_none() && settings.range.is_none()
     {
@@ -85,7 +86,7 @@ fn judge(
         allowed: None,
         missing: &BTreeMap::new(),
         flaws: &BTreeMap::new(),
-        consents: &BTreeMap::new(),
+        standings: &BTreeMap::new(),
         seen: &BTreeMap::new(),
         now,
     };
@@ -103,7 +104,7 @@ const PLACEHOLDER_TAG: &str = "";
 /// Adds a placeholder release that is older than all others, and returns it as the running one.
 fn older_than_all(releases: &mut Versions) -> Running<'static> {
     releases.items.push(ListedVersion {
-        tag: PLACEHOLDER_TAG.to_owned(),
+        tag: PLACEHOLDER_TAG.into(),
         published: Some(Timestamp::MIN),
         ..ListedVersion::default()
     });

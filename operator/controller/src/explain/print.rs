@@ -76,7 +76,7 @@ impl Explanation {
             .into_iter()
             .enumerate()
             .map(|(index, candidate)| Explained {
-                tag: candidate.tag,
+                tag: candidate.tag.to_string(),
                 published: candidate.rank.published,
                 image_tag: candidate.image_tag,
                 gate: candidate.gate,
@@ -170,7 +170,7 @@ impl Explanation {
         if self.repository.registry {
             text.push_str(" Only the highest tags of the running form are shown.");
         } else if shown < self.read {
-            let _ = write!(text, " Of {} releases that were read {shown} are shown.", self.read);
+            let _ = write!(text, " Of {} releases that were read, {shown} are shown.", self.read);
         }
         if self.truncated {
             text.push_str(" The repository has more, which are not read.");

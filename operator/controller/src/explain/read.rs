@@ -18,7 +18,8 @@ use crate::{
     forge::{RepoAccess, fact},
 };
 
-/// `query_after` says what else is needed once the latest release is known.
+/// Reads GitHub's releases. `query_after` takes the first answer, which has the latest release, and returns
+/// the query again. If that query asks for more, GitHub is read a second time.
 pub(super) async fn releases(
     arguments: &cli::Explain,
     first: ReleaseQuery,

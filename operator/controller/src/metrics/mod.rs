@@ -60,7 +60,7 @@ pub struct Metrics {
     rollback_durations: Family<RollbackLabels, Histogram, Buckets>,
     rollback_retries: Family<RollbackLabels, Histogram, Buckets>,
     registry_requests: Family<Labels<1>, Counter>,
-    /// The configuration bounds the names of webhooks.
+    /// Webhook names come from the configuration, so this label has few values.
     notifications: Family<[(&'static str, String); 2], Counter>,
     tugs_of_war: Counter,
     pause_proofs: Family<Labels<1>, Counter>,
@@ -127,7 +127,7 @@ impl Metrics {
 
     /// Sets the function that samples the gauges at scrape time. Only the first call has an effect.
     pub fn sample_with(&self, sample: impl Fn() -> Sample + Send + Sync + 'static) {
-        // A second call would be a harmless mistake.
+        // Only a second call fails, and it is safe to ignore.
         let _ = self.sampler.set(Sampler(Box::new(sample)));
     }
 

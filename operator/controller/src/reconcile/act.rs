@@ -24,14 +24,16 @@ use crate::{
 /// Retry delay after a conflict, in case no watch event follows.
 const CONFLICT_RETRY_DELAY: Duration = Duration::from_millis(500);
 const FIXED_RETRY_DELAY: Duration = Duration::from_secs(15);
-/// An update waits this long after the namespace, which may be on hold, could not be read.
+/// How long an update waits if its namespace cannot be read. The namespace may be frozen, so the update must
+/// not start.
 const NAMESPACE_RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// When a failed write is tried again.
 #[derive(Clone, Copy)]
 pub(super) enum Retry {
     Backoff,
-    /// For writes whose failures are not counted: those without a workload, and idle steps.
+    /// A fixed delay, for idle steps and for writes without a workload. Their failures do not increase the
+    /// backoff.
     Fixed,
 }
 
@@ -65,7 +67,8 @@ impl Outcome {
 }
 
 impl Operator {
-    /// Checks again what a step that cannot be undone depends on, and then carries it out.
+    /// Carries out a step. Before a step that cannot be undone, it asks the API server whether the cached
+    /// facts behind that step still hold.
     pub(super) async fn act(
         &self,
         key: &Key,
@@ -177,7 +180,7 @@ impl Operator {
                     tracing::error!(surprise, "fields that belay owns");
                     self.record_events(key, place.workload, vec![notice]);
                 }
-                // If the workload is gone by now, the response must not bring it back.
+                // If the workload has been deleted in the meantime, do not put it back into the store.
                 if self.stores.outline(key).workload.is_some() {
                     self.stores.put_object(&workload);
                 }
@@ -204,7 +207,8 @@ impl Operator {
                 let message = format!("deleted the stuck pod {}", object_name(step));
                 let notice = Notice::of(EventReason::PodDeleted, message);
                 self.record_events(key, place.workload, vec![notice]);
-                // The pod watch queues the key. Until then a plan would delete the pod again.
+                // The pod watch queues the key when it sees the deletion. Reconciling before that would
+                // delete the pod again.
                 self.queue.enqueue_after(key, FIXED_RETRY_DELAY);
                 return Outcome::Written;
             }
@@ -217,7 +221,7 @@ impl Operator {
                 self.is_refused(key, place, step, Refusal::Failed { message });
                 return Outcome::Refused;
             }
-            // The watch has not shown it yet.
+            // The object exists, but the watch has not delivered it yet.
             Done::Exists => {
                 self.queue.enqueue_after(key, CONFLICT_RETRY_DELAY);
                 return Outcome::Written;
@@ -227,7 +231,8 @@ impl Operator {
         Outcome::Written
     }
 
-    /// If the API server rejected a restored status as invalid, returns the step that marks its copy.
+    /// Called when the API server has rejected a status as invalid. If that status was being restored from
+    /// its backup annotation, returns the step that marks the backup as refused.
     fn refused_restore(&self, namespace: &str, step: &Step) -> Option<Step> {
         let refuse =
             |kind, metadata: &_| refuse_saved_status(kind, metadata, &self.settings.prefix);
@@ -271,7 +276,7 @@ impl Operator {
             Step::RemovePause { .. } => !left.marks.is_empty(),
             _ => left.mode.is_some() || left.marks.is_empty(),
         };
-        is_left.then_some("somebody puts back at once what is removed")
+        is_left.then_some("somebody restores the removed annotations at once")
     }
 
     /// Remembers why a step was refused, if the next decision depends on it.
@@ -353,7 +358,7 @@ impl Operator {
     }
 }
 
-/// The cause that the next plan must know, or `None` if observing again is enough.
+/// Returns the refusal that the next plan must know about, or `None` if a plain retry is enough.
 fn refusal(error: &WriteError) -> Option<Refusal> {
     let message = belay_api::limits::clip(&error_chain(error), belay_api::limits::ITEM_MESSAGE);
     match error.class() {
@@ -413,7 +418,6 @@ pub(super) fn step_name(step: &Step) -> &'static str {
         Step::CreateAnalysisRun(_) => "create-analysis-run",
         Step::WriteJob(_) => "write-job",
         Step::RecordMigration { .. } => "record-migration",
-        Step::RecordDigests { .. } => "record-digests",
         Step::Apply(_) => "apply",
         Step::ClaimPause(_) => "claim-pause",
         Step::DropPause { .. } => "drop-pause",
@@ -437,7 +441,6 @@ fn object_name(step: &Step) -> &str {
         | Step::Annotate { name, .. }
         | Step::MarkActive { name, .. }
         | Step::RecordMigration { name, .. }
-        | Step::RecordDigests { name, .. }
         | Step::PolicyStatus { name, .. }
         | Step::BlockRelease { name, .. }
         | Step::RollbackStatus { name, .. }

@@ -1,6 +1,6 @@
 //! Turns the difference that a write made into metrics and notifications, once for each change.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use belay_api::{
     AutomatedRollbackPolicy, NamedValue as _, Release, Rollback,
@@ -13,38 +13,25 @@ use belay_api::{
 use belay_engine::{
     notification::{Event, news::Subject},
     observed::ClaimFacts,
-    plan::{Notice, Step},
+    plan::{Messages, Notice, Step},
 };
 use kube::ResourceExt as _;
 
 use super::stalls::transitions;
 use crate::{
     key::{Key, TargetId},
+    memory::Unreported,
     metrics::{PauseProof, RollbackEnded},
     operator::Operator,
     stores::Snapshot,
 };
-
-/// Objects as they were before a write of their status. The stores cannot tell afterwards, because the
-/// watch may bring the result before the answer does, or instead of it.
-#[derive(Default, Clone)]
-pub(crate) struct Unreported {
-    releases: BTreeMap<String, Arc<Release>>,
-    rollbacks: BTreeMap<String, Arc<Rollback>>,
-}
-
-impl Unreported {
-    pub(crate) fn is_empty(&self) -> bool {
-        self.releases.is_empty() && self.rollbacks.is_empty()
-    }
-}
 
 impl Operator {
     fn unreported<T>(&self, key: &Key, work: impl FnOnce(&mut Unreported) -> T) -> T {
         self.memory.of(key, |state| {
             let result = work(&mut state.unreported);
             if state.unreported.is_empty() {
-                // An emptied tree keeps its root node.
+                // An emptied `BTreeMap` keeps its root node, so replace it to free the memory.
                 state.unreported = Unreported::default();
             }
             result
@@ -125,7 +112,9 @@ impl Operator {
         let took = created
             .zip(status.completion_time.as_ref().map(|time| time.0))
             .and_then(|(start, end)| Duration::try_from(end.duration_since(start)).ok());
-        // A restored end is older than its object. One that could not be restored ends now.
+        // Do not count a Rollback again when its status is restored from a backup. A restored status has a
+        // start time, or an end that is older than the object. A Rollback whose status could not be restored
+        // has neither: it ends now, and is counted.
         let saved = self.settings.prefix.key(AnnotationKey::SavedStatus);
         let is_restored = before.status.is_none()
             && before.annotations().contains_key(&saved)
@@ -142,7 +131,7 @@ impl Operator {
         });
     }
 
-    /// Counts a pause under which an image was written, once for each claim.
+    /// Counts a pause as proven when an image was applied during it, once for each claim.
     pub(crate) fn count_proof(&self, key: &Key, snapshot: &Snapshot, notices: &[Notice]) {
         let instance = &self.settings.instance;
         let ours = |held: &ClaimFacts| {
@@ -158,7 +147,8 @@ impl Operator {
         }
     }
 
-    /// The policy whose status a step is about to write. Afterwards the watch may already have replaced it.
+    /// Returns the policy whose status the step is about to write. It is read before the write, because
+    /// afterwards the watch may already have replaced it in the store.
     pub(crate) fn policy_before(&self, key: &Key, step: &Step) -> Option<AutomatedRollbackPolicy> {
         let Step::PolicyStatus { name, .. } = step else { return None };
         let (policies, _) = self.stores.automation(key.target()?);
@@ -181,9 +171,10 @@ impl Operator {
         target: &str,
         old: Option<&TargetStatus>,
         new: &TargetStatus,
+        messages: &Messages,
     ) -> Vec<Notice> {
         self.count_pause(old, new);
-        self.notify(key, target, |subject| subject.target_written(old, new));
+        self.notify(key, target, |subject| subject.target_written(old, new, messages));
         let events = transitions(old, new);
         if events.iter().any(|one| one.reason == StalledReason::TugOfWar.as_str()) {
             self.metrics.tug_of_war();
@@ -191,7 +182,8 @@ impl Operator {
         events
     }
 
-    /// Queues the events that `find` returns. It runs only if there is a webhook.
+    /// Queues a notification for each event that `find` returns. `find` is called only if a webhook is
+    /// configured.
     fn notify<E: IntoIterator<Item = Event>>(
         &self,
         key: &Key,
@@ -235,7 +227,7 @@ impl Operator {
         }
     }
 
-    /// Counts the missing pause proofs that events report.
+    /// Counts the pauses and resumes that the new events report as unproven.
     pub(crate) fn count_events(&self, new_events: &[Notice]) {
         for notice in new_events {
             if notice.reason == Note::RolledUnpaused.as_str() {

@@ -65,8 +65,8 @@ impl Operator {
         Api::namespaced_with(self.client.clone(), namespace, &resource)
     }
 
-    /// Reads a workload that has left a ReleaseTarget. Returns `None` if it is gone, in which case
-    /// the garbage collector removes what it owned.
+    /// Reads the workload that a former ReleaseTarget names. Returns `None` if the workload is gone, in
+    /// which case the garbage collector deletes the ReleaseTarget.
     pub(super) async fn read_workload(&self, id: &WorkloadId) -> Option<Workload> {
         // The operator has no permission for other kinds.
         let kind = *self.settings.kinds.get(&id.kind)?;

@@ -11,7 +11,7 @@ use crate::{
 };
 
 impl Operator {
-    /// The answer goes to `target`, whichever member of its group has asked.
+    /// The result is stored for `target`, even if another member of its group asked for the dry run.
     pub(super) fn dry_run(self: &Arc<Self>, target: TargetId, intent: &Intent) {
         let Some(workload) = self.stores.workload(&target) else { return };
         let (key, own_intent) = (Key::Target(target.clone()), intent.clone());

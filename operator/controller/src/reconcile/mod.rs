@@ -23,14 +23,14 @@ use belay_adapters::cluster::LEASE_RETRY;
 use belay_engine::plan::{Demand, Plan, Step, plan, plan_pipeline};
 use tracing::Instrument as _;
 
-pub(crate) use self::changes::Unreported;
 use self::{
     act::Outcome,
     observe::{Observation, Prefetched},
 };
 use crate::{key::Key, operator::Operator, stores::Snapshot};
 
-/// Workloads that are adopted at a time. Each watch of pods takes two connections and about 110 KiB.
+/// How many workloads may be adopted at a time. Each needs a pod watch, which takes two connections and
+/// about 110 KiB.
 const MAX_ADOPTIONS: usize = 400;
 const ADOPTION_RETRY_DELAY: Duration = Duration::from_secs(10);
 
@@ -49,7 +49,7 @@ impl Operator {
         if is_warming_up && matches!(outcome, Outcome::Written | Outcome::Refused) {
             self.memory.with(&key, |state| state.continues_warm_up = true);
         }
-        // After a write the key is queued again, so it can keep its turn.
+        // Let the next key save its backups. After a write this key is queued again, so it keeps its turn.
         if outcome != Outcome::Written
             && let Some(next) = self.backups.finish(&key)
         {

@@ -27,14 +27,14 @@ pub(crate) enum Observation {
         is_source_pending: bool,
     },
     Pipeline(TargetName, Box<PipelineFacts>),
-    /// There is at most something to clean up.
+    /// There is nothing to plan, though there may be something to clean up.
     Nothing,
 }
 
 /// What a reconcile reads beyond the stores before it plans.
 #[derive(Default)]
 pub(crate) struct Prefetched {
-    /// The workload that has left a ReleaseTarget, as the API server has it now.
+    /// The workload that a former ReleaseTarget names, freshly read from the API server.
     pub(super) live_workload: Option<Workload>,
     pub(super) namespace: NamespaceSettings,
     /// The Lease of the other operator that the ReleaseTarget names, if it is held.
@@ -61,7 +61,8 @@ impl Operator {
         {
             prefetched.live_workload = self.read_workload(id).await;
         }
-        // A pipeline's single Release is never deleted, whatever the limit is.
+        // A pipeline's target with only one Release does not need the namespace's release limit, because
+        // that Release is never deleted.
         let has_releases = outline.id.as_ref().is_some_and(|id| self.stores.release_count(id) > 1);
         match self.namespaces.cached(key.namespace()) {
             Some(cached) => prefetched.namespace = cached,
@@ -83,7 +84,7 @@ impl Operator {
         prefetched
     }
 
-    /// Moves the neighbours out of the snapshot.
+    /// Builds the input of the plan. The facts about other targets are moved out of `snapshot`, not copied.
     pub(crate) fn observe(
         &self,
         key: &Key,
@@ -101,8 +102,9 @@ impl Operator {
             };
             return Observation::Workload { observed: Box::new(observed), is_source_pending };
         }
-        // A ReleaseTarget means that the target has a workload: it is deleted only after that
-        // workload, and may belong to an operator with another annotation prefix.
+        // A target that has a ReleaseTarget is not deployed by a pipeline. Either its workload was just
+        // deleted and the ReleaseTarget will follow, or it belongs to an operator with another annotation
+        // prefix.
         match key.target().filter(|_| snapshot.record.is_none()).map(|id| id.name.parse()) {
             Some(Ok(name)) => {
                 let facts = self.observe_pipeline(key, snapshot, prefetched);

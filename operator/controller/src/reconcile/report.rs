@@ -10,7 +10,7 @@ use belay_api::{
 };
 use belay_engine::{
     observed::WorkloadFacts,
-    plan::{Notice, Plan, Step},
+    plan::{Messages, Notice, Plan, Step},
 };
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::Resource;
@@ -23,7 +23,8 @@ use super::{
 };
 use crate::{key::Key, operator::Operator, stores::Snapshot};
 
-/// After each start the source is unknown for a moment, which is not worth two writes to each target.
+/// How long a status write waits for the source's first answer. When the operator starts, every source is
+/// briefly unknown, and reporting that would cost two writes for each target.
 const PENDING_GRACE: Duration = Duration::from_secs(10);
 
 impl Operator {
@@ -64,7 +65,9 @@ impl Operator {
             (None, Some(new))
                 if is_in_grace && stored.is_some_and(|old| !cannot_wait(old, new)) => {}
             (None, Some(status)) => {
-                return self.write_status(key, place, record, status, plan.notices).await;
+                return self
+                    .write_status(key, place, record, status, plan.notices, &plan.messages)
+                    .await;
             }
             // The ReleaseTarget belongs to another workload, so only an event can report this.
             (None, None) if plan.lookups.is_empty() => {
@@ -75,7 +78,8 @@ impl Operator {
         acted
     }
 
-    /// Whether the source's first answer may still come soon. Queues the key for when it no longer may.
+    /// Whether the target is still within `PENDING_GRACE` of waiting for its source's first answer. If so,
+    /// queues the key for the end of that time.
     fn is_in_grace(&self, key: &Key, observation: &Observation) -> bool {
         let is_pending =
             matches!(observation, Observation::Workload { is_source_pending: true, .. });
@@ -84,8 +88,11 @@ impl Operator {
             *since = is_pending.then(|| since.unwrap_or_else(Instant::now));
             *since
         });
-        let left = since.and_then(|since| PENDING_GRACE.checked_sub(since.elapsed()));
-        left.inspect(|left| self.queue.enqueue_after(key, *left)).is_some()
+        let Some(left) = since.and_then(|since| PENDING_GRACE.checked_sub(since.elapsed())) else {
+            return false;
+        };
+        self.queue.enqueue_after(key, left);
+        true
     }
 
     /// Reports once that the pods are polled because they cannot be watched.
@@ -110,6 +117,7 @@ impl Operator {
         record: Option<&ReleaseTarget>,
         status: &TargetStatus,
         mut notices: Vec<Notice>,
+        messages: &Messages,
     ) -> Outcome {
         let old = record.and_then(|record| record.status.as_ref());
         let is_foreign = || {
@@ -141,7 +149,7 @@ impl Operator {
                     state.altered_status = differs.then(|| Box::new(status.clone()));
                 });
                 self.stores.put(*written);
-                notices.extend(self.target_written(key, place.target, old, status));
+                notices.extend(self.target_written(key, place.target, old, status, messages));
                 self.record_events(key, place.workload, notices);
                 Outcome::Reported
             }
@@ -174,7 +182,8 @@ fn reference<K: Resource<DynamicType = ()>>(all: &[K], name: &str) -> Option<Obj
     all.iter().find(|one| one.meta().name.as_deref() == Some(name)).map(|one| one.object_ref(&()))
 }
 
-/// Whether a status has news that does not come from the source.
+/// Whether the status must be written without waiting for the source: it has a new stall, another operator
+/// instance or another running version.
 fn cannot_wait(old: &TargetStatus, new: &TargetStatus) -> bool {
     let stall = |status: &TargetStatus| Some(find(&status.conditions, "Stalled")?.reason.clone());
     let is_newly_stalled = stall(new).is_some_and(|reason| Some(reason) != stall(old));

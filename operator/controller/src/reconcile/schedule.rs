@@ -60,7 +60,7 @@ impl Operator {
         }
     }
 
-    /// Points the memory at the key's current workload, and the pollers at its source.
+    /// Updates the key's memory for its current workload, and tells the pollers which source to read for it.
     pub(super) fn follow(
         self: &Arc<Self>,
         key: &Key,
@@ -143,7 +143,8 @@ impl Operator {
 /// Builds a check without platforms, which needs only a HEAD request.
 pub(super) fn image_check(snapshot: &Snapshot, image: &str) -> Option<ImageCheck> {
     let workload = snapshot.workload.clone()?;
-    // Admission may have moved the live images to another registry than the one that Belay wrote.
+    // An admission webhook may have rewritten Belay's images to another registry. The registry that Belay
+    // wrote must stay allowed.
     let is_live = |stored: &String| {
         workload.facts.containers.iter().any(|container| container.live.image == *stored)
     };

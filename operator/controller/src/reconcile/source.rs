@@ -21,7 +21,7 @@ pub(crate) enum SourceRequest {
     /// The target has no workload, or invalid annotations.
     None,
     NotAllowed,
-    /// With the namespace that asks.
+    /// The query, and the namespace of the target that makes it.
     Releases(ReleaseQuery, String),
     Tags(Box<TagRequest>),
 }
@@ -66,7 +66,8 @@ impl Operator {
     pub(crate) fn source_read(&self, request: &SourceRequest) -> Option<Timestamp> {
         match request {
             SourceRequest::None | SourceRequest::NotAllowed => None,
-            // The time would tell a tenant that a private repository exists.
+            // Hide the time from a namespace that may not follow the repository, because it would reveal
+            // that a private repository exists.
             SourceRequest::Releases(query, namespace) => {
                 let (read, is_private) = self.poller.last_read(&query.repo)?;
                 let access = self.access(namespace, query, &*self.poller.view(&query.repo)?);

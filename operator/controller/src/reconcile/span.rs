@@ -8,7 +8,7 @@ use super::act::step_name;
 use crate::{key::Key, stores::Snapshot};
 
 pub(super) fn open(key: &Key) -> Span {
-    // At this level no filter strips the span from a warning.
+    // Use the error level, so that no log filter removes the span's fields from a warning.
     tracing::error_span!(
         "reconcile",
         namespace = key.namespace(),

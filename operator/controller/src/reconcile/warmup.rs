@@ -1,8 +1,8 @@
 //! Lets targets act while the first list of all Releases is still running.
 //!
 //! That list takes half a minute for 30,000 Releases. Until it ends, a target that is urgent or has an
-//! update lists its own Releases before each series of steps, and all other keys wait. The other targets
-//! are estimated from their ReleaseTargets, and no Release is deleted.
+//! update lists its own Releases before each series of steps, and all other keys wait. What such a target
+//! needs to know about other targets is estimated from their ReleaseTargets, and no Release is deleted.
 
 use std::{
     sync::{Arc, PoisonError},
@@ -35,8 +35,8 @@ impl Operator {
         if self.stores.priority(key) == Priority::Routine && !self.starts_early(key) {
             return false;
         }
-        // The answer to the last step has updated the store. Another list would take seconds while the API
-        // server is busy, and a rollback has six steps.
+        // The response to the previous step has already updated the store. Listing again before each step
+        // would take seconds while the API server is busy, and a rollback has six steps.
         if self.memory.with(key, |state| std::mem::take(&mut state.continues_warm_up)) == Some(true)
         {
             return true;
@@ -49,8 +49,8 @@ impl Operator {
         false
     }
 
-    /// Whether the target is among the first that have an update. More than can roll at once would only
-    /// slow the list down.
+    /// Whether the target has an update and may start it before all Releases are listed. Only as many
+    /// targets as may roll out at once do so, because more would only slow the list down.
     fn starts_early(self: &Arc<Self>, key: &Key) -> bool {
         let mut early = self.early_starts.lock().unwrap_or_else(PoisonError::into_inner);
         let has_room =
@@ -61,14 +61,16 @@ impl Operator {
         early.contains(key)
     }
 
-    /// Starts the poll of the source, whose answer queues the key again.
+    /// Whether the source probably has an update for the target. This also starts polling the source, and
+    /// the answer queues the key again.
     fn has_update(self: &Arc<Self>, key: &Key) -> bool {
         let outline = self.stores.outline(key);
         let stored = outline.record.as_ref().and_then(|record| record.status.as_ref());
         let (Some(workload), Some(stored)) = (&outline.workload, stored) else { return false };
         let mut request = self.request(key, &outline);
         if let SourceRequest::Releases(query, _) = &mut request {
-            // Without the Releases these would be guesses, and each costs a request.
+            // Without the target's Releases, these parts of the query are guesses, and each costs a request
+            // to GitHub.
             query.wants.tags.clear();
             query.wants.recent = false;
         }
@@ -93,7 +95,8 @@ impl Operator {
     }
 }
 
-/// The running list would bring a deleted Release back into the store.
+/// A limit that keeps every Release. If one were deleted now, the list that is still running could put it
+/// back into the store.
 pub(super) fn release_limit() -> ReleaseLimit {
     ReleaseLimit::Unknown { why: "the Releases are still being listed".to_owned() }
 }

@@ -19,7 +19,7 @@ use crate::key::{NamespacedName, TargetId};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum ClaimOwner {
     Target(TargetId),
-    /// The claim names no readable target, so it falls to the workload that names this ScaledObject.
+    /// The claim has no readable target, so the workload that names this ScaledObject is responsible for it.
     ScaledObject(NamespacedName),
 }
 

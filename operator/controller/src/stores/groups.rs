@@ -1,4 +1,4 @@
-//! Groups, as the engine reads them, and when their members must look again.
+//! Caches each group in the form that the engine reads, and queues its members when the group changes.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -10,24 +10,27 @@ use belay_engine::{
 use super::{Inner, Snapshot, Stores, workloads::Workload};
 use crate::key::{NamespacedName, TargetId, WorkloadId};
 
-/// How many members stay in the cache. Each has unpacked Releases, and only groups that move are read often.
+/// How many members stay in the cache. The limit is low because each holds unpacked Releases, and only
+/// groups that are updating are read often.
 const CACHED_MEMBERS: usize = 2 * (Group::MAX_MEMBERS + 1);
-/// The other members see a change this much later for each member. The changes of a large group then
-/// share a reconcile.
+/// After a change, the other members are queued with this delay times their number. In a large group, one
+/// reconcile then handles many changes.
 const DELAY_PER_MEMBER: Duration = Duration::from_millis(10);
-/// The same for a change that only alters whom their status quotes.
+/// Like `DELAY_PER_MEMBER`, for a change that affects only the names and messages in the other members'
+/// statuses.
 const WORDING_DELAY_PER_MEMBER: Duration = Duration::from_millis(200);
 
 #[derive(Default)]
 pub(super) struct Groups {
     members: HashMap<WorkloadId, Arc<Peer>>,
-    groups: HashMap<NamespacedName, Arc<Group>>,
+    by_name: HashMap<NamespacedName, Arc<Group>>,
     /// What each group looked like when its members were last queued.
     announced: HashMap<NamespacedName, Fingerprint>,
 }
 
 impl Inner {
-    /// At most as many as the engine needs to see that the group is too large.
+    /// The members of the workload's group. It stops at one more than the limit, which is enough for the
+    /// engine to see that the group is too large.
     pub(super) fn members<'a>(&'a self, of: &'a Workload) -> impl Iterator<Item = &'a Workload> {
         let members = self.workloads.group_of(of).filter(|one| !one.facts.deleting);
         members.take(Group::MAX_MEMBERS + 1)
@@ -36,19 +39,19 @@ impl Inner {
     /// Only the members whose objects have changed are read again.
     pub(super) fn group(&mut self, workload: &Workload) -> Arc<Group> {
         let Some(id) = workload.group_id() else { return Arc::default() };
-        if let Some(group) = self.groups.groups.get(&id) {
+        if let Some(group) = self.groups.by_name.get(&id) {
             return group.clone();
         }
         let mut cache = std::mem::take(&mut self.groups);
         if cache.members.len() > CACHED_MEMBERS {
             cache.members.clear();
-            cache.groups.clear();
+            cache.by_name.clear();
         }
         let member = |one: &Workload| {
             cache.members.entry(one.id.clone()).or_insert_with(|| self.peer(one).into()).clone()
         };
         let group = Arc::new(Group::new(self.members(workload).map(member).collect()));
-        cache.groups.insert(id, group.clone());
+        cache.by_name.insert(id, group.clone());
         self.groups = cache;
         group
     }
@@ -83,11 +86,12 @@ impl Groups {
     pub(super) fn forget(&mut self, workload: &Workload) {
         if let Some(group) = workload.group_id() {
             self.members.remove(&workload.id);
-            self.groups.remove(&group);
+            self.by_name.remove(&group);
         }
     }
 
-    /// All members are about to be queued, because one has joined or left.
+    /// Forgets the group's last fingerprint. The caller queues all members anyway, because one has joined or
+    /// left.
     pub(super) fn start_over(&mut self, workload: &Workload) {
         if let Some(group) = workload.group_id() {
             self.announced.remove(&group);
@@ -96,8 +100,8 @@ impl Groups {
 }
 
 impl Stores {
-    /// Queues the other members if the group has changed for them. Each change of a member queues that
-    /// member, whose reconcile calls this.
+    /// Queues the other members if the group's fingerprint has changed. No change is missed, because every
+    /// change to a member causes a reconcile of that member, which calls this.
     pub(crate) fn announce_group(&self, snapshot: &Snapshot, settings: &Settings) {
         let Some(workload) = &snapshot.workload else { return };
         let Some(id) = workload.group_id() else { return };
@@ -110,7 +114,7 @@ impl Stores {
         }
     }
 
-    /// For what the other members read, but no object stores.
+    /// Queues the other members after a change that no object stores, such as the result of a dry run.
     pub(crate) fn wake_peers(&self, workload: &Workload) {
         self.queue_peers(workload, DELAY_PER_MEMBER);
     }
@@ -121,6 +125,8 @@ impl Stores {
         let keys: Vec<_> = others.map(|one| inner.key_of(&one.id)).collect();
         drop(inner);
         let delay = delay_per_member * u32::try_from(keys.len()).unwrap_or(0);
-        keys.iter().for_each(|key| (self.enqueue)(key, delay));
+        for key in &keys {
+            (self.enqueue)(key, delay);
+        }
     }
 }

@@ -36,7 +36,8 @@ pub(crate) struct Snapshot {
     pub(crate) record_name: Option<Arc<str>>,
     /// The ReleaseTarget under `record_name`.
     pub(crate) record: Option<Arc<ReleaseTarget>>,
-    /// ReleaseTargets that the workload has left, because it was renamed or is no longer followed.
+    /// ReleaseTargets that still name the workload, although its target was renamed or it is no longer
+    /// followed.
     pub(crate) former: Vec<Arc<ReleaseTarget>>,
     pub(crate) releases: Vec<Arc<Release>>,
     pub(crate) rollbacks: Vec<Arc<Rollback>>,
@@ -50,10 +51,11 @@ pub(crate) struct Snapshot {
     pub(crate) rolling_elsewhere: BTreeSet<TargetId>,
     /// Tags of the same repository that failed on other targets of the namespace.
     pub(crate) failed_elsewhere: Vec<String>,
-    /// By tag of the same repository: another target of the namespace that was rolled back from it.
+    /// For each tag of the same repository, one other target in the namespace that was rolled back from that
+    /// tag.
     pub(crate) rolled_back: BTreeMap<String, String>,
     pub(crate) group: Arc<Group>,
-    /// Of `rolling_elsewhere` and `failed_elsewhere`.
+    /// How accurate `rolling_elsewhere` and `failed_elsewhere` are.
     pub(crate) accuracy: Accuracy,
 }
 
@@ -118,7 +120,8 @@ impl Inner {
             }
         }
         let Some(id) = &snapshot.id else { return };
-        // A Rollback may name another target's Release, and is then rejected for that reason.
+        // A Rollback may name another target's Release. The plan needs that Release to reject the Rollback
+        // for the right reason.
         let named = snapshot.rollbacks.iter().map(|rollback| &*rollback.spec.to_release_ref.name);
         let foreign: BTreeMap<_, _> = named
             .filter_map(|name| self.releases.get(&id.sibling(name)))
@@ -132,14 +135,17 @@ impl Inner {
         snapshot.rolling_elsewhere =
             self.releases.rolling().filter(is_elsewhere).cloned().collect();
         if let Some(repo) = &workload.repo {
-            // Within a group, the member's block decides.
+            // Leave out the members of this target's group: a failure on one of them blocks the version for
+            // the whole group anyway.
             snapshot.failed_elsewhere = self.releases.failed_elsewhere(&self.with_peers(id), repo);
             snapshot.rolled_back =
                 self.releases.rolled_back(id, repo, |other| is_elsewhere(&other));
         }
     }
 
-    /// Adds what the Releases that are not listed yet could say at worst, by the ReleaseTargets.
+    /// Until all Releases are listed, estimates the rollouts and failures of other targets from their
+    /// ReleaseTargets. It assumes the worst: every busy target is rolling out, and all of its candidates
+    /// have failed.
     pub(super) fn estimate_neighbours(&self, snapshot: &mut Snapshot, prefix: &AnnotationPrefix) {
         let Some(own) = &snapshot.workload else { return };
         snapshot.accuracy = Accuracy::AtWorst;
@@ -149,7 +155,7 @@ impl Inner {
             let record = self.targets.get(&id);
             let is_near = other.id.namespace == own.id.namespace && other.repo == own.repo;
             let Some(status) = record.as_ref().and_then(|record| record.status.as_ref()) else {
-                // Without its status, nothing says what Belay has done there.
+                // Belay has updated this workload, but there is no status to estimate from.
                 if other.facts.annotations.contains_key(&applied) {
                     snapshot.accuracy = Accuracy::Unknown;
                 }
@@ -167,7 +173,8 @@ impl Inner {
         }
     }
 
-    /// Uses no Releases, because they are packed and may not be listed yet.
+    /// How urgent a target's reconcile is. This reads no Releases, because they are costly to unpack and may
+    /// not be listed yet.
     pub(super) fn priority(&self, target: &TargetId, prefix: &AnnotationPrefix) -> Priority {
         let has_ended =
             |one: &Rollback| one.status.as_ref().is_some_and(RollbackStatus::is_terminal);
@@ -183,7 +190,7 @@ impl Inner {
             Some(
                 condition("Progressing").is_some_and(|one| one.status == "True")
                     || condition("Ready").is_some_and(|one| one.reason.parse().ok() == Some(TargetReadyReason::Failed))
-                    // The status is written only after the first steps of a rollout.
+                    // A rollout has just begun: Belay applies the image before it writes the status.
                     || applied.is_some() && applied != status.active.as_ref()
                     || facts.rollout.available < facts.rollout.wanted,
             )
@@ -251,7 +258,8 @@ impl Inner {
         for workload in old.iter().chain(&new) {
             keys.extend(self.keys_near(workload));
             self.groups.forget(workload);
-            // A workload with the same target name may get or lose that target's objects.
+            // Only one workload owns a target, so this change may give the target's objects to another
+            // workload with the same target name, or take them away.
             if let Some(target) = workload.reports_to() {
                 self.forget_target(&target);
             }

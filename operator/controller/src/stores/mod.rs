@@ -54,7 +54,7 @@ pub(crate) type Enqueue = Box<dyn Fn(&Key, Duration) + Send + Sync>;
 pub(crate) trait Cached: kube::Resource<DynamicType = ()> + Sized {
     /// For an optional kind: the consequence if it cannot be listed.
     const IF_MISSING: Option<&str> = None;
-    /// Small, because a page is in memory as a whole and most of it is dropped at once.
+    /// Small, because each page is held in memory as a whole, although the stores keep little of it.
     const PAGE_SIZE: u32 = 25;
     /// Whether reconciles may start before the first list of this kind has ended.
     const WARMS_UP: bool = false;
@@ -306,7 +306,7 @@ macro_rules! record {
             const PAGE_SIZE: u32 = 250;
 
             fn put(mut self, stores: &Stores) {
-                // No decision needs them, and they are as large as the rest.
+                // No decision needs `managedFields`, and they are as large as the rest of the object.
                 self.metadata.managed_fields = None;
                 self.shrink(&stores.prefix);
                 let target = stores.inner().$records.put(self);

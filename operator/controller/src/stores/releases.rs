@@ -29,7 +29,7 @@ const RECENT: usize = 24;
 /// By name.
 type Unpacked = BTreeMap<Arc<str>, Arc<Release>>;
 
-/// By tag, each with the name of its Release.
+/// For each tag, how it did on each target that tried it, with the name of that target's Release.
 type Trials = BTreeMap<String, Vec<(Arc<str>, Trial)>>;
 
 /// By tag, the names of the Releases that were rolled back.
@@ -68,7 +68,8 @@ impl Releases {
         }
     }
 
-    /// Sorted by name. The members of a group take turns, so all of them stay unpacked.
+    /// A target's Releases, sorted by name. The members of a group are reconciled in turn, so the cache gets
+    /// extra room to keep all of them unpacked.
     pub(super) fn of(&self, id: &TargetId, group: &Group) -> Vec<Arc<Release>> {
         let Some(packed) = self.by_target.get(id) else { return Vec::new() };
         let mut recent = self.recent.borrow_mut();
@@ -102,7 +103,8 @@ impl Releases {
         self.by_target.get(id).map_or(0, BTreeMap::len)
     }
 
-    /// By tag of a repository, one target of the namespace that was rolled back from it and `counts`.
+    /// For each tag of the repository, one target in the namespace that was rolled back from that tag. Only
+    /// targets for which `counts` returns true are considered.
     pub(super) fn rolled_back(
         &self,
         target: &TargetId,
@@ -232,7 +234,9 @@ impl Stores {
             let has_changed = before.is_some() != after.is_some();
             let (repo, tag) = before.or(after).filter(|_| has_changed)?;
             let tags = inner.releases.rolled_back.get(&(target.namespace.clone(), repo.clone()));
-            // A note names one neighbour, so a release that fails everywhere wakes each target once.
+            // The note about a rollback elsewhere names only one target, so further rollbacks from the same
+            // tag need not queue anyone. Otherwise a release that fails everywhere would queue every target
+            // for each failure.
             let count = tags.and_then(|tags| tags.get(tag)).map_or(0, BTreeSet::len);
             (count <= 1).then(|| {
                 inner.keys_where(|one| {

@@ -34,7 +34,8 @@ fn without_managed_fields<'de, D: Deserializer<'de>>(from: D) -> Result<ObjectMe
 }
 
 impl Cached for WatchedRelease {
-    /// Releases are small and many, and for each page etcd counts all that remain.
+    /// Large pages, because Releases are small and many, and etcd counts all remaining objects for every
+    /// page.
     const PAGE_SIZE: u32 = 250;
     const WARMS_UP: bool = true;
 
@@ -69,8 +70,9 @@ impl Stores {
         self.inner().releases.of(target, &Group::default())
     }
 
-    /// Stores a complete list of one target's Releases. `known` are those from before the request:
-    /// any other may be newer than the list.
+    /// Stores a complete list of one target's Releases. `known` are the Releases that the store had before
+    /// the request. Only those are removed if the list lacks them, because any other may be newer than the
+    /// list.
     pub(crate) fn replace_releases(&self, known: &[Arc<Release>], listed: Vec<WatchedRelease>) {
         for release in known.iter().map(|one| &one.metadata) {
             if listed.iter().all(|one| one.metadata.name != release.name) {

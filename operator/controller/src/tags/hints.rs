@@ -1,13 +1,15 @@
 //! Decides when a webhook's hint causes a poll of a repository.
 //!
-//! A registry may report a poll itself, in a format that the webhook does not know. So the gap doubles for
-//! as long as hints follow polls that found nothing new, until only the regular polls are left.
+//! A registry may send a webhook for Belay's own poll, in a format that Belay does not recognize as a pull.
+//! To break that loop, the gap between polls doubles each time a hint follows a poll that found nothing new,
+//! until only the regular polls are left.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The least time between two polls that hints cause. A later hint is no echo of the poll before it.
+/// The minimum time between two polls that hints cause. A hint that arrives later than this after a poll is
+/// assumed not to be caused by that poll.
 const MIN_GAP: Duration = Duration::from_secs(5);
 /// Makes the gap longer than any sensible poll interval.
 const MAX_DOUBLINGS: u32 = 16;
@@ -18,7 +20,7 @@ pub(super) struct Hints {
     pub(super) due: Option<Instant>,
     /// When the last such poll began.
     last: Option<Instant>,
-    /// How many of them in a row have found nothing new.
+    /// How many such polls in a row have found nothing new.
     in_vain: u32,
 }
 
@@ -36,7 +38,8 @@ impl Hints {
         self.due = Some(recent.map_or(now, |last| last + gap));
     }
 
-    /// Whether a poll that begins now answers a hint. A regular poll answers it early.
+    /// Whether a poll that begins now serves the pending hint, which is then cleared. A regular poll serves
+    /// it even before it is due.
     pub(super) fn take(&mut self, now: Instant, is_regular: bool) -> bool {
         let is_hinted = self.due.take_if(|due| is_regular || *due <= now).is_some();
         if is_hinted {

@@ -79,7 +79,7 @@ fn only_the_best_are_listed_and_that_is_said() {
     let tags: Vec<_> = (0..15).map(|number| format!("v1.{number}.0")).collect();
     let github = github(&tags.iter().map(String::as_str).collect::<Vec<_>>());
     let text = table(&github, &[REPO, "--range", "^1"]);
-    assert!(text.contains("Of 15 releases that were read 10 are shown."), "{text}");
+    assert!(text.contains("Of 15 releases that were read, 10 are shown."), "{text}");
     let explained = json(&github, &[REPO, "--range", "^1", "--running", "1.14.0"]);
     assert_eq!(candidates(&explained).0.len(), 10);
 }

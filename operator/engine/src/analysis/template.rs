@@ -37,7 +37,7 @@ pub(super) fn run_spec(
     for metric in list("metrics") {
         let name = &metric["name"];
         let metric = resolve(metric, &values).map_err(|tag| {
-            format!("the metric {name} uses {{{{{tag}}}}}, which is none of its arguments")
+            format!("the metric {name} uses {{{{{tag}}}}}, which is not among its arguments")
         })?;
         if is_endless(&metric) {
             return Err(format!("the metric {name} never ends; give it a count"));

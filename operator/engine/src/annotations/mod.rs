@@ -55,7 +55,7 @@ pub struct TargetSettings {
     pub prereleases: bool,
     /// The minimum time since a release was published, or since Belay first saw an image.
     pub min_age: Duration,
-    /// Whether to append the digest to the tag. If absent, Belay follows the running image.
+    /// Whether to append the digest to the tag. If absent, Belay does so if the running image has a digest.
     pub digest: Option<bool>,
     pub image_check: ImageCheck,
     /// `None` if the annotation is not set.
@@ -69,11 +69,13 @@ pub struct TargetSettings {
     pub on_failure: OnFailure,
     pub mode: Mode,
     pub hold: Option<Hold>,
-    /// Whether its namespace is on hold. Unlike `hold`, this lets an update finish that has begun.
+    /// Whether the namespace is frozen. Unlike `hold`, a freeze lets an update that has already begun
+    /// finish.
     pub is_frozen: bool,
     pub approval: Option<Approval>,
     pub window: Option<Windows>,
-    /// Problems with annotations that only delay updates. They stop those, but no way back.
+    /// Problems with the annotations that only delay updates, such as `approval` and `window`. They stop
+    /// updates, but not rollbacks.
     pub unread_gates: Vec<Problem>,
     /// The tag of a blocked Release that may be tried once more.
     pub allow: Option<String>,

@@ -19,7 +19,8 @@ pub fn nearest(name: &str) -> Option<AnnotationKey> {
         .map(|(_, known)| known)
 }
 
-/// Returns the annotation that delays updates which `name` resembles, by its spelling or by a word.
+/// If `name` resembles `approval`, `window` or `min-age`, by its spelling or by a word in it, returns that
+/// annotation.
 pub(super) fn nearest_gate(name: &str) -> Option<AnnotationKey> {
     use AnnotationKey::{Approval, MinAge, Window};
     let lower = name.to_lowercase();

@@ -211,7 +211,7 @@ impl<'a> Reader<'a> {
             self.check_for_fixed_tag();
         } else if repo.as_ref().is_some_and(Source::is_registry) {
             self.check_for_registry(tag_template.as_ref());
-            // The listed tags are the image tags, so their form also says which of them count.
+            // A registry lists image tags, so `tag-template` also serves as the pattern that selects them.
             if let Some(template) = tag_template.as_ref().filter(|_| !lists_releases) {
                 tag_pattern = template.to_string().parse().unwrap_or_default();
             }
@@ -342,7 +342,7 @@ impl<'a> Reader<'a> {
             }
         }
         if self.value(Key::Digest) == Some("false") {
-            self.refuse(Key::Digest, "without a digest, no rollback of a fixed tag would stay");
+            self.refuse(Key::Digest, "a fixed tag cannot be rolled back without its digest");
         }
     }
 
@@ -392,7 +392,8 @@ impl<'a> Reader<'a> {
         deadline.or(own.filter(|own| *own > 0).map(Duration::from_secs)).unwrap_or(DEFAULT_DEADLINE)
     }
 
-    /// Returns their problems apart from the others.
+    /// Parses `approval` and `window`. Their problems are returned separately, because they must not stop
+    /// rollbacks.
     fn gates(&mut self, is_fixed_tag: bool) -> (Option<Approval>, Option<Windows>, Vec<Problem>) {
         let others = self.problems.len();
         let approval = self.word(AnnotationKey::Approval);
@@ -400,7 +401,8 @@ impl<'a> Reader<'a> {
             self.refuse(AnnotationKey::Approval, "digests are neither minor nor major; use all");
         }
         let window = self.parsed::<Windows>(AnnotationKey::Window, |error| error.to_string());
-        // Any other typo is only a note, but one of these would deploy what was meant to wait.
+        // Other unknown annotations only cause a note. But ignoring a misspelt gate would deploy a version
+        // that was meant to wait.
         let unknown = self.ours.iter().filter(|(name, _)| !is_known(name));
         let misspelt = unknown.filter_map(|(name, _)| {
             let problem =

@@ -43,7 +43,8 @@ impl Source {
         Some(VersionId::pinned(tag, image.digest()?)?.to_string())
     }
 
-    /// Whether an image names the fixed tag without a digest, so that nobody knows what it will be.
+    /// Whether an image names the fixed tag without a digest, so that it is unknown which build a node will
+    /// pull.
     pub fn is_unpinned(&self, image: &str) -> bool {
         self.fixed_tag().is_some_and(|fixed| {
             let image = image.parse::<ImageRef>();
@@ -64,7 +65,7 @@ impl Source {
         }
     }
 
-    /// The value of the annotation for people: `GitHub acme/web`, `tags of ghcr.io/acme/web`.
+    /// Describes the annotation's value for messages: `GitHub acme/web`, `tags of ghcr.io/acme/web`.
     pub fn describe(annotation: &str) -> String {
         match annotation.strip_prefix(SCHEME) {
             Some(image) if matches!(annotation.parse(), Ok(Self::FixedTag(..))) => {

@@ -13,7 +13,7 @@ const MAX_WINDOWS: usize = 20;
 const MAX_LENGTH: usize = 2_000;
 const DAYS: [&str; 7] =
     ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
-/// What word processors make of `-`.
+/// The dashes that word processors put in place of `-`.
 const DASHES: [char; 6] = ['‐', '‑', '‒', '–', '—', '−'];
 const MINUTES_PER_DAY: u16 = 24 * 60;
 
@@ -102,13 +102,13 @@ fn window(text: &str) -> Result<Window, String> {
         return Err(if name.contains(':') {
             "it needs a time zone".to_owned()
         } else {
-            format!("{name:?} is no time zone of the IANA database")
+            format!("{name:?} is not a time zone in the IANA database")
         });
     };
     let rest = words.join(" ").to_lowercase();
     let (days, hours) =
         rest.split_at(rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len()));
-    let no_hours = || format!("{hours:?} is no range of hours");
+    let no_hours = || format!("{hours:?} is not a range of hours");
     let (start, end) = hours.split_once('-').ok_or_else(no_hours)?;
     let start = minutes(start).filter(|start| *start < MINUTES_PER_DAY).ok_or_else(no_hours)?;
     let end = minutes(end).ok_or_else(no_hours)?;
@@ -136,7 +136,7 @@ fn weekdays(text: &str) -> Result<[bool; 7], String> {
     let day = |name: &str| {
         let name = name.trim();
         let known = DAYS.iter().position(|day| name.len() >= 3 && day.starts_with(name));
-        known.ok_or_else(|| format!("{name:?} is no day of the week"))
+        known.ok_or_else(|| format!("{name:?} is not a day of the week"))
     };
     let mut days = [text.is_empty(); 7];
     for range in text.split(',').filter(|_| !text.is_empty()) {
@@ -170,16 +170,16 @@ mod tests {
     #[case(" ; ", "it is empty")]
     #[case("Mon 02:00-02:00 UTC", "02:00-02:00 is empty")]
     #[case("Mon 02:00-05:00", "it needs a time zone")]
-    #[case("Mon 02:00-05:00 Europe/Berlim", "\"Europe/Berlim\" is no time zone")]
-    #[case("Mon 02:00-05:00 ../../etc/passwd", "is no time zone")]
-    #[case("Mo 02:00-05:00 UTC", "\"mo\" is no day")]
-    #[case("Mon Tue 02:00-05:00 UTC", "is no day")]
-    #[case("Mon UTC", "is no range of hours")]
-    #[case("Mon 2-5 UTC", "is no range of hours")]
-    #[case("Mon 2:00am-5:00pm UTC", "is no range of hours")]
-    #[case("Mon 24:00-05:00 UTC", "is no range of hours")]
-    #[case("Mon 02:60-25:00 UTC", "is no range of hours")]
-    #[case("0 2 * * 1-4", "is no time zone")]
+    #[case("Mon 02:00-05:00 Europe/Berlim", "\"Europe/Berlim\" is not a time zone")]
+    #[case("Mon 02:00-05:00 ../../etc/passwd", "is not a time zone")]
+    #[case("Mo 02:00-05:00 UTC", "\"mo\" is not a day")]
+    #[case("Mon Tue 02:00-05:00 UTC", "is not a day")]
+    #[case("Mon UTC", "is not a range of hours")]
+    #[case("Mon 2-5 UTC", "is not a range of hours")]
+    #[case("Mon 2:00am-5:00pm UTC", "is not a range of hours")]
+    #[case("Mon 24:00-05:00 UTC", "is not a range of hours")]
+    #[case("Mon 02:60-25:00 UTC", "is not a range of hours")]
+    #[case("0 2 * * 1-4", "is not a time zone")]
     #[case(&"Mon 02:00-05:00 UTC;".repeat(30), "longer than 20 windows")]
     fn anything_else_names_its_cause_and_the_clean_form(#[case] text: &str, #[case] cause: &str) {
         let error = text.parse::<Windows>().unwrap_err().to_string();

@@ -1,7 +1,8 @@
-//! Tells whether a change of one member concerns the others.
+//! Tells whether a change to one member of a group affects the other members.
 //!
-//! During a release all members pass through the same few states. The others decide by which states
-//! occur, and not by how often, so a release changes a group's fingerprint a few times, whatever its size.
+//! During an update all members pass through the same few states. A member's decisions depend on which
+//! states occur in the group, not on how many members are in each. So an update changes the fingerprint only
+//! a few times, however large the group is.
 
 use std::{
     collections::BTreeMap,
@@ -22,9 +23,9 @@ use crate::history::{
 /// Two hashes. They are never stored.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Fingerprint {
-    /// Of everything that another member decides by.
+    /// The hash of everything that the decisions of another member depend on.
     pub facts: u64,
-    /// Of the names and messages that another member only quotes in its status.
+    /// The hash of the names and messages that another member only quotes in its status.
     pub wording: u64,
 }
 
@@ -38,7 +39,8 @@ impl Fingerprint {
     pub(super) fn of<'a>(members: impl Iterator<Item = &'a Summary>) -> Self {
         let mut states = BTreeMap::<_, Vec<_>>::new();
         for Summary { fingerprint, .. } in members {
-            // Each member looks for the first one other than itself, so two of each state matter.
+            // A member looks for the first other member in a state, and may be the first one itself. So the
+            // first two in each state matter.
             let first = states.entry(fingerprint.facts).or_default();
             if first.len() < 2 {
                 first.push(fingerprint.wording);
@@ -57,7 +59,7 @@ impl Fingerprint {
         summary.name.hash(&mut hashers.wording);
         hashers.workload(peer, summary, prefix);
         hashers.status(peer);
-        // Releases are sorted by their names, which differ from member to member.
+        // Sort by tag. The Releases arrive sorted by name, and that order differs from member to member.
         let mut releases: Vec<&Release> = peer.releases.iter().map(|one| &**one).collect();
         releases.sort_by_key(|one| tag(one));
         for release in releases {
@@ -118,7 +120,7 @@ impl Hashers {
         // The end of a temporary block shows in this condition.
         let blocked = condition(release, "Blocked").map(|one| &one.status);
         (tag(release), last, health, blocked).hash(&mut self.facts);
-        crate::review::pinned_images(release, prefix).hash(&mut self.facts);
+        crate::approval::pinned_images(release, prefix).hash(&mut self.facts);
         let saved = prefix.key(AnnotationKey::SavedStatus);
         let annotations = release.metadata.annotations.iter().flatten();
         annotations.filter(|(key, _)| **key != saved).for_each(|one| one.hash(&mut self.facts));

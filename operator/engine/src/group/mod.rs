@@ -50,7 +50,8 @@ impl Group {
     }
 }
 
-/// A value that follows from the fields beside it, so debug files and comparisons leave it out.
+/// A cached value that is computed from the other fields of its struct, so debug files and comparisons leave
+/// it out.
 #[derive(Debug)]
 struct Derived<T>(OnceLock<T>);
 

@@ -39,7 +39,7 @@ pub(crate) struct Summary {
     /// `None` if its annotations are invalid.
     pub(crate) config: Option<Box<TargetSettings>>,
     pub(crate) active: Option<Arc<Release>>,
-    /// Expired ones too.
+    /// Its blocks, including expired ones.
     pub(crate) blocks: Vec<(Arc<Release>, Block)>,
     pub(crate) migrations: Vec<(Arc<Release>, Record)>,
     pub(super) fingerprint: Fingerprint,
@@ -58,8 +58,9 @@ impl Peer {
         Self { workload, status, releases, rollback, summary: Derived::default() }
     }
 
-    /// Whether other members must see this Release. It is active, or was until its image was replaced.
-    /// Or it holds a block or a rejection, or an approval or migration that no later Release has superseded.
+    /// Whether the other members need to see this Release. They do if it is active, or was active until
+    /// someone replaced its image. They also do if it holds a block or a rejection, or if it holds an
+    /// approval or a migration and no later Release has superseded it.
     pub fn needs(release: &Release, prefix: &AnnotationPrefix) -> bool {
         let state = reason(release, "Active");
         let is_current = state != Some(ActiveReason::Superseded);

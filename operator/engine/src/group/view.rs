@@ -1,4 +1,4 @@
-//! What holds for a group as a whole, whichever member has stored it.
+//! The state of a group as a whole, combined from the objects of all its members.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -8,9 +8,9 @@ use jiff::Timestamp;
 use super::{Fingerprint, Group, Peer};
 use crate::{
     annotations::TargetSettings,
+    approval::{Approved, Rejected},
     history::{group_update, tag},
     migration::{Outcome, job_name},
-    review::{Approved, Rejected},
     settings::Settings,
     workload::WorkloadKind,
 };
@@ -21,8 +21,8 @@ pub(crate) struct View {
     pub(crate) mismatch: Option<String>,
     /// The template of the migration, if any member has `before`.
     pub(crate) before: Option<String>,
-    /// By version: when a member last began the update to it for the group, with the migration or with
-    /// its own move.
+    /// For each version, when a member last began the group's update to it, by starting the migration or by
+    /// applying the image.
     pub(crate) begun: BTreeMap<String, Timestamp>,
     /// By version: the approvals that no attempt has used.
     pub(crate) approvals: BTreeMap<String, Vec<Approved>>,
@@ -49,7 +49,8 @@ impl View {
             let summary = peer.summary(settings);
             let Some(config) = summary.config.as_deref() else { continue };
             valid.push((config, peer.workload.kind == WorkloadKind::CronJob.as_str()));
-            // What a member did before it joined has passed none of the group's gates.
+            // Count only updates made as a member. One from before the member joined has not passed the
+            // group's gates.
             if let Some((active, group)) = summary.active.as_ref().zip(config.group.as_ref())
                 && let Some(update) = group_update(active, group)
             {

@@ -91,8 +91,9 @@ impl<'a> History<'a> {
         })
     }
 
-    /// The Releases that a Rollback may go to, in the order in which it tries them: along
-    /// `previousRelease`, and newest first once that chain names a deleted Release.
+    /// The Releases that a Rollback may go to, in the order in which to try them. This follows the chain of
+    /// `previousRelease`. If the chain names a deleted Release, the remaining Releases come next, newest
+    /// first.
     pub(crate) fn destinations(
         &self,
         from: &'a Release,

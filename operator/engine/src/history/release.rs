@@ -38,16 +38,17 @@ pub fn tag(release: &Release) -> &str {
     revision(release).map(|one| one.id.as_str()).unwrap_or_default()
 }
 
-pub fn version(release: &Release) -> VersionId<'_> {
-    VersionId::of(tag(release))
+pub fn version(release: &Release) -> VersionId {
+    VersionId::from(tag(release))
 }
 
-/// What Belay noted when it made the Release of an image: its labels, or why its digest is unknown.
+/// The remark that Belay stored when it created the Release from an image: the image's labels, or why its
+/// digest is unknown.
 pub fn remark(release: &Release) -> Option<&str> {
     revision(release)?.metadata.as_ref()?.message.as_deref()
 }
 
-/// The version and the commit that the image of a digest claims.
+/// For the Release of a digest: the version and the commit that the image's labels state.
 fn labels(release: &Release) -> impl Iterator<Item = &str> {
     remark(release)
         .filter(|_| version(release).is_digest())
@@ -59,14 +60,15 @@ fn is_full_commit(label: &str) -> bool {
     label.len() >= 40 && label.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
-/// What tells a digest from the others: `1.4.2, 0b3e8d1`.
+/// The labels in a short form that helps people tell digests apart: `1.4.2, 0b3e8d1`.
 pub fn label(release: &Release) -> Option<String> {
     let short =
         labels(release).map(|one| one.get(..7).filter(|_| is_full_commit(one)).unwrap_or(one));
     text::one_line(&short.collect::<Vec<_>>().join(", "), 140)
 }
 
-/// Whether a person's `text` names the Release of a digest, by that digest or by a label.
+/// Whether `text`, which a user typed, names this Release of a digest, by the digest or by one of the
+/// image's labels.
 pub fn is_digest_called(release: &Release, text: &str) -> bool {
     let is_start =
         |label: &str| is_full_commit(label) && text.len() >= 7 && label.starts_with(text);
@@ -95,7 +97,7 @@ pub fn open_activation(release: &Release) -> Option<&Activation> {
     last_activation(release).filter(|one| one.end_time.is_none())
 }
 
-/// `None` also for a verdict that only a later version of Belay knows.
+/// The activation's verdict. Returns `None` if it has none, or one that only a later version of Belay knows.
 pub fn verdict(activation: &Activation) -> Option<Verdict> {
     activation.verdict.as_ref()?.known()
 }
@@ -169,7 +171,8 @@ pub fn is_applied(release: &Release, activation: &Activation) -> bool {
     [FIRST_PIN, RESTORE, REPAIR].contains(&initiator) || is_update(release, activation)
 }
 
-/// Whether Belay has only found the Release's digest running, and no update has led to it since.
+/// Whether the Release exists only because Belay pinned the digest that was already running, and no update
+/// has deployed it since.
 pub fn is_first_pin(release: &Release) -> bool {
     let all = activations(release);
     all.first().is_some_and(|first| first.initiator.as_deref() == Some(FIRST_PIN))

@@ -25,7 +25,8 @@ impl ImageRef {
         self.tag.as_deref()
     }
 
-    /// Whether the tags name different variants. One without a version, such as `main`, may be of any.
+    /// Whether the tags name different variants. A tag without a version, such as `main`, could be any
+    /// variant, so it never differs.
     pub fn is_other_variant(&self, other: &Self) -> bool {
         let variant = |image: &Self| Some(Version::find(image.tag()?)?.variant());
         variant(self).zip(variant(other)).is_some_and(|(own, other)| own != other)

@@ -62,8 +62,9 @@ impl Facts {
         self.replicas != self.updated || has_not_come_up
     }
 
-    /// How long a Ready pod shows no progress. Kubernetes keeps a Deployment's deadline above that, but a
-    /// StatefulSet has none.
+    /// How long a Ready pod takes to become available, during which the rollout shows no progress. Only a
+    /// StatefulSet needs this extra time: Kubernetes requires a Deployment's deadline to exceed its
+    /// `minReadySeconds`.
     pub(super) fn min_ready(&self) -> SignedDuration {
         let KindFacts::StatefulSet(set) = &self.kind else { return SignedDuration::ZERO };
         SignedDuration::from_secs(set.min_ready_seconds)
@@ -136,7 +137,7 @@ pub struct ReplicaFailure {
 #[serde(rename_all = "camelCase")]
 pub struct PodFacts {
     pub name: String,
-    /// A StatefulSet reuses the names of its pods.
+    /// Tells pods apart, because a StatefulSet reuses their names.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub uid: String,
     /// Whether it was created from the current pod template.

@@ -139,7 +139,8 @@ fn container(is_init: bool, status: &ContainerStatus, spec: Option<&PodSpec>) ->
         message: waiting.and_then(|waiting| line(waiting.message.as_ref(), MAX_MESSAGE)),
         restarts: status.restart_count,
         pulled: !status.image_id.is_empty() || running.is_some() || exit.is_some(),
-        // An ID without a repository is that of the configuration, which no registry serves.
+        // An image ID without a repository is the digest of the image's configuration, which cannot be
+        // pulled as an image.
         digest: (status.image_id.rsplit_once('@'))
             .and_then(|(_, digest)| is_digest(digest).then(|| digest.to_owned())),
         ready: status.ready,

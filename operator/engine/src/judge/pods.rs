@@ -60,8 +60,9 @@ pub(super) fn early_failure(
         .map(|(early, _)| early)
 }
 
-/// The run after the last tolerated restart may still become ready. Only pods created since Belay's
-/// apply count, because the restarts of older pods may have had other causes.
+/// Whether the container is in a crash loop. A running container is allowed one more restart, because its
+/// current run may still become ready. Only pods created since Belay's apply count, because the restarts of
+/// older pods may have had other causes.
 fn crash_loops(pod: &PodFacts, container: &ContainerFacts, terms: &Terms) -> bool {
     container.problem() == Some(Problem::Crash)
         && container.restarts >= CRASHES + i32::from(container.running)
@@ -203,12 +204,13 @@ pub(super) fn evidence_against(
     })
 }
 
-/// Both times are whole seconds, so a pod created in the same second may be a replacement.
+/// Whether the pod existed before the rollout succeeded. Both times are whole seconds, so a pod created in
+/// the same second may be a replacement, and does not count.
 fn was_there(pod: &PodFacts, succeeded: Timestamp) -> bool {
     pod.created < succeeded
 }
 
-/// When a node last took a pod that was created after `succeeded`.
+/// The latest start time among the pods that were created after `succeeded`.
 pub(super) fn last_replacement(pods: &[PodFacts], succeeded: Timestamp) -> Option<Timestamp> {
     new(pods).filter(|pod| !was_there(pod, succeeded)).filter_map(|pod| pod.started).max()
 }

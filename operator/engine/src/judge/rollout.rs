@@ -101,7 +101,8 @@ impl Judge<'_> {
             return Judgement { state, progress, wake: None };
         }
         let since = progress.last_progress_time.get_or_insert(Time(self.now));
-        // This is stored, because the pod is gone a moment before the status shows its successor.
+        // The deadline counts from the end of the old pods' grace period. Store that time, because an old
+        // pod disappears a moment before the status shows its successor.
         since.0 = self.old_pods_end().map_or(since.0, |end| end.max(since.0));
         let deadline =
             time::plus(time::after(since.0, self.terms.deadline), self.facts.min_ready());
@@ -117,8 +118,8 @@ impl Judge<'_> {
         let stuck_from = stuck::parallel_from(self.facts, self.terms).filter(|at| *at > self.now);
         let mut wake = stuck_from.map_or(deadline, |at| at.min(deadline));
         if let Some(early) = early {
-            // Registries replicate, Secrets arrive and migrations end, but an invalid name stays
-            // invalid.
+            // Most problems may clear up before the deadline: registries replicate, Secrets arrive and
+            // migrations end. An invalid image name never does.
             let is_urgent = is_degraded
                 || self.terms.fail_fast
                 || early.failure.reason == HealthyReason::InvalidImageName;
@@ -137,7 +138,8 @@ impl Judge<'_> {
         Judgement { state, progress, wake: Some(wake) }
     }
 
-    /// When the grace period of a StatefulSet's old pods ends. Their successors need their names.
+    /// When the last grace period of a StatefulSet's old pods ends. A new pod reuses the name of the old
+    /// one, so it cannot be created until that is gone.
     fn old_pods_end(&self) -> Option<Timestamp> {
         let KindFacts::StatefulSet(_) = self.facts.kind else { return None };
         let old = self.facts.pods.iter().flatten().filter(|pod| !pod.is_new);
@@ -176,7 +178,7 @@ impl Judge<'_> {
                 return (cause, progress.updated.unwrap_or_default() == 0);
             }
             if progress.updated.unwrap_or_default() == 0 {
-                let cause = "no pod of it was created; old pods may still be ending";
+                let cause = "no new pod was created; old pods may still be ending";
                 return (cause.to_owned(), true);
             }
             (format!("{updated} of {wanted} pods are new, {available} available in all"), false)
@@ -318,7 +320,8 @@ impl Judge<'_> {
         Judgement { state: RolloutState::Baking { until }, progress, wake }
     }
 
-    /// A pod that got its node late has time to start and to bake, but the limit moves only that far once.
+    /// Extends `limit` so that a replacement pod which started late has time to become ready and to bake.
+    /// The extension is at most one deadline plus one bake, however many pods are replaced.
     fn with_time_for_replacements(&self, limit: Timestamp, succeeded: Timestamp) -> Timestamp {
         let pods = self.facts.pods.as_deref().unwrap_or_default();
         let Some(started) = pods::last_replacement(pods, succeeded) else { return limit };
@@ -341,12 +344,11 @@ impl Judge<'_> {
         if let Some(Trouble { kind, message }) = pods::trouble(self.facts) {
             return (kind != TroubleKind::Crash).then(|| (kind.healthy_reason(), message));
         }
-        let cause = match pods::stuck(pods, self.terms) {
-            Some((cause, never_started)) => never_started.then_some(cause)?,
-            None => {
-                let lost = pods.iter().find(|pod| pod.is_new && pod.disrupted)?;
-                format!("pod {} was evicted, or its node is lost", lost.name)
-            }
+        let cause = if let Some((cause, never_started)) = pods::stuck(pods, self.terms) {
+            never_started.then_some(cause)?
+        } else {
+            let lost = pods.iter().find(|pod| pod.is_new && pod.disrupted)?;
+            format!("pod {} was evicted, or its node is lost", lost.name)
         };
         Some((HealthyReason::BakeUnstable, cause))
     }

@@ -11,12 +11,12 @@ use jiff::Timestamp;
 use super::{Facts, KindFacts, PodFacts, Terms, pods};
 use crate::time;
 
-/// The old pods that must be deleted before the rollout can go on, highest ordinal first. In that
-/// order the controller recreates each of them from the new template.
+/// The old pods that must be deleted before the rollout can go on, highest ordinal first. If they are
+/// deleted in that order, the controller recreates each from the new template.
 ///
-/// During a rollback every unready old pod counts. Any other rollout must not have begun, and the pod
-/// must be broken: a pod that is only slow may recover, and one that a new pod has broken is evidence
-/// against the new release.
+/// During a rollback every unready old pod counts. In any other rollout a pod counts only if it is broken
+/// and no new pod has been created yet. A pod that is only slow may recover, and an old pod that broke after
+/// a new one started is evidence against the new release.
 pub fn stuck_pods<'f>(facts: &'f Facts, terms: &Terms, now: Timestamp) -> Vec<&'f PodFacts> {
     let all = facts.pods.as_deref().unwrap_or_default();
     let has_begun = all.iter().any(|pod| pod.is_new && pod.created >= terms.applied);
@@ -33,8 +33,8 @@ pub(super) fn is_blocked(facts: &Facts, terms: &Terms, now: Timestamp) -> bool {
         && !stuck_pods(facts, terms, now).is_empty()
 }
 
-/// From when a `Parallel` StatefulSet has had time to replace its unready pods in a rollback. `None`
-/// while it is busy with another pod.
+/// The time by which a `Parallel` StatefulSet should have replaced its unready old pods during a rollback.
+/// After that they count as stuck. Returns `None` while a pod is being deleted or a new pod is not ready.
 pub(super) fn parallel_from(facts: &Facts, terms: &Terms) -> Option<Timestamp> {
     let all = facts.pods.as_deref().filter(|_| terms.is_rollback)?;
     let is_parallel = matches!(&facts.kind, KindFacts::StatefulSet(set) if !set.is_ordered);
@@ -50,7 +50,7 @@ pub(super) fn unready_old_pods<'f>(
     now: Timestamp,
 ) -> impl Iterator<Item = &'f PodFacts> + use<'f> {
     let is_ordered = matches!(&facts.kind, KindFacts::StatefulSet(set) if set.is_ordered);
-    // Until the controller has seen the template, a deleted pod comes back from the old one.
+    // Until the controller has seen the new template, it would recreate a deleted pod from the old template.
     let waits = (is_ordered || parallel_from(facts, terms).is_some_and(|from| now >= from))
         && facts.observed_generation >= facts.generation
         && !facts.paused;

@@ -1,5 +1,5 @@
-//! What is read about a migration. Of its template only the images are kept, because environment
-//! variables can hold secrets and observations are written to bug reports.
+//! The observed state of a migration. Only the images of its template are kept, because environment
+//! variables can hold secrets and observations end up in bug reports.
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use jiff::Timestamp;
@@ -16,9 +16,9 @@ use crate::{
     text,
 };
 
-/// The label by which the Job controller names a pod's Job. It outlasts the Job.
+/// The label in which the Job controller names a pod's Job. It stays on the pod after the Job is deleted.
 pub const JOB_LABEL: &str = "batch.kubernetes.io/job-name";
-/// Kueue starts every Job that has this label, and stops one that somebody else has started.
+/// Kueue decides when a Job with this label starts, and suspends the Job again if anyone else starts it.
 const QUEUE_LABEL: &str = "kueue.x-k8s.io/queue-name";
 
 /// Which Job to read, and which CronJob if there is no such Job.
@@ -42,7 +42,7 @@ pub struct MigrationFacts {
 pub struct Found {
     pub job: Option<Job>,
     pub template: Option<Template>,
-    /// Read only until the Job has started.
+    /// Looked for only while this migration's Job has not started.
     pub earlier: Option<EarlierPod>,
 }
 
@@ -113,7 +113,8 @@ pub enum PodState {
 }
 
 impl EarlierPod {
-    /// Finds one of the same group or target as `job`, among the unfinished pods of any Jobs.
+    /// Among the unfinished pods of all Jobs, finds one from a migration of the same group or target as
+    /// `job`.
     pub fn among<'p>(job: &str, mut pods: impl Iterator<Item = &'p ObjectMeta>) -> Option<Self> {
         let (own, _) = job.rsplit_once(JOB_INFIX)?;
         let pod = pods.find(|pod| {
@@ -158,7 +159,7 @@ fn named<'m>(metadata: &'m ObjectMeta, prefix: &AnnotationPrefix) -> Option<&'m 
 }
 
 impl Job {
-    /// Without what its pods and events show.
+    /// Reads the Job alone. `with_pods` and `with_events` add what its pods and events show.
     pub fn of(job: &batch::Job) -> Self {
         let conditions = job.status.as_ref().and_then(|status| status.conditions.as_deref());
         let holds = |kind: &str| {

@@ -17,9 +17,10 @@ pub struct Tags<'a> {
     pub earlier: &'a [(&'a str, &'a str)],
 }
 
-/// The containers that change, with their new images. `key` is that of the annotation `container`.
+/// Returns the containers that change, with their new images. `key` is the full key of the annotation
+/// `container`.
 ///
-/// The error completes a sentence about the template.
+/// An error is the rest of a sentence whose subject is the template.
 pub(super) fn of_release(
     template: &Template,
     tags: Tags<'_>,
@@ -33,7 +34,8 @@ pub(super) fn of_release(
         let mirrors = images.iter().filter(|new| new.repository().is_mirror_of(own.repository()));
         mirrors.min_by_key(|new| (new.is_other_variant(own), new.repository() != own.repository()))
     };
-    // A chart gives all images of a template one version, however old that is.
+    // A chart gives all images of a template the same version. So the tag that a followed image has in the
+    // template counts as an earlier version too, however old it is.
     let alike = |own: &ImageRef| followed(own).filter(|new| !new.is_other_variant(own));
     let of_template = containers.iter().filter_map(|(_, own)| own.tag().zip(alike(own)?.tag()));
     let of_template = of_template.filter(|(old, _)| Version::find(old).is_some());
@@ -92,7 +94,8 @@ fn like(own: &ImageRef, new: &ImageRef, digest: Option<&str>) -> Option<String> 
     Some(digest.map_or_else(|| image.clone(), |digest| format!("{image}@{digest}")))
 }
 
-/// Replaces the longest earlier version in `tag`. It must be the whole tag or a word of it.
+/// Replaces an earlier version in `tag` with the new one. The version must be the whole tag, or set off by
+/// `-` or `_`. If several match, the longest wins.
 fn moved(tag: &str, earlier: &[(&str, &str)]) -> Option<String> {
     let replaced = |&(old, new): &(&str, &str)| {
         tag.match_indices(old).find_map(|(at, _)| {

@@ -11,7 +11,7 @@ mod record;
 mod tests;
 mod trouble;
 
-use belay_api::{Release, Signature, annotations::AnnotationKey, names::is_dns1123_subdomain};
+use belay_api::{Release, Signature, annotations::AnnotationKey};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -26,6 +26,7 @@ pub use self::{
 };
 use crate::{
     annotations::{LiveContainer, TargetSettings},
+    message::Message,
     settings::Settings,
     time,
 };
@@ -59,12 +60,6 @@ impl JobWrite {
     }
 }
 
-/// The first Job of a migration that a message names.
-pub fn job_in(message: &str) -> Option<&str> {
-    let (_, rest) = message.split_once("the migration's Job ")?;
-    rest.split([' ', ':', ';']).next().filter(|name| is_dns1123_subdomain(name))
-}
-
 /// What to do next about a migration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Next {
@@ -78,7 +73,7 @@ pub enum Next {
     /// The Job runs for longer than the target's deadline.
     Overdue(String),
     /// Somebody must correct something first.
-    CannotStart(String),
+    CannotStart(Message),
 }
 
 /// A decision, and the read that keeps it current.
@@ -86,7 +81,7 @@ pub enum Next {
 pub struct Decision {
     pub next: Next,
     pub query: Query,
-    /// When to read again; `None` for now.
+    /// When to read again. `None` means immediately.
     pub read_at: Option<Timestamp>,
 }
 
@@ -121,14 +116,13 @@ impl Migration<'_> {
         job_name(self.target, self.tag, attempt)
     }
 
-    /// Before there is a record of this attempt.
+    /// Decides the next step of an attempt that the Release has no record of yet.
     pub fn begin(&self, template: &str, attempt: u32, tags: Tags<'_>) -> Decision {
         let query = Query { job: self.job_name(attempt), template: Some(template.to_owned()) };
         self.decide(query, |job, found| match (&found.job, &found.template) {
-            (Some(found), _) if !found.is_owned_by_release => Next::CannotStart(format!(
-                "a Job {job} exists that Belay did not create; to delete it: kubectl delete job \
-                 {job} -n {}",
-                self.namespace
+            (Some(found), _) if !found.is_owned_by_release => Next::CannotStart(Message::advising(
+                format!("a Job {job} exists that Belay did not create"),
+                format!("to delete it: kubectl delete job {job} -n {}", self.namespace),
             )),
             (Some(existing), _) => self.await_earlier(found).unwrap_or_else(|| {
                 Next::Store(Record {
@@ -147,7 +141,7 @@ impl Migration<'_> {
         })
     }
 
-    /// While the record says that the Job runs.
+    /// Decides the next step while the Release's record says that the Job is running.
     pub fn follow(&self, record: &Record) -> Decision {
         let ended = |outcome| {
             Next::Store(Record { outcome, since: self.now, trouble: None, ..record.clone() })
@@ -174,14 +168,14 @@ impl Migration<'_> {
                 (JobState::Failed(reason), _) => {
                     return ended(Outcome::Failed(describe(&format!("failed ({reason})"))));
                 }
-                // Tenants can edit the record, so it must not choose which Job is started.
+                // Tenants can edit the record, so check that it names the Job that Belay would have created.
                 (JobState::New, _)
                     if job.is_owned_by_release && name == self.job_name(record.attempt) =>
                 {
                     let start = JobWrite::Start { job: name.to_owned(), uid: job.uid.clone() };
                     return self.await_earlier(found).unwrap_or_else(|| self.write(start));
                 }
-                // The pod may be gone by the time that the Job fails.
+                // Store the pod's problem now, because the pod may be gone by the time the Job fails.
                 _ if *trouble != record.trouble => {
                     return Next::Store(Record { trouble: trouble.clone(), ..record.clone() });
                 }
@@ -190,7 +184,7 @@ impl Migration<'_> {
                     describe(&format!("waits until Kueue admits it to the queue {queue}"))
                 }
                 (JobState::Running, PodState::Refused) => {
-                    return Next::CannotStart(describe("has no pod"));
+                    return Next::CannotStart(describe("has no pod").into());
                 }
                 (JobState::Running, PodState::Missing) => describe("has no pod"),
                 (JobState::Running, PodState::Exists | PodState::Unknown) => describe("is running"),
@@ -199,7 +193,8 @@ impl Migration<'_> {
         })
     }
 
-    /// A deleted Job's pod runs on through its grace period, and an orphaned one to its end.
+    /// Waits for any pod of an earlier migration. The pod of a deleted Job keeps running through its grace
+    /// period, and an orphaned pod runs until it finishes.
     fn await_earlier(&self, found: &Found) -> Option<Next> {
         let EarlierPod { name, since } = found.earlier.as_ref()?;
         let message =
@@ -223,7 +218,7 @@ impl Migration<'_> {
                 "{key} needs a Job, which this operator may not run; ask the cluster admin to set \
                  the chart's migrations.enabled"
             );
-            return Decision { next: Next::CannotStart(message), query, read_at: None };
+            return Decision { next: Next::CannotStart(message.into()), query, read_at: None };
         }
         let Some((_, answer)) = self.facts.answer.as_ref().filter(|(asked, _)| *asked == query)
         else {
@@ -244,9 +239,9 @@ impl Migration<'_> {
 
     fn unsuitable(&self, template: &str, problem: &str) -> Next {
         let namespace = self.namespace;
-        Next::CannotStart(format!(
-            "the migration's template, CronJob {namespace}/{template}, {problem}"
-        ))
+        Next::CannotStart(
+            format!("the migration's template, CronJob {namespace}/{template}, {problem}").into(),
+        )
     }
 
     fn create(&self, job: &str, template: &Template, tags: Tags<'_>) -> Next {
@@ -275,7 +270,7 @@ impl Migration<'_> {
                 if job == write.job()
                     && self.now < time::after(*at, self.settings.windows.attempt) =>
             {
-                Next::CannotStart(format!("the migration's Job {job} is refused: {message}"))
+                Next::CannotStart(format!("the migration's Job {job} is refused: {message}").into())
             }
             _ => Next::Write(write),
         }

@@ -12,7 +12,7 @@ const MAX_LENGTH: usize = 16 * 1024;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
     pub job: String,
-    /// Tells the Job from a later one of the same name.
+    /// The Job's UID, which distinguishes it from a later Job with the same name.
     pub uid: String,
     /// Starts at 1, and rises only when a person allows a failed release once more.
     pub attempt: u32,
@@ -65,7 +65,7 @@ pub fn has_succeeded(release: &Release, prefix: &AnnotationPrefix) -> bool {
     matches!(Record::of(release, prefix), Some(Ok(Record { outcome: Outcome::Succeeded, .. })))
 }
 
-/// Says what a version runs on after the migration of a higher one.
+/// The warning that an older version is running on the database schema of a newer version's migration.
 pub(crate) fn newer_schema(running: &str, migrated: &str) -> String {
     format!("{running} runs on the newer schema of {migrated}: Belay does not undo a migration")
 }

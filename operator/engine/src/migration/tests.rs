@@ -62,10 +62,10 @@ fn a_group_has_one_job_name_and_any_name_fits_a_label() {
     assert_ne!(job_name("web", "shop", 1), job_name("shop", "", 1));
     assert_ne!(job_name("web", "shop", 1), job_name("web", "shop", 2));
     let long = job_name(&format!("{}.{}", "a".repeat(31), "b".repeat(200)), "", u32::MAX);
-    assert!(long.len() <= 63 && is_dns1123_subdomain(&long), "{long}");
+    assert!(long.len() <= 63 && belay_api::names::is_dns1123_subdomain(&long), "{long}");
 }
 
-/// The images of the Job, or why there is none. Before 2.0 the target ran 1.4.
+/// The images of the Job, or why no Job is created. The target ran 1.4 before this update to 2.0.
 fn job_images(
     template: &[&str],
     named: Option<&str>,
@@ -84,7 +84,7 @@ fn job_images(
         Next::Write(JobWrite::Create { images, .. }) => {
             Ok(images.into_iter().map(|one| one.image).collect())
         }
-        Next::CannotStart(why) => Err(why),
+        Next::CannotStart(why) => Err(why.to_string()),
         other => panic!("{other:?}"),
     }
 }

@@ -46,7 +46,7 @@ fn cause(pod: &PodFacts, object: &Pod, own: Option<&str>) -> Option<String> {
     let is_done = ordinary().any(|one| has_ended(&one) && one.exit.is_some())
         && pod.containers.iter().filter(|one| is_own(one)).all(|one| has_ended(&one));
     if let Some(sidecar) = ordinary().find(|one| is_done && one.running && !pod.deleting) {
-        // It comes first, because a long error is cut.
+        // Name the sidecar before the error, because a long message is truncated.
         let error = exited.map(|error| format!("; {error}")).unwrap_or_default();
         return Some(format!(
             "the migration has ended, but its sidecar {} keeps the Job running; make it an init \
@@ -86,7 +86,7 @@ pub(super) fn refusal(events: &[Event]) -> Option<String> {
     else {
         return None;
     };
-    // The pod's name differs in each attempt, and would change the status each time.
+    // Drop the pod's name. It differs in each attempt, so it would change the status each time.
     let note = event.note.as_deref().unwrap_or_default();
     let cause = note.split_once(" is forbidden: ").map_or(note, |(_, cause)| cause);
     text::one_line(&format!("its pod is refused: {cause}"), MAX_MESSAGE)

@@ -11,7 +11,8 @@ const EVENTS_PER_MESSAGE: usize = 100;
 pub struct Backlog(Vec<Event>);
 
 impl Backlog {
-    /// Adds an event. A full queue drops and returns its oldest good news, or else its oldest event.
+    /// Adds an event. If the queue is full, drops and returns the oldest event that is good news, or else
+    /// the oldest of all.
     pub fn push(&mut self, event: Event) -> Option<Event> {
         self.0.push(event);
         (self.0.len() > CAPACITY).then(|| {
@@ -24,14 +25,19 @@ impl Backlog {
         self.0.is_empty()
     }
 
-    /// Removes the events of the next message, oldest first. Good news only fills the room that is left.
+    /// Removes and returns the events for the next message, oldest first. Problems are taken first, and good
+    /// news fills any room that is left.
     pub fn take(&mut self) -> Vec<Event> {
         let urgency = urgency(&self.0);
         let mut urgent = urgency.iter().filter(|is| **is).count().min(EVENTS_PER_MESSAGE);
         let (mut others, mut urgency) = (EVENTS_PER_MESSAGE - urgent, urgency.into_iter());
         let fits = |_: &mut Event| {
             let room = if urgency.next() == Some(true) { &mut urgent } else { &mut others };
-            room.checked_sub(1).map(|left| *room = left).is_some()
+            if *room == 0 {
+                return false;
+            }
+            *room -= 1;
+            true
         };
         self.0.extract_if(.., fits).collect()
     }

@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::{Event, Kind, urgency};
 use crate::text;
 
-/// Room for the cluster's name and the summary of the rest.
+/// The characters reserved for the cluster's name and for the line that counts the omitted events.
 const RESERVE: usize = 500;
 /// Longer than any command that an event suggests.
 const FIELD_CHARS: usize = 1_000;
@@ -129,7 +129,8 @@ fn code(value: &str) -> String {
     code_span(value, "[.]", "＠")
 }
 
-/// A shell reads `a'.'b` as `a.b`, inside single quotes or not, so the command can still be pasted.
+/// Formats a command like `code` does, but with quotes around `.` and `@`. A shell reads `a'.'b` as `a.b`,
+/// inside single quotes or not, so the command can still be pasted.
 fn command(value: &str) -> String {
     code_span(value, "'.'", "'@'")
 }

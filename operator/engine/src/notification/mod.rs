@@ -1,4 +1,5 @@
-//! Notifications: which writes are news, which news goes first, and how a message reads.
+//! Notifications: finds the changes that are worth announcing, orders them by urgency, and formats the
+//! messages.
 
 mod backlog;
 mod message;
@@ -14,7 +15,8 @@ pub use self::{
     message::{Format, Message},
 };
 
-/// Something that happened to a target. Receivers parse these fields, so they may only be added to.
+/// Something that happened to a target. Receivers parse these fields, so fields may be added but never
+/// changed or removed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Event {
     #[serde(rename = "type")]
@@ -26,7 +28,7 @@ pub struct Event {
     pub from: Option<String>,
     /// The version that it went to. For a stall, the one that should run.
     pub to: Option<String>,
-    /// The version and commit that the image of `from` claims, if that is a digest.
+    /// If `from` is a digest, the version and commit that its image's labels state.
     #[serde(rename = "fromLabel", skip_serializing_if = "Option::is_none")]
     pub from_label: Option<String>,
     /// The same for `to`.
@@ -35,7 +37,7 @@ pub struct Event {
     /// The reason of the condition that changed.
     pub reason: String,
     pub cause: Option<String>,
-    /// The command to run next, quoted for a shell. It only reads, or asks first.
+    /// The command to run next, quoted for a shell. It either changes nothing or asks for confirmation.
     pub next: String,
 }
 
@@ -88,8 +90,8 @@ impl Subscription {
     }
 }
 
-/// For each event, whether it goes before good news: it is a problem, or a later event of its target is.
-/// So the events of one target stay in the order of time.
+/// For each event, whether it is sent before good news. That is so if it is a problem, or if its target has
+/// a later event that is a problem. The second rule keeps each target's events in chronological order.
 fn urgency(events: &[Event]) -> Vec<bool> {
     let mut troubled = BTreeSet::new();
     let backwards = events.iter().rev().map(|event| {

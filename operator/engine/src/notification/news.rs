@@ -1,6 +1,7 @@
-//! Finds the events in a write, by comparing the stored object before and after it.
+//! Finds the events to announce by comparing an object before and after a write.
 //!
-//! Nothing is remembered, so a restart repeats nothing: a change that is already stored is no difference.
+//! This needs no memory of what was sent. A restart repeats no notification, because a change that is
+//! already stored does not show up as a difference again.
 
 use belay_api::{
     AnnotationPrefix, AutomatedRollbackPolicy, NamedValue, Release, Rollback,
@@ -19,12 +20,14 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 
 use super::{Event, Kind};
 use crate::{
+    approval::pinned_images,
     history::{
         activations, analysis_failure, condition, from_release, has_ended, has_failed, is_system,
         label, last_activation, name, open_activation, tag, to_release,
     },
+    message::Message,
     migration::{has_succeeded, newer_schema},
-    review::pinned_images,
+    plan::Messages,
     text,
     version::{Rank, TagPattern},
 };
@@ -77,7 +80,8 @@ impl Subject<'_> {
             let cause = self.cause_of_block(after, blocked);
             events.push(Event { cause, ..event(Kind::Blocked, blocked) });
         }
-        // Other images need an approval of their own.
+        // An approval covers only the images that were shown, so announce the request again if they have
+        // changed.
         let is_new = condition(before, APPROVAL_REQUESTED).is_none()
             || pinned_images(before, self.prefix) != pinned_images(after, self.prefix);
         if let Some(request) = condition(after, APPROVAL_REQUESTED).filter(|_| is_new) {
@@ -114,7 +118,8 @@ impl Subject<'_> {
         }
     }
 
-    /// An addition to a cause, if the version that was left has migrated the database.
+    /// Returns a warning to append to a cause, if the abandoned version has already migrated the database.
+    /// Otherwise returns an empty string.
     fn schema(&self, left: Option<&Release>, running: &str) -> String {
         let rank = |tag| Rank::of(tag, &TagPattern::default(), None);
         left.filter(|left| {
@@ -147,7 +152,7 @@ impl Subject<'_> {
             .map(|wanted| wanted.map(|wanted| release(wanted).map_or(wanted, tag)));
         let mut event = self.event(kind, from, to, result);
         if kind == Kind::RolledBack {
-            // Added after the cut, so that a long error cannot push it out.
+            // Append the warning after truncating the reason, so that a long error cannot push it out.
             let schema = self.schema(from_release(after).and_then(release), to.unwrap_or_default());
             event.cause =
                 text::one_line(&reason_for(after), CAUSE_CHARS).map(|text| text + &schema);
@@ -159,26 +164,39 @@ impl Subject<'_> {
         &self,
         before: Option<&TargetStatus>,
         after: &TargetStatus,
+        messages: &Messages,
     ) -> Vec<Event> {
         let observed = self.observed(before, after);
         let before = before.map_or(&[][..], |status| &status.conditions);
         let from = after.current.as_ref().and_then(|current| current.tag.as_deref());
         let to = after.wanted.as_ref().and_then(|wanted| wanted.tag.as_deref());
         let stall = stall("Stalled", before, &after.conditions);
-        let stall = stall.map(|(kind, stalled)| self.event(kind, from, to, stalled));
+        let stall = stall.map(|(kind, stalled)| {
+            without_advice(self.event(kind, from, to, stalled), messages.stall.as_ref())
+        });
         let withdrawn = |all| find(all, Note::Withdrawn.as_str());
         let withdrawn = withdrawn(&after.conditions).filter(|_| withdrawn(before).is_none());
         let running = self.active().or(from);
-        let withdrawn = withdrawn.map(|note| self.event(Kind::Withdrawn, running, None, note));
+        let withdrawn = withdrawn.map(|note| {
+            let mut event = self.event(Kind::Withdrawn, running, None, note);
+            // The plan gives advice only if there is a Release to roll back to.
+            if messages.withdrawn.as_ref().is_some_and(|message| message.advice.is_some()) {
+                event.next = self.command("rollback");
+            }
+            without_advice(event, messages.withdrawn.as_ref())
+        });
         let mut events: Vec<_> = stall.into_iter().chain(withdrawn).collect();
         if let Some(next) = self.past_dropped_pin(after) {
-            events.iter_mut().for_each(|event| event.next.clone_from(&next));
+            for event in &mut events {
+                event.next.clone_from(&next);
+            }
         }
         events.extend(observed);
         events
     }
 
-    /// The command that helps a target whose digest is gone while the next one waits. A rollback does not.
+    /// The command to suggest if the registry has deleted the running digest and the next digest waits at a
+    /// gate. Letting that digest through helps, whereas a rollback does not.
     fn past_dropped_pin(&self, status: &TargetStatus) -> Option<String> {
         find(&status.conditions, "Stalled").filter(|one| is(one, StalledReason::Withdrawn))?;
         let next = status.candidates.first()?;
@@ -191,8 +209,8 @@ impl Subject<'_> {
         })
     }
 
-    /// A policy that should roll back and cannot. This is how a pipeline's target stalls: it has no
-    /// ReleaseTarget.
+    /// Announces that a policy should roll back but cannot, or can again. A pipeline's target has no
+    /// ReleaseTarget, so this is how it reports a stall.
     pub fn policy_written(
         &self,
         before: &AutomatedRollbackPolicy,
@@ -207,8 +225,6 @@ impl Subject<'_> {
         let verb = match kind {
             Kind::Succeeded | Kind::RolledBack | Kind::Blocked => "history",
             Kind::Stalled | Kind::Offered => "why",
-            // Only the plan knows whether there is a way back.
-            Kind::Withdrawn if why.message.contains(&self.command("rollback")) => "rollback",
             Kind::Failed
             | Kind::Withdrawn
             | Kind::RollbackFailed
@@ -241,7 +257,8 @@ impl Subject<'_> {
         format!("kubectl release {verb} {target} -n {namespace}")
     }
 
-    /// The version that a target in `observe` mode would now deploy. Only there does it have no Release.
+    /// Announces a new version that a target in `observe` mode would deploy. Only in that mode does the
+    /// wanted version have no Release.
     fn observed(&self, before: Option<&TargetStatus>, after: &TargetStatus) -> Option<Event> {
         let wanted = after.wanted.as_ref().filter(|wanted| wanted.release.is_none())?;
         if before.and_then(|it| it.wanted.as_ref()).is_some_and(|old| old.image == wanted.image) {
@@ -271,7 +288,9 @@ impl Subject<'_> {
         (is_good && !is_pending).then_some((Kind::Succeeded, healthy))
     }
 
-    /// The end is read from the status: its annotation is already there before the write that copies it.
+    /// Whether a pipeline is still deploying the Release. The end time is read from the status, not from its
+    /// annotation: the annotation is set before the status write, so it would look the same before and
+    /// after.
     fn is_deploying(&self, release: &Release) -> bool {
         let start = self.prefix.key(AnnotationKey::DeploymentStartTime);
         let progress = release.status.as_ref().and_then(|status| status.progress.as_ref());
@@ -279,7 +298,8 @@ impl Subject<'_> {
             && progress.is_none_or(|progress| progress.succeeded_time.is_none())
     }
 
-    /// False for what already ran when Belay came, and for the way back, which its Rollback reports.
+    /// Whether the Release's success is announced as an update. It is not for the baseline, nor for the
+    /// destination of a Rollback, which has its own notification.
     fn is_update(&self, release: &Release) -> bool {
         let is_way_back = self
             .rollbacks
@@ -304,7 +324,8 @@ impl Subject<'_> {
             .map(|(other, _)| tag(other))
     }
 
-    /// The first status of such an object is restored from a backup, and so is old news.
+    /// Whether the object has a backup of its status. Its first status is then a restored one, whose events
+    /// were announced long ago.
     fn has_backup(&self, metadata: &ObjectMeta) -> bool {
         has_annotation(metadata, &self.prefix.key(AnnotationKey::SavedStatus))
     }
@@ -318,14 +339,17 @@ fn is(condition: &Condition, reason: impl NamedValue) -> bool {
     condition.reason == reason.as_str()
 }
 
-/// A message without the commands that it suggests. They change something, and are for somebody who has
-/// looked first.
 fn cause(message: &str) -> Option<String> {
-    let mut parts = message.split("; ");
-    let first = parts.next();
-    let kept: Vec<_> =
-        first.into_iter().chain(parts.filter(|one| !one.contains("kubectl "))).collect();
-    text::one_line(&kept.join("; "), CAUSE_CHARS)
+    text::one_line(message, CAUSE_CHARS)
+}
+
+/// Replaces the event's cause, which is the condition's whole message, with that message's cause without the
+/// advice.
+fn without_advice(event: Event, message: Option<&Message>) -> Event {
+    match message {
+        Some(message) => Event { cause: cause(&message.cause), ..event },
+        None => event,
+    }
 }
 
 fn reason_for(rollback: &Rollback) -> String {

@@ -50,7 +50,7 @@ pub struct Observed {
     /// The registry's responses, by image reference.
     #[serde(default)]
     pub images: BTreeMap<String, Fact<ImageAnswer>>,
-    /// The same for the images of which only the digest was asked for.
+    /// The registry's responses to checks that ask only for the digest, by image reference.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub heads: BTreeMap<String, Fact<ImageAnswer>>,
     /// The workload's pods. Needed only during a rollout.
@@ -177,10 +177,11 @@ pub enum ImageAnswer {
         /// The platforms that the image lacks, among the nodes that the pods can run on.
         #[serde(default)]
         missing_platforms: Vec<String>,
-        /// The date in its configuration. It is read only for a target that follows a registry.
+        /// The build date in the image's configuration. It is read only for a target that follows a
+        /// registry.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         built: Option<Timestamp>,
-        /// Read only for such a target too.
+        /// Like `built`, read only for a target that follows a registry.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         details: Option<Box<ImageDetails>>,
     },
@@ -189,7 +190,7 @@ pub enum ImageAnswer {
         is_chart: bool,
     },
     Missing,
-    /// The index exists, but none of the manifests that the nodes would pull from it.
+    /// The image index exists, but the registry has none of the manifests that the nodes would pull from it.
     ManifestMissing {
         manifest: String,
     },
@@ -218,7 +219,7 @@ impl ImageAnswer {
     }
 }
 
-/// What tells one digest from another.
+/// An image's labels and manifests, by which Belay and users tell digests apart.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ImageDetails {
@@ -233,8 +234,8 @@ pub struct ImageDetails {
 }
 
 impl ImageDetails {
-    /// The labels that are fit to show and to type, as words. A version that only repeats the tag is
-    /// left out.
+    /// The version and revision labels, separated by a space. Leaves out a label that only repeats the tag,
+    /// or that is too long or has special characters.
     pub(crate) fn labels(&self, tag: &str) -> Option<String> {
         let is_word = |label: &&str| {
             label.len() <= 64
@@ -263,10 +264,10 @@ pub struct Neighbours {
     /// Release tags of this repository that failed through their own fault on other targets in the
     /// namespace, and have not succeeded anywhere since.
     pub failed_elsewhere: Vec<String>,
-    /// Of the two fields above.
+    /// How accurate `rollouts_elsewhere` and `failed_elsewhere` are.
     pub accuracy: Accuracy,
-    /// By release tag of the same repository: another target of the namespace that was rolled back
-    /// from it.
+    /// For each release tag of the same repository, one other target in the namespace that was rolled back
+    /// from that tag.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub rolled_back: BTreeMap<String, String>,
     #[serde(rename = "peers", skip_serializing_if = "Group::is_empty")]

@@ -16,12 +16,13 @@ use super::{
 };
 use crate::{
     annotations::Adopt,
+    message::Message,
     observed::{Neighbours, Observed, TargetRecord, WorkloadFacts},
     settings::Settings,
     stored::ONE_REPOSITORY,
 };
 
-/// The target, or the whole plan if the stages must not run.
+/// Continues with the target, or breaks with the finished plan if the other stages must not run.
 pub(super) fn admit<'a>(
     observed: &'a Observed,
     settings: &'a Settings,
@@ -59,7 +60,7 @@ pub(super) fn admit<'a>(
             } else if let Some(step) = pause::drop_any(observed, stored, settings, now) {
                 Plan { step: Some(step), ..Plan::default() }
             } else {
-                report::invalid(problems, workload, settings, stored, now)
+                report::invalid(problems.into(), workload, settings, stored, now)
             });
         }
     };
@@ -70,19 +71,20 @@ pub(super) fn admit<'a>(
     Continue(target)
 }
 
-/// An earlier version refused containers of several repositories. Upgrading Belay must not move such
-/// a workload, so it stays stalled until a hold replaces the stall.
-fn awaits_opt_in(target: &Target<'_>) -> Option<String> {
+/// An earlier version of Belay refused to follow containers from several image repositories. Upgrading
+/// Belay must not start an update of such a workload, so it stays stalled until the user opts in by
+/// holding and then resuming it.
+fn awaits_opt_in(target: &Target<'_>) -> Option<Message> {
     let (_, message) = target.was.stalled_by(&[Stall::InvalidConfig])?;
     let was_refused = message.contains(ONE_REPOSITORY);
-    (was_refused && !target.has_one_image() && target.config.hold.is_none()).then(|| {
-        format!(
-            "before Belay's upgrade this was refused ({ONE_REPOSITORY}); to update all of them now: \
-             {}, then {}",
-            target.command("hold"),
-            target.command("resume")
-        )
-    })
+    if !was_refused || target.has_one_image() || target.config.hold.is_some() {
+        return None;
+    }
+    let (hold, resume) = (target.command("hold"), target.command("resume"));
+    Some(Message::advising(
+        format!("before Belay's upgrade this was refused ({ONE_REPOSITORY})"),
+        format!("to update all of them now: {hold}, then {resume}"),
+    ))
 }
 
 /// Belay acts only after the ReleaseTarget names this operator.
@@ -102,7 +104,7 @@ fn claim(target: &Target<'_>) -> ControlFlow<Plan> {
     if let Some(older) = &neighbours.duplicate_of {
         let key = settings.prefix.key(AnnotationKey::Target);
         let message = format!(
-            "{older} has the target {name} and is older; to follow this one too: another {key}"
+            "{older} has the target {name} and is older; to follow this one too: use another {key}"
         );
         return Break(event_only(StalledReason::DuplicateTarget, message));
     }
@@ -134,17 +136,17 @@ fn other_operator<'a>(
     })
 }
 
-/// Two targets that pause one ScaledObject would resume it for each other.
+/// If two targets paused the same ScaledObject, each would resume it during the other's rollout.
 pub(super) fn shared_scaled_object(target: &Target<'_>) -> Option<String> {
     let older = target.neighbours.scaled_object_of.as_ref()?;
     let name = target.config.scaled_object.as_ref()?;
     let key = target.settings.prefix.key(AnnotationKey::ScaledObject);
     Some(format!(
-        "{older} has the ScaledObject {name} and is older; to follow this one too: another {key}"
+        "{older} has the ScaledObject {name} and is older; to follow this one too: use another {key}"
     ))
 }
 
-/// Deletes a ReleaseTarget that `workload` has left, unless another workload has taken it.
+/// Deletes a ReleaseTarget that `workload` no longer uses, unless it now belongs to another workload.
 pub fn delete_target(record: &TargetRecord, workload: &WorkloadFacts) -> Option<Step> {
     is_about(record, workload).then(|| Step::DeleteTarget { uid: record.uid.clone() })
 }

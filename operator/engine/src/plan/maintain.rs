@@ -5,12 +5,11 @@ use std::cell::LazyCell;
 use belay_api::{Release, limits::clip, target::Note};
 
 use super::{
-    Outcome, Step,
+    Outcome, Step, approval,
     common::{
         analysis::Deployer,
         cull::{DEFAULT_RELEASES, parse_limit, releases_to_keep},
     },
-    consent,
     decide::policy_steps,
     findings::Findings,
     migration,
@@ -22,6 +21,7 @@ use crate::{
     judge::RolloutState,
     migration::Outcome as JobOutcome,
     observed::ReleaseLimit,
+    selection::Versions,
 };
 
 /// `wanted` names the Releases that the target is waiting to move to, or offers.
@@ -42,7 +42,7 @@ pub(super) fn maintain(
         .map_or(Outcome::Idle, Outcome::Write)
 }
 
-/// Runs start after the verdict, so they never delay a rollout, a newer release or a Rollback.
+/// AnalysisRuns start after the verdict, so they never delay a rollout, a newer release or a Rollback.
 fn start_analysis(target: &Target<'_>, rollout: &Rollout, findings: &mut Findings) -> Option<Step> {
     let facts = target.observed.automation.analysis.as_ref();
     let facts = facts.filter(|_| rollout.state == Some(RolloutState::Healthy))?;
@@ -58,8 +58,8 @@ fn cull(target: &Target<'_>, wanted: &[String], findings: &mut Findings) -> Opti
         let message = format!("{text:?} is not a valid release limit; {DEFAULT_RELEASES} is used");
         findings.note(Note::ReleaseLimitInvalid, message);
     }
-    // A block, and the record that a migration has run, matter until the active Release is above them.
-    // Those of a digest matter while the tag may name it.
+    // A Release with a block or a migration record must stay until a higher version is active. Digests
+    // have no order, so the Release of a digest stays while the tag may still point to it.
     let is_blocking = |release: &Release| {
         let is_left = version(release).is_digest()
             && target.versions().is_some_and(|all| all.get(tag(release)).is_none());
@@ -69,17 +69,21 @@ fn cull(target: &Target<'_>, wanted: &[String], findings: &mut Findings) -> Opti
             && target.active.is_none_or(|one| !target.rank(release).is_below(&target.rank(one)))
     };
     let way_back = LazyCell::new(|| target.destinations(target.active_or_last()?).first().copied());
-    // Releases that were only offered go first, and never displace one that was tried.
+    // Releases that were never deployed or migrated, such as requests for approval, are deleted first.
+    // They never push a Release that was tried over the limit.
     let was_tried =
         |one: &Release| last_activation(one).is_some() || target.migration(one).is_some();
     let tried =
         LazyCell::new(|| target.history.releases.iter().filter(|one| was_tried(one)).count());
+    // The plan would create the Release of a fixed tag's digest again at once.
+    let named = target.versions().and_then(Versions::pinned).map(|(named, _)| named.tag.as_str());
     let is_needed = |release: &Release| {
         (was_tried(release) && *tried <= releases_to_keep(limit))
+            || (!was_tried(release) && named == Some(tag(release)))
             || wanted.iter().any(|one| one == name(release))
             || way_back.is_some_and(|way_back| is_same(way_back, release))
             || is_blocking(release)
-            || consent::is_needed(target, release)
+            || approval::is_needed(target, release)
             || target.migration(release).is_some_and(|one| one.outcome == JobOutcome::Running)
             || target.replaced().is_some_and(|replaced| is_same(replaced.release, release))
     };

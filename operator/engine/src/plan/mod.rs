@@ -1,37 +1,31 @@
 //! Plans one reconcile of a target: at most one step, the status, and when to reconcile again.
 //!
-//! [`plan`] is pure and total. A step carries the uid and resourceVersion that it was decided from,
-//! so the API server rejects a stale one. Belay stores every intent before it acts: a Release
-//! before its image, an attempt before its apply, a revert before its answer. After a crash the
-//! same plan therefore follows from the stored objects.
+//! [`plan`] is pure and total. A step carries the uid and resourceVersion that it was decided from, so
+//! the API server rejects a stale one. Belay stores every intent before it acts: it creates a Release
+//! before it applies the image, counts an attempt before it makes it, and records that a tool reverted
+//! the image before it repairs that. After a crash, the stored objects therefore lead to the same plan.
 
 mod admit;
+mod approval;
 mod common;
-mod consent;
 mod decide;
 mod findings;
-mod fixed_tag;
 mod foresee;
 mod group;
 mod maintain;
 mod migration;
 mod new_release;
 mod output;
-mod passed_over;
 mod pause;
 mod pipeline;
 mod prepare;
-mod rebuild;
 mod record;
-mod registry;
 mod report;
 mod rollout;
-mod sightings;
 mod source;
 mod stateful_set;
 mod step;
 mod target;
-mod withdrawn;
 
 use std::ops::ControlFlow::{Break, Continue};
 
@@ -45,7 +39,7 @@ pub use self::{
         backup::{drop_saved_status, refuse_saved_status},
     },
     foresee::{Foreseen, foresee_rollback},
-    output::{Demand, Lookup, Notice, Plan, Slot},
+    output::{Demand, Lookup, Messages, Notice, Plan, Slot},
     pause::end_unfollowed_claim,
     pipeline::{foresee_pipeline_rollback, is_from_pipeline, plan_pipeline},
     step::{IntendedImage, Intent, PauseIntent, Precondition, Reason, RecordKind, Step},
@@ -53,8 +47,8 @@ pub use self::{
 use self::{
     findings::{Findings, Stall},
     output::Outcome,
-    rebuild::Rebuild,
     rollout::Rollout,
+    source::rebuild,
     target::Target,
 };
 pub use crate::history::analysis_failure;
@@ -66,7 +60,7 @@ pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan {
         Continue(target) => target,
         Break(plan) => return plan,
     };
-    let rebuild = Rebuild::find(&target);
+    let rebuild = rebuild::find(&target);
     target.rebuild = rebuild.as_ref();
     let mut findings = Findings::default();
     let (rollout, outcome) = stages(&target, &mut findings);
@@ -76,7 +70,8 @@ pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan {
     };
     let delete_pod = stateful_set::check(&target, &rollout, &mut findings);
     let plan = report::report(&target, &rollout, outcome, findings);
-    // As an idle step, a deletion that fails holds up neither the status nor a Rollback.
+    // A stuck pod is deleted as an idle step, so that a failing deletion delays neither the status nor a
+    // Rollback.
     let is_idle = plan.step.is_none() && plan.status.is_some();
     Plan { idle_step: delete_pod.filter(|_| is_idle).or(plan.idle_step), ..plan }
 }

@@ -9,14 +9,16 @@ use belay_api::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::{Step, common::objects::FROM_IMAGE, findings::Findings, rebuild, target::Target};
+use super::{
+    Step, common::objects::FROM_IMAGE, findings::Findings, source::rebuild, target::Target,
+};
 use crate::{digests::Digests, history::APPLICATION, image::ImageRef};
 
 #[derive(Clone, Copy)]
 pub(crate) enum Origin<'o> {
     /// The source that the workload follows has published the tag.
     Source,
-    /// Only this image repository has the tag.
+    /// The Release is recorded from a running image of this repository, and not from the source.
     Image(&'o str),
 }
 
@@ -78,7 +80,8 @@ fn report_mirror(target: &Target<'_>, findings: &mut Findings) {
     if let (Ok(parsed), Ok(wanted)) = (live.parse::<ImageRef>(), target.repository())
         && wanted.host() != parsed.repository().host()
     {
-        let message = format!("{live} is live, on another host than {wanted}: taken as a mirror");
+        let message =
+            format!("{live} is on a different host from {wanted}; treating it as a mirror");
         findings.event(EventReason::MirrorHost, message);
     }
 }

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::{Intent, Step};
-use crate::{analysis::TemplateQuery, driver::Request, migration::Query};
+use crate::{analysis::TemplateQuery, driver::Request, message::Message, migration::Query};
 
 /// How the stages before `report` ended.
 pub(super) enum Outcome {
@@ -41,9 +41,20 @@ pub struct Plan {
     /// Whether to watch the workload's pods until a later plan says otherwise.
     #[serde(default)]
     pub pods: bool,
-    /// It follows from the other fields, so debug files leave it out.
+    /// This is derived from the other fields, so debug files leave it out.
     #[serde(skip)]
     pub demand: Demand,
+    /// These messages are also in `status`, so debug files leave them out.
+    #[serde(skip)]
+    pub messages: Messages,
+}
+
+/// The status messages that notifications quote, with cause and advice kept apart. The status itself
+/// joins the two into one string.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Messages {
+    pub stall: Option<Message>,
+    pub withdrawn: Option<Message>,
 }
 
 /// What a target needs from the limits that all targets share.
@@ -54,7 +65,8 @@ pub struct Demand {
     pub waits_for_slot: bool,
     /// Whether a candidate that failed on another target waits until it succeeds on one.
     pub waits_for_success: bool,
-    /// Whether pods are watched only to judge a workload that Belay has never moved. That can wait.
+    /// Whether pods are watched only to judge a workload that Belay has never moved. Such a watch is not
+    /// urgent.
     pub is_adoption: bool,
 }
 
@@ -97,7 +109,7 @@ pub enum Lookup {
 #[non_exhaustive]
 pub struct Notice {
     pub is_warning: bool,
-    /// An [`EventReason`] or an [`StalledReason`].
+    /// An [`EventReason`] or a [`StalledReason`].
     pub reason: String,
     /// The same cause gives the same text, so that Kubernetes can merge repeats.
     pub message: String,

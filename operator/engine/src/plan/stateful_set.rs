@@ -9,6 +9,7 @@ use super::{
 use crate::{
     history::{is_same, is_written_by_other, open_activation},
     judge::{KindFacts, RolloutState, stuck_pods},
+    message::Message,
     time,
 };
 
@@ -30,7 +31,7 @@ pub(super) fn check(
         return None;
     }
     if target.observed.pods.value().is_none() {
-        // The pods are unknown for a moment after each restart.
+        // The pods are unknown for a moment after the operator restarts, so keep the stored stall.
         let (stall, message) = target.was.stalled_by(&[Stall::StuckPod])?;
         findings.stall(stall, message);
         return None;
@@ -42,7 +43,8 @@ pub(super) fn check(
     let first = stuck.first()?;
     let is_own_move = !is_written_by_other(active)
         && target.annotated_release().is_some_and(|annotated| is_same(annotated, active));
-    // A later pod came back from the old template, and deleting it again could repeat forever.
+    // Delete only a pod from before the apply. A newer one was recreated from the old template, so
+    // deleting it could repeat forever.
     let deletes =
         target.settings.delete_stuck_pods && is_own_move && first.created <= terms.applied;
     // A deletion that keeps failing must not go unnoticed.
@@ -51,11 +53,9 @@ pub(super) fn check(
         findings.wake(overdue);
     } else {
         let names: Vec<_> = stuck.iter().take(MAX_NAMED_PODS).map(|pod| &*pod.name).collect();
-        let message = format!(
-            "the StatefulSet does not replace an unready pod of its previous template; run: \
-             kubectl delete pod {} -n {}",
-            names.join(" "),
-            target.observed.namespace
+        let message = Message::advising(
+            "the StatefulSet does not replace an unready pod of its previous template",
+            format!("run: kubectl delete pod {} -n {}", names.join(" "), target.observed.namespace),
         );
         findings.stall(Stall::StuckPod, message);
     }

@@ -15,7 +15,7 @@ use crate::{
     annotations::ContainerName, migration::JobWrite, observed::WorkloadFacts, pause::Claim,
 };
 
-/// One write. A status is written whole, and creating an object that exists is no error.
+/// One write. A status is written whole, and creating an object that already exists is not an error.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Step {
@@ -79,12 +79,6 @@ pub enum Step {
     WriteJob(Box<JobWrite>),
     /// Write a Release's annotation `migration`.
     RecordMigration {
-        name: String,
-        from: Precondition,
-        value: String,
-    },
-    /// Write a Release's annotation `digests`.
-    RecordDigests {
         name: String,
         from: Precondition,
         value: String,
@@ -153,9 +147,10 @@ pub enum Reason {
     Rollback,
     /// A new workload gets the Release that its predecessor or its group ran.
     Restore,
-    /// A deployment tool has replaced the image of the active Release.
+    /// A deployment tool has replaced the image of the active Release, or the registry has deleted its index.
     Repair,
-    /// The pods already run this digest of a fixed tag. It proves nothing, and no other member follows it.
+    /// The pods already run this digest of a fixed tag. It has passed no gate, so the other members do
+    /// not treat it as an update of the group.
     FirstPin,
 }
 

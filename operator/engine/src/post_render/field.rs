@@ -55,7 +55,7 @@ pub struct FieldVerdict {
     pub reason: String,
     /// Records the chart's value for the next upgrade.
     pub memo: Option<Memo>,
-    /// What people must know. It continues a sentence whose subject is the field.
+    /// A warning for the user. It is the rest of a sentence whose subject is the field.
     pub warning: Option<String>,
 }
 

@@ -69,7 +69,8 @@ impl Comparison {
     pub fn restore(&mut self, previous: Previous<'_>, settings: &Settings) -> Vec<Drift> {
         let mut hidden = Vec::new();
         let server_side = settings.apply == Apply::ServerSide;
-        // An image that `belay` has kept shows that it is in use, and needs no advice to use it.
+        // Skip images. One that `belay` has kept shows that the user already runs `belay`, and needs no
+        // advice to start doing so.
         let is_image = |path: &FieldPath| path.elements().last() == Some(&Element::field("image"));
         let has_pods =
             ["apps/v1", "batch/v1"].iter().any(|it| previous.object()["apiVersion"] == *it);

@@ -60,8 +60,8 @@ pub enum UnknownPrevious {
     /// Older versions of `belay` edited fields without leaving a comment.
     #[error("an earlier belay may have edited revision {0}, which has no comments")]
     Unmarked(u64),
-    /// The revision's comment says so.
-    #[error("it was unknown in revision {0} already")]
+    /// The revision's comment says that the value was already unknown then.
+    #[error("it was already unknown in revision {0}")]
     Unsettled(u64),
     /// Only a failed revision has the object, and Helm may not have applied it.
     #[error("revision {0} failed, and may not have delivered it")]
@@ -226,10 +226,11 @@ impl<'h> Previous<'h> {
         }
     }
 
-    /// Whether the chart, which now renders `image`, rendered another one in this revision.
+    /// Whether the chart, which now renders `image`, rendered a different image in this revision.
     ///
-    /// Older versions of `belay` replaced images without a comment. The record's templates and values
-    /// then tell whether the chart is unchanged, but never prove a change.
+    /// Older versions of `belay` replaced images without leaving a comment. For such a revision, this
+    /// searches the record's templates and values for the stored tag and then for the new one. If it finds
+    /// neither, the answer is unknown.
     pub fn change_of(self, path: &FieldPath, image: &str) -> Change {
         let (Revision { record, is_signed, .. }, stored) = (self.revision, self.stored(path));
         let known = |is_same| if is_same { Change::No } else { Change::Yes };

@@ -1,5 +1,6 @@
-//! Gives hooks, Jobs and CronJobs the same image as their workload, so that a release runs one
-//! version. Where that could be worse than the chart's image, they get the chart's.
+//! Gives hooks, Jobs and CronJobs the same image as their workload, so that a Helm release runs one version.
+//! They keep the chart's image where the workload's could do more harm, as when the workload runs a lower
+//! version.
 
 use std::cmp::Ordering;
 
@@ -70,8 +71,8 @@ pub struct Follower<'a> {
 }
 
 impl Follower<'_> {
-    /// Whether there may be something to decide: it has the image of a kept workload, or it is a Job
-    /// that may have got another image than the chart's.
+    /// Whether the object needs a decision. It does if the chart gives it the same image as a workload whose
+    /// live image is kept, or if it is a Job that may already exist with another image than the chart's.
     pub fn matters(self) -> bool {
         images(self.object).iter().any(|Image { path, image, .. }| {
             leader(image, self.namespace, self.kept).is_some()
@@ -115,8 +116,9 @@ impl Follower<'_> {
         images(self.object).into_iter().filter_map(verdict).collect()
     }
 
-    /// Keeps the image of a Job that exists, unless the chart has changed it. Helm then fails as it does
-    /// without `belay`, or a hook deletes the Job and it must not come back with its old image.
+    /// Keeps the image of an existing Job, because a Job's template is immutable. If the chart has changed
+    /// the image, it is not kept. Then either Helm fails, as it would without `belay`, or a hook deletes the
+    /// Job, which must not be recreated with its old image.
     fn existing<'j>(self, path: &FieldPath, image: &str, own: &'j str) -> Option<Row<'j>> {
         let follows = leader(image, self.namespace, self.kept).is_some();
         let gave_it =
@@ -146,7 +148,8 @@ impl Follower<'_> {
         let pass = |reason: String| (FieldDecision::Pass, None, reason, None);
         let is_same = is_pinned(image, live) || image == live;
         match compare(image, live) {
-            // It pulls the tag for each run, and a digest would stay until Helm runs again.
+            // A CronJob resolves its tag again for each run, whereas a digest would stay until the next Helm
+            // upgrade.
             _ if is_pinned(image, live)
                 && self.object["kind"] == "CronJob"
                 && !is_hook(self.object) =>

@@ -1,5 +1,5 @@
-//! What follows from keeping a live image: the line about a change of the chart that does not
-//! arrive, and the image of a group's new member.
+//! The consequences of keeping a live image: the warning that a change in the chart is not applied, and the
+//! image that a new member of a group starts with.
 
 use std::cmp::Ordering;
 
@@ -31,8 +31,8 @@ impl KeptImage {
         format!("{} {}/{}", self.kind, self.namespace, self.name)
     }
 
-    /// Returns the warning about a change of the chart that does not arrive. A placeholder that is
-    /// no image reference was never meant to arrive.
+    /// Returns a warning if the chart has changed the image and that change is not applied. There is none
+    /// for a placeholder that is not an image reference, which was never meant to run.
     pub fn warning(&self, settings: &Settings) -> Option<String> {
         let doubt = match &self.change {
             Change::No => return None,
@@ -41,7 +41,8 @@ impl KeptImage {
         };
         let chart = reference(&self.chart)?;
         let (wanted, running) = (self.chart.trim(), &self.live);
-        // A version is the same with its digest, but a fixed tag may have moved on.
+        // A version tag names the same image with or without its digest, but a fixed tag may point to a
+        // newer digest by now.
         if wanted == running || is_pinned(wanted, running) && version(wanted).is_some() {
             return None;
         }
@@ -98,9 +99,9 @@ pub(super) fn is_pinned(chart: &str, live: &str) -> bool {
     })
 }
 
-/// Of the workloads for which the chart renders this image, returns the one whose live image others
-/// take. Those in the same namespace are preferred. Among them the lowest version wins, so that
-/// nothing runs ahead of the code.
+/// Among the workloads for which the chart renders `image`, returns the one whose live image hooks, Jobs and
+/// new group members get. Workloads in the same namespace are preferred. Among those the lowest version
+/// wins, so that a Job is never newer than a workload's code.
 pub fn leader<'k>(
     image: &str,
     namespace: &str,

@@ -50,7 +50,7 @@ pub fn is_helm(manager: &str) -> bool {
 pub fn decide(question: &Question<'_>, settings: &Settings) -> Verdict {
     let pass = |reason| Verdict::new(question, Decision::PASS, reason);
     if question.role == Role::Hook {
-        return pass("a hook of Helm's");
+        return pass("a Helm hook");
     }
     if settings.offline {
         return pass("--offline");
@@ -69,7 +69,8 @@ pub fn decide(question: &Question<'_>, settings: &Settings) -> Verdict {
     };
     let own = verdict(Vec::new());
     let keeps = own.decision.image().is_some_and(|live| question.chart_image != Some(live));
-    // With nothing to keep, it is for Helm to refuse an object of another release.
+    // Fail on an object of another Helm release only if there is an image to keep. Otherwise leave it to
+    // Helm to refuse the object.
     match another_release(object, settings).filter(|_| keeps) {
         Some(why) if settings.take_ownership => {
             verdict(vec![format!("{why}; --take-ownership takes it")])
@@ -164,7 +165,7 @@ fn with_container(
     let row = match object.followed {
         Followed::Yes => keep(),
         Followed::Formerly if ownership.listed => pass(
-            "Belay follows it no longer",
+            "Belay no longer follows it",
             (settings.may_conflict() && differs).then_some(
                 "its operator still owns the image, so Helm conflicts until you add \
                  --force-conflicts once",
@@ -205,7 +206,7 @@ fn forced(settings: &Settings, owner: &Owner, image: &str) -> Option<Row> {
              deletes a stripped image (422 Required value)",
         )),
         (Mode::Strip, Apply::Unknown) => Some(refused(
-            "--mode strip is refused: nothing tells how Helm applies; add --server-side true if \
+            "--mode strip is refused: it is unknown how Helm applies; add --server-side true if \
              it applies on the server side",
         )),
     }

@@ -151,7 +151,9 @@ impl Comparison {
         let (chart, owners) = (&field.chart, &self.owners(&path));
         let is_protected = owners.iter().any(|owner| settings.always_kept(owner));
         let is_same = previous.clone().and_then(|it| self.is_unchanged(&path, field, it, settings));
-        // No earlier `belay` kept this owner's fields, and nothing shows that a later one did.
+        // The versions of `belay` that wrote no comments did not keep this owner's fields. So a stored value
+        // that is neither missing nor the live value came from the chart, and the chart has changed it
+        // since.
         let is_charts =
             |it: &Previous<'_>| ![&Value::Null, &field.live].contains(&it.stored(&path));
         let is_same = match is_same {
@@ -220,8 +222,8 @@ impl Comparison {
         Ok(is_same)
     }
 
-    /// Returns the rendered object with the live values of these fields, which are written as in
-    /// their verdicts.
+    /// Returns the rendered object with live values in the `kept` fields. The paths in `kept` are spelled as
+    /// in the verdicts, so they may be under `stringData`.
     pub fn keeping(&self, shared: &SharedFields, kept: &[&FieldPath]) -> Value {
         let mut object = self.body.clone();
         for (path, field) in &shared.0 {
@@ -232,7 +234,8 @@ impl Comparison {
         object
     }
 
-    /// Whether Helm would leave the live object as it is, which is valid, if it applied `object`.
+    /// Whether applying `object` would leave the live object unchanged, in which case the result is
+    /// certainly valid.
     pub fn stays_as_it_is(&self, object: &Value, previous: Previous<'_>) -> bool {
         is_part(object, &self.live) && is_part(previous.object(), object)
     }
@@ -303,7 +306,8 @@ impl Comparison {
 }
 
 impl FieldVerdict {
-    /// Gives up the live value, because the API server refuses it beside the chart's other values.
+    /// Falls back to the chart's value, because the API server rejects the live value in combination with
+    /// the chart's other values.
     #[must_use]
     pub fn refused(self) -> Self {
         let warning = format!(

@@ -15,7 +15,8 @@ const FILTERS: &str = "b64enc quote squote lower upper trim toString toJson sha2
 /// How many variables a value may pass through.
 const MAX_DEPTH: usize = 4;
 
-/// Whether every line of the template that could render this field has nothing but a random value.
+/// Whether the field is random: in every line of the template that could render it, the whole value comes
+/// from a random function.
 pub(super) fn is_random(template: &str, object: &Value, path: &FieldPath) -> bool {
     let Some(Element::Field(key)) = path.elements().last() else { return false };
     let may_be_it = |document: &&str| {
@@ -66,7 +67,7 @@ fn yields_random(template: &str, pipeline: &str, depth: usize) -> bool {
     is_source && commands.all(|command| is_in(FILTERS, command.trim()))
 }
 
-/// Whether there are a few items, and all pass the test. The limit bounds the search through
+/// Whether there are one to eight items, and all pass the test. The upper limit bounds the search through
 /// variables.
 fn all<'t>(items: impl Iterator<Item = &'t str>, test: impl Fn(&str) -> bool) -> bool {
     let items: Vec<_> = items.collect();

@@ -48,7 +48,7 @@ pub struct Record {
     pub stored_size: usize,
     /// All text that the manifests are rendered from: templates, values and versions.
     sources: Vec<String>,
-    /// The user's own values whose key speaks of an image, a tag, a digest or a version.
+    /// The user-supplied values whose key ends in `image`, `tag`, `digest` or `version`.
     overrides: Vec<String>,
     /// The index in `sources` of each template, by `CHART/TEMPLATE`.
     templates: BTreeMap<String, usize>,

@@ -69,10 +69,12 @@ impl Replicas {
         self.chart == 0 || self.live == 0
     }
 
-    /// Whether the chart says 0 and KEDA has not started the workload since, or has changed its count
-    /// from 0 for a workload that is still stopped.
-    /// `previous` starts with the deployed revision. A failed one after it counts too, since Helm
-    /// may have applied it.
+    /// Whether the chart's count wins over the live one, because the chart stops or starts the workload. It
+    /// stops the workload if it says 0, unless KEDA has started the workload since the chart first said so.
+    /// It starts a stopped workload if its count has changed from 0.
+    ///
+    /// `previous` begins with the deployed revision. A failed revision after that counts too, since Helm may
+    /// have applied it.
     fn starts_or_stops(
         &self,
         autoscaler: &Autoscaler,
@@ -87,7 +89,8 @@ impl Replicas {
             return Ok(true);
         }
         let deployed = previous.iter().flatten().next();
-        // Helm wrote the live count in a revision whose record is not at hand.
+        // If Helm alone owns the live count and the deployed revision does not have it, it comes from a
+        // revision whose record was not read.
         let is_helms_alone =
             !self.owners.is_empty() && self.owners.iter().all(|owner| settings.is_helm(owner));
         if is_helms_alone && deployed.is_none_or(|it| *it.stored(field.path) != self.live) {
@@ -148,8 +151,9 @@ pub fn autoscaler<'o>(
     })
 }
 
-/// Whether the upgrade deletes a live autoscaler, or replaces it with one of `rendered`. The HPA of
-/// a ScaledObject goes with it. `history` is called only for what may belong to a Helm release.
+/// Whether the upgrade deletes a live autoscaler, or replaces it with one in `rendered`. An HPA that a
+/// ScaledObject owns is judged by that ScaledObject. `history` is called only if the autoscaler may belong
+/// to a Helm release.
 pub fn is_outgoing<'h>(
     live: &Value,
     rendered: &[&Value],
@@ -188,7 +192,7 @@ pub fn either(one: Search, other: Search) -> Search {
     }
 }
 
-/// No autoscaler may start a workload that is at 0, so a person has to.
+/// Advice on starting a workload that has 0 replicas, because its autoscaler may never do so.
 pub(super) fn how_to_start(
     (kind, namespace, name): (&str, &str, &str),
     chart: &Value,

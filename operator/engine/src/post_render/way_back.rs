@@ -60,7 +60,7 @@ pub struct LeftBehind {
     /// The same, but it clears those fields.
     pub without: Value,
     pub manager: String,
-    /// The warning, if the API server accepts only the second.
+    /// The warning to show if the API server rejects `with` but accepts `without`.
     pub sentence: String,
 }
 
@@ -100,8 +100,9 @@ impl Upgrade<'_> {
         Some(Danger { is_certain, sentence })
     }
 
-    /// Finds the stripped fields that the chart now drops, and that are not `kept` again. They stay on the object, because Helm does
-    /// not own them, and may not fit what replaces them: a variable's `value` beside a new `valueFrom`.
+    /// Finds the stripped fields that the chart now drops, and that are not `kept` again. They stay on the
+    /// object, because Helm does not own them, and may conflict with what replaces them. For example, an
+    /// environment variable cannot have both its old `value` and a new `valueFrom`.
     pub fn left_behind(self, kept: &[&Memo], settings: &Settings) -> Option<LeftBehind> {
         let comparison = Comparison::new(self.next?, self.live.ok()??.clone()).ok()?;
         let (kind, name) = kind_and_name(&comparison.live);
@@ -195,7 +196,7 @@ fn pointer(mut value: &Value, path: &FieldPath) -> Option<String> {
     path.elements().iter().map(step).collect()
 }
 
-/// The way back to a revision that always works.
+/// Advice on returning to a revision without `helm rollback`, which works even if fields were stripped.
 pub fn advice(record: &Record) -> String {
     format!(
         "to go back, do not use `helm rollback`: upgrade with belay to the chart {} and the values \

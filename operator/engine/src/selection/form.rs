@@ -56,7 +56,7 @@ impl TagForm {
         Self::ambiguous(Ambiguity::Unknown)
     }
 
-    /// For a source that lists the image tags themselves.
+    /// The form for a registry, whose versions are already image tags.
     pub(super) fn of_listed(image_tag: &str, has_version: bool, settings: &TargetSettings) -> Self {
         let is_settled = has_version || settings.tag_pattern != TagPattern::default();
         let template = match &settings.tag_template {
@@ -139,8 +139,9 @@ impl<'t> Located<'t> {
     }
 }
 
-/// Whether `version` is the version of the whole tag: not a part of `11.6.0`, and not that of the
-/// base image in `1.6.0-debian-12`.
+/// Whether `version`, found between `before` and `after`, is the tag's own version. `1.6.0` is not in
+/// `11.6.0`, where it is only a part, and `12` is not in `1.6.0-debian-12`, where it belongs to the base
+/// image.
 fn is_whole(before: &str, version: &str, after: &str) -> bool {
     let is_digit = |one: char| one.is_ascii_digit();
     let dots = |text: &str| {

@@ -41,7 +41,8 @@ impl<'a> Ranked<'a> {
             return Self { release, mismatch: None, rank, image_tag };
         }
         let (pattern, mismatch) = (&settings.tag_pattern, running.mismatch(release, settings));
-        // This is how a person follows a project that has changed its numbering.
+        // `allow` overrides a change of numbering scheme, so that a person can follow a project that has
+        // made one.
         let is_allowed = allowed == Some(release.tag.as_str());
         let mismatch =
             mismatch.filter(|one| !is_allowed || *one != Mismatch::Shape(Difference::Scheme));
@@ -50,7 +51,8 @@ impl<'a> Ranked<'a> {
         Self { release, mismatch, rank, image_tag: image_tag.filter(|_| mismatch.is_none()) }
     }
 
-    /// Whether only a commit could say which is higher: this one, or `tag` with its `rank`.
+    /// Whether this candidate and `tag`, whose rank is `rank`, differ only in a commit hash, so that their
+    /// tags do not say which is newer.
     pub(super) fn differs_by_commit(&self, tag: &str, rank: &Rank, pattern: &TagPattern) -> bool {
         self.rank.versions(rank).is_some_and(|(own, other)| {
             own == other && pattern.are_other_commits(&self.release.tag, tag)
@@ -76,9 +78,9 @@ pub(super) enum Concern {
     Order,
     Form,
     MayBeNewer,
-    /// It is certainly nothing to deploy, but looks as if it were.
+    /// The tag looks like an update, but does not name an image that can run.
     NoImage,
-    /// It is probably no update, and only deserves a place among the candidates.
+    /// The tag is probably not an update, but is worth listing among the candidates.
     Similar,
 }
 
@@ -97,7 +99,7 @@ pub(super) struct Gates<'a> {
     pub(super) context: &'a Context<'a>,
     pub(super) running: &'a RunningVersion,
     pub(super) scope: Scope,
-    /// When the next window opens, once a candidate has asked.
+    /// When the next window opens. It is computed when the first candidate needs it.
     pub(super) opening: OnceCell<Option<Zoned>>,
 }
 
@@ -106,18 +108,19 @@ impl Gates<'_> {
     pub(super) fn judge(&self, one: &Ranked<'_>, out: &mut Selection) -> Option<Refusal> {
         let gated = |gate, message: Option<String>| Some(Refusal::new(gate, message?));
         let draft = one.release.draft.then(|| "the release is a draft".to_owned());
-        gated(Gate::Draft, draft)
+        let no_update = gated(Gate::Draft, draft)
             .or_else(|| self.mismatch(one))
             .or_else(|| gated(Gate::Prerelease, self.prerelease(one)))
             .or_else(|| gated(Gate::Range, self.out_of_range(one)))
             .or_else(|| self.lower(one))
             .or_else(|| self.older_line(one))
             .or_else(|| self.without_image_tag(one))
-            .or_else(|| self.flawed(one))
-            .or_else(|| {
-                out.updates.push(one.release.tag.clone());
-                gated(Gate::Blocked, self.rejected(one).or_else(|| self.blocked(one, out)))
-            })
+            .or_else(|| self.flawed(one));
+        if no_update.is_some() {
+            return no_update;
+        }
+        out.updates.push(one.release.tag.to_string());
+        gated(Gate::Blocked, self.rejected(one).or_else(|| self.blocked(one, out)))
             .or_else(|| gated(Gate::Age, self.too_young(one, out)))
             .or_else(|| gated(Gate::Hold, self.held(one)))
             .or_else(|| gated(Gate::WaitingForImage, self.image_overdue(one)))
@@ -135,7 +138,7 @@ impl Gates<'_> {
         format!("kubectl release {verb} {}{}", self.settings.target, namespace.unwrap_or_default())
     }
 
-    /// The command with which a person takes a tag that Belay doubts.
+    /// The command with which a person tells Belay to deploy a tag that it would otherwise pass over.
     pub(super) fn allow_command(&self, one: &Ranked<'_>) -> String {
         format!("{} --allow {}", self.command("resume"), quote(&one.release.tag))
     }
@@ -168,14 +171,14 @@ impl Gates<'_> {
     fn lower(&self, one: &Ranked<'_>) -> Option<Refusal> {
         let lower = |message: String| Some(Refusal::new(Gate::Lower, message));
         let running = &self.running.rank;
-        let is_running = self.running.tag.as_ref() == Some(&one.release.tag)
+        let is_running = self.running.tag.as_deref() == Some(&one.release.tag)
             || (one.image_tag.is_some()
                 && one.image_tag.as_deref() == self.context.running.image_tag);
         if is_running {
             return lower("it runs".to_owned());
         }
-        // A fixed tag says itself what is next. With a range, any version is a step forward from a tag
-        // that has none.
+        // The current digest of a fixed tag is always the next version. And with a range, any version is an
+        // update from a running tag that has no version.
         if one.rank.digest.is_some() || self.settings.range.is_some() && running.version.is_none() {
             return None;
         }
@@ -262,7 +265,7 @@ impl Gates<'_> {
                 "{template} needs its commit, but its tag is not among the repository's first 1,000"
             )
         } else {
-            format!("{template} makes no valid image tag of it")
+            format!("{template} does not give a valid image tag for it")
         };
         Some(Refusal::new(Gate::InvalidTag, message).with(Some(Concern::MayBeNewer)))
     }
@@ -277,7 +280,7 @@ impl Gates<'_> {
             ),
             Ambiguity::Commit => format!(
                 "the running tag {image_tag} has a commit; set {key}, with {{short-commit}} or \
-                 {{commit}} in its place, or {{version}} to go on without"
+                 {{commit}} in its place, or {{version}} to leave the commit out"
             ),
             Ambiguity::Product(one, other) => format!(
                 "the running tag {image_tag} fits both {one} and {other}; set {} to choose a prefix",
@@ -324,7 +327,7 @@ impl Gates<'_> {
             return None;
         }
         let (since, unknown) = if self.settings.repo.is_registry() {
-            let seen = self.context.seen.get(&one.release.tag).copied();
+            let seen = self.context.seen.get(one.release.tag.as_str()).copied();
             (seen, "its age counts from when the operator first sees its digest")
         } else {
             (one.release.published, "GitHub gives no time of publication")
@@ -346,7 +349,7 @@ impl Gates<'_> {
     /// With a range, a candidate whose image has long been missing gives way to the next lower one.
     fn image_overdue(&self, one: &Ranked<'_>) -> Option<String> {
         self.settings.range.as_ref()?;
-        let missing = self.context.missing.get(&one.release.tag)?;
+        let missing = self.context.missing.get(one.release.tag.as_str())?;
         let yields = self.context.now >= time::plus(missing.since, YIELD_AFTER);
         yields.then(|| "the registry has not had its image for 1h".to_owned())
     }

@@ -23,10 +23,11 @@ impl Gates<'_> {
                 // The project may have started or stopped prefixing its tags.
                 let has_prefix =
                     |rank: &Rank| rank.version.as_ref().is_some_and(|it| !it.product().is_empty());
-                let may_be_newer = self.context.releases.latest.as_ref() == Some(&one.release.tag)
+                let may_be_newer = self.context.releases.latest.as_deref()
+                    == Some(&one.release.tag)
                     && !(has_prefix(&one.rank) && has_prefix(&self.running.rank));
                 let message = format!(
-                    "the tag has another prefix than {running}, which runs; set {key} to say which \
+                    "the tag has a different prefix from {running}, which runs; set {key} to say which \
                      tags count"
                 );
                 (message, may_be_newer.then_some(Concern::MayBeNewer))
@@ -43,7 +44,7 @@ impl Gates<'_> {
         let versions = one.rank.versions(&self.running.rank);
         if difference == Difference::Scheme {
             format!(
-                "it is numbered in another way than {running}, which runs: a date follows only a \
+                "it is numbered differently from {running}, which runs: a date follows only a \
                  date; exclude it with {}, or to follow it: {}",
                 self.key(AnnotationKey::Range),
                 self.allow_command(one)
@@ -55,7 +56,7 @@ impl Gates<'_> {
             )
         } else if self.running.shape.is_some() {
             format!(
-                "it has another form than {running}, which runs; to follow such tags, set the \
+                "it has a different form from {running}, which runs; to follow such tags, set the \
                  image yourself once"
             )
         } else {
@@ -81,7 +82,8 @@ impl Gates<'_> {
             Difference::Scheme => {
                 one.rank.published.zip(running.published).is_none_or(|(own, other)| own >= other)
             }
-            // `1.6` floats over `1.6.3`.
+            // A floating tag such as `1.6` is only another name for `1.6.3`. So compare only as many numbers
+            // as the running tag has.
             Difference::Length => {
                 own.leads(version, self.running.shape.as_ref().map_or(0, Shape::count))
             }

@@ -1,6 +1,6 @@
 //! Chooses the version that becomes the next Release, and says what holds each other one back.
 
-mod consent;
+mod approval;
 mod form;
 mod gates;
 mod mismatch;
@@ -18,7 +18,6 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::shortlist::ELIGIBLE;
 pub use self::{
-    consent::Consent,
     form::TagForm,
     query::{Query, ReleaseQuery, TagQuery, Wants},
     running::{Running, RunningVersion},
@@ -33,7 +32,7 @@ use crate::version::{Rank, VersionId};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ListedVersion {
-    pub tag: String,
+    pub tag: VersionId,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub draft: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -55,12 +54,13 @@ pub struct ListedVersion {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pin {
     pub digest: String,
-    /// Since when every poll of this process has given that digest.
+    /// When this operator process first saw the tag with this digest. Every poll since has returned the same
+    /// digest.
     pub since: Timestamp,
 }
 
 impl ListedVersion {
-    /// What follows the repository and its colon in the image of a fixed tag.
+    /// For a fixed tag, `TAG@DIGEST` with the full digest, as it is written in the image reference.
     pub(crate) fn pinned_tag(&self) -> Option<String> {
         Some(format!("{}@{}", self.tag.split_once('@')?.0, self.pin.as_ref()?.digest))
     }
@@ -83,7 +83,7 @@ pub struct Versions {
 impl Versions {
     /// The only version of a fixed tag: the digest that it names.
     pub fn of_fixed_tag(tag: &str, pin: Pin) -> Self {
-        let id = VersionId::pinned(tag, &pin.digest).map(|id| id.to_string());
+        let id = VersionId::pinned(tag, &pin.digest);
         let version =
             |tag| ListedVersion { tag, pin: Some(pin.into()), ..ListedVersion::default() };
         Self { items: id.map(version).into_iter().collect(), ..Self::default() }
@@ -103,7 +103,7 @@ impl Versions {
 /// A version that might become the next Release.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Candidate {
-    pub tag: String,
+    pub tag: VersionId,
     pub rank: Rank,
     /// A fixed tag has its whole digest here. It is empty if the gate is `Pattern` or `InvalidTag`.
     pub image_tag: String,
@@ -119,7 +119,8 @@ pub struct Selection {
     pub candidates: Vec<Candidate>,
     /// The index of the chosen candidate.
     pub choice: Option<usize>,
-    /// All tags that the policy would take and that are no step back, best first.
+    /// The tags that the annotations allow and that are newer than the running version, best first. They may
+    /// still be blocked or waiting.
     pub updates: Vec<String>,
     /// The image tags that have been missing for too long to wait for, but should still be checked.
     pub overdue: Vec<String>,
@@ -127,14 +128,14 @@ pub struct Selection {
     pub obstacle: Option<Obstacle>,
     /// Why nothing is chosen although a release may be newer.
     pub unclear: Option<String>,
-    /// Names the higher tags that are no images.
+    /// A message that names the higher tags which are not images, such as Helm charts.
     pub no_images: Option<String>,
     /// The earliest time at which a temporary gate opens, and the reason for the wait.
     pub free: Option<(WaitReason, Timestamp)>,
     /// Set if a candidate waits for a window.
     pub window_opens: Option<Timestamp>,
     /// The tags that would wait for an approval or a window if there were no hold.
-    pub behind_hold: Vec<String>,
+    pub behind_hold: Vec<VersionId>,
 }
 
 /// A problem that stops all updates until a user acts.

@@ -136,7 +136,8 @@ impl Query {
         let unexplained = image_tag.filter(|_| release_tag.is_none());
         wants.tags.extend(unexplained.into_iter().flat_map(|tag| guesses(tag, &target)));
         if let Some(latest) = latest(&repo) {
-            // The running release may have a prefix or a suffix too, which its image tag lacks.
+            // The running release's tag may have a prefix or a suffix like the latest one, even though its
+            // image tag has none.
             let parts = TagParts::of(&latest.tag);
             let is_plain =
                 parts.is_none_or(|one| one.product().is_empty() && one.suffix.is_empty());
@@ -145,7 +146,7 @@ impl Query {
             {
                 wants.tags.insert(format!("{}{}", latest.prefix, own.numbers));
             }
-            let tag = Some(latest.tag.clone());
+            let tag = Some(latest.tag.to_string());
             let known = Versions { items: vec![latest], latest: tag, truncated: false };
             let running = RunningVersion::of(Running { release_tag, image_tag }, &known, &target);
             // A build suffix has many spellings, so a guess may miss it.

@@ -177,7 +177,7 @@ fn identify<'r>(
         return Ok(None);
     }
     match fits.iter().find(|other| other.0 == *score && other.1 != *product) {
-        Some(other) => Err(Ambiguity::Product(release.tag.clone(), other.3.tag.clone())),
+        Some(other) => Err(Ambiguity::Product(release.tag.to_string(), other.3.tag.to_string())),
         None => Ok(Some(release)),
     }
 }

@@ -6,12 +6,14 @@ use belay_api::{AnnotationPrefix, annotations::AnnotationKey, limits, target::Ga
 use jiff::Timestamp;
 
 use super::{
-    Candidate, Consent, ListedVersion, Obstacle, Running, RunningVersion, Selection, Versions,
+    Candidate, ListedVersion, Obstacle, Running, RunningVersion, Selection, Versions,
     gates::{Concern, Gates, Ranked, Refusal},
     running::Mismatch,
     scope::Scope,
 };
-use crate::{annotations::TargetSettings, block::Block, text, version::Version};
+use crate::{
+    annotations::TargetSettings, approval::Standing, block::Block, text, version::Version,
+};
 
 /// How many tags one note names.
 const NAMED: usize = 4;
@@ -36,11 +38,11 @@ pub struct Context<'a> {
     /// For `min-age`: when Belay first saw each of a registry's tags with the digest that it has now.
     pub seen: &'a BTreeMap<String, Timestamp>,
     /// By release tag.
-    pub consents: &'a BTreeMap<String, Consent>,
+    pub standings: &'a BTreeMap<String, Standing>,
     pub now: Timestamp,
 }
 
-/// Why a tag is passed over although its name fits. Each has a message.
+/// Why a tag is passed over although its name matches. Each variant holds the message for the user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Flaw {
     NoImage(String),
@@ -151,8 +153,8 @@ fn considered<'a>(
     .collect()
 }
 
-/// Refuses the builds of one version that have no dates and differ only in their commits, but for
-/// one that a person has allowed.
+/// Refuses candidates that have no publication date and differ from another only in their commit, because
+/// either could be the newer one. A candidate that a person has allowed is not refused.
 fn refuse_ties(all: &[Ranked<'_>], refusals: &mut [Option<Refusal>], gates: &Gates<'_>) {
     let free = all.iter().enumerate().filter(|(at, _)| refusals[*at].is_none());
     let free: Vec<_> = free.filter(|(_, one)| one.rank.published.is_none()).collect();
@@ -204,7 +206,7 @@ fn choose(all: &[Ranked<'_>], refusals: &mut [Option<Refusal>]) -> Option<usize>
 fn candidate(one: &Ranked<'_>, refusal: Option<Refusal>) -> Candidate {
     let (gate, message) = refusal.map(|one| (Some(one.gate), one.message)).unwrap_or_default();
     Candidate {
-        tag: text::clipped(one.release.tag.clone(), limits::TAG),
+        tag: text::clipped(one.release.tag.to_string(), limits::TAG).into(),
         rank: one.rank.clone(),
         image_tag: one.image_tag.clone().unwrap_or_default(),
         gate,
@@ -220,7 +222,8 @@ fn shorten(selection: &mut Selection, is_notable: &[bool]) {
     kept.sort_by_key(|(index, (one, is_notable))| match one.gate {
         _ if selection.choice == Some(*index) => 0,
         _ if *index < NAMED => 1,
-        // The notes name these too, and a target may pass over more than a status lists.
+        // These rank below possible updates, because the notes name them too, and there may be more of them
+        // than a status can list.
         Some(Gate::Pattern) if **is_notable => 2,
         Some(Gate::Lower | Gate::Pattern) if !**is_notable => 4,
         Some(Gate::Outranked | Gate::Draft | Gate::Prerelease | Gate::Range) => 3,

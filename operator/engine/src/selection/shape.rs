@@ -4,7 +4,8 @@
 use super::{Versions, form::own_version};
 use crate::version::{Kind, TagParts, TagPattern, TagTemplate, Version};
 
-/// What stays the same from one version to the next: all of `v1.6.0-debian-12-r4` but `1.6.0` and `4`.
+/// The parts of a tag that stay the same from one version to the next. In `v1.6.0-debian-12-r4`, that is
+/// everything except `1.6.0` and `4`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Shape {
     /// Whether the tag has the `v` that the pattern leaves optional; `None` for either.
@@ -31,7 +32,7 @@ pub(super) enum Difference {
     Length,
     /// `1.7.0-4f1c9a2` beside `1.6.0`.
     Commit,
-    /// It does not even resemble it.
+    /// The tag does not resemble the running one at all.
     Unrelated,
 }
 
@@ -54,8 +55,8 @@ impl Shape {
         Some((Self { has_v: None, product, count: Some(count), kinds, suffix }, version))
     }
 
-    /// The shape that follows the running tag, and that tag's version if it has one. After a tag such
-    /// as `latest` it is any plain version.
+    /// Returns the shape that a tag needs to follow the running `image_tag`, and the running version if the
+    /// tag has one. If it has none, like `latest`, any plain version can follow.
     pub(super) fn after(
         image_tag: &str,
         pattern: &TagPattern,
@@ -68,7 +69,8 @@ impl Shape {
                 .version_in(image_tag, pattern)
                 .filter(|text| Version::find(text).is_some_and(|one| one.variant().is_empty())),
         };
-        // Otherwise the annotations ask for another variant than the one that runs.
+        // If the running tag does not match, the annotations ask for a different variant, so use the running
+        // version without its variant.
         let without_variant = || own_version(image_tag, &Versions::default(), pattern, false);
         let text = text.or_else(|| Some(without_variant()?.text));
         let Some((shape, version)) = text.and_then(|text| Self::of_version(&text, pattern)) else {

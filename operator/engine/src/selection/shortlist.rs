@@ -12,27 +12,29 @@ use crate::{
     version::{Range, TagPattern, Version},
 };
 
-/// Tags that may be taken. If all of these are blocked, the target stays.
+/// How many eligible tags are kept. If all of them are blocked, the target stays on its version.
 pub(crate) const ELIGIBLE: usize = 32;
-/// Tags that the range excludes, and prereleases, so that the status can say why they are not taken.
+/// How many prereleases and tags outside the range are kept, so that the status can say why they are not
+/// deployed.
 const EXCLUDED: usize = 3;
-/// Tags that differ from the running one in one way, so that the status can name them.
+/// How many tags are kept for each way in which a tag can differ from the running one, so that the status
+/// can name them.
 const SIMILAR: usize = 2;
-/// The most tags that can be passed over in favour of a lower one.
+/// The most extra tags that are kept to make up for those whose images turn out to be unusable.
 const MAX_SPARE: usize = 512;
 
-/// Which tags matter to a target. Without `approval`, it does not change when the target moves to one
-/// of them.
+/// Selects the tags that matter to a target. Unless `approval` is set, the filter stays the same when the
+/// target updates to one of those tags.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TagFilter {
     pattern: TagPattern,
     shape: Shape,
     range: Option<Range>,
     prereleases: bool,
-    /// With `approval`, the running major and minor version. Their updates matter however many higher
-    /// versions wait.
+    /// With `approval`, the running major and minor version. The highest update within each is kept, however
+    /// many higher versions wait for approval.
     line: Option<[u64; 2]>,
-    /// Room for tags whose image rules them out.
+    /// How many extra tags to keep, to make up for those whose images turn out to be unusable.
     spare: usize,
 }
 
@@ -47,8 +49,9 @@ impl TagFilter {
         Self { pattern, shape, range, prereleases, line, spare: 0 }
     }
 
-    /// Keeps more tags for a target that has checked this many images, so that a long run of charts
-    /// hides no image below it. It grows in steps, because each change costs a list.
+    /// Keeps more tags for a target that has already checked `checked` images. Otherwise many higher tags
+    /// that turn out to be charts could push every real image off the shortlist. The number grows in steps,
+    /// because each change of the filter lists the repository again.
     #[must_use]
     pub fn after_checks(self, checked: usize) -> Self {
         Self { spare: (checked / (ELIGIBLE / 2) * ELIGIBLE).min(MAX_SPARE), ..self }
@@ -112,12 +115,13 @@ impl<'f> Shortlist<'f> {
     /// The result, once every tag of the repository was added.
     pub fn finish(mut self) -> Versions {
         self.eligible.extend(self.lesser.into_iter().flatten());
-        // A similar tag is no news if the running variant has a higher version.
+        // A tag of another shape is worth reporting only if its version is above every eligible one.
         let highest = self.eligible.last().map(|(version, _)| version);
         let is_news = |(version, _): &(Version, String)| highest.is_none_or(|own| version > own);
         let similar: Vec<_> = self.similar.into_values().flatten().filter(is_news).collect();
         let tags = self.eligible.into_iter().chain(self.excluded).chain(similar);
-        let items = tags.map(|(_, tag)| ListedVersion { tag, ..ListedVersion::default() });
+        let items =
+            tags.map(|(_, tag)| ListedVersion { tag: tag.into(), ..ListedVersion::default() });
         Versions { items: items.collect(), ..Versions::default() }
     }
 }

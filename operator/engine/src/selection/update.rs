@@ -41,7 +41,7 @@ pub fn has_update(
         allowed: None,
         missing: &BTreeMap::new(),
         flaws: &BTreeMap::new(),
-        consents: &BTreeMap::new(),
+        standings: &BTreeMap::new(),
         seen: &BTreeMap::new(),
         now,
     };

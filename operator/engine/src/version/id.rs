@@ -1,9 +1,10 @@
 //! The identity of a version.
 
-use std::fmt;
+use std::{fmt, ops::Deref};
 
 use belay_api::{Signature, TargetName, names::release_name};
 use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
 
 use super::{Rank, TagPattern, Version};
 use crate::{history::APPLICATION, image::is_tag};
@@ -14,71 +15,123 @@ const DIGITS: usize = 12;
 
 /// Names a version: `v1.2.0`, or `main@sha256:4f1c9a2b3d5e` for one digest of a fixed tag.
 ///
-/// Its text is what Releases, blocks, candidates and messages hold. It is short enough to read and to
-/// type, so it is no proof of content: whatever is pinned or aged compares the whole digest.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct VersionId<'a> {
-    tag: &'a str,
-    digits: Option<&'a str>,
-}
+/// This text is stored in Releases, blocks, candidates and messages. The digest is shortened so that people
+/// can read and type it, so it does not prove what an image contains. Pinning and `min-age` compare the full
+/// digest instead.
+#[derive(Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct VersionId(String);
 
-impl<'a> VersionId<'a> {
-    /// Reads the stored text. No tag of git or of an image has a colon, so none passes for a digest.
-    pub fn of(text: &'a str) -> Self {
-        let pinned = text.split_once('@').and_then(|(tag, digest)| Self::pinned(tag, digest));
-        let is_exact = |id: &Self| text.len() == id.tag.len() + 1 + ALGORITHM.len() + DIGITS;
-        pinned.filter(is_exact).unwrap_or(Self { tag: text, digits: None })
-    }
-
+impl VersionId {
     /// One digest of a fixed tag. `None` unless `digest` is `sha256:` and at least twelve digits.
-    pub fn pinned(tag: &'a str, digest: &'a str) -> Option<Self> {
-        let digits =
-            digest.strip_prefix(ALGORITHM).filter(|digits| is_hex(digits))?.get(..DIGITS)?;
-        is_tag(tag).then_some(Self { tag, digits: Some(digits) })
+    pub fn pinned(tag: &str, digest: &str) -> Option<Self> {
+        Some(Self(format!("{tag}@{ALGORITHM}{}", short_digits(tag, digest)?)))
     }
 
-    pub fn is_digest(self) -> bool {
-        self.digits.is_some()
+    pub fn as_str(&self) -> &str {
+        &self.0
     }
 
-    /// Whether a person's `text` names this digest: whole or by at least seven digits, alone, after the
-    /// tag or in an image.
-    pub fn is_called(self, text: &str) -> bool {
-        // Notifications replace the `@`, so that it mentions nobody.
-        let (name, digest) = text.rsplit_once(['@', '＠']).unwrap_or((self.tag, text));
+    /// The fixed tag and the digits of its digest. Git tags and image tags cannot contain a colon, so an
+    /// ordinary tag is never mistaken for a digest.
+    fn digest(&self) -> Option<(&str, &str)> {
+        let (tag, digest) = self.0.split_once('@')?;
+        if digest.len() != ALGORITHM.len() + DIGITS {
+            return None;
+        }
+        Some((tag, short_digits(tag, digest)?))
+    }
+
+    pub fn is_digest(&self) -> bool {
+        self.digest().is_some()
+    }
+
+    /// Whether `text`, which a user typed, names this digest. It needs at least the first seven digits, and
+    /// may have `sha256:`, the tag or an image's name before them.
+    pub fn is_called(&self, text: &str) -> bool {
+        let Some((tag, digits)) = self.digest() else { return false };
+        // The text may be copied from a notification, which has a full-width `＠` so that chat services do
+        // not read it as a mention.
+        let (name, digest) = text.rsplit_once(['@', '＠']).unwrap_or((tag, text));
         let given = digest.strip_prefix(ALGORITHM).unwrap_or(digest);
-        let is_same = |own: &str| own.starts_with(given) || given.starts_with(own);
-        (name.contains('/') || name.rsplit(':').next() == Some(self.tag))
+        (name.contains('/') || name.rsplit(':').next() == Some(tag))
             && given.len() >= 7
             && is_hex(given)
-            && self.digits.is_some_and(is_same)
+            && (digits.starts_with(given) || given.starts_with(digits))
     }
 
     /// Its place in the order of versions. Digests have none.
-    pub fn rank(self, pattern: &TagPattern, published: Option<Timestamp>) -> Rank {
+    pub fn rank(&self, pattern: &TagPattern, published: Option<Timestamp>) -> Rank {
         if self.is_digest() {
-            return Rank { digest: Some(self.to_string()), ..Rank::default() };
+            return Rank { digest: Some(self.0.clone()), ..Rank::default() };
         }
-        let version = pattern.version_of(self.tag).and_then(Version::find);
+        let version = pattern.version_of(&self.0).and_then(Version::find);
         Rank { version, published, digest: None }
     }
 
     /// The name of its Release.
-    pub fn release_name(self, target: &TargetName) -> String {
-        release_name(target, &Signature::of(target.as_str(), [(APPLICATION, &*self.to_string())]))
+    pub fn release_name(&self, target: &TargetName) -> String {
+        release_name(target, &Signature::of(target.as_str(), [(APPLICATION, self.as_str())]))
     }
+}
+
+fn short_digits<'a>(tag: &str, digest: &'a str) -> Option<&'a str> {
+    let digits = digest.strip_prefix(ALGORITHM)?;
+    if is_tag(tag) && is_hex(digits) { digits.get(..DIGITS) } else { None }
 }
 
 fn is_hex(text: &str) -> bool {
     text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
 }
 
-impl fmt::Display for VersionId<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.digits {
-            Some(digits) => write!(f, "{}@{ALGORITHM}{digits}", self.tag),
-            None => f.write_str(self.tag),
+impl From<&str> for VersionId {
+    fn from(text: &str) -> Self {
+        Self(text.to_owned())
+    }
+}
+
+impl From<String> for VersionId {
+    fn from(text: String) -> Self {
+        Self(text)
+    }
+}
+
+impl Deref for VersionId {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        &self.0
+    }
+}
+
+/// Lets a version be compared with the text that a Release or a status stores, from either side.
+macro_rules! equals_text {
+    ($($text:ty),*) => {$(
+        impl PartialEq<$text> for VersionId {
+            fn eq(&self, text: &$text) -> bool {
+                self.0 == *text
+            }
         }
+
+        impl PartialEq<VersionId> for $text {
+            fn eq(&self, version: &VersionId) -> bool {
+                *self == version.0
+            }
+        }
+    )*};
+}
+
+equals_text!(str, &str, String);
+
+impl fmt::Display for VersionId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&self.0)
+    }
+}
+
+impl fmt::Debug for VersionId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.0, f)
     }
 }
 
@@ -97,7 +150,7 @@ mod tests {
     #[case("v1.2.0", false)]
     #[case::an_image_without_a_tag(&format!("nginx@{DIGEST}"), false)]
     fn stored_text_keeps_its_spelling(#[case] text: &str, #[case] is_digest: bool) {
-        let id = VersionId::of(text);
+        let id = VersionId::from(text);
         assert_eq!((&*id.to_string(), id.is_digest()), (text, is_digest));
         assert!(!is_digest || id.rank(&TagPattern::default(), None).version.is_none());
     }

@@ -1,15 +1,16 @@
-//! What a number in a tag stands for. A date is higher than any release number, and a commit that has
-//! only digits is higher than most dates, so only numbers of one kind can be compared.
+//! Guesses whether a number in a tag is a counter, a date or a commit hash. Only numbers of the same kind
+//! can be compared: a date is higher than any release number, and an all-digit commit hash is higher than
+//! most dates.
 
 use std::ops::RangeInclusive;
 
-/// A shorter number is no commit, and may only look like a date.
+/// A number with fewer digits is not a commit hash, and may look like a date by coincidence.
 const LONG: usize = 7;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Kind {
     meaning: Meaning,
-    /// At least 3, so that a target's kinds rarely change while it counts up.
+    /// The number of digits, but at least 3, so that all counters below 1,000 have the same kind.
     digits: usize,
 }
 
@@ -49,7 +50,8 @@ impl Kind {
         let places = numbers.iter().enumerate().chain(builds.iter().map(|build| (2, build)));
         let kinds = places.map(|(place, number)| {
             let kind = Self::of(*number);
-            // Build numbers come late, and often look like `2048` or `2310`.
+            // A short number late in the version is a counter, even if it looks like a date, as `2048` and
+            // `2310` do.
             let is_count = match (kind.digits, kind.meaning) {
                 (..LONG, _) if has_date => true,
                 (4, Meaning::Date) => place > 2,
@@ -76,18 +78,19 @@ impl Kind {
         self.digits >= LONG
     }
 
-    /// Whether one series has both. `leads` says that it is the first of several numbers.
+    /// Whether the two numbers can stand in the same position in versions of one numbering scheme. `leads`
+    /// says that this position is the first of several.
     pub(crate) fn goes_with(self, other: Self, leads: bool) -> bool {
         let are_short = !self.is_long() && !other.is_long();
         if self.is_date() || other.is_date() {
-            // A counter passes through 2026 and 260101.
+            // A counter can reach values that look like dates, such as 2026 and 260101.
             self == other || (self.digits == other.digits && are_short && !leads)
         } else {
             are_short || self.digits == other.digits
         }
     }
 
-    /// Whether a date stands where the other version has none.
+    /// Whether one of the two is a date, and the other cannot belong to the same numbering scheme.
     pub(super) fn differs_by_date(self, other: Self, leads: bool) -> bool {
         (self.is_date() || other.is_date()) && !self.goes_with(other, leads)
     }

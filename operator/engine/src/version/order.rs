@@ -19,7 +19,7 @@ pub struct Rank {
 
 impl Rank {
     pub fn of(tag: &str, pattern: &TagPattern, published: Option<Timestamp>) -> Self {
-        VersionId::of(tag).rank(pattern, published)
+        VersionId::from(tag).rank(pattern, published)
     }
 
     /// Returns both versions, if they belong to the same product.

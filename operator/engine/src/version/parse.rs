@@ -199,7 +199,8 @@ impl Version {
         join(suffix::variant(&self.suffix))
     }
 
-    /// Without the number that the pattern calls `{build}`, which is no part of the variant.
+    /// Returns the version without the number that the pattern's `{build}` matches, because that number is
+    /// not part of the variant.
     pub(crate) fn without_build(&self, pattern: &TagPattern) -> Cow<'_, Self> {
         let mut version = Cow::Borrowed(self);
         if pattern.has_build() && self.build.is_empty() {
@@ -222,7 +223,8 @@ impl Version {
         pairs.enumerate().any(|(at, (own, other))| own.differs_by_date(other, at == 0 && count > 1))
     }
 
-    /// Whether its suffix first differs in a number whose word Belay does not know.
+    /// Whether the two suffixes first differ in a number that may count builds, because it does not follow a
+    /// known platform such as `jdk`.
     pub(crate) fn may_be_build_of(&self, other: &Self) -> bool {
         suffix::may_count_builds(&self.suffix, &other.suffix)
     }
@@ -273,7 +275,8 @@ impl Version {
         self.numbers == other.numbers || (self.may_be_commit() && other.may_be_commit())
     }
 
-    /// Whether the two are siblings that their numbers after `+` do not order.
+    /// Whether the order of the two is a guess: they are siblings, and build numbers after `+` do not settle
+    /// it.
     pub(crate) fn is_order_a_guess(&self, other: &Self) -> bool {
         let are_builds = (&self.numbers, &self.suffix) == (&other.numbers, &other.suffix)
             && !self.build.is_empty()

@@ -61,7 +61,7 @@ impl TagPattern {
         self.after.last() == Some(&Piece::Build)
     }
 
-    /// Whether two tags name different commits. A short hash names the same as its long one.
+    /// Whether two tags name different commits. An abbreviated hash names the same commit as the full hash.
     pub(crate) fn are_other_commits(&self, one: &str, other: &str) -> bool {
         fn commits(tag: &str) -> impl Iterator<Item = &str> {
             tag.split(SEPARATORS).filter(|word| may_be_commit(word))

@@ -1,6 +1,6 @@
 //! The suffix of a version: a prerelease (`-rc.1`), a build (`-r10`) or a variant (`-alpine`).
 //!
-//! What no list here knows belongs to the variant, which Belay never changes.
+//! A word that is in none of the lists below counts as part of the variant, which Belay never changes.
 
 use std::fmt;
 
@@ -23,7 +23,8 @@ const BUILDS: &[&str] = &[
 const EDITIONS: &[&str] = &["b", "ce", "ee", "ci", "run", "eksbuild", "gke"];
 /// Words that name no variant, and say nothing about a number. `t` and `z` occur in timestamps.
 const FILLERS: &[&str] = &["stable", "lts", "final", "ga", "release", "t", "z"];
-/// Words whose number is certainly no build, so that a higher one is not worth a note.
+/// Words that are followed by a platform's version, as in `jdk21`, and never by a build number. So a tag
+/// with a higher number there is not reported as a possible update.
 const PLATFORMS: &[&str] = &[
     "alpine", "debian", "ubuntu", "ubi", "el", "rhel", "ltsc", "arm", "armv", "amd", "x", "cpuv",
     "cu", "cuda", "rocm", "java", "jdk", "jre", "openjdk", "temurin", "corretto", "node", "php",
@@ -35,7 +36,7 @@ const PLATFORMS: &[&str] = &[
 pub(super) enum Token {
     Number(u128),
     Word(String),
-    /// Without its hash, which must not decide an order.
+    /// A commit hash. Its value is dropped, because it says nothing about which version is newer.
     Commit,
 }
 
@@ -78,7 +79,7 @@ pub(crate) fn is_commit(word: &str) -> bool {
     hash.len() >= 7 && hash.bytes().all(is_hex) && word.bytes().any(|byte| !byte.is_ascii_digit())
 }
 
-/// Also true for a hash without a letter, as one short hash in 27 is.
+/// Like `is_commit`, but also accepts a hash that has only digits, as one short hash in 27 does.
 pub(crate) fn may_be_commit(word: &str) -> bool {
     let is_hash =
         || word.starts_with('0') || word.parse().map_or(true, |n| Kind::of(n).is_commit());
@@ -86,7 +87,8 @@ pub(crate) fn may_be_commit(word: &str) -> bool {
         || has_commit_length(word.len()) && word.bytes().all(|b| b.is_ascii_digit()) && is_hash()
 }
 
-/// Before a version, where no build number stands, six characters are enough for a commit.
+/// Whether a word before the version is a commit. Six characters are enough there, because it cannot be a
+/// build number.
 pub(super) fn is_commit_in_name(word: &str) -> bool {
     let has_digit = word.contains(|one: char| one.is_ascii_digit());
     may_be_commit(word)
@@ -160,7 +162,8 @@ fn ends_k3s(before: &[Token], token: &Token) -> bool {
     token.is_in(&["s"]) && matches!(before, [.., k, Token::Number(_)] if k.is_in(&["k"]))
 }
 
-/// Whether the tokens start with a commit or a date, which name no variant after any word.
+/// Whether the tokens start with a commit or a date. Those are never part of a variant, whichever word comes
+/// before them.
 fn is_stamp(tokens: &[Token]) -> bool {
     match tokens {
         [Token::Commit, ..]

@@ -86,10 +86,11 @@ impl WorkloadObject {
             }
             _ => None,
         };
-        // The API server drops the field unless the controller honours it.
+        // The API server drops `maxUnavailable` if its feature gate is off, so a value that is present is in
+        // effect.
         let at_once = strategy.rolling_update.as_ref().and_then(|one| one.max_unavailable.as_ref());
         let at_once = self.hundredths(at_once).map_or(1, |hundredths| (hundredths / 100).max(1));
-        // Pods that a scale-out has not created yet are not missing.
+        // Pods that a scale-out has not created yet do not count as unavailable.
         let needed = counts.wanted.min(counts.replicas).saturating_sub(at_once).max(1);
         let available = counts.wanted == 0 || counts.available >= needed;
         let grace = self.spec.pod().and_then(|pod| pod.termination_grace_period_seconds);
@@ -132,7 +133,7 @@ impl WorkloadObject {
         }
     }
 
-    /// The counts have held at least since this time.
+    /// When the status was last written. The replica counts have not changed since then.
     fn status_written(&self) -> Option<Timestamp> {
         let entries = self.metadata.managed_fields.iter().flatten();
         entries

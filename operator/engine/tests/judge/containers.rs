@@ -112,7 +112,7 @@ fn a_failure_keeps_its_cause(
 }
 
 #[rstest]
-#[case::old_pods_end_slowly(numbers(2, 0, 0, 0), "no pod of it was created")]
+#[case::old_pods_end_slowly(numbers(2, 0, 0, 0), "no new pod was created")]
 #[case::no_node(
     with_pods(numbers(1, 1, 1, 0), &[PodFacts { is_new: true, ..PodFacts::default() }]),
     "no node has taken it"

@@ -38,6 +38,7 @@ impl World {
         (self.github, self.named) = (first.github.clone(), first.named.clone());
         (self.registry, self.pushed) = (first.registry.clone(), first.pushed.clone());
         (self.cached, self.was_deleted) = (first.cached.clone(), first.was_deleted.clone());
+        self.habits = first.habits.clone();
         for key in crate::promises::SHARED {
             self.annotate(key, first.annotation(key));
         }
@@ -101,7 +102,7 @@ impl World {
 
     /// The registry's cleanup deletes an image. It leaves the one that a fixed tag names.
     pub(crate) fn delete_image(&mut self, version: &str) {
-        if self.named.as_ref().is_none_or(|pin| pin.digest != crate::digests::digest_of(version)) {
+        if self.named_version().as_deref() != Some(version) {
             self.show(|| format!("the registry deletes {version}"));
             self.registry.remove(&image(version));
             self.was_deleted.insert(version.to_owned());

@@ -1,25 +1,49 @@
 //! Worlds that follow a fixed tag. Each version has a digest that spells it, so pods behave as they do
 //! for that version.
 
+use std::collections::BTreeSet;
+
 use belay_engine::{
-    history::{images, last_activation},
-    observed::{Fact, SourceAnswer},
+    history::{images, last_activation, tag},
+    observed::{Fact, ImageAnswer, ImageDetails, SourceAnswer},
     plan::Intent,
     selection::{Pin, Versions},
 };
 
-use crate::world::{REPOSITORY, World, at};
+use crate::world::{REPOSITORY, World, at, origin};
 
 const TAG: &str = "main";
 
-pub(crate) fn digest_of(version: &str) -> String {
-    let numbers: Vec<_> = version.split('.').map(|number| format!("{number:0>4}")).collect();
-    format!("sha256:{:c<64}", numbers.concat())
+/// What a registry does with a digest that its tag has left.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Habits {
+    /// Whether it deletes that digest at once, as Quay does.
+    pub(crate) drops: bool,
+    /// Whether a deletion leaves the index, and takes only its manifests.
+    pub(crate) keeps_indexes: bool,
+    /// The indexes that are gone although a rebuild still has their manifests.
+    dropped: BTreeSet<String>,
+    rebuilds: u32,
 }
 
-/// The version whose digest an image names.
+fn spelled(version: &str) -> String {
+    version.split('.').map(|number| format!("{number:0>4}")).collect::<Vec<_>>().concat()
+}
+
+/// The index of a version's first build.
+pub(crate) fn digest_of(version: &str) -> String {
+    format!("sha256:{:c<64}", spelled(version))
+}
+
+/// The manifest that nodes pull, from any index of a version.
+fn manifest_of(version: &str) -> String {
+    format!("sha256:{:d<64}", spelled(version))
+}
+
+/// The version whose digest an image names. A rebuild's digest spells it after twelve other digits.
 pub(crate) fn version_in(image: &str) -> Option<String> {
     let digits = image.split_once("@sha256:")?.1;
+    let digits = if digits.starts_with('e') { &digits[12..] } else { digits };
     let number = |index: usize| digits.get(4 * index..4 * index + 4)?.parse::<u32>().ok();
     Some(format!("{}.{}.{}", number(0)?, number(1)?, number(2)?))
 }
@@ -37,15 +61,66 @@ impl World {
     }
 
     pub(crate) fn push(&mut self, version: &str) {
-        let digest = digest_of(version);
-        if self.named.as_ref().is_none_or(|pin| pin.digest != digest) {
-            let pin = Pin { digest, since: at(self.now) };
-            self.github.extend(Versions::of_fixed_tag(TAG, pin.clone()).items);
-            self.named = Some(pin);
+        let left = self.named_version();
+        if left.as_deref() != Some(version) {
+            self.habits.dropped.remove(&digest_of(version));
+            self.move_tag(digest_of(version));
             self.pushed.insert(version.to_owned(), self.now);
         }
         self.registry.insert(format!("{REPOSITORY}:{version}"));
+        if let Some(left) = left.filter(|_| self.habits.drops) {
+            self.delete_image(&left);
+        }
         self.show_source();
+    }
+
+    /// CI builds the tag's version again, which gives a new index of the same manifests.
+    pub(crate) fn rebuild(&mut self) {
+        let (Some(pin), Some(version)) = (&self.named, self.named_version()) else { return };
+        self.habits.dropped.extend(self.habits.drops.then(|| pin.digest.clone()));
+        self.habits.rebuilds += 1;
+        self.move_tag(format!("sha256:e{:011}{:e<52}", self.habits.rebuilds, spelled(&version)));
+        self.show_source();
+    }
+
+    fn move_tag(&mut self, digest: String) {
+        let pin = Pin { digest, since: at(self.now) };
+        self.github.extend(Versions::of_fixed_tag(TAG, pin.clone()).items);
+        self.named = Some(pin);
+    }
+
+    /// The version that the fixed tag names.
+    pub(crate) fn named_version(&self) -> Option<String> {
+        version_in(&format!("@{}", self.named.as_ref()?.digest))
+    }
+
+    /// The registry's answer for an image with a version's digest.
+    pub(crate) fn answer_for_digest(&self, image: &str, is_head: bool) -> Option<ImageAnswer> {
+        let (version, (_, digest)) = (version_in(image)?, image.split_once('@')?);
+        let (manifest, is_there) = (manifest_of(&version), self.registry.contains(&origin(image)));
+        if self.habits.dropped.contains(digest) || !is_there && !self.habits.keeps_indexes {
+            return Some(ImageAnswer::Missing);
+        }
+        if !is_there && !is_head {
+            return Some(ImageAnswer::ManifestMissing { manifest });
+        }
+        let details = ImageDetails {
+            members: vec![manifest.clone()],
+            for_nodes: vec![manifest],
+            ..ImageDetails::default()
+        };
+        Some(ImageAnswer::Present {
+            digest: Some(digest.to_owned()),
+            missing_platforms: Vec::new(),
+            built: None,
+            details: (!is_head).then(|| details.into()),
+        })
+    }
+
+    /// Whether the workload names a digest that the registry has dropped, while the tag names another.
+    pub(crate) fn has_lost_its_pin(&self) -> bool {
+        self.habits.drops
+            && self.answer_for_digest(self.image(), true) == Some(ImageAnswer::Missing)
     }
 
     /// Turns a new world into one that follows the registry's tags.
@@ -61,7 +136,14 @@ impl World {
     /// The name that Belay gives a version.
     pub(crate) fn tag_of(&self, version: &str) -> String {
         match &self.named {
-            Some(_) => format!("{TAG}@{}", &digest_of(version)[..19]),
+            Some(pin) => {
+                if let Some(release) = self.release_of(version) {
+                    return tag(release).to_owned();
+                }
+                let is_named = self.named_version().as_deref() == Some(version);
+                let digest = if is_named { pin.digest.clone() } else { digest_of(version) };
+                format!("{TAG}@{}", &digest[..19])
+            }
             None if self.follows_registry() => version.to_owned(),
             None => format!("v{version}"),
         }

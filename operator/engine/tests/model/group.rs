@@ -608,7 +608,8 @@ fn a_rejection_holds_for_a_member_that_joins_later() {
     let mut group = Group::new();
     group.annotate("range", Some("^1"));
     group.annotate("hold", Some("true"));
-    ["1.1.0", "1.2.0"].into_iter().for_each(|version| group.publish(version));
+    group.publish("1.1.0");
+    group.publish("1.2.0");
     group.work(10).unwrap();
     group.reject(WEB, 0);
     group.gain_member();

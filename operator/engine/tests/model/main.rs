@@ -52,7 +52,6 @@ const REQUIRED_COVERAGE: &[&str] = &[
     "NoWayBack NoWayBack",
     "NotPinned NotPinned",
     "Progressing Baking",
-    "Progressing CouldNotFreeze",
     "Progressing FirstSight",
     "Progressing ImageReverted",
     "Progressing Pausing",
@@ -67,6 +66,7 @@ const REQUIRED_COVERAGE: &[&str] = &[
     "Stalled FieldConflict",
     "Stalled ManagedByGitOps",
     "Stalled RollbackFailed",
+    "Stalled Withdrawn",
     "block RolledBack",
     "block RolledBackByHelm",
     "block RolledBackByPerson",
@@ -86,6 +86,7 @@ const REQUIRED_COVERAGE: &[&str] = &[
 
 /// Further situations that a run of `MANY_SEQUENCES` sequences must reach.
 const RARE_COVERAGE: &[&str] = &[
+    "Progressing CouldNotFreeze",
     "Stalled BreakerOpen",
     "block Superseded",
     "gate TagMoved",
@@ -94,6 +95,7 @@ const RARE_COVERAGE: &[&str] = &[
     "Stalled TugOfWar",
 ];
 
+#[expect(clippy::disallowed_methods, reason = "a long run chooses its seeds")]
 fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().unwrap())
 }

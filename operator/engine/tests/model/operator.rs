@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use belay_api::{NamedValue as _, Release, Rollback, target::Gate};
+use belay_api::{NamedValue as _, Release, Rollback, annotations::AnnotationKey, target::Gate};
 use belay_engine::{
     Timestamp,
     observed::{DryRun, Fact, ImageAnswer, Observed, Refusal, Refused, TargetRecord},
@@ -12,10 +12,7 @@ use belay_engine::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 
-use crate::{
-    digests::{digest_of, version_in},
-    world::{US, World, at, mirrored, origin, value_mut},
-};
+use crate::world::{US, World, at, mirrored, origin, value_mut};
 
 /// The point in a reconcile at which the operator crashes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -88,12 +85,12 @@ impl World {
         for lookup in &decided.lookups {
             effects.fetched |= match lookup {
                 Lookup::Image(image) => {
-                    let answer = self.answer(image);
+                    let answer = self.answer(image, false);
                     self.seen.images.insert(image.clone(), answer);
                     true
                 }
                 Lookup::Head(image) => {
-                    let answer = self.answer(image);
+                    let answer = self.answer(image, true);
                     self.seen.heads.insert(image.clone(), answer);
                     true
                 }
@@ -144,10 +141,13 @@ impl World {
     }
 
     /// The registry's response for an image.
-    fn answer(&self, image: &str) -> Fact<ImageAnswer> {
+    fn answer(&self, image: &str, is_head: bool) -> Fact<ImageAnswer> {
         let read = at(self.now);
         if self.registry_is_down {
             return Fact::Unknown { why: "connection refused".to_owned(), read };
+        }
+        if let Some(answer) = self.answer_for_digest(image, is_head) {
+            return Fact::known(answer, read);
         }
         if !self.registry.contains(&origin(image)) {
             return Fact::known(ImageAnswer::Missing, read);
@@ -155,7 +155,7 @@ impl World {
         let is_moved = self.moved.contains(image);
         let digest = format!("sha256:{}", if is_moved { "b" } else { "a" }.repeat(64));
         let answer = ImageAnswer::Present {
-            digest: Some(version_in(image).map_or(digest, |version| digest_of(&version))),
+            digest: Some(digest),
             missing_platforms: Vec::new(),
             built: None,
             details: None,
@@ -211,10 +211,10 @@ impl World {
             }
             Step::BlockRelease { name, value, .. }
             | Step::RecordMigration { name, value, .. }
-            | Step::RecordDigests { name, value, .. } => {
+            | Step::Annotate { key: AnnotationKey::Digests, name, value, .. } => {
                 let key = match step {
                     Step::BlockRelease { .. } => "belay.dev/blocked",
-                    Step::RecordDigests { .. } => "belay.dev/digests",
+                    Step::Annotate { .. } => "belay.dev/digests",
                     _ => "belay.dev/migration",
                 };
                 let release = named(&mut self.seen.releases, name);
@@ -386,7 +386,7 @@ fn replayed(
     }
     let text = serde_json::to_string(decided).map_err(|error| error.to_string())?;
     let read: Plan = serde_json::from_str(&text).map_err(|error| error.to_string())?;
-    let read = Plan { demand: decided.demand, ..read };
+    let read = Plan { demand: decided.demand, messages: decided.messages.clone(), ..read };
     if read == *decided { Ok(()) } else { Err("the plan did not survive its file".to_owned()) }
 }
 
@@ -410,7 +410,6 @@ pub(crate) fn kind(step: &Step) -> &'static str {
         | Step::WriteJob(_)
         | Step::RecordSightings { .. }
         | Step::RecordMigration { .. }
-        | Step::RecordDigests { .. }
         | Step::DeletePod { .. }
         | Step::MarkActive { .. }
         | Step::PolicyStatus { .. }
@@ -454,7 +453,7 @@ fn brief(step: &Step) -> String {
         Step::CreateRollback(one) => format!("create {:?}: {}", one.metadata.name, one.spec.reason),
         Step::BlockRelease { name, value, .. }
         | Step::RecordMigration { name, value, .. }
-        | Step::RecordDigests { name, value, .. } => {
+        | Step::Annotate { key: AnnotationKey::Digests, name, value, .. } => {
             format!("annotate {name}: {value}")
         }
         other => format!("{other:?}").chars().take(400).collect(),

@@ -177,7 +177,7 @@ impl Namespace {
                 .ok_or(format!("a rollback to {version}, which never ran"));
         }
         let gate = self.gate(index, &version).err();
-        let is_replaced = !member.owns_images() || member.is_bare();
+        let is_replaced = !member.owns_images() || member.is_bare() || member.runs(&version);
         if is_replaced && (ran(member) || member.is_bare() && self.peers(index).any(ran)) {
             let is_new = self.gate(index, &version).is_ok() && !member.past.line.contains(&version);
             if self.group(index).any(|one| one.past.rejected.contains(&version) && !ran(one))
@@ -357,6 +357,12 @@ impl Namespace {
             return Ok(());
         };
         let member = &self.members[index];
+        let is_twin = |one: &Release| {
+            one.metadata.name.as_deref() != Some(name) && number(one).as_ref() == Some(&version)
+        };
+        if member.named.is_some() && member.releases().any(is_twin) {
+            return Err(format!("a rebuild of {version} has become a Release of its own"));
+        }
         let old = member.release(name).and_then(|one| one.status.clone()).unwrap_or_default();
         let is_requested =
             |status: &ReleaseStatus| find(&status.conditions, APPROVAL_REQUESTED).is_some();
@@ -489,6 +495,9 @@ impl Namespace {
         }
         let version = number_of(member.image());
         let is_ready = member.condition("Ready").is_some_and(|(status, _)| status == "True");
+        if is_ready && member.has_lost_its_pin() {
+            return Err(format!("{} is Ready, and no node can pull its image", member.name()));
+        }
         let other = self.peers(index).find(|one| number_of(one.image()) != version);
         if let Some(other) = other.filter(|_| is_ready) {
             return Err(format!(

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use belay_api::Duration;
 use belay_engine::{observed::ReleaseLimit, workload::WorkloadKind};
 
 use crate::{
@@ -40,6 +41,8 @@ pub(crate) enum Feature {
     OldImageOnNode,
     ChartAppliedAgain,
     RegistryDeletes,
+    RegistryDrops,
+    Rebuilt,
     NoRoom,
     Hold,
     Freeze,
@@ -51,7 +54,7 @@ pub(crate) enum Feature {
 }
 
 impl Feature {
-    pub(crate) const ALL: [Self; 25] = [
+    pub(crate) const ALL: [Self; 27] = [
         Self::GitHub,
         Self::Tags,
         Self::FixedTag,
@@ -69,6 +72,8 @@ impl Feature {
         Self::OldImageOnNode,
         Self::ChartAppliedAgain,
         Self::RegistryDeletes,
+        Self::RegistryDrops,
+        Self::Rebuilt,
         Self::NoRoom,
         Self::Hold,
         Self::Freeze,
@@ -83,8 +88,14 @@ impl Feature {
     pub(crate) fn excludes(self, other: Self) -> bool {
         matches!(
             (self, other),
-            (Self::GitHub | Self::Tags, Self::Tags | Self::FixedTag | Self::OldImageOnNode)
-                | (Self::Alone, Self::Group | Self::Joins | Self::Leaves)
+            (
+                Self::GitHub | Self::Tags,
+                Self::Tags
+                    | Self::FixedTag
+                    | Self::OldImageOnNode
+                    | Self::RegistryDrops
+                    | Self::Rebuilt
+            ) | (Self::Alone, Self::Group | Self::Joins | Self::Leaves)
         )
     }
 }
@@ -115,6 +126,9 @@ impl Sequence {
             Feature::LowLimit,
         ];
         features.extend(optional.into_iter().filter(|_| rng.roll(3) == 0));
+        if features.contains(&Feature::FixedTag) && rng.roll(4) == 0 {
+            features.insert(Feature::RegistryDrops);
+        }
         let is_rough = rng.roll(3) < if features.contains(&Feature::Alone) { 2 } else { 1 };
         let mut this =
             Self { shop: Namespace::default(), features, rng, is_shown, is_rough, joined: 0 };
@@ -154,6 +168,11 @@ impl Sequence {
         world.annotate("target", Some(name));
         if self.has(Feature::FixedTag) {
             world.follow_fixed_tag();
+            world.habits.drops = self.has(Feature::RegistryDrops);
+            world.habits.keeps_indexes = !world.habits.drops && self.rng.roll(2) == 0;
+            // Only here, because polls of the running digest make a sequence slower.
+            world.settings.windows.running_tag =
+                world.habits.drops.then(|| Duration::from_secs(12 * 3_600));
         } else if self.has(Feature::Tags) {
             world.follow_tags();
         }
@@ -170,14 +189,13 @@ impl Sequence {
         for (feature, key, value) in settings {
             world.annotate(key, self.has(feature).then_some(value));
         }
-        match self.shop.members.first() {
-            Some(first) => world.install_beside(first),
-            None => {
-                // The windows open and close at some point of the sequence.
-                world.now += *self.rng.pick(&[0, 3 * HOUR, 4 * HOUR - 300, 10 * HOUR - 300]);
-                if self.has(Feature::Keda) {
-                    world.scale();
-                }
+        if let Some(first) = self.shop.members.first() {
+            world.install_beside(first);
+        } else {
+            // The windows open and close at some point of the sequence.
+            world.now += *self.rng.pick(&[0, 3 * HOUR, 4 * HOUR - 300, 10 * HOUR - 300]);
+            if self.has(Feature::Keda) {
+                world.scale();
             }
         }
         self.shop.members.push(world);
@@ -309,7 +327,7 @@ impl Sequence {
         let member = &mut self.shop.members[index];
         let versions: Vec<_> = member.pushed.keys().cloned().collect();
         let version = self.rng.pick(&versions).clone();
-        match self.rng.roll(12) {
+        match self.rng.roll(14) {
             0 | 1 if is_group && self.joined < 2 => {
                 self.joined += 1;
                 self.add(&format!("mailer{}", self.joined), WorkloadKind::Deployment);
@@ -334,7 +352,8 @@ impl Sequence {
                 self.reach(Feature::OldImageOnNode, index);
             }
             7 | 8 => {
-                member.apply_chart(*self.rng.pick(&["helm", "kubectl-client-side-apply"]));
+                let manager = *self.rng.pick(&["helm", "kubectl-client-side-apply"]);
+                member.apply_chart(manager);
                 self.reach(Feature::ChartAppliedAgain, index);
             }
             9 => {
@@ -344,6 +363,10 @@ impl Sequence {
             10 => {
                 member.drain_or_add_node();
                 self.reach(Feature::NoRoom, index);
+            }
+            11 | 12 if is_fixed => {
+                self.shop.members.iter_mut().for_each(World::rebuild);
+                self.reach(Feature::Rebuilt, index);
             }
             _ => member.scale_to(*self.rng.pick(&[0, 1, 2, 2, 3])),
         }

@@ -15,7 +15,10 @@ use belay_engine::{
     workload::WorkloadKind,
 };
 
-use crate::world::{Person, REPOSITORY, World, origin};
+use crate::{
+    digests::version_in,
+    world::{Person, REPOSITORY, World, origin},
+};
 
 fn version_of(image: &str) -> Option<Version> {
     Version::parse(origin(image).strip_prefix(REPOSITORY)?.strip_prefix(':')?)
@@ -72,7 +75,11 @@ impl World {
             known.is_some_and(|known| {
                 // A digest is allowed only if the tag now points to another image.
                 let pinned = known.digest.as_ref().map(|digest| format!("{REPOSITORY}@{digest}"));
-                known.asked == one.image || pinned.as_ref() == Some(&one.image)
+                // Another index of the same manifests is allowed only in place of one that is gone.
+                let is_rebuild = version_in(&one.image)
+                    .is_some_and(|it| Some(it) == version_in(&known.asked))
+                    && (self.habits.drops || !self.was_deleted.is_empty());
+                known.asked == one.image || pinned.as_ref() == Some(&one.image) || is_rebuild
             })
         };
         if !intent.images.iter().all(is_asked) {
@@ -111,7 +118,9 @@ impl World {
             deployment.containers.iter().filter(|it| it.owners.contains_key("kubectl-edit"));
         let agrees =
             self.named.is_some() && edited.all(|part| part.image == intent.images[0].image);
-        if intent.force && self.by_person == Some(Person::Edit) && !agrees {
+        // The first image without Belay's annotation is also what `kubectl rollout undo` leaves.
+        let is_like_undo = deployment.release.is_none() && self.runs("1.0.0");
+        if intent.force && self.by_person == Some(Person::Edit) && !agrees && !is_like_undo {
             let by_user = rollback
                 .is_some_and(|rollback| rollback.spec.initiated_by.type_ == InitiatorType::User);
             if !by_user && self.annotation("adopt").is_none() {
@@ -175,7 +184,7 @@ impl World {
     pub(crate) fn is_refused(&self, tag: &str, version: Option<&Version>) -> bool {
         let pattern = TagPattern::default();
         let published = self.github.iter().find(|one| one.tag == tag).and_then(|one| one.published);
-        let digest = VersionId::of(tag).is_digest().then(|| tag.to_owned());
+        let digest = VersionId::from(tag).is_digest().then(|| tag.to_owned());
         let rank = Rank { version: version.cloned(), published, digest };
         self.releases().filter_map(block).any(|block| {
             block.until.is_none_or(|until| until.as_second() > self.now)

@@ -7,7 +7,7 @@ use belay_api::{
     rollback::{Driver, Initiator, InitiatorType, RollbackSpec, ToReleaseRef},
     target::Gate,
 };
-use belay_engine::review::Approved;
+use belay_engine::approval::Approved;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 
 use crate::{
@@ -149,7 +149,9 @@ impl Namespace {
         let names: Vec<_> = behind.iter().map(|one| self.members[*one].name().to_owned()).collect();
         behind.retain(|one| !self.members[*one].runs(version));
         if behind.iter().all(|one| self.members[*one].release_of(version).is_some()) {
-            behind.into_iter().for_each(|one| self.members[one].approve(version, now, &names));
+            for one in behind {
+                self.members[one].approve(version, now, &names);
+            }
         }
     }
 

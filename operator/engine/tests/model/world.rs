@@ -21,7 +21,7 @@ use belay_engine::{
 
 use crate::{
     deployment::Deployment,
-    digests::version_in,
+    digests::{Habits, version_in},
     jobs::Jobs,
     keda::{Keda, ScaledObject},
     promises::Past,
@@ -101,6 +101,7 @@ pub(crate) struct World {
     pub(crate) registry: BTreeSet<String>,
     /// What the fixed tag names, if the workload follows one.
     pub(crate) named: Option<Pin>,
+    pub(crate) habits: Habits,
     /// When each version was published, or the fixed tag last moved to it.
     pub(crate) pushed: BTreeMap<String, i64>,
     pub(crate) was_deleted: BTreeSet<String>,
@@ -195,6 +196,7 @@ impl World {
             github: Vec::new(),
             registry: BTreeSet::new(),
             named: None,
+            habits: Habits::default(),
             pushed: BTreeMap::new(),
             was_deleted: BTreeSet::new(),
             cached: None,
@@ -278,7 +280,7 @@ impl World {
             return;
         }
         self.github.push(ListedVersion {
-            tag,
+            tag: tag.into(),
             draft: false,
             prerelease: false,
             published: (!is_registry).then(|| at(self.now)),
@@ -319,7 +321,7 @@ impl World {
         let latest = self.github.iter().max_by_key(|release| release.published);
         let releases = Versions {
             items: self.github.clone(),
-            latest: latest.map(|release| release.tag.clone()),
+            latest: latest.map(|release| release.tag.to_string()),
             truncated: false,
         };
         let found = SourceAnswer::Found {

@@ -180,12 +180,10 @@ impl Case {
             }
             Step::CreateAnalysisRun(run) => self.create_run(run),
             Step::WriteJob(write) => self.write_job(write),
-            Step::RecordMigration { name, value, .. } | Step::RecordDigests { name, value, .. } => {
-                let is_migration = matches!(step, Step::RecordMigration { .. });
-                let key = if is_migration { "belay.dev/migration" } else { "belay.dev/digests" };
+            Step::RecordMigration { name, value, .. } => {
                 let metadata = &mut Self::named(self.releases(), name).metadata;
                 let annotations = metadata.annotations.get_or_insert_default();
-                annotations.insert(key.to_owned(), value.clone());
+                annotations.insert("belay.dev/migration".to_owned(), value.clone());
             }
             Step::Apply(intent) => self.apply(intent),
             Step::ClaimPause(intent) => self.claim_pause(intent),

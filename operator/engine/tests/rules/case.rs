@@ -249,7 +249,7 @@ impl Case {
         let published =
             Some(at(self.now - HOUR + i64::try_from(self.github().items.len()).unwrap()));
         let release = ListedVersion {
-            tag: tag.to_owned(),
+            tag: tag.into(),
             draft: false,
             prerelease: false,
             published,

@@ -153,7 +153,7 @@ fn an_end_without_an_outcome_says_what_is_left_behind(#[case] change: fn(&mut Ca
 #[case(Github, json!({}), "github", "acme/web/../x", "expected owner/name")]
 #[case(Github, json!({}), "github", "acme/bank", "lacks shop=acme/bank")]
 #[case(Argocd, json!({ "argocd_app_name": "../x" }), "git", "x", "not a valid name")]
-#[case(Argocd, json!({ "target_revision": "main" }), "git", "x", "target_revision is none of")]
+#[case(Argocd, json!({ "target_revision": "main" }), "git", "x", "target_revision is not one of")]
 fn what_cannot_be_deployed_is_rejected_without_a_call(
     #[case] driver: Driver,
     #[case] options: Value,

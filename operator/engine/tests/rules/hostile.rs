@@ -204,7 +204,7 @@ fn check_status(status: &TargetStatus) -> Result<(), TestCaseError> {
 fn check(plan: &Plan, now: Timestamp) -> Result<(), TestCaseError> {
     let text = serde_json::to_string(plan).unwrap();
     let read: Plan = serde_json::from_str(&text).unwrap();
-    prop_assert_eq!(&Plan { demand: plan.demand, ..read }, plan);
+    prop_assert_eq!(&Plan { demand: plan.demand, messages: plan.messages.clone(), ..read }, plan);
     if let Some(status) = &plan.status {
         check_status(status)?;
     }

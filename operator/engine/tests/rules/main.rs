@@ -7,13 +7,13 @@
 mod act;
 mod analysis;
 mod anew;
+mod approval;
 mod ask;
 mod automation;
 mod availability;
 mod backup;
 mod baseline;
 mod case;
-mod consent;
 mod cull;
 mod drivers;
 mod failures;

@@ -22,7 +22,7 @@ use crate::case::{Case, DAY, Fate, HOUR, at};
 /// Runs one reconcile, and collects the notification events for its writes.
 fn reconcile(case: &mut Case, events: &mut Vec<Event>) -> bool {
     let before = case.observed.clone();
-    let (_, moved) = case.reconcile();
+    let (plan, moved) = case.reconcile();
     let after = &case.observed;
     let subject = Subject {
         namespace: "shop",
@@ -55,7 +55,7 @@ fn reconcile(case: &mut Case, events: &mut Vec<Event>) -> bool {
     }
     let [old, new] =
         [&before, after].map(|observed| Some(&observed.target.value()?.as_ref()?.status));
-    events.extend(new.into_iter().flat_map(|new| subject.target_written(old, new)));
+    events.extend(new.into_iter().flat_map(|new| subject.target_written(old, new, &plan.messages)));
     moved
 }
 

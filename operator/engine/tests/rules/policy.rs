@@ -218,7 +218,7 @@ impl Case {
 #[case::no_driver(|case: &mut Case| case.template_spec().driver = None, "set rollbackTemplate.spec.driver")]
 #[case::driver_off(|case: &mut Case| case.outside.drivers.as_mut().unwrap().github = None, "allowDeployments is not set")]
 #[case::no_consent(|case: &mut Case| case.outside.drivers.as_mut().unwrap().github = Some(vec![]), "lacks shop=acme/web")]
-#[case::bad_option(|case: &mut Case| case.template_spec().driver = Some(Driver::Argocd), "environment is none of")]
+#[case::bad_option(|case: &mut Case| case.template_spec().driver = Some(Driver::Argocd), "environment is not one of")]
 #[case::refused(|case: &mut Case| case.outside.first_state = Some(State::Refused), "so it goes")]
 fn what_would_reject_its_rollback_is_reported_at_once_and_does_not_use_it_up(
     #[case] spoil: fn(&mut Case),

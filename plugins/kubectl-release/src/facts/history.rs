@@ -11,9 +11,9 @@ use belay_api::{
     values::{NamedValue as _, parse},
 };
 use belay_engine::{
+    approval::{Approved, Rejected},
     history::{self, activations, analysis_failure, last_activation, revision},
-    migration::job_in,
-    review::{Approved, Rejected},
+    stored::job_in,
 };
 use jiff::{SignedDuration, Timestamp};
 

@@ -191,7 +191,7 @@ pub fn version(image: &str, source: Option<&Source>) -> String {
 /// Like [`short`], but shows the image's `version` if that is a digest.
 pub fn short_as(image: &str, version: &str) -> String {
     let short = short(image);
-    if VersionId::of(version).is_digest() {
+    if VersionId::from(version).is_digest() {
         format!("{}:{version}", short.split(':').next().unwrap_or_default())
     } else {
         short.to_owned()

@@ -2,11 +2,15 @@
 //! annotations in the wrong place.
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote, target::TargetStatus};
+use belay_engine::image::ImageRef;
 use k8s_openapi::api::{apps::v1::Deployment, core::v1::Container};
 use kube::{ResourceExt as _, api::DynamicObject};
 
 use super::live::workload;
 use crate::read::Snapshot;
+
+/// The operator's image in `charts/belay`.
+const DEFAULT_REPOSITORY: &str = "localhost/belay-operator";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
@@ -47,8 +51,15 @@ impl<'d> Installed<'d> {
         let release =
             self.0.labels().get("app.kubernetes.io/instance").map_or("belay", String::as_str);
         let namespace = self.0.namespace().unwrap_or_default();
+        // A packaged chart has the pushed image as its default, which `charts/belay` would reset.
+        let image = self.container().and_then(|one| one.image.as_ref()?.parse::<ImageRef>().ok());
+        let repository = image.map(|image| image.repository().to_string());
+        let keep = match repository.filter(|it| it != DEFAULT_REPOSITORY) {
+            Some(repository) => format!(" --set image.repository={}", quote(&repository)),
+            None => String::new(),
+        };
         format!(
-            "helm upgrade {release} charts/belay -n {namespace} --reset-then-reuse-values --set {value}=true"
+            "helm upgrade {release} charts/belay -n {namespace} --reset-then-reuse-values{keep} --set {value}=true"
         )
     }
 }
@@ -155,9 +166,7 @@ fn pull_secrets(
 /// Belay's annotations that stand only on a workload's pod template, where the operator does not look.
 pub fn misplaced(object: &DynamicObject, prefix: &AnnotationPrefix) -> Option<Problem> {
     let kind = workload(object).kind;
-    let (_, template) = kind.pod_spec_path().split_last()?;
-    let annotations =
-        &template.iter().fold(&object.data, |at, key| &at[*key])["metadata"]["annotations"];
+    let annotations = pod_annotations(object)?;
     let keys = AnnotationKey::of_workloads().map(|key| prefix.key(key));
     let keys = keys.filter(|key| !object.annotations().contains_key(key));
     let found = keys.filter_map(|key| {
@@ -183,4 +192,9 @@ pub fn misplaced(object: &DynamicObject, prefix: &AnnotationPrefix) -> Option<Pr
         )],
         is_guess: false,
     })
+}
+
+pub fn pod_annotations(object: &DynamicObject) -> Option<&serde_json::Value> {
+    let (_, template) = workload(object).kind.pod_spec_path().split_last()?;
+    Some(&template.iter().fold(&object.data, |at, key| &at[*key])["metadata"]["annotations"])
 }

@@ -130,7 +130,7 @@ impl Cluster {
         statuses: impl IntoIterator<Item = &'s TargetStatus>,
     ) -> Operators {
         let instances: BTreeSet<_> =
-            statuses.into_iter().flat_map(|it| it.instance.clone()).collect();
+            statuses.into_iter().filter_map(|it| it.instance.clone()).collect();
         let reads = instances.into_iter().map(async |instance| {
             let attempt = format!("get the Lease {instance}");
             let operator = self.within(&attempt, self.lease(&instance)).await;

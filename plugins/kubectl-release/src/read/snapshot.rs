@@ -91,7 +91,7 @@ pub struct Snapshot {
     /// Its group, if it has one and that was asked for.
     pub group: Option<Group>,
     /// Itself, and then the other members of its group, if they were asked for.
-    pub members: Vec<Snapshot>,
+    pub members: Vec<Self>,
     /// The migration's Job that the status names, if that exists.
     pub job: Option<MigrationJob>,
     /// The pairs of workloads that its own is one of.

@@ -2,10 +2,7 @@
 //! and other workloads. What the user may not read is left out.
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey};
-use belay_engine::{
-    migration::{JOB_LABEL, job_in},
-    workload::WorkloadKind,
-};
+use belay_engine::{migration::JOB_LABEL, stored::job_in, workload::WorkloadKind};
 use futures::{future::join_all, join};
 use k8s_openapi::api::{
     batch::v1::Job,

@@ -18,7 +18,7 @@ use super::{
 use crate::{
     Cluster,
     error::{Class, Error},
-    facts::setup::{Problem, misplaced},
+    facts::setup::{Problem, misplaced, pod_annotations},
 };
 
 #[derive(Debug, Clone)]
@@ -89,8 +89,8 @@ impl Cluster {
         let key = prefix.key(AnnotationKey::Repo);
         let all = join_all(lists).await.into_iter().flatten();
         let found = all.filter(|one| !one.annotations().contains_key(&key)).filter_map(|one| {
-            let Problem { message, fixes, .. } =
-                misplaced(&one, prefix).filter(|it| it.message.contains(&key))?;
+            pod_annotations(&one)?.get(&key)?;
+            let Problem { message, fixes, .. } = misplaced(&one, prefix)?;
             Some(Unsupported {
                 namespace: one.namespace()?,
                 name: one.name_any(),

@@ -11,9 +11,9 @@ use belay_api::{
 };
 use belay_engine::{
     annotations::Windows,
+    approval::{Approved, pinned_images},
     history::{images, label, last_activation, revision, tag},
     migration::has_succeeded,
-    review::{Approved, pinned_images},
 };
 use clap::Args;
 use jiff::Timestamp;
@@ -21,8 +21,8 @@ use kube::ResourceExt as _;
 
 use super::{
     adopt::row,
+    approval::{self, candidates},
     change::{Target, confirm_plan, print_result},
-    review::{self, candidates},
     who,
 };
 use crate::{
@@ -53,13 +53,13 @@ pub struct ApproveArgs {
 }
 
 /// The stalls that do not keep a newer release from starting.
-const REPLACED_BY_UPDATE: [&str; 3] = ["Broken", "RollbackFailed", "MigrationFailed"];
+const REPLACED_BY_UPDATE: [&str; 4] = ["Broken", "RollbackFailed", "MigrationFailed", "Withdrawn"];
 
 /// A member that has yet to move, and its Release of the version.
 type Move<'a> = (&'a Snapshot, &'a Release);
 
 pub async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let target = Target::read(&args.name, None, review::parts(), session).await?;
+    let target = Target::read(&args.name, None, approval::parts(), session).await?;
     let version = match &args.tag {
         Some(text) => &target.candidate_called(text)?.tag,
         None => &only_waiting(&target)?.tag,

@@ -37,7 +37,7 @@ impl Target {
         let release = find_digest(self.snapshot.releases.values(), text).map_err(Error::usage)?;
         let candidates = self.snapshot.status().into_iter().flat_map(|status| &status.candidates);
         let mut candidates = candidates.map(|one| one.tag.as_str());
-        let candidate = candidates.find(|one| VersionId::of(one).is_called(text));
+        let candidate = candidates.find(|one| VersionId::from(*one).is_called(text));
         let version = release.map(belay_engine::history::tag).or(candidate).ok_or_else(|| {
             let (name, args) = (&self.snapshot.name, self.subject().command_args());
             Error::usage(format!(

@@ -19,7 +19,7 @@ pub mod status;
 pub mod version;
 pub mod why;
 
+mod approval;
 mod change;
 mod freeze;
-mod review;
 mod who;

@@ -1,12 +1,13 @@
 //! `reject`: blocks one version that has not been deployed.
 
 use belay_api::{Release, annotations::AnnotationKey, shell::quote};
-use belay_engine::review::Rejected;
+use belay_engine::approval::Rejected;
 use clap::Args;
 
 use super::{
+    approval,
     change::{Target, print_result},
-    review, who,
+    who,
 };
 use crate::{
     Error, Exit, Session,
@@ -33,7 +34,7 @@ pub struct RejectArgs {
 }
 
 pub async fn run(args: &RejectArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let target = Target::read(&args.name, None, review::parts(), session).await?;
+    let target = Target::read(&args.name, None, approval::parts(), session).await?;
     let (version, said) =
         (&target.candidate_called(&args.tag)?.tag, target.subject().command_args());
     let members = target.snapshot.members()?;

@@ -409,7 +409,7 @@ fn a_token_is_nowhere_in_what_is_printed() {
 #[case(ParseProblem::Value { flag: "force" }, "--force has a value that Helm would refuse")]
 #[case(ParseProblem::Names { count: 3 }, "3 of the arguments are neither flags nor values of flags")]
 #[case(ParseProblem::NamedTwice, "the release is both named and to be named")]
-#[case(ParseProblem::Encoding, "an argument is no UTF-8 text")]
+#[case(ParseProblem::Encoding, "an argument is not UTF-8 text")]
 #[case(ParseProblem::Command, "its command runs no post-renderer")]
 fn a_doubt_reads_as_part_of_a_sentence(#[case] problem: ParseProblem, #[case] expected: &str) {
     assert_eq!(problem.to_string(), expected);

@@ -73,6 +73,7 @@ impl<K: Watched + Clone + DeserializeOwned + fmt::Debug + Send> Cache<K> for Fol
             }
             _ => {}
         }
+        #[expect(clippy::disallowed_methods, reason = "the wait after a watch that failed")]
         tokio::time::sleep_until(Instant::now() + self.waits.next().unwrap_or(POLL_INTERVAL)).await;
         Recovery::Relist
     }
@@ -90,6 +91,7 @@ where
     )));
     let params = ListParams::default().labels(selector);
     for _ in 0..POLLS_BEFORE_WATCH {
+        #[expect(clippy::disallowed_methods, reason = "the wait after a watch that failed")]
         tokio::time::sleep_until(Instant::now() + POLL_INTERVAL).await;
         match api.list(&params).await {
             Ok(list) => view.listed(&list.items),

@@ -156,10 +156,6 @@ impl Writer {
                 .annotate(place, name, from, AnnotationKey::Migration, Some(value))
                 .await
                 .map(Done::Release),
-            Step::RecordDigests { name, from, value } => self
-                .annotate(place, name, from, AnnotationKey::Digests, Some(value))
-                .await
-                .map(Done::Release),
             Step::Apply(intent) => self.apply(place, intent, false).await,
             Step::ClaimPause(intent) => self.claim_pause(place, intent).await,
             Step::DropPause { scaled_object, from } => {

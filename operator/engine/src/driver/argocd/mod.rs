@@ -62,7 +62,7 @@ impl Deployment {
         if let Some(unknown) =
             spec.deployment_options.keys().find(|key| !OPTIONS.contains(&key.as_str()))
         {
-            return Err(format!("{unknown} is none of {}", OPTIONS.join(", ")));
+            return Err(format!("{unknown} is not one of {}", OPTIONS.join(", ")));
         }
         let object_name = |option| match resolved.option(option)? {
             Some(name) if !is_dns1123_subdomain(name) => {
@@ -79,7 +79,8 @@ impl Deployment {
             name: one.name.clone(),
             id: one.id.clone(),
             source: one.source.clone(),
-            // The manifests name the image, so it is rolled back with them.
+            // An image revision needs no source of its own: the manifests name the image, so it is rolled
+            // back with them.
             is_required: one.type_.as_deref() != Some("container_image")
                 && !running.iter().any(|other| (&other.name, &other.id) == (&one.name, &one.id)),
         });

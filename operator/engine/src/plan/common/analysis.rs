@@ -52,8 +52,9 @@ impl History<'_> {
         (checks.ordinal == last_activation(release)?.ordinal).then_some(checks)
     }
 
-    /// Creates the next run of the active Release, and sets `AnalysisStarted` after the last one.
-    /// While a check has no result, or a policy `lacks_template`, it polls for corrected templates.
+    /// Creates the next AnalysisRun of the active Release, and sets `AnalysisStarted` after the last
+    /// one. It keeps polling for corrected templates while a template was skipped, a run ended with an
+    /// error, or a policy watches a condition that no template writes (`lacks_template`).
     pub(crate) fn start_analysis(
         &self,
         facts: &AnalysisFacts,
@@ -138,7 +139,7 @@ impl History<'_> {
         }
     }
 
-    /// `count` of the drivers' poll intervals after `since`.
+    /// The time that is `count` poll intervals after `since`. The interval is the one that the drivers use.
     pub(crate) fn after_polls(&self, since: Timestamp, count: i32) -> Timestamp {
         time::plus(since, time::signed(self.settings.windows.attempt).saturating_mul(count))
     }
@@ -153,7 +154,8 @@ impl History<'_> {
         Some(why)
     }
 
-    /// The checks of a Release and the runs that they lack; `None` until its templates are listed.
+    /// The checks of a Release, and the AnalysisRuns that must still be created for them. `None` until
+    /// the templates have been listed.
     fn list_checks(
         &self,
         release: &Release,

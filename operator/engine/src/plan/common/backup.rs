@@ -19,7 +19,7 @@ use crate::{
     plan::{Precondition, RecordKind, Step},
 };
 
-/// In the cache, this replaces a copy that equals the status.
+/// In the controller's cache, this text replaces the annotation if its copy equals the status.
 const UP_TO_DATE: &str = "(up to date)";
 const REFUSED: &str = "(refused) ";
 
@@ -47,8 +47,8 @@ pub fn drop_saved_status(
     }
 }
 
-/// Marks a copy that the API server rejects as a status. It then counts as unreadable, and no longer
-/// delays its target.
+/// Marks a saved copy that the API server refused to accept as the object's status. The copy then counts
+/// as unreadable, so retrying it no longer delays the target.
 pub fn refuse_saved_status(
     kind: RecordKind,
     metadata: &ObjectMeta,
@@ -132,7 +132,8 @@ impl History<'_> {
         let rollback = self.rollbacks.iter().filter(|one| one.status.is_none()).find_map(|one| {
             let why = match self.read_saved::<RollbackStatus>(&one.metadata)? {
                 Ok(status) if status.is_terminal() => return Some(write_rollback(one, status)),
-                // It may have ended since, and a forged annotation must not skip the checks at its start.
+                // Do not resume the Rollback. It may have ended after the backup, and a forged
+                // annotation must not let it skip the checks that a Rollback passes when it starts.
                 Ok(_) => "it was under way when the backup was made; if it is still needed, roll back again",
                 Err(_) => "it ran before a restore, and its saved status cannot be read",
             };

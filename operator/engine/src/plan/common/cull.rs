@@ -53,8 +53,10 @@ impl History<'_> {
             }
         }
         let ended = || self.rollbacks.iter().filter(|one| has_ended(one));
-        ended().nth(ROLLBACKS)?;
-        // Keep those that the breaker counts, and those that explain the active Release.
+        if ended().count() <= ROLLBACKS {
+            return None;
+        }
+        // Keep the Rollbacks that count towards the breaker, and those from or to the active Release.
         let oldest = ended().find(|one| {
             counts_until(one, self.now).is_none()
                 && !self.active.is_some_and(|active| moves(one, active))

@@ -15,7 +15,8 @@ use crate::{
     plan::{Precondition, Step},
 };
 
-/// The type of a revision that was recorded from an image, because no release fitted it.
+/// The type of a revision that was recorded from the running image, because no published release matched
+/// that image.
 pub(crate) const FROM_IMAGE: &str = "container_image";
 
 /// Replaces the condition of this type; its transition time stays if its status does.

@@ -1,7 +1,9 @@
 //! AutomatedRollbackPolicies: fire once, then wait until a later Release has recovered.
 //!
-//! The latch is derived from the Rollback, whose name follows from the activation. So a crash between
-//! the two writes changes nothing, and `on-failure` and a policy never both roll back.
+//! A policy that has fired is latched (`latchedFor` in its status). The latch is derived from the
+//! Rollback, so nothing is lost if the operator crashes after creating the Rollback and before writing
+//! the policy's status. The Rollback's name is derived from the activation, so `on-failure` and a policy
+//! can never both roll the same activation back.
 
 use belay_api::{
     AutomatedRollbackPolicy as Policy, NamedValue as _, Release, Rollback,
@@ -164,7 +166,8 @@ impl<'a> History<'a> {
         Some((AutomatedReason::DisabledByController, message))
     }
 
-    /// The activation that meets the trigger, unless a Rollback is handling it or has tried to.
+    /// The active Release and the ordinal of its activation, if it meets the trigger. `None` if a
+    /// Rollback is pending, or has already tried to leave this activation.
     fn due(&self, trigger: &Trigger) -> Option<(&'a Release, i64)> {
         let active = self.active.filter(|active| meets(active, trigger) == Some(true))?;
         let open = open_activation(active)?;

@@ -68,7 +68,7 @@ impl End {
         Self { succeeded: SucceededReason::DeadlineExceeded, ..Self::failed(message) }
     }
 
-    /// The same end, with a detail after its message.
+    /// Appends a detail to the message.
     pub(crate) fn because(self, detail: &str) -> Self {
         Self { message: format!("{}: {detail}", self.message.trim_end_matches('.')), ..self }
     }

@@ -6,11 +6,13 @@ use super::{breaker, failure::failed_rollback, foreign_rollout, select};
 use crate::{
     image::ImageRef,
     judge::RolloutState,
+    message::Message,
     observed::Accuracy,
     plan::{
         findings::{Findings, Stall},
-        fixed_tag, group,
+        group,
         rollout::Rollout,
+        source::fixed_tag,
         target::Target,
     },
     selection::{Candidate, Obstacle},
@@ -49,7 +51,7 @@ pub(super) fn choose(
     Some((Some(candidate.clone()), waiting))
 }
 
-/// The move of Belay's that must end first.
+/// Why no update may start yet: a Rollback or Belay's own rollout is under way, or the workload is paused.
 fn in_flight(target: &Target<'_>, rollout: &Rollout) -> Option<&'static str> {
     let is_rolling =
         matches!(rollout.state, Some(RolloutState::Rolling { .. } | RolloutState::Baking { .. }));
@@ -70,7 +72,8 @@ pub(super) fn gate_of(
     candidate: &Candidate,
     findings: &mut Findings,
 ) -> Option<(Gate, String)> {
-    // The restore may still bring the block of a release from before the backup.
+    // A release that was published before the backup may be blocked by a Release that has not been
+    // restored yet.
     if let Some(until) = target.restore_ends()
         && candidate.rank.published.is_none_or(|published| published <= target.workload.created)
     {
@@ -85,23 +88,23 @@ pub(super) fn gate_of(
         let (resume, tag) = (target.command("resume"), &candidate.tag);
         let key = target.settings.prefix.key(AnnotationKey::Allow);
         let advice = format!(
-            "{message}; to try {tag} anyway: {resume} --allow {} (it writes \
-             {key}: {tag})",
+            "to try {tag} anyway: {resume} --allow {} (it writes {key}: {tag})",
             quote(tag)
         );
-        findings.stall(Stall::BreakerOpen, advice);
+        findings.stall(Stall::BreakerOpen, Message::advising(&message, advice));
         return Some((Gate::Blocked, message));
     }
     if let Some(message) = fixed_tag::unsteady(target, candidate, findings).filter(|_| !is_allowed)
     {
         return Some((Gate::Age, message));
     }
-    if !is_allowed && target.neighbours.failed_elsewhere.contains(&candidate.tag) {
+    if !is_allowed && target.neighbours.failed_elsewhere.iter().any(|tag| *tag == candidate.tag) {
         let message = "it failed on another target of the namespace".to_owned();
         return Some((Gate::FailedElsewhere, message));
     }
     if target.config.group.is_some() {
-        // A member meets the limit in `prepare`, after its image check has shown it ready.
+        // For a member of a group, `prepare` checks the concurrency limit instead. The image check must
+        // come first, because it tells the other members that this one is ready.
         return Some((Gate::WaitingForGroup, group::obstacle(target, candidate)?));
     }
     concurrency_gate(target, findings)
@@ -120,8 +123,9 @@ pub(crate) fn concurrency_gate(
 }
 
 /// Tells the user what to do when a candidate cannot be compared with the running image.
-fn how_to_order(target: &Target<'_>, candidate: &Candidate) -> String {
+fn how_to_order(target: &Target<'_>, candidate: &Candidate) -> Message {
     let (live, workload) = (target.live_image(), target.kubectl_args());
+    let cause = format!("{} cannot be compared with {live}", candidate.tag);
     let version = candidate.rank.version.as_ref().filter(|one| one.product().is_empty());
     let advice = if let Some(version) = version {
         let key = target.settings.prefix.key(AnnotationKey::Range);
@@ -134,7 +138,7 @@ fn how_to_order(target: &Target<'_>, candidate: &Candidate) -> String {
         let assignment = format!("{}={image}", container.name);
         format!("to start from it: kubectl set image {workload} {}", quote(&assignment))
     } else {
-        "set the image of a release yourself once".to_owned()
+        return format!("{cause}; set the image of a release yourself once").into();
     };
-    format!("{} cannot be compared with {live}; {advice}", candidate.tag)
+    Message::advising(cause, advice)
 }

@@ -1,7 +1,9 @@
-//! A workload names its fixed tag without a digest, although it or its group has a Release to run.
+//! Handles a workload whose image is the bare tag (its fixed tag without a digest), although the target
+//! or its group has a Release that it should run.
 //!
-//! It is new, was created again, or a tool has applied its chart. Its pods then run whatever their node
-//! has for the tag, past every gate, so Belay writes the digest that should run without waiting for them.
+//! This happens when the workload is new or recreated, or when a tool has applied its chart again. Its
+//! pods then run whichever image their node has for the tag, which bypasses every gate. So Belay writes
+//! the right digest without waiting for those pods to roll out.
 
 use std::{
     cmp::Reverse,
@@ -19,14 +21,15 @@ use crate::{
     plan::{
         Reason,
         findings::{Findings, Progress},
-        fixed_tag, group, rebuild, registry,
-        target::Target,
+        group,
+        source::{fixed_tag, registry},
+        target::{Member, Target},
     },
     selection::Versions,
 };
 
 pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<'a> {
-    // Only a forced Rollback makes Belay itself write the bare tag.
+    // If Belay itself owns the bare tag, a forced Rollback wrote it on purpose.
     if !target.is_unpinned()
         || target.owns_images()
         || target.gitops().is_some()
@@ -43,12 +46,11 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
     }
     for release in releases {
         let Some(copy) = group::Copy::of(target, release) else { continue };
-        // The bare tag can at least be pulled.
+        // Ask the registry first: the bare tag is better than a digest that can no longer be pulled.
         if registry::lookup(target, copy.image(), None, findings).is_none() {
             return Break(Decision::Undecided);
         }
-        if registry::is_gone(target, copy.image())
-            && rebuild::replacement(target, tag(release), copy.image()).is_none()
+        if target.is_gone(copy.image()) && target.replacement(tag(release), copy.image()).is_none()
         {
             continue;
         }
@@ -70,7 +72,7 @@ fn candidates<'a>(target: &Target<'a>) -> Vec<&'a Release> {
     let ran = target.releases().filter(|one| last_activation(one).is_some() && !target.floats(one));
     let own = ran.max_by(|one, other| target.by_age(one, other));
     let peers = target.peers.iter().filter(|peer| peer.follows(&target.config.repo));
-    let theirs = peers.filter_map(|peer| peer.active_or_replaced());
+    let theirs = peers.filter_map(Member::active_or_replaced);
     let all: Vec<_> = own.into_iter().chain(theirs.filter(|one| may_follow(target, one))).collect();
     let mut best = all.clone();
     best.sort_by_key(|release| {
@@ -78,7 +80,8 @@ fn candidates<'a>(target: &Target<'a>) -> Vec<&'a Release> {
         let members = all.iter().filter(|other| tag(other) == tag(release)).count();
         Reverse((was_replaced, target.group.begun.get(tag(release)), members))
     });
-    // With `stop`, the previous version may be unable to run.
+    // Fall back to the previous Release only with `on-failure: rollback`. A user who chose `stop` may
+    // know that the previous version can no longer run.
     let way_back = own.filter(|_| target.config.on_failure == OnFailure::Rollback);
     best.extend(way_back.and_then(|own| target.destinations(own).first().copied()));
     best.retain(|release| {
@@ -91,8 +94,9 @@ fn candidates<'a>(target: &Target<'a>) -> Vec<&'a Release> {
     best
 }
 
-/// Members that Belay finds together each keep what their pods run. Only a workload that comes later
-/// joins another one's first pin.
+/// Whether this workload may take another member's Release. That matters only for a first pin: members
+/// that Belay discovers at the same time each pin the digest that their own pods run, and only a
+/// workload that arrives later takes another member's pin.
 fn may_follow(target: &Target<'_>, theirs: &Release) -> bool {
     let Some(pin) = activations(theirs).first().filter(|_| is_first_pin(theirs)) else {
         return true;
@@ -103,11 +107,11 @@ fn may_follow(target: &Target<'_>, theirs: &Release) -> bool {
         || healthy.is_some_and(|healthy| healthy.last_transition_time.0 < first_seen)
 }
 
-/// Whether a new workload's pods run the tag's digest, which no gate holds back. Going to the active Release
-/// would then be a step back, for a few seconds.
+/// Whether a new workload's pods already run the digest that the tag points to, and no gate holds that digest
+/// back. Moving to the active Release would then be a downgrade that the next update undoes seconds later.
 fn may_keep_its_pods(target: &Target<'_>, findings: &mut Findings) -> bool {
     if target.observed.source.value().is_none() {
-        // The first poll has not ended, unless its failure has been reported.
+        // Wait for the first poll of the source, unless the status already says that polling fails.
         return target.was.note(Note::SourceUnread).is_none();
     }
     let unreported = &mut Findings::default();

@@ -33,7 +33,8 @@ pub(super) fn record<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<'
     if target.active.is_some() || target.has_history() {
         return Continue(true);
     }
-    // A Release that Belay creates now would keep the restore from creating it.
+    // If Belay created the Release now, the restore from backup would find the name taken and skip the
+    // original.
     if let Some(until) = target.restore_ends().filter(|_| target.annotated_release().is_none()) {
         let message = format!("it comes from a backup; Belay waits for its Releases until {until}");
         findings.progress(Progress::FirstSight, message);
@@ -99,7 +100,8 @@ fn first_seen(target: &Target<'_>) -> Timestamp {
     target.was.progress.filter(|_| is_this_workload).map_or(target.now, |was| was.since)
 }
 
-/// Creates the Release and then gives it the live images, by which the next reconcile finds it active.
+/// Creates the baseline Release, and on a later call stores the live images in its status. The next
+/// reconcile recognises it as the active Release by those images.
 fn first_release(
     target: &Target<'_>,
     remark: Option<String>,
@@ -147,7 +149,7 @@ pub(super) fn restore<'a>(
 ) -> Rule<'a> {
     let Some(release) = release_to_restore(target) else { return Continue(()) };
     if let Some(until) = target.restore_ends() {
-        // The Release whose block covers it may not have arrived yet.
+        // A Release with a block that covers this one may not have been restored from the backup yet.
         findings.wake(until);
         return Continue(());
     }

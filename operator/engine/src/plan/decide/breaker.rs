@@ -9,7 +9,7 @@ use crate::{
     plan::{common::rollback_status::counts_until, target::Target},
 };
 
-/// The breaker is open while this many Rollbacks count.
+/// The breaker is open while at least this many automatic Rollbacks have started in the last 24 hours.
 const THRESHOLD: usize = 2;
 
 pub(super) fn open_until(target: &Target<'_>) -> Option<Timestamp> {
@@ -21,7 +21,8 @@ pub(super) fn open_until(target: &Target<'_>) -> Option<Timestamp> {
     ends.into_iter().nth_back(THRESHOLD - 1)
 }
 
-/// When Belay retries a Release after a fault of the environment, only its last Rollback counts.
+/// Belay retries a Release that failed because of its environment. Of the Rollbacks from such a Release,
+/// only the last one counts towards the breaker.
 fn was_retried(target: &Target<'_>, rollback: &Rollback) -> bool {
     let from = from_release(rollback).and_then(|name| target.history.release(name));
     from.filter(|from| failed_by_environment(from, target.config.fail_fast))

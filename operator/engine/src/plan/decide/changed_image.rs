@@ -11,6 +11,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::{Decision, Rule, write};
 use crate::{
     history::{activations, condition, has_failed, is_applied, is_healthy, name, tag},
+    message::Message,
     observed::HeldBy,
     plan::{
         Reason,
@@ -22,15 +23,15 @@ use crate::{
 };
 
 const DAY: SignedDuration = SignedDuration::from_hours(24);
-/// How often within a day Belay puts its image back.
+/// How many times a day Belay repairs the image after a tool has reverted it, before the target stalls.
 const MAX_REVERTS: usize = 3;
-/// Takes the place of that day for the bare tag. It lets any image in, and every run of a pipeline may
-/// write it.
+/// For reverts to the bare tag, `MAX_REVERTS` applies to this period instead of a day. Every run of a
+/// pipeline may write the bare tag, and leaving it in place would let pods pull any image.
 const BARE_TAG_PERIOD: SignedDuration = SignedDuration::from_mins(10);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum ImageChange<'a> {
-    /// There is no change, or Belay goes on from the new image.
+    /// The image is unchanged, or Belay accepts the new image and continues from there.
     Accepted,
     /// A `kubectl rollout undo`.
     Undo { manager: &'a str },
@@ -46,7 +47,7 @@ pub(super) fn respond<'a>(
     let Some(replaced) = target.replaced().filter(|_| !target.history.has_pending()) else {
         return Continue(ImageChange::Accepted);
     };
-    // The image may have changed between a failure and its block.
+    // Somebody may have changed the image after the rollout failed, but before Belay wrote the block.
     if has_failed(replaced.release) {
         write(target.block_failure(replaced.release, replaced.activation.ordinal))?;
     }
@@ -90,7 +91,10 @@ fn by_tool<'a>(
     let is_higher = rank.is_above(&target.rank(release)) || (rank.digest.is_some() && may_be_named);
     let is_ahead =
         is_higher && !target.blocks().any(|(_, block)| target.covers(block, &live, &rank));
-    if is_ahead || target.is_blocked(release) || group::has_left(target, release) {
+    // Writing a bare tag back would let the nodes choose the image.
+    let is_unwanted =
+        target.is_blocked(release) || group::has_left(target, release) || target.floats(release);
+    if is_ahead || is_unwanted {
         return Continue(ImageChange::Accepted);
     }
     // Only the source can tell a blocked version from a hotfix that was published later.
@@ -110,7 +114,8 @@ fn by_tool<'a>(
     Continue(ImageChange::Contested)
 }
 
-/// Going back from a Release that is not healthy, or only recently so, is probably `helm rollback`.
+/// A downgrade from a Release that is not healthy, or became healthy only recently, is probably a
+/// deliberate `helm rollback`.
 fn is_deliberate_rollback(target: &Target<'_>, replaced: &Replaced<'_>) -> bool {
     let healthy_since = condition(replaced.release, "Healthy")
         .map_or(replaced.activation.start_time.0, |condition| condition.last_transition_time.0);
@@ -118,8 +123,8 @@ fn is_deliberate_rollback(target: &Target<'_>, replaced: &Replaced<'_>) -> bool 
         || replaced.ended < time::after(healthy_since, target.settings.revert_window)
 }
 
-/// The time of the revert, once the status has it. Belay stalls instead if there have been too many
-/// within `period`.
+/// Records in the status that a tool has reverted the image, and returns the time of the revert once it
+/// is stored. If there have been too many reverts within `period`, the target stalls instead.
 fn record_revert(
     target: &Target<'_>,
     replaced: &Replaced<'_>,
@@ -155,7 +160,7 @@ fn describe_revert(target: &Target<'_>, manager: &str) -> String {
     format!("{manager} put {} back; a post-renderer would keep the image", target.live_image())
 }
 
-/// Backs off for longer with each revert of the day.
+/// The delay before a repair doubles with each revert in the last 24 hours.
 fn is_repair_due(
     target: &Target<'_>,
     replaced: &Replaced<'_>,
@@ -190,9 +195,10 @@ fn by_person<'a>(
         let (ordinal, reason) = (replaced.activation.ordinal, BlockedReason::RolledBackByPerson);
         write(target.block_down_to(replaced.release, ordinal, &to, reason))?;
     }
-    // `kubectl rollout undo` also restores the annotations of the old ReplicaSet. One from before
-    // Belay's first update has no `release` annotation. That proves an undo only if Belay wrote the
-    // replaced image, and so the annotation was there.
+    // `kubectl rollout undo` also restores the annotations of the old ReplicaSet. A ReplicaSet from
+    // before Belay's first update has no `release` annotation, so such an undo removes it. A missing
+    // annotation proves an undo only if Belay wrote the replaced image, because only then was the
+    // annotation there before.
     let lost_annotation = is_back && is_applied(replaced.release, replaced.activation);
     let is_undo = target.active.is_some_and(|active| {
         let before = activations(active).iter().nth_back(1);
@@ -209,12 +215,12 @@ fn by_person<'a>(
     let mut containers = target.config.containers.iter();
     let changed = containers.find(|name| target.owners(name).iter().any(|o| o.manager == manager));
     let image = changed.map_or_else(|| target.live_image(), |name| target.live(name));
-    let message = format!(
-        "{manager} changed the image to {image}; to follow again: {} (it \
-         writes {}: {manager}={image})",
+    let advice = format!(
+        "to follow again: {} (it writes {}: {manager}={image})",
         target.command("resume"),
         target.settings.prefix.key(AnnotationKey::Adopt),
     );
-    findings.stall(Stall::ChangedByPerson, message);
+    let cause = format!("{manager} changed the image to {image}");
+    findings.stall(Stall::ChangedByPerson, Message::advising(cause, advice));
     Continue(ImageChange::Contested)
 }

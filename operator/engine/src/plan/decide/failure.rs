@@ -67,7 +67,8 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
     Continue(())
 }
 
-/// Ends the activation of a failed rollout that has completed since, so that it gets a new verdict.
+/// If a failed rollout has completed after all, ends its activation, so that the next reconcile begins a
+/// new one and judges it again.
 fn recover(target: &Target<'_>, active: &Release, findings: &mut Findings) -> Option<Step> {
     let failed = condition(active, "Healthy").filter(|one| one.status == "False")?;
     let (facts, now) = (target.rollout_facts(), target.now);
@@ -129,7 +130,8 @@ pub(super) fn failed_rollback<'a>(target: &Target<'a>, rollout: &Rollout) -> Opt
         Ok(SucceededReason::DeploymentFailed | SucceededReason::DeadlineExceeded)
     );
     let to = to_release(last);
-    // Times are whole seconds, so another Release that began in the same second counts as later.
+    // Times are whole seconds. If a Release other than the Rollback's destination became active in the
+    // second in which the Rollback ended, that counts as a later move.
     let has_moved = target.releases().any(|release| {
         let is_other = to.is_some_and(|to| to != name(release));
         let began = last_activation(release).map(|last| last.start_time.0);

@@ -46,7 +46,7 @@ pub(super) fn check(
     None
 }
 
-/// When Belay first saw the rollout, or when Kubernetes has reported progress since.
+/// The later of two times: when Belay first saw the rollout, and when Kubernetes last reported progress.
 fn last_progress(target: &Target<'_>) -> Timestamp {
     let rolling = target.was.progress.filter(|was| was.message == FOREIGN_ROLLOUT);
     let first_seen = rolling.map_or(target.now, |was| was.since);
@@ -56,7 +56,7 @@ fn last_progress(target: &Target<'_>) -> Timestamp {
     let progressed = match progressing.reason.as_str() {
         // This reason is left over from an earlier rollout.
         "NewReplicaSetAvailable" => return first_seen,
-        // The controller sets this one `progressDeadlineSeconds` after the last progress.
+        // The Deployment controller sets this reason `progressDeadlineSeconds` after the last progress.
         "ProgressDeadlineExceeded" => {
             let seconds = facts.progress_deadline.unwrap_or_default().max(0);
             time::plus(updated, -SignedDuration::from_secs(i64::from(seconds)))

@@ -39,11 +39,11 @@ pub(super) enum Decision<'a> {
     /// A restore, a repair or a first pin.
     Apply(Reason, &'a Release),
     Advance {
-        /// The one that may start now.
+        /// The candidate that may start now.
         candidate: Option<Box<Candidate>>,
-        /// Those that wait for an approval or a window, and become Releases meanwhile.
+        /// The candidates that wait for an approval or a window. They are stored as Releases while they wait.
         waiting: Vec<Candidate>,
-        /// The manager of a `kubectl rollout undo`, which the next version may overwrite.
+        /// The field manager of a `kubectl rollout undo`. The next update may force its apply against it.
         force_against: Option<&'a str>,
     },
 }

@@ -1,7 +1,7 @@
 //! The first move of a workload that names a fixed tag: Belay pins the digest that its pods run.
 //!
-//! Until then any new pod may pull whatever was pushed last, past every gate. The pin is an ordinary
-//! activation, so its verdict makes that digest the first destination of a Rollback.
+//! Until then, any new pod may pull whatever was pushed last, which bypasses every gate. The pin is an
+//! ordinary activation, so once it is judged healthy, a Rollback can return to that digest.
 
 use std::{
     collections::BTreeSet,
@@ -20,9 +20,8 @@ use crate::{
         Reason,
         common::objects::update_release,
         findings::{Findings, Progress},
-        fixed_tag,
         new_release::{Origin, create_release},
-        registry,
+        source::{fixed_tag, registry},
         target::Target,
     },
     selection::Versions,
@@ -30,8 +29,8 @@ use crate::{
     version::VersionId,
 };
 
-/// For this long a stored baseline needs no second look at the pods, so that a queue of targets that
-/// wait for their turn holds no watches.
+/// How long Belay trusts a stored baseline without reading the pods again. Targets that wait for the
+/// concurrency limit then need no pod watch.
 const TRUSTED: SignedDuration = SignedDuration::from_hours(1);
 
 /// Why there is nothing to pin.
@@ -44,29 +43,33 @@ enum Obstacle {
     Unknown(String),
 }
 
-/// Decides to pin, or passes on why the running digest cannot be known. `None` means to wait.
+/// Breaks with the next step towards the pin. Otherwise continues with the reason why the running digest
+/// cannot be known, or with `None` if the target must wait.
 pub(super) fn running_digest<'a>(
     target: &Target<'a>,
     findings: &mut Findings,
 ) -> Rule<'a, Option<String>> {
-    // All are reported as stalls.
+    // Other code reports each of these as a stall.
     if target.gitops().is_some()
         || !target.config.unread_gates.is_empty()
         || fixed_tag::unrelated_images(target).is_some()
     {
         return Continue(None);
     }
-    let release =
-        match stored(target).map_or_else(|| from_pods(target, findings), |it| Ok(Continue(it))) {
-            Ok(rule) => rule?,
-            Err(Obstacle::Pending) => return Break(Decision::Undecided),
-            Err(Obstacle::Unknown(why)) => return Continue(Some(why)),
-            Err(Obstacle::Unread(why)) => {
-                let message = format!("the digest that runs is not known yet: {why}");
-                findings.progress(Progress::FirstSight, message);
-                return Continue(None);
-            }
-        };
+    let found = match stored(target) {
+        Some(release) => Ok(Continue(release)),
+        None => from_pods(target, findings),
+    };
+    let release = match found {
+        Ok(rule) => rule?,
+        Err(Obstacle::Pending) => return Break(Decision::Undecided),
+        Err(Obstacle::Unknown(why)) => return Continue(Some(why)),
+        Err(Obstacle::Unread(why)) => {
+            let message = format!("the digest that runs is not known yet: {why}");
+            findings.progress(Progress::FirstSight, message);
+            return Continue(None);
+        }
+    };
     findings.want_release(release);
     if let Some((gate, message)) = concurrency_gate(target, findings) {
         findings.progress(Progress::FirstSight, format!("the pin waits: {message}"));
@@ -76,7 +79,8 @@ pub(super) fn running_digest<'a>(
     Break(Decision::Apply(Reason::FirstPin, release))
 }
 
-/// The Release that an earlier reconcile has made from the pods. A candidate's is from the source.
+/// The Release that an earlier reconcile created from the pods' digest. It differs from the Release of a
+/// candidate in that it does not name the target's source.
 fn stored<'a>(target: &Target<'a>) -> Option<&'a Release> {
     target.releases().find(|release| {
         let is_recent = |at| at >= target.workload.created && target.now < time::plus(at, TRUSTED);
@@ -98,7 +102,7 @@ fn from_pods<'a>(
     let image_of = |digest: &str| repository.with_tag(&format!("{fixed}@{digest}"));
     let mut digests = pod_digests(target, findings)?;
     let named = target.versions().and_then(Versions::pinned).map(|(_, pin)| pin.digest.as_str());
-    // Some runtimes report the image of their platform instead of the index.
+    // Some container runtimes report the digest of their platform's manifest instead of the index's.
     if let Some(named) = named.filter(|named| digests.iter().any(|one| one != named))
         && let ImageAnswer::Present { details: Some(details), .. } =
             ask(target, &image_of(named), findings)?
@@ -113,7 +117,8 @@ fn from_pods<'a>(
     let id = VersionId::pinned(fixed, digest).ok_or_else(|| unknown(NO_DIGEST))?.to_string();
     let image = image_of(digest);
     match ask(target, &image, findings)? {
-        // This may be one platform of an earlier index, which other nodes could not run.
+        // The digest may be one platform's manifest from an earlier index, which nodes of other
+        // platforms could not run.
         ImageAnswer::Present { missing_platforms, .. }
             if Some(digest) != named && !missing_platforms.is_empty() =>
         {
@@ -142,7 +147,7 @@ fn from_pods<'a>(
 
 const NO_DIGEST: &str = "its pods reported no digest";
 
-/// The digests of the followed containers in all pods that stay. Never empty.
+/// The digests of the followed containers in all pods that are not being deleted or disrupted. Never empty.
 fn pod_digests<'a>(
     target: &Target<'a>,
     findings: &mut Findings,
@@ -160,7 +165,7 @@ fn pod_digests<'a>(
     digests.filter(|all| !all.is_empty()).ok_or_else(|| Obstacle::Unknown(NO_DIGEST.to_owned()))
 }
 
-/// What each followed container reports that has its image.
+/// The digest that each followed container reports, leaving out containers that have not pulled their image.
 pub(super) fn digests_in<'p>(
     target: &Target<'_>,
     pods: &'p [PodFacts],
@@ -172,9 +177,12 @@ pub(super) fn digests_in<'p>(
     started.map(|one| one.digest.as_deref())
 }
 
-/// A member without pods takes what the others have pinned, so that it needs no update to join them.
+/// A member without pods takes the digest that the other members have pinned, so that it needs no update
+/// to match them.
 fn group_digests<'a>(target: &Target<'a>) -> Result<BTreeSet<&'a str>, Obstacle> {
-    if let Some(peer) = target.peers.iter().find(|peer| peer.has_pods() && peer.active.is_none()) {
+    // A stalled member may never get a baseline, and its next update would in turn wait for this target.
+    let mut moving = target.peers.iter().filter(|peer| peer.conditions.stall.is_none());
+    if let Some(peer) = moving.find(|peer| peer.has_pods() && peer.active.is_none()) {
         return Err(Obstacle::Unread(format!("{} of its group has no baseline", peer.name)));
     }
     let active = target.peers.iter().filter_map(|peer| peer.active);

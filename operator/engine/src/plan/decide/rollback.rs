@@ -21,14 +21,14 @@ use crate::{
         Lookup, Step,
         common::rollback_status::End,
         findings::{Findings, Progress},
-        registry::{Recheck, needs_recheck, recheck},
         rollout::Rollout,
+        source::registry::{Recheck, needs_recheck, recheck},
         target::Target,
     },
     time,
 };
 
-/// Advances one Rollback. A user's pre-empts an automatic one; otherwise they run in order.
+/// Advances one Rollback. A user's Rollback pre-empts an automatic one; otherwise they run in order.
 pub(super) fn carry_out<'a>(
     target: &Target<'a>,
     rollout: &Rollout,
@@ -101,7 +101,8 @@ fn follow<'a>(
         return Err(end);
     }
     let mut timeout = time::after(started, rollback.spec.timeout);
-    // Nobody has chosen the default, so it must not fail a StatefulSet that is slow on purpose.
+    // The user did not choose the default timeout, so it must not fail a StatefulSet that rolls slowly
+    // on purpose.
     if rollback.spec.timeout == DEFAULT_TIMEOUT {
         timeout = time::plus(timeout, target.workload.rollout.planned_waits());
     }
@@ -146,7 +147,8 @@ fn outcome(rollout: &Rollout, to: &Release) -> Option<End> {
     }
 }
 
-/// The block comes before the apply, so that no crash lets Belay update to these versions again.
+/// Blocks the versions that the Rollback leaves. This comes before the apply, so that Belay cannot
+/// update to them again after a crash.
 fn block_left_versions(target: &Target<'_>, rollback: &Rollback, to: &Release) -> Option<Step> {
     let from =
         target.history.release(from_release(rollback)?).filter(|_| !is_group_rollback(rollback))?;

@@ -9,11 +9,10 @@ use crate::{
     history::last_activation,
     observed::{Fact, ImageAnswer, SourceAnswer},
     plan::{
-        IntendedImage, consent,
+        IntendedImage, approval,
         findings::{Findings, Stall},
-        fixed_tag, group, migration, passed_over, registry,
-        sightings::Sightings,
-        source,
+        group, migration,
+        source::{fixed_tag, passed_over, registry, sightings::Sightings, unread},
         target::Target,
     },
     selection::{Context, Missing, Selection, Versions, select},
@@ -22,7 +21,8 @@ use crate::{
 /// For the mode `observe`: reports what Belay would deploy.
 pub(crate) fn preview(target: &Target<'_>, findings: &mut Findings) {
     let Some(selection) = candidates(target, findings) else {
-        // Otherwise the end of each outage would announce the same version again.
+        // Keep the stored `wanted` during an outage of the source. Otherwise Belay would announce the
+        // same version again each time an outage ends.
         let stored = target.stored.and_then(|stored| stored.wanted.as_ref());
         if let Some(image) =
             stored.filter(|it| it.release.is_none()).and_then(|it| it.image.clone())
@@ -80,7 +80,7 @@ pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option
                 allowed: target.allowed(),
                 missing: &missing_images(target),
                 flaws: &passed_over::flaws(target),
-                consents: &consent::of(target),
+                standings: &approval::of(target),
                 seen: &sightings.times(target),
                 now: target.now,
             };
@@ -91,10 +91,11 @@ pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option
             sightings.record(target, &mut selection, findings);
             if let Some(begun) = fixed_tag::begun(target, &selection) {
                 let seen =
-                    begun.items.iter().map(|one| (one.tag.clone(), Timestamp::MIN)).collect();
+                    begun.items.iter().map(|one| (one.tag.to_string(), Timestamp::MIN)).collect();
                 let rest = choose(&Context { releases: &begun, seen: &seen, ..context });
                 if rest.choice.is_some() && !fixed_tag::is_refused(target, &rest) {
-                    // The tag's digest still needs its Release, or nobody could approve it.
+                    // The newer digest that the tag points to still needs a Release, or nobody could
+                    // approve it.
                     let offers: Vec<_> = selection.waiting().cloned().collect();
                     selection = Selection { window_opens: selection.window_opens, ..rest };
                     selection.candidates.extend(offers);
@@ -111,7 +112,7 @@ pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option
                 format!("{repo} is not permitted, or does not exist; see the chart's {values}");
             findings.stall(Stall::NotAllowed, message);
         }
-        _ => source::explain_wait(target, findings),
+        _ => unread::explain_wait(target, findings),
     }
     None
 }
@@ -122,12 +123,14 @@ fn select_for_group(target: &Target<'_>, own: &Context<'_>) -> Option<Selection>
         return None;
     }
     let blocks: Vec<_> = group::blocks(target).chain(own.blocks).cloned().collect();
-    // Without a choice, the member's own selection gives the better message: who refuses, and why.
+    // If nothing can be chosen, return `None`. The caller then selects without the other members'
+    // blocks, which gives a better message: which member refuses the version, and why.
     let choose = |releases: &Versions| {
         let selection = select(&target.config, &Context { releases, blocks: &blocks, ..*own });
         selection.choice.is_some().then_some(selection)
     };
-    // If the latest release is no candidate, a member that is behind must still reach the others.
+    // If the latest release cannot be chosen, a member that is behind must still catch up with the
+    // version that the others run.
     let catch_up = || {
         let running = target.live_version().1;
         let mut ahead = group::running_versions(target)
@@ -186,7 +189,8 @@ pub(super) fn report(
     findings.selection(selection.clone());
 }
 
-/// Keeps asking for the images that selection has stopped waiting for, or found to be none.
+/// Keeps polling the registry for images that selection no longer waits for, and for tags that turned
+/// out to be another kind of artifact, such as a Helm chart.
 pub(super) fn poll_overdue_images(
     target: &Target<'_>,
     selection: &Selection,
@@ -203,7 +207,7 @@ pub(super) fn poll_overdue_images(
     }
     for image_tag in &selection.overdue {
         let candidate = selection.candidates.iter().find(|one| one.image_tag == *image_tag);
-        let tag = candidate.map_or(image_tag, |one| &one.tag);
+        let tag = candidate.map_or(image_tag.as_str(), |one| &one.tag);
         for one in target.next_images(tag, image_tag).unwrap_or_default() {
             registry::lookup(target, &one.image, None, findings);
         }

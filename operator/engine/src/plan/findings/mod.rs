@@ -1,7 +1,8 @@
 //! Collects what the stages want to report.
 //!
-//! A stage can only add to [`Findings`], so it cannot decide by what an earlier one reported. Where
-//! the status has room for one stall, progress, wait or gate, its rank decides, not the order of calls.
+//! A stage can only add to [`Findings`], so its decisions cannot depend on what an earlier stage
+//! reported. The status has room for only one stall, one state of progress, one wait, and one gate per
+//! candidate. If several are reported, their rank decides which is shown, not the order of the calls.
 
 mod progress;
 mod stall;
@@ -20,16 +21,17 @@ pub(super) use self::{
     progress::Progress,
     stall::{Stall, gitops_message},
 };
-use super::{Lookup, Notice, Plan, Step};
+use super::{Lookup, Messages, Notice, Plan, Step};
 use crate::{
     history::{first_image, name},
+    message::Message,
     selection::Selection,
     text, time,
 };
 
 #[derive(Default)]
 pub(crate) struct Findings {
-    stalls: Vec<(Stall, String)>,
+    stalls: Vec<(Stall, Message)>,
     progress: Vec<(Progress, String)>,
     waits: Vec<(WaitReason, Option<Timestamp>)>,
     found: Found,
@@ -38,19 +40,19 @@ pub(crate) struct Findings {
 /// What `report` reads.
 #[derive(Default)]
 pub(super) struct Found {
-    /// Has only the wake time, the lookups, the events and a write that can wait.
+    /// A partial plan: only the wake time, the lookups, the events, the messages and the idle step are set.
     pub(super) plan: Plan,
-    pub(super) stall: Option<(Stall, String)>,
+    pub(super) stall: Option<(Stall, Message)>,
     pub(super) progress: Option<(Progress, String)>,
     pub(super) waiting: Option<(WaitReason, Option<Timestamp>)>,
-    /// By tag: what holds a candidate back that selection has let through or left waiting.
+    /// By tag: the gate that a stage found after selection had let the candidate through or left it waiting.
     pub(super) gates: BTreeMap<String, (Gate, String)>,
-    pub(super) notes: BTreeMap<&'static str, (Note, String)>,
+    pub(super) notes: BTreeMap<&'static str, (Note, Message)>,
     pub(super) unknown: Option<String>,
     pub(super) selection: Selection,
     /// An image and the name of its Release.
     pub(super) wanted: Option<(String, Option<String>)>,
-    /// A manager and the image that it put back.
+    /// A field manager that has reverted Belay's image, and the image that it wrote.
     pub(super) revert: Option<(String, String)>,
     pub(super) needs_pods: bool,
     pub(super) keeps_pause_status: bool,
@@ -64,12 +66,17 @@ impl Found {
 
 impl Findings {
     pub(super) fn conclude(mut self) -> Found {
-        // A new attempt answers the failure of the last one.
+        // While a new migration runs, the failure of the previous one is no longer a stall.
         if self.progress.iter().any(|(one, _)| one.reason() == ProgressingReason::Migrating) {
             self.stalls.retain(|(stall, _)| *stall != Stall::MigrationFailed);
         }
+        let stall = self.stalls.into_iter().min_by_key(|(stall, _)| *stall);
+        self.found.plan.messages = Messages {
+            stall: stall.as_ref().map(|(_, message)| message.clone()),
+            withdrawn: self.found.notes.get(Note::Withdrawn.as_str()).map(|(_, it)| it.clone()),
+        };
         Found {
-            stall: self.stalls.into_iter().min_by_key(|(stall, _)| *stall),
+            stall,
             progress: self.progress.into_iter().min(),
             waiting: self.waits.into_iter().min_by_key(|wait| (progress::rank(wait.0), *wait)),
             ..self.found
@@ -81,7 +88,8 @@ impl Findings {
         time::earlier(&mut self.found.plan.wake, time);
     }
 
-    /// For a status that leads to a further decision. The watch event usually comes sooner.
+    /// For a plan that only writes a status which the next decision depends on. This is a fallback: the
+    /// watch event for that write usually comes sooner.
     pub(crate) fn wake_soon(&mut self, now: Timestamp) {
         self.wake(time::plus(now, SignedDuration::from_secs(1)));
     }
@@ -106,7 +114,7 @@ impl Findings {
         self.found.plan.notices.clear();
     }
 
-    pub(crate) fn stall(&mut self, stall: Stall, message: impl Into<String>) {
+    pub(crate) fn stall(&mut self, stall: Stall, message: impl Into<Message>) {
         self.stalls.push((stall, message.into()));
     }
 
@@ -136,7 +144,7 @@ impl Findings {
         self.found.gates.get(tag).map(|(gate, _)| *gate).or_else(selected)
     }
 
-    pub(crate) fn note(&mut self, note: Note, message: impl Into<String>) {
+    pub(crate) fn note(&mut self, note: Note, message: impl Into<Message>) {
         self.found.notes.insert(note.as_str(), (note, message.into()));
     }
 
@@ -171,7 +179,7 @@ impl Findings {
         self.found.needs_pods = true;
     }
 
-    /// The claim has gone, and a lookup must show what has replaced it.
+    /// Keeps the stored `pause` in the status: the claim has disappeared, and a lookup has yet to show why.
     pub(crate) fn keep_pause_status(&mut self) {
         self.found.keeps_pause_status = true;
     }

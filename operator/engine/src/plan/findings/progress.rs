@@ -5,7 +5,8 @@ use belay_api::{gates::WaitReason, target::ProgressingReason};
 /// What is under way, in order of precedence: the status shows the first one that applies.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Progress {
-    /// It comes first, because its deadline counts from the stored condition.
+    /// This must be the one that is shown, because the deadline of a foreign rollout counts from the
+    /// transition time of the stored condition.
     ForeignRollout,
     // A move waits for its KEDA pause.
     Pausing,
@@ -20,7 +21,7 @@ pub(crate) enum Progress {
     // The active Release has no verdict yet.
     Resuming,
     Rollout(ProgressingReason),
-    // The workload itself is at rest.
+    // No rollout of this workload is under way.
     ApplyFailed,
     GroupSplit,
     PeerMigrating,

@@ -41,7 +41,7 @@ pub(crate) enum Stall {
 }
 
 impl Stall {
-    /// The stalls that a plan finds only while the source answers.
+    /// The stalls that a plan can detect only while the source can be read.
     pub(crate) const OF_NEXT_UPDATE: [Self; 10] = [
         Self::ApplyRefused,
         Self::FieldConflict,

@@ -49,7 +49,8 @@ pub(crate) fn obstacle(target: &Target<'_>, candidate: &Candidate) -> Option<Str
 fn refusal(target: &Target<'_>, peer: &Member<'_>, candidate: &Candidate) -> Option<String> {
     let tag = &candidate.tag;
     let is_blocked = peer.blocks.iter().any(|(_, block)| {
-        // A member that runs a version inside another one's block was allowed to.
+        // If a member runs a version inside the range of its block on another Release, it was allowed
+        // to, so that block does not count against the version.
         let is_allowed = peer.overrides(block, tag) || (peer.runs(tag) && block.from.tag != *tag);
         target.covers(block, tag, &candidate.rank) && !is_allowed
     });
@@ -59,7 +60,8 @@ fn refusal(target: &Target<'_>, peer: &Member<'_>, candidate: &Candidate) -> Opt
     })
 }
 
-/// A version that another member refuses waits for neither a person nor an hour, so nobody is asked.
+/// Shows a candidate that another member refuses as waiting for the group. Otherwise it would seem to wait
+/// for its age, a hold, an approval or a window, and Belay would ask for an approval that cannot help.
 pub(crate) fn explain_refusals(target: &Target<'_>, selection: &mut Selection) {
     for candidate in &mut selection.candidates {
         if !matches!(candidate.gate, Some(Gate::Age | Gate::Hold | Gate::Approval | Gate::Window)) {
@@ -89,14 +91,15 @@ pub(crate) fn unready_member(target: &Target<'_>, tag: &str) -> Option<String> {
     if let Some(peer) = behind.find(|peer| migrating == Some(peer.name)) {
         return Some(describe(peer, "runs the migration first"));
     }
-    // A Job outlasts a change of `before` or of the members.
+    // A migration's Job keeps running even if the annotation `before` or the group's members change.
     let is_migrating = |peer: &&Member<'_>| {
         peer.migrations().any(|(_, record)| record.outcome == Outcome::Running)
     };
     if let Some(peer) = target.peers.iter().find(is_migrating) {
         return Some(describe(peer, "runs a migration"));
     }
-    // If the others were moved ahead without the migration, they may need it to become healthy.
+    // A CronJob moves last, unless the migration has yet to run: if somebody moved the other members
+    // ahead without it, they may need the migration to become healthy.
     let is_last = target.is_cron_job() && migrating.is_none();
     let mut judged = target.peers.iter().filter(|peer| is_last && !peer.is_cron_job());
     let peer = judged.find(|peer| !peer.is_done(tag))?;

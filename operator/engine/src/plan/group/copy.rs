@@ -22,8 +22,8 @@ pub(crate) struct Copy<'r> {
 }
 
 impl<'r> Copy<'r> {
-    /// `None` if the target's images of that version cannot be derived. A Release of the target itself is
-    /// its own copy.
+    /// `None` if the target's images of that version cannot be derived. If the target already has a
+    /// Release of that version with images, those are used.
     pub(crate) fn of(target: &Target<'_>, theirs: &'r Release) -> Option<Self> {
         let name = target.release_name(tag(theirs));
         let own = target.history.release(&name);

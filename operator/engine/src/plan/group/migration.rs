@@ -36,8 +36,8 @@ pub(crate) fn releases<'t>(
     own.into_iter().chain(target.peers.iter().filter_map(move |peer| peer.release(tag)))
 }
 
-/// The record that the migration for `tag` has succeeded. A member's version proves nothing: it may
-/// have moved before it joined the group.
+/// The record that the migration for `tag` has succeeded. That a member runs `tag` does not prove this:
+/// the member may have been updated before it joined the group.
 pub(crate) fn migrated(target: &Target<'_>, tag: &str) -> Option<Record> {
     let mut records = releases(target, tag).filter_map(|release| target.migration(release));
     records.find(|record| record.outcome == Outcome::Succeeded)
@@ -49,8 +49,8 @@ pub(crate) fn migration_template<'t>(target: &'t Target<'_>, tag: &str) -> Optio
     (member == target.config.target.as_str()).then_some(template)
 }
 
-/// The member that must run the migration for `tag`, and its template. It is one that has yet to move,
-/// and has `before` if possible.
+/// The member that must run the migration for `tag`, and the migration's template. Of the members that
+/// have yet to move, it prefers one that is not a CronJob, and then one with the annotation `before`.
 pub(super) fn runner<'t>(target: &'t Target<'_>, tag: &str) -> Option<(&'t str, &'t str)> {
     let template = template(target).filter(|_| migrated(target, tag).is_none())?;
     let behind = target.peers.iter().filter(|peer| peer.is_behind(tag));

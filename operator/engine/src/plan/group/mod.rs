@@ -23,7 +23,8 @@ use super::{
 };
 use crate::{history::tag, time};
 
-/// Helm writes one member after the other, so their annotations may differ for this long without a stall.
+/// Helm writes the members one after the other, so their annotations may differ for this long before the
+/// target stalls.
 const SETTLES_WITHIN: SignedDuration = SignedDuration::from_mins(1);
 
 fn report_mismatch(target: &Target<'_>, message: &str, findings: &mut Findings) {

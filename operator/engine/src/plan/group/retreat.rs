@@ -1,8 +1,8 @@
-//! Follows a member that has gone back.
+//! Rolls a target back when another member of its group has gone back to an earlier version.
 //!
-//! A follower writes no block of its own. The first member's block holds the whole group, so
-//! `allow` on that member, or the end of a temporary block, frees all of them. Only when that member
-//! leaves does each follower take the block over.
+//! A member that follows writes no block of its own. The block of the member that went back first
+//! applies to the whole group, so `allow` on that member, or the expiry of a temporary block, frees them
+//! all. Only if that member leaves the group does each follower write the block itself.
 
 use belay_api::{Release, reasons::BlockedReason};
 use jiff::Timestamp;
@@ -15,6 +15,7 @@ use crate::{
         is_group_rollback, is_same, is_system, last_activation, name, open_activation, tag,
         version, was_healthy,
     },
+    message::Message,
     plan::{
         Step,
         findings::{Findings, Stall},
@@ -35,8 +36,8 @@ struct Retreat<'t> {
 fn retreats<'t>(target: &'t Target<'_>, ours: &'t Release) -> impl Iterator<Item = Retreat<'t>> {
     let retreat = move |peer: &'t Member<'t>, left: &Release, block: &'t Block| {
         let end = block.to.as_ref().filter(|_| block.ordinal != MIGRATION)?;
-        // The member may have moved on since, forward or further back. Between two activations it
-        // is unknown where.
+        // The member may have moved again since the block, forward or further back, so its active
+        // Release says where it is. Between two activations it has none, and its position is unknown.
         let active = peer.active?;
         let to = if is_same(active, left) { &*end.tag } else { tag(active) };
         let is_by_person = matches!(
@@ -47,7 +48,8 @@ fn retreats<'t>(target: &'t Target<'_>, ours: &'t Release) -> impl Iterator<Item
         // A failure says nothing about the versions that the member skipped.
         let concerns_us =
             block.from.tag == tag(ours) || (is_by_person && target.blocks_release(block, ours));
-        // Any other digest ranks as a step back, also the one of a later update.
+        // Digests have no order, so any other digest ranks as a step back. A later update of the member
+        // must not be mistaken for one.
         let has_updated = version(left).is_digest()
             && !is_same(active, left)
             && open_activation(active).is_some_and(|open| is_applied(active, open));
@@ -98,14 +100,14 @@ pub(crate) fn follow_retreat(target: &Target<'_>, findings: &mut Findings) -> Op
         if let Some(copy) = copy.and_then(|theirs| Copy::of(target, theirs)) {
             return copy.store(target, findings).break_value();
         }
-        // The member's Release can be seen once it is on its way there.
+        // Wait: this target sees the other member's Release of that version only once the member is
+        // moving to it.
         if is_missing && retreat.at.is_none() {
             return None;
         }
-        let message = format!(
-            "{reason}, but this member has no usable Release of {}; see {}",
-            retreat.to,
-            target.command("history")
+        let message = Message::advising(
+            format!("{reason}, but this member has no usable Release of {}", retreat.to),
+            format!("see {}", target.command("history")),
         );
         findings.stall(Stall::RollbackFailed, message);
         return None;
@@ -113,18 +115,19 @@ pub(crate) fn follow_retreat(target: &Target<'_>, findings: &mut Findings) -> Op
     let mut rollback = target.history.new_rollback(active, open.ordinal, &reason);
     rollback.spec.initiated_by.principal = stored::group_principal(group);
     name(to).clone_into(&mut rollback.spec.to_release_ref.name);
-    // A member without replicas has never been judged.
+    // The destination may never have been judged healthy, for example if this member had no replicas.
     rollback.spec.force = !was_healthy(to);
     Some(Step::CreateRollback(Box::new(rollback)))
 }
 
-/// Blocks the version that this target left with the group, once no member has that block any more.
+/// After this target has followed a rollback of its group, blocks the version that it left, once no
+/// other member has a block for that version any more.
 pub(crate) fn take_over_block(target: &Target<'_>) -> Option<Step> {
     let rollback = target.history.rollbacks.iter().rfind(|one| is_group_rollback(one))?;
     let (left, active) = (target.history.release(from_release(rollback)?)?, target.active?);
     let (ordinal, rank) = (last_activation(left)?.ordinal, target.rank(left));
     let is_held_by = |peer: &Member<'_>| {
-        // An expired block counts: its end has freed the group.
+        // An expired block counts too. Its expiry has freed the group, and a new block would undo that.
         let mut blocks = peer.summary.blocks.iter().map(|(_, block)| block);
         peer.runs(tag(left))
             || blocks.any(|block| block.covers(tag(left), &rank, &target.config.tag_pattern))
@@ -144,31 +147,32 @@ fn destination<'a>(
     active: &'a Release,
     retreat: &Retreat<'_>,
 ) -> Option<&'a Release> {
-    // A member that was behind and then failed must not pull the others below where they came from.
+    // If the member that failed was several versions behind, this target returns only to its own
+    // previous version, and not all the way down to that member's.
     let previous = target.destinations(active).first().copied().filter(|previous| {
         let rank = target.rank(previous);
         !retreat.is_by_person
             && rank.is_above(&target.rank_of_tag(retreat.to))
             && rank.is_below(&target.rank(active))
     });
-    let same = || {
-        let same = target.resolve(active, Some(&target.release_name(retreat.to)), true).ok()?;
-        let is_bad =
-            has_failed(same) || analysis_failure(same).is_some() || target.is_blocked(same);
-        (!is_bad).then_some(same)
-    };
-    // Members that Belay found on different digests each return to their own.
-    let is_only_theirs = || {
-        let own = target.history.release(&target.release_name(retreat.to));
-        let theirs = retreat.member.release(retreat.to);
-        own.and_then(last_activation).is_none() && theirs.is_some_and(is_first_pin)
-    };
-    let own = || {
-        let own = target.destinations(active).first().copied();
-        let has_same = target.history.release(&target.release_name(retreat.to)).is_some();
-        own.filter(|_| {
-            version(active).is_digest() && !retreat.is_by_person && (has_same || is_only_theirs())
-        })
-    };
-    previous.or_else(|| own().filter(|_| is_only_theirs())).or_else(same).or_else(own)
+    if previous.is_some() {
+        return previous;
+    }
+    let stored = target.history.release(&target.release_name(retreat.to));
+    let own = target.destinations(active).first().copied();
+    let own = own.filter(|_| version(active).is_digest() && !retreat.is_by_person);
+    // If the members ran different digests when Belay first pinned them, each returns to its own digest.
+    let is_only_theirs = stored.and_then(last_activation).is_none()
+        && retreat.member.release(retreat.to).is_some_and(is_first_pin);
+    if own.is_some() && is_only_theirs {
+        return own;
+    }
+    if let Ok(same) = target.resolve(active, Some(&target.release_name(retreat.to)), true)
+        && !has_failed(same)
+        && analysis_failure(same).is_none()
+        && !target.is_blocked(same)
+    {
+        return Some(same);
+    }
+    stored.and(own)
 }

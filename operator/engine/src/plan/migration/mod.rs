@@ -14,7 +14,7 @@ pub(super) use self::report::report;
 use super::{
     Lookup, Notice, Outcome, Precondition, Step,
     findings::{Findings, Progress, Stall},
-    group, rebuild,
+    group,
     target::Target,
 };
 use crate::{
@@ -32,7 +32,8 @@ pub(super) fn gate(
     release: &Release,
     findings: &mut Findings,
 ) -> ControlFlow<Outcome> {
-    // Any running migration ends first, even that of another release or of a removed annotation.
+    // Wait for any running migration first, even if it belongs to another release or the annotation
+    // `before` has been removed.
     if let Some((of, record)) = running(target) {
         let may_start = is_same(of, release);
         let decision = observe(target, of, &record, may_start);
@@ -41,7 +42,8 @@ pub(super) fn gate(
     }
     let own = Record::of(release, &target.settings.prefix);
     if let Some(success) = group::migrated(target, tag(release)) {
-        // Each member keeps the proof, so that it outlasts the member that ran the Job.
+        // Each member copies the record of success, so that it survives if the member that ran the Job
+        // leaves.
         return match own {
             Some(Ok(Record { outcome: JobOutcome::Succeeded, .. })) => Continue(()),
             _ => Break(Outcome::Write(write(release, &success))),
@@ -60,8 +62,8 @@ pub(super) fn gate(
     Break(act(target, release, decision, findings))
 }
 
-/// The containers that the Job of `release` would get, if this target is to create one. `own` are the
-/// images of a Release that has none stored yet.
+/// The containers that the Job of `release` would get, if this target is to create one. `own` supplies
+/// the Release's images if they are not stored in its status yet.
 pub(super) fn planned_images(
     target: &Target<'_>,
     release: &Release,
@@ -69,7 +71,7 @@ pub(super) fn planned_images(
     findings: &mut Findings,
 ) -> ControlFlow<Outcome, Option<Vec<LiveContainer>>> {
     let template = group::migration_template(target, tag(release));
-    // A running migration needs the one query that a target has.
+    // A target can look up only one migration at a time, and a running one has priority.
     let Some(template) = template.filter(|_| running(target).is_none()) else {
         return Continue(None);
     };
@@ -83,14 +85,14 @@ pub(super) fn planned_images(
 
 fn begin(target: &Target<'_>, release: &Release, template: &str, own: &[&str]) -> Decision {
     let of_group = || group::releases(target, tag(release));
-    // The block is written before the failure, so only `allow` leads past a failed attempt.
+    // A failed migration blocks the Release before its failure is recorded. So this code is reached
+    // after a failed attempt only if the user has set `allow`.
     let attempts = of_group().filter_map(|one| target.migration(one)).map(|record| {
         record.attempt.saturating_add(u32::from(record.outcome != JobOutcome::Postponed))
     });
     let stored = of_group().flat_map(images).map(|image| image.asked.as_str());
-    let pullable = |image: &str| {
-        rebuild::replacement(target, tag(release), image).unwrap_or_else(|| image.to_owned())
-    };
+    let pullable =
+        |image: &str| target.replacement(tag(release), image).unwrap_or_else(|| image.to_owned());
     let images: Vec<_> = own.iter().copied().chain(stored).map(pullable).collect();
     let images: Vec<_> = images.iter().map(String::as_str).collect();
     let earlier = earlier_tags(target, release);
@@ -101,7 +103,8 @@ fn begin(target: &Target<'_>, release: &Release, template: &str, own: &[&str]) -
 
 /// Pairs the release tag and the image tag of each other version with those of `release`.
 fn earlier_tags(target: &Target<'_>, release: &Release) -> Vec<(String, String)> {
-    // A fixed tag is the same in every version, and may be that of any other image.
+    // A fixed tag is the same in every version, and an unrelated image may have the same tag, such as
+    // `latest`.
     if target.config.repo.fixed_tag().is_some() {
         return Vec::new();
     }
@@ -168,9 +171,8 @@ fn migration<'t>(target: &'t Target<'_>, release: &'t Release) -> Migration<'t> 
 
 fn wait(release: &Release, decision: &Decision, findings: &mut Findings) {
     let message = match &decision.next {
-        Next::Wait(message) | Next::Overdue(message) | Next::CannotStart(message) => {
-            message.clone()
-        }
+        Next::Wait(message) | Next::Overdue(message) => message.clone(),
+        Next::CannotStart(message) => message.to_string(),
         Next::Read | Next::Write(_) | Next::Store(_) => {
             format!("waiting for the migration's Job {}", decision.query.job)
         }

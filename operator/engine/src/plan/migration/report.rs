@@ -19,7 +19,7 @@ use crate::{
 struct Run<'t> {
     release: &'t Release,
     record: Record,
-    /// The member that has it, unless that is the target itself.
+    /// The member whose Release holds the record; `None` for the target itself.
     member: Option<&'t Member<'t>>,
 }
 
@@ -71,14 +71,15 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
         && let Outcome::Failed(error) = &run.record.outcome
     {
         let tag = tag(run.release);
-        let message =
-            format!("{version} still runs, and the schema may be half way to {tag}: {error}");
+        let message = format!(
+            "{version} still runs, and the schema may be partly migrated to {tag}: {error}"
+        );
         findings.stall(Stall::MigrationFailed, message);
     }
 }
 
-/// Whether a migration belongs to a later version than the running one. A digest counts as later if its
-/// Release is not the older one.
+/// Whether a migration belongs to a later version than the running one. Digests have no order, so
+/// another digest counts as later unless its Release was created before the active one.
 fn is_ahead(target: &Target<'_>, run: &Run<'_>) -> bool {
     let (rank, running) = (target.rank(run.release), target.live_version().1);
     if rank.digest.is_none() {
@@ -88,7 +89,8 @@ fn is_ahead(target: &Target<'_>, run: &Run<'_>) -> bool {
     rank != running && target.active.is_none_or(|active| made(run.release) >= made(active))
 }
 
-/// Only the member that runs the migration reads its Job.
+/// Only the member that runs the migration reads its Job, so the other members copy from that member's
+/// status.
 fn repeat(peer: &Member<'_>, findings: &mut Findings) {
     let stalls = [Stall::MigrationCannotStart, Stall::MigrationOverdue];
     if let Some((stall, message)) = peer.conditions.stalled_by(&stalls) {
@@ -100,7 +102,8 @@ fn repeat(peer: &Member<'_>, findings: &mut Findings) {
     }
 }
 
-/// Whether nobody has answered a failure yet: by a move, a hold, `allow`, or the removal of `before`.
+/// Whether a failed migration still needs attention. It no longer does after a move to another version,
+/// a hold, an `allow`, or the removal of the annotation `before`.
 fn is_open(target: &Target<'_>, run: &Run<'_>) -> bool {
     let (active, is_allowed) = match run.member {
         Some(peer) => (peer.active, peer.allows(tag(run.release))),

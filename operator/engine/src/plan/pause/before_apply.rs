@@ -83,7 +83,8 @@ fn timeout(target: &Target<'_>, since: Timestamp) -> Timestamp {
     time::after(since, target.settings.windows.pause_proof)
 }
 
-/// What is still missing changes within milliseconds, so the message leaves it out to save writes.
+/// The message does not say which confirmation is still missing. That changes within milliseconds, and
+/// each change would cost a status write.
 fn being_paused(request: Request<'_>) -> String {
     format!("the ScaledObject {} is being paused", request.scaled_object)
 }
@@ -136,10 +137,10 @@ fn state(
     };
     if facts.our_pause(request.mode).is_none() {
         if now >= until && !is_required(request, intent) {
-            let cause = format!("somebody takes the pause of the ScaledObject {name} away");
+            let cause = format!("somebody keeps removing the pause of the ScaledObject {name}");
             return State::Impossible(cause);
         }
-        let message = format!("somebody took the pause of the ScaledObject {name} away");
+        let message = format!("somebody removed the pause of the ScaledObject {name}");
         let since = if now < until { claim.since } else { now };
         return must_claim(since, EventReason::PauseLost, message);
     }
@@ -157,7 +158,7 @@ fn state(
     }
 }
 
-/// Before there is a claim, the stored status keeps the end of the wait.
+/// A claim records when the wait began. Until there is one, the deadline is kept in the status's `waiting`.
 fn timeout_without_claim(target: &Target<'_>, release: &str) -> Timestamp {
     if stored_unpaused(target, release).is_some() {
         return target.now;
@@ -166,7 +167,7 @@ fn timeout_without_claim(target: &Target<'_>, release: &str) -> Timestamp {
         is_stored_move(target, release) && waiting.reason.known() == Some(WaitReason::PauseProof)
     });
     match waiting {
-        // A wait without an end has timed out.
+        // A stored wait without `until` has already timed out.
         Some(waiting) => waiting.until.as_ref().map_or(target.now, |until| until.0),
         None => timeout(target, target.now),
     }
@@ -191,7 +192,8 @@ fn wait_for_user(
     Outcome::Preparing
 }
 
-/// Stores the note first. The next reconcile finds it and applies.
+/// Lets the move go ahead without a pause. The note `RolledUnpaused` is stored first; the next reconcile
+/// finds it and makes the apply.
 fn continue_unpaused(
     target: &Target<'_>,
     intent: &Intent,

@@ -24,8 +24,9 @@ pub(super) enum Write {
     Drop,
 }
 
-/// Removes the claim, or an earlier operator's marks, from a ScaledObject whose target has no
-/// workload. The caller must be certain of that, because this also drops a claim that is in use.
+/// Removes the claim, or the annotations of an earlier operator's pause, from a ScaledObject whose
+/// target has no workload. The caller must be certain that there is no workload, because this also drops
+/// a claim that is in use.
 pub fn end_unfollowed_claim(
     facts: &ClaimFacts,
     settings: &Settings,

@@ -1,7 +1,7 @@
 //! Confirms a pause or a resume from one read of the ScaledObject and its HPA.
 //!
-//! KEDA's condition `Paused` is not enough: it appears before the HPA is gone, stays from an earlier
-//! pause, and flaps afterwards. The HPA does the scaling, so the HPA decides.
+//! KEDA's condition `Paused` is not enough: it appears before the HPA is gone, can be left over from an
+//! earlier pause, and flaps afterwards. It is the HPA that scales the workload, so Belay checks the HPA.
 
 use belay_api::annotations::PauseMode;
 use jiff::{SignedDuration, Timestamp};
@@ -51,8 +51,8 @@ impl ScalerFacts {
         self.pauses.iter().find(|key| key.kind == kind && !key.is_ours && !key.holds())
     }
 
-    /// Checks that the pause claimed at `since` had stopped scale-in at `read`. The error says what is
-    /// missing.
+    /// Checks that the pause, claimed at the time `since`, had stopped scale-in by the time `read`. The
+    /// error says what is missing.
     pub(super) fn is_frozen(
         &self,
         mode: PauseMode,
@@ -61,10 +61,10 @@ impl ScalerFacts {
         read: Timestamp,
     ) -> Result<(), &'static str> {
         if self.our_pause(mode).is_none() {
-            return Err("the pause is not on it");
+            return Err("the pause annotation is missing");
         }
         match (mode, &self.hpa) {
-            (PauseMode::ScaleIn, None) => Err("KEDA has made no HPA for it"),
+            (PauseMode::ScaleIn, None) => Err("KEDA has not created an HPA for it"),
             (PauseMode::ScaleIn, Some(hpa)) if hpa.policy() != DISABLED => {
                 Err("KEDA has not disabled scale-in of its HPA")
             }

@@ -70,7 +70,7 @@ fn has_resumed(target: &Target<'_>, since: Timestamp) -> bool {
     }
 }
 
-/// Keeps a note from the end of the wait until KEDA has resumed.
+/// If the wait for KEDA to resume has timed out, keeps a note in the status until KEDA does resume.
 pub(super) fn report_unconfirmed(target: &Target<'_>, rollout: &Rollout, findings: &mut Findings) {
     let Some(since) = overdue_since(target, rollout) else { return };
     let Some(request) = request(target) else { return };

@@ -24,8 +24,9 @@ pub(crate) fn status(target: &Target<'_>, keep_stored: bool) -> Option<PauseStat
     })
 }
 
-/// Reports expired claims on the target, because KEDA's conditions look as during any other pause.
-/// An operator that was down tries to drop them first, so that the only event has the cause.
+/// Reports an expired claim in the target's status, because KEDA's conditions look the same as during
+/// any other pause. It waits until dropping or renewing the claim has failed, so that the one event that
+/// is sent names the cause, even if the claim expired while the operator was down.
 pub(crate) fn report_overdue(target: &Target<'_>, findings: &mut Findings) {
     for facts in &target.observed.claims {
         let Some(expires) = facts.expires else { continue };

@@ -59,7 +59,7 @@ pub(crate) fn sync(
     reclaim(target, request, active?, ours, findings)
 }
 
-/// Ends a reconcile that prepared no move, by dropping a claim that was made for one.
+/// Runs when a reconcile has prepared no move, and drops a claim that was made for a move which is now off.
 pub(crate) fn drop_unused(
     target: &Target<'_>,
     rollout: &Rollout,
@@ -69,13 +69,18 @@ pub(crate) fn drop_unused(
         if is_needed(target, rollout) {
             return true;
         }
-        let until = facts.claim.as_ref().map(|claim| time::plus(claim.since, SOURCE_TIMEOUT));
-        let is_waiting = awaits_apply(target, facts) && target.observed.source.value().is_none();
-        let until = until.filter(|until| is_waiting && target.now < *until);
-        until.inspect(|until| findings.wake(*until)).is_some()
+        let Some(claim) = &facts.claim else { return false };
+        let until = time::plus(claim.since, SOURCE_TIMEOUT);
+        let is_waiting = awaits_apply(target, facts)
+            && target.observed.source.value().is_none()
+            && target.now < until;
+        if is_waiting {
+            findings.wake(until);
+        }
+        is_waiting
     };
     let Some(step) = next_drop(target, keep, findings) else { return Outcome::Idle };
-    // The events so far belong to the status, which the next reconcile writes.
+    // The events collected so far describe a status that only the next reconcile will write.
     findings.discard_events();
     Outcome::Write(announce(step, findings))
 }
@@ -160,11 +165,12 @@ fn will_roll_back(target: &Target<'_>) -> bool {
     })
 }
 
-/// Whether the claim is for a Release that has not been activated since.
+/// Whether the claim is for a Release that has not been activated since the claim was made.
 fn awaits_apply(target: &Target<'_>, facts: &ClaimFacts) -> bool {
     facts.claim.as_ref().is_some_and(|claim| {
         let last = target.history.release(&claim.release).and_then(last_activation);
-        // Times are whole seconds, so an activation may have begun and ended in that of the claim.
+        // Times are whole seconds, so an earlier activation may have begun and ended in the same second
+        // as the claim.
         let is_earlier = |last: &Activation| {
             last.start_time.0 < claim.since
                 || last.end_time.as_ref().is_some_and(|end| end.0 <= claim.since)
@@ -173,8 +179,8 @@ fn awaits_apply(target: &Target<'_>, facts: &ClaimFacts) -> bool {
     })
 }
 
-/// Claims the pause in the middle of a rollout, without waiting for its confirmation. Somebody
-/// removed it, the workload was paused until now, or an earlier claim failed.
+/// Claims the pause in the middle of a rollout, without waiting for its confirmation. This is needed if
+/// somebody removed the pause, the workload had `spec.paused` until now, or an earlier claim failed.
 fn reclaim(
     target: &Target<'_>,
     request: Request<'_>,
@@ -207,7 +213,7 @@ fn reclaim(
     let has_other_mode = ours.is_some_and(|facts| facts.mode.is_some());
     if was_claimed && !has_other_mode {
         let message = format!(
-            "somebody took the pause of the ScaledObject {} away in mid-rollout; it is claimed again",
+            "somebody removed the pause of the ScaledObject {} during the rollout; pausing it again",
             request.scaled_object
         );
         findings.event(EventReason::PauseLost, message);

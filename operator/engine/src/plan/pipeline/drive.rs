@@ -1,8 +1,9 @@
 //! Carries out Rollbacks with the drivers `github` and `argocd`.
 //!
-//! An attempt is a deployment that was made. It is stored before the driver is called, and the driver
-//! marks what it makes, so that calling it again never deploys twice. Once a Rollback has a journal,
-//! something may have changed: it then ends only with a known outcome, or after a withdrawal.
+//! Each attempt makes one deployment. The attempt is stored before the driver is called, and the driver
+//! marks what it creates, so that calling it again never deploys twice. A driver changes nothing until
+//! the Rollback has a `journal` annotation. From then on the Rollback ends only with a known outcome, or
+//! after a withdrawal, in which the driver undoes the changes that have not been deployed.
 
 use belay_api::{
     Release, Rollback, annotations::AnnotationKey, limits, reasons::Rejection, release::ReleaseRef,
@@ -146,7 +147,7 @@ impl Pipeline<'_> {
         let last = self.facts.deployment.as_ref().filter(|(asked, ..)| {
             (&asked.rollback, asked.attempt) == (&running.request.rollback, running.request.attempt)
         });
-        // An answer to an outdated request still names the deployment.
+        // Even an answer to an outdated request has the deployment's ID and URL, so store those.
         if let Some(step) = last.and_then(|(_, answer, _)| note(rollback, answer)) {
             return Ok(Some(step));
         }
@@ -241,7 +242,8 @@ fn note(rollback: &Rollback, answer: &Answer) -> Option<Step> {
     status.deployment_id = answer.id.clone().or(status.deployment_id);
     let url = answer.url.clone().filter(|url| (1..=limits::URL).contains(&url.len()));
     status.deployment_url = url.or(status.deployment_url);
-    // An answer with a journal is followed by the next at once.
+    // After an answer with a journal, the driver is called again at once, so this message is not worth
+    // storing.
     if answer.journal.is_none() {
         status.message = Some(limits::clip(&answer.message, limits::ITEM_MESSAGE));
     }
@@ -268,7 +270,7 @@ fn give_up(running: &Running<'_>, why: GaveUp) -> Next {
     }
 }
 
-/// The end after a withdrawal: its cause, followed by the current state.
+/// How a Rollback ends after a withdrawal. The message says why Belay gave up, followed by `state`.
 fn withdrawn(running: &Running<'_>, state: &[&str]) -> End {
     match running.request.journal.as_ref().and_then(|journal| journal.gave_up.as_ref()) {
         Some(why) => end(running.rollback, why, state),

@@ -1,7 +1,7 @@
 //! The status of a Release follows the annotations that a pipeline writes.
 //!
-//! When a Release turns active, Belay removes `active` from the one before. A pipeline therefore never
-//! has to, and setting it on an older Release again is a change that can be seen.
+//! When a Release turns active, Belay removes the annotation `active` from the previous one. So a
+//! pipeline never has to remove it, and Belay notices when a pipeline sets it on an older Release again.
 
 use belay_api::{
     Release,
@@ -106,7 +106,8 @@ impl Pipeline<'_> {
         let (history, now) = (&self.history, self.history.now);
         let named =
             history.annotation(release, PreviousRelease).and_then(|one| history.release(one));
-        // Times are whole seconds, so the predecessor names its successor in its message.
+        // Times are whole seconds and may tie, so prefer the Release whose last activation says that
+        // this one replaced it.
         let is_predecessor = |one: &Release| {
             last_activation(one)
                 .map(|last| last.message == Some(stored::replaced_by(name(release))))
@@ -135,7 +136,7 @@ impl Pipeline<'_> {
         for (kind, state) in
             [("Healthy", ReleaseState::from(healthy)), ("RollbackRequired", required.into())]
         {
-            // A test may have judged it before it became active.
+            // Keep a condition that a test has set on the Release before its first activation.
             if !is_first || find(conditions, kind).is_none() {
                 put(conditions, state, Unknown, "", now);
             }

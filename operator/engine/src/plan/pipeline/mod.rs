@@ -29,8 +29,8 @@ use crate::{
     time::whole_second,
 };
 
-/// Whether a pipeline records this Release. One that a deleted workload left behind keeps its status,
-/// and so does one of an operator with another prefix.
+/// Whether a pipeline records this Release. False for a Release that a deleted workload left behind, and
+/// for one of an operator with another annotation prefix, so that Belay leaves their status alone.
 pub fn is_from_pipeline(release: &Release, prefix: &AnnotationPrefix) -> bool {
     use AnnotationKey::{Active, DeploymentEndTime, PreviousRelease};
     let has = |key| {
@@ -75,7 +75,8 @@ pub fn foresee_pipeline_rollback(
 }
 
 impl PipelineFacts {
-    /// The Release that the pipeline has begun to deploy over the active one and not finished, and since when.
+    /// The Release that the pipeline has started but not finished deploying in place of the active one,
+    /// and when that deployment started.
     pub fn unfinished_deployment<'a>(
         &'a self,
         target: &'a TargetName,
@@ -129,13 +130,13 @@ impl<'a> Pipeline<'a> {
             return None;
         }
         let analysis = facts.automation.analysis.as_ref();
-        // Only the Releases of a workload have images.
+        // Only the Releases of a followed workload have images, so any images in a saved status are dropped.
         let record = history
             .restore_status(|status| status.images.clear())
             .or_else(|| self.mirror(findings))
             .or_else(|| history.record_analysis(analysis?, Deployer::Pipeline, findings))
             .or_else(|| history.close_analysis(analysis?, findings));
-        // Where a Rollback goes depends on the templates that have just been asked for.
+        // Wait for a lookup of analysis templates too, because its answer affects where a Rollback goes.
         if record.is_some() || findings.has_lookups() {
             return record;
         }
@@ -162,7 +163,7 @@ impl<'a> Pipeline<'a> {
                 )
             })
             .or_else(|| {
-                // The newest may be about to become active.
+                // Keep the newest Release, which may be about to become active.
                 let newest = history.releases.iter().max_by_key(|one| created(&one.metadata))?;
                 let needed =
                     [way_back, Some(name(newest)), self.unfinished().map(|(one, _)| name(one))];
@@ -226,7 +227,7 @@ impl<'a> Pipeline<'a> {
         ways
     }
 
-    /// A Release that nothing judged counts as good once its deployment has ended.
+    /// A Release without any analysis counts as good once its deployment has ended.
     fn is_good(&self, release: &Release) -> bool {
         let is_healthy = condition(release, "Healthy").is_some_and(|healthy| {
             healthy.status == "True"
@@ -236,7 +237,8 @@ impl<'a> Pipeline<'a> {
         is_healthy && condition(release, "RollbackRequired").is_none_or(|one| one.status != "True")
     }
 
-    /// Where a person's Rollback can go. After a half-finished deployment that is the active Release first.
+    /// The Releases that a person's Rollback can go to. After a half-finished deployment the active
+    /// Release comes first, because deploying it again undoes that deployment.
     fn destinations(&self) -> Vec<&'a Release> {
         let active = self.unfinished().and(self.history.active).filter(|one| self.is_good(one));
         active.into_iter().chain(self.ways_back()).collect()
@@ -255,7 +257,7 @@ impl<'a> Pipeline<'a> {
             _ => (current, to),
         };
         let Some(named) = named else {
-            // A policy fires because the active Release is bad.
+            // A policy fires because the active Release is bad, so an automatic Rollback never goes to it.
             let ways = if is_automatic { self.ways_back() } else { self.destinations() };
             return ways.first().map(|to| route(to)).ok_or(Rejection::NoReleaseToGoTo);
         };

@@ -8,7 +8,8 @@ use crate::{
     plan::{Lookup, common::policy::Readiness, findings::Findings},
 };
 
-/// Poll intervals between two probes: a minute after a problem, otherwise ten.
+/// The time between two probes, counted in poll intervals. By default that is one minute after a
+/// problem, and ten minutes after a success.
 const AFTER_PROBLEM: i32 = 4;
 const AFTER_SUCCESS: i32 = 40;
 
@@ -27,7 +28,8 @@ impl Pipeline<'_> {
         if let Some(why) = self.driver_is_off(rollback) {
             return Readiness::Unable(why);
         }
-        // Without a way back yet, the current Release is the next one.
+        // If there is no Release to go back to yet, probe with the current one, which will be the
+        // destination after the next deployment.
         let (from, to) = match (self.current(), self.ways_back().first()) {
             (from, Some(to)) => (from, *to),
             (Some(current), None) => (None, current),

@@ -11,10 +11,11 @@ use crate::{
     time,
 };
 
-/// How long an answer counts for the next step. A policy can change at any time.
+/// How long an accepted dry run is trusted for the next step. An admission policy can change at any time.
 const MAX_AGE: SignedDuration = SignedDuration::from_secs(30);
 
-/// Any other update has no step before its apply, which is its own test.
+/// A dry run is needed only if something depends on the apply before it is made: other members, a
+/// migration or a KEDA pause. Otherwise the apply itself is the test.
 pub(super) fn is_needed(target: &Target<'_>) -> bool {
     !target.peers.is_empty() || target.config.before.is_some() || pause::will_pause(target)
 }
@@ -23,7 +24,7 @@ fn own<'a>(target: &Target<'a>) -> Option<&'a DryRun> {
     target.observed.automation.dry_runs.get(target.config.target.as_str())
 }
 
-/// Continues once the target's own write has been accepted, however long ago.
+/// Continues once a dry run of the target's own apply has been accepted, however long ago.
 pub(super) fn check(target: &Target<'_>, change: &Move<'_>, findings: &mut Findings) -> Check {
     if !is_needed(target) {
         return Continue(());
@@ -44,7 +45,7 @@ pub(super) fn check(target: &Target<'_>, change: &Move<'_>, findings: &mut Findi
     Break(Outcome::Undecided)
 }
 
-/// Continues once the write of every member that has yet to move to `tag` has just been accepted.
+/// Continues once every member that has yet to move to `tag` has had a dry run accepted within `MAX_AGE`.
 pub(super) fn confirm(target: &Target<'_>, tag: &str, findings: &mut Findings) -> Check {
     let behind = target.peers.iter().filter(|peer| peer.is_behind(tag));
     let others = behind.map(|peer| (peer.name, peer.dry_run(target, tag)));
@@ -54,7 +55,8 @@ pub(super) fn confirm(target: &Target<'_>, tag: &str, findings: &mut Findings) -
         match dry_run {
             Some(fresh) if target.now < time::plus(fresh.at, MAX_AGE) => continue,
             Some(old) => findings.look_up(lookup(name, old.intent.clone())),
-            // That member is about to send one, or to report its refusal. Either wakes this one.
+            // That member is about to send its dry run, or to report that it was refused. Both wake this
+            // target.
             None => {}
         }
         outcome = Break(Outcome::Undecided);
@@ -63,7 +65,8 @@ pub(super) fn confirm(target: &Target<'_>, tag: &str, findings: &mut Findings) -
 }
 
 fn lookup(target: &str, mut intent: Intent) -> Lookup {
-    // Nothing is stored, so a change of the workload's status need not void the answer.
+    // A dry run stores nothing, so it needs no precondition, which any update of the workload's status
+    // would break.
     intent.from.resource_version.clear();
     Lookup::DryRun { target: target.to_owned(), intent: Box::new(intent) }
 }

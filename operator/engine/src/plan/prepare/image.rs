@@ -17,8 +17,10 @@ use crate::{
     plan::{
         IntendedImage, Outcome,
         findings::{Findings, Stall},
-        passed_over, rebuild,
-        registry::{self, THROTTLED},
+        source::{
+            passed_over,
+            registry::{self, THROTTLED},
+        },
         target::Target,
     },
     selection::{Candidate, Flaw},
@@ -28,7 +30,7 @@ use crate::{
 
 /// An image that may be deployed.
 pub(super) struct Checked {
-    /// The leader of the containers that get it.
+    /// The first of the containers that get this image; see `Target::leader`.
     pub(super) container: ContainerName,
     /// The string to apply, pinned if the target pins digests.
     pub(super) image: String,
@@ -42,8 +44,9 @@ pub(super) fn check(
     findings: &mut Findings,
 ) -> Check<Checked> {
     let digest = match target.config.image_check {
-        ImageCheck::Required => match rebuild::replacement(target, &candidate.tag, &image) {
-            // The Release keeps its own digest, and so its approval.
+        ImageCheck::Required => match target.replacement(&candidate.tag, &image) {
+            // The registry is asked for the rebuilt index, but the Release keeps its original digest, so
+            // that its approval stays valid.
             Some(equal) => {
                 ask_registry(target, candidate, &container, &equal, findings)?;
                 image.split_once('@').map(|(_, digest)| digest.to_owned())
@@ -107,7 +110,9 @@ fn ask_registry(
             );
             (Gate::WaitingForImage, message)
         }
-        Ok(ImageAnswer::NoImage { .. }) => (Gate::WaitingForImage, format!("{image} is no image")),
+        Ok(ImageAnswer::NoImage { .. }) => {
+            (Gate::WaitingForImage, format!("{image} is not an image"))
+        }
         Ok(ImageAnswer::Denied { secret: Some(secret) }) => {
             (Gate::RegistryDenied, format!("{image} is denied with the pull secret {secret}"))
         }
@@ -135,7 +140,8 @@ fn ask_registry(
     Break(Outcome::Idle)
 }
 
-/// Asks for the running image's date if the candidate's is old. Selection then passes the tag over.
+/// If the candidate's image is old, looks up the running image's build date. Selection skips the tag if
+/// its image is much older than the running one.
 fn check_age(
     target: &Target<'_>,
     candidate: &Candidate,

@@ -1,7 +1,8 @@
 //! Checks the images that only a migration's Job runs.
 //!
-//! A fixed tag does not tie such an image to the application's: a pipeline pushes one after the other. So
-//! both must name the same revision, and the Release records the digest that did.
+//! With a fixed tag, such an image and the application's image may come from different builds, because a
+//! pipeline pushes them one after the other. So both must have the same revision label, and the Release
+//! records the digest of the migration's image that matched.
 
 use std::ops::ControlFlow::{Break, Continue};
 
@@ -15,7 +16,10 @@ use crate::{
     image::ImageRef,
     migration::JobWrite,
     plan::{
-        IntendedImage, Outcome, findings::Findings, group, migration, rebuild, registry,
+        IntendedImage, Outcome,
+        findings::Findings,
+        group, migration,
+        source::{rebuild, registry},
         target::Target,
     },
     selection::Candidate,
@@ -39,8 +43,8 @@ pub(super) fn check_job(
     Continue(write)
 }
 
-/// Records those images before a Release is offered, so that its approval covers them. `own` are the images
-/// that the Release is about to get.
+/// Records the digests of the migration's images before a Release is offered for approval, so that the
+/// approval covers them. `own` are the images that the Release is about to get.
 pub(super) fn record_for_offer(
     target: &Target<'_>,
     candidate: &Candidate,
@@ -102,19 +106,20 @@ impl Job<'_, '_> {
         image::check(self.target, self.candidate, image, findings)
     }
 
-    /// The image with the digest of this build: the recorded one while it exists, or else the tag's.
+    /// Pins `image` to the build that matches the candidate: to the recorded digest while the registry
+    /// has it, or else to the tag's current digest.
     fn pin(&self, image: &str, recorded: &[String], findings: &mut Findings) -> Check<String> {
         let Self { target, candidate, own, .. } = *self;
         let is_of_image =
             |one: &&String| one.split_once('@').is_some_and(|(name, _)| name == image);
         if let Some(recorded) = recorded.iter().find(is_of_image)
-            && !registry::is_gone(target, recorded)
+            && !target.is_gone(recorded)
         {
             return Continue(self.ask(recorded, findings)?.image);
         }
         let digest = self.ask(image, findings)?.digest;
         let application = own.first().copied().unwrap_or_default();
-        let asked = rebuild::replacement(target, &candidate.tag, application);
+        let asked = target.replacement(&candidate.tag, application);
         let revision = |image: &str| {
             let details = target.observed.images.get(image)?.value()?.details()?;
             text::one_line(details.revision.as_ref()?, 40).zip(details.revision.as_ref())
@@ -124,7 +129,7 @@ impl Job<'_, '_> {
                 return Continue(digest.map_or(image.to_owned(), |it| format!("{image}@{it}")));
             }
             (Some((its, _)), Some((ours, _))) => format!(
-                "it is of the revision {ours}, but the migration's image {image} is of {its}"
+                "its image has the revision {ours}, but the migration's image {image} has {its}"
             ),
             (None, _) => format!("the migration's image {image} lacks the label {REVISION}"),
             (_, None) => {

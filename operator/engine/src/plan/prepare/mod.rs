@@ -29,7 +29,8 @@ struct Move<'a> {
     images: Vec<IntendedImage>,
     /// The Rollback that this move carries out, and the number of its attempt.
     rollback: Option<(&'a Rollback, i32)>,
-    /// Managers that this move may overwrite, beyond deployment tools and adopted ones.
+    /// Field managers that this move may force against, besides deployment tools and those that the
+    /// annotation `adopt` permits.
     force_against: Vec<&'a str>,
 }
 
@@ -39,7 +40,7 @@ impl<'a> Move<'a> {
         Self { reason, release, images, rollback: None, force_against: Vec::new() }
     }
 
-    /// A Rollback and a repair have had their event already.
+    /// `None` for a Rollback and a repair, whose events were sent earlier.
     fn event(&self) -> Option<Notice> {
         let (reason, verb) = match self.reason {
             Reason::Update => (EventReason::Applying, "moving to"),

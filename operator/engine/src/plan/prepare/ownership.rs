@@ -7,6 +7,7 @@ use super::{Move, dry_run};
 use crate::{
     annotations::is_gitops,
     history::name,
+    message::Message,
     observed::{HeldBy, Refusal, Refused},
     plan::{
         Intent, Outcome, Precondition,
@@ -24,13 +25,13 @@ const RETRY_DENIED: SignedDuration = SignedDuration::from_mins(5);
 const MAX_FAILURES: u32 = 3;
 
 pub(super) enum Obstacle {
-    /// The reason of the apply does not hold.
+    /// The stored objects do not support the apply's `Reason`.
     Reason(String),
     /// This GitOps controller owns an image.
     GitOps(String),
     /// The Release holds an image from another repository.
     Repository(String),
-    /// These managers own an image, and Belay may not force them.
+    /// These field managers own an image, and Belay may not force the conflict with them.
     Conflict(Vec<String>),
     /// The API server or admission rejected the apply.
     Denied { message: String, retry: Timestamp },
@@ -111,7 +112,8 @@ pub(super) fn retry(
             let is_allowed = !managers.is_empty() && managers.iter().all(|one| may_force(one));
             if is_allowed { Ok(true) } else { Err(Obstacle::Conflict(managers.clone())) }
         }
-        // A whole group may wait for this one, and a signature often follows its image within minutes.
+        // Retry sooner, because a whole group may be waiting. Admission often denies an image only
+        // because its signature is pushed a few minutes later.
         Refusal::Denied { message } if asks_first => denied(message, backoff),
         Refusal::Denied { message } => denied(message, time::plus(refused.at, RETRY_DENIED)),
         Refusal::Failed { message } if asks_first && refused.times >= MAX_FAILURES => {
@@ -145,7 +147,10 @@ pub(super) fn report(target: &Target<'_>, obstacle: Obstacle, findings: &mut Fin
         Obstacle::Repository(message) => findings.stall(Stall::RepositoryDiffers, message),
         Obstacle::Conflict(managers) => {
             let (managers, adopt) = (managers.join(", "), target.command("adopt"));
-            let message = format!("{managers} owns the image; to take it over: {adopt}");
+            let message = Message::advising(
+                format!("{managers} owns the image"),
+                format!("to take it over: {adopt}"),
+            );
             findings.stall(Stall::FieldConflict, message);
         }
         Obstacle::Denied { message, retry } => {

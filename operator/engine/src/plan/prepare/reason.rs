@@ -10,9 +10,9 @@ use belay_api::{
 use crate::{
     history::{announced, is_same, last_activation, tag},
     plan::{
-        Reason, Step,
+        Reason, Step, approval,
         common::objects::{put, update_release},
-        consent, group,
+        group,
         target::Target,
     },
 };
@@ -36,32 +36,32 @@ pub(super) fn check(target: &Target<'_>, release: &Release, reason: Reason) -> R
 
 fn closed_gate(target: &Target<'_>, release: &Release) -> Option<&'static str> {
     let (config, version) = (&target.config, tag(release));
-    let consent = consent::of(target).remove(version).unwrap_or_default();
-    let needs_approval = config.approval == Some(Approval::All) || consent.is_requested;
+    let standing = approval::of(target).remove(version).unwrap_or_default();
+    let needs_approval = config.approval == Some(Approval::All) || standing.is_requested;
     let is_closed = config.window.as_ref().is_some_and(|it| it.closed_until(target.now).is_some());
     if group::is_held(target) {
         Some("a person holds the target or a member of its group")
-    } else if consent.rejected_by.is_some() {
+    } else if standing.rejected_by.is_some() {
         Some("it is rejected")
     } else if target.is_blocked(release) && target.allowed().is_none() {
         Some("it is blocked")
     } else if group::migrates(target) && group::migrated(target, version).is_none() {
         Some("its migration has not succeeded")
-    } else if consent.has_begun {
+    } else if standing.has_begun {
         None
     } else if config.is_frozen {
         Some("a person holds the namespace")
-    } else if needs_approval && consent.approved_by.is_none() {
+    } else if needs_approval && standing.approved_by.is_none() {
         Some("nobody has approved it")
-    } else if is_closed && !consent.starts_now {
+    } else if is_closed && !standing.starts_now {
         Some("the window is closed")
     } else {
         None
     }
 }
 
-/// Stores the reason on the Release before the apply, unless that is done. The workload will show only
-/// which Release was applied, and without this note its activation would count as an update.
+/// Stores the reason in the Release's condition `Active` before the apply, unless it is there already. The
+/// workload shows only which Release was applied, so without this the activation would count as an update.
 pub(super) fn announce(target: &Target<'_>, release: &Release, reason: Reason) -> Option<Step> {
     let wanted = match reason {
         Reason::Update | Reason::Rollback => None,

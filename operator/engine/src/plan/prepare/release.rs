@@ -21,14 +21,14 @@ use crate::{
     history::{images, last_activation},
     image::ImageRef,
     plan::{
-        IntendedImage, Outcome, Reason, Step,
+        IntendedImage, Outcome, Reason, Step, approval,
         common::objects::{put, write_block, write_release},
-        consent,
         decide::concurrency_gate,
         findings::{Findings, Stall},
         group, migration,
         new_release::{Origin, create_release},
-        pause, registry,
+        pause,
+        source::registry,
         target::Target,
     },
     selection::Candidate,
@@ -84,7 +84,7 @@ pub(super) fn offer(
     let is_stored = |candidate: &&Candidate| {
         target.history.release(&target.release_name(&candidate.tag)).is_some_and(|release| {
             !images(release).is_empty()
-                && consent::is_requested(release) == request(target, release, candidate).is_some()
+                && approval::is_requested(release) == request(target, release, candidate).is_some()
         })
     };
     let mut outcome = Outcome::Idle;
@@ -99,13 +99,14 @@ pub(super) fn offer(
     outcome
 }
 
-/// The message with which a Release asks for an approval, if it does. It names an approval that has
-/// become void. Under a hold, nothing else is worth a new request.
+/// The message of the Release's request for approval; `None` if it makes no request. The message is
+/// empty unless it explains why an earlier approval no longer counts. During a hold an existing request
+/// stays, but a new one is made only to report such an approval.
 fn request(target: &Target<'_>, release: &Release, candidate: &Candidate) -> Option<String> {
-    let void = || consent::of(target).remove(&candidate.tag)?.void;
+    let void = || approval::of(target).remove(candidate.tag.as_str())?.void;
     match candidate.gate? {
         Gate::Approval => Some(void().unwrap_or_default()),
-        Gate::Hold if consent::is_requested(release) => Some(void().unwrap_or_default()),
+        Gate::Hold if approval::is_requested(release) => Some(void().unwrap_or_default()),
         Gate::Hold if target.config.approval.is_some() => void(),
         _ => None,
     }
@@ -135,7 +136,7 @@ fn store<'a>(
     }
     let first = checked.first().map(|one| one.image.clone()).unwrap_or_default();
     let name = target.release_name(&candidate.tag);
-    // The status wants only the version that may start.
+    // The status's `wanted` names only a version that may start, not one that waits at a gate.
     let want = |findings: &mut Findings| {
         if candidate.gate.is_none() {
             findings.want(first.clone(), Some(name.clone()));
@@ -192,10 +193,11 @@ fn moved_tag(
     candidate: &Candidate,
     checked: &Checked,
 ) -> Option<String> {
-    // Nothing has used the digest of a Release that only waits. The new one needs its own approval.
+    // A Release that has only been waiting has never used its digest, so the tag may move. The new
+    // digest then needs its own approval.
     if target.config.has_waiting_releases()
         && last_activation(release).is_none()
-        && !consent::has_begun(target, release)
+        && !approval::has_begun(target, release)
     {
         return None;
     }
@@ -204,7 +206,7 @@ fn moved_tag(
     let old = target.image_in(release, &checked.container)?;
     let before = old.digest.as_ref().filter(|_| tag(&old.asked) == tag(&checked.image))?;
     let now = checked.digest.as_ref().filter(|now| *now != before)?;
-    Some(format!("{} named {before} before, and names {now} now", candidate.tag))
+    Some(format!("{} pointed to {before} and now points to {now}", candidate.tag))
 }
 
 fn store_images(
@@ -244,7 +246,8 @@ fn store_images(
     Some(write_release(release, status))
 }
 
-/// Records in each block that covers the candidate that its next activation uses `allow` up.
+/// The annotation `allow` overrides a block only once. This records, in each block that covers the
+/// candidate, that the candidate's next activation is that one use.
 fn use_allow(target: &Target<'_>, release: &Release, candidate: &Candidate) -> Option<Step> {
     let ordinal = last_activation(release).map_or(1, |last| last.ordinal.saturating_add(1));
     let allowed = Some(Allowed { value: target.allowed()?.to_owned(), ordinal });

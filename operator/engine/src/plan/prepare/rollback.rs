@@ -11,7 +11,7 @@ use crate::{
         Lookup, Outcome, Reason,
         common::rollback_status::{End, MAX_ATTEMPTS},
         findings::Findings,
-        registry::{Recheck, needs_recheck, recheck},
+        source::registry::{Recheck, needs_recheck, recheck},
         target::Target,
     },
 };
@@ -28,7 +28,8 @@ pub(super) fn attempt<'a>(
     let mut change =
         Move { rollback: Some((rollback, attempt)), ..Move::new(target, Reason::Rollback, to) };
     if !is_system(rollback) {
-        // The user has decided against the images that were there when they created the Rollback.
+        // By creating the Rollback, the user chose to replace the images that were live at that time. So
+        // Belay may force against their managers, but not against one that wrote later.
         let created = created(&rollback.metadata);
         let mut owners = target.other_owners();
         owners.retain(|owner| owner.time.is_some() && owner.time <= created);

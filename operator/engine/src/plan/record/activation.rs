@@ -42,7 +42,7 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
         })
     });
     if let Some(ended) = ended {
-        // The workload may have been recreated between a failure and its block.
+        // The workload may have been recreated after its rollout failed, but before Belay wrote the block.
         let failed = open_activation(ended)
             .filter(|open| must_roll_back(ended) && !target.is_of_this_workload(open));
         return failed
@@ -78,7 +78,8 @@ fn end(
             (ActiveReason::ImageChanged, ReleaseReadyReason::Superseded, Verdict::Superseded)
         }
     };
-    // The successor began with Belay's apply. Pods created since then count towards its verdict.
+    // End this activation at the time of Belay's apply, where the next one begins. Pods created since
+    // then count towards the next Release's verdict.
     let applied = target.active.and(target.applied_at()).filter(|at| *at >= last.start_time.0);
     last.end_time = Some(Time(applied.unwrap_or(target.now).max(last.start_time.0)));
     if !target.is_of_this_workload(last) {
@@ -135,7 +136,8 @@ fn cause(target: &Target<'_>, release: &Release) -> Cause {
         initiator: initiator.to_owned(),
         message: String::new(),
     };
-    // A failed rollout that has recovered gets a new verdict, but nothing else has happened.
+    // A failed rollout that has recovered is activated again only to get a new verdict, so it keeps its
+    // cause.
     if let Some(active) = condition(release, "Active").filter(|one| one.status == "True")
         && let Some(last) = last_activation(release).filter(|last| target.is_of_this_workload(last))
         && let (Ok(reason), Some(initiator)) = (active.reason.parse(), &last.initiator)

@@ -33,13 +33,14 @@ fn refresh(target: &Target<'_>, release: &Release, block: &Block) -> Option<Step
     {
         return Some(write_block(release, &Block { allowed: None, ..block.clone() }));
     }
-    // A block written during a GitHub outage lacks publication times. Without them it would cover
-    // every later release that has no version.
+    // A block written during a GitHub outage lacks publication times. Without them it would cover every
+    // later release whose tag is not a version number.
     let complete =
         |mark: &Mark| if mark.published.is_some() { mark.clone() } else { target.mark(&mark.tag) };
     let mut new =
         Block { from: complete(&block.from), to: block.to.as_ref().map(complete), ..block.clone() };
-    // The same holds for a registry's tags, which have `last_patch` instead of times.
+    // Likewise for a registry outage. A registry's tags have no publication times, so the block uses
+    // `last_patch` instead.
     if let (None, Some(to), Some(all)) = (&block.last_patch, &block.to, target.versions()) {
         new.last_patch = Block::last_patch(&to.tag, all, &target.config.tag_pattern);
     }
@@ -68,8 +69,8 @@ fn mirror(
     let state = ReleaseState::from(if counts { block.reason } else { BlockedReason::Expired });
     let message = match (target.migration(release).map(|record| record.outcome), &block.to) {
         (Some(Outcome::Failed(error)), _) => error,
-        // The block is written before the failure. The condition waits for the error, because the
-        // notification is sent when it changes.
+        // A failed migration writes the block before it records the failure. Wait for that record,
+        // because the notification is sent when this condition changes and should quote the error.
         (Some(Outcome::Running), _) if block.ordinal == MIGRATION => return None,
         (_, Some(to)) if block.ordinal != MIGRATION => format!("left for {}", to.tag),
         _ => String::new(),

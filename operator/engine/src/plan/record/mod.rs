@@ -34,14 +34,15 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
     (Rollout { is_unavailable, ..rollout }, step)
 }
 
-/// Whoever may create a Release can write its saved status, so that must not add a registry.
+/// Anybody who may create a Release can forge its saved status, so restoring that status must not bring
+/// in an image from a registry that the workload does not use.
 fn restore_status(target: &Target<'_>) -> Option<Step> {
     let is_trusted = |image: &str| {
         target.neighbours.registries != Registries::OfLiveImages || target.uses_registry_of(image)
     };
     target.history.restore_status(|status| {
         status.images.retain_mut(|image| {
-            // Admission may have moved it to the registry that the workload runs from.
+            // Admission may have rewritten the image to the registry that the workload runs from.
             if let Some(stored) = image.stored.as_ref().filter(|_| !is_trusted(&image.asked)) {
                 image.asked.clone_from(stored);
             }

@@ -1,4 +1,4 @@
-//! Notices when the running tag points to another image than at its rollout.
+//! Notices when the running tag no longer points to the digest that it had at its rollout.
 
 use belay_api::{
     annotations::ImageCheck,
@@ -8,7 +8,7 @@ use belay_api::{
 use crate::{
     history::{images, is_healthy},
     observed::{Fact, ImageAnswer},
-    plan::{findings::Findings, registry, target::Target},
+    plan::{findings::Findings, source::registry, target::Target},
 };
 
 pub(super) fn check(target: &Target<'_>, findings: &mut Findings) {
@@ -21,7 +21,7 @@ pub(super) fn check(target: &Target<'_>, findings: &mut Findings) {
     let answer = registry::head(target, &image.asked, Some(interval), findings);
     let message = match answer.and_then(Fact::value) {
         Some(ImageAnswer::Present { digest: Some(now), .. }) => (now != before)
-            .then(|| format!("{} named {before} before, and names {now} now", image.asked)),
+            .then(|| format!("{} pointed to {before} and now points to {now}", image.asked)),
         // While the registry does not answer, the stored note about this image stays.
         _ => stored_note(target).map(str::to_owned),
     };
@@ -30,7 +30,8 @@ pub(super) fn check(target: &Target<'_>, findings: &mut Findings) {
     }
 }
 
-/// The note is about the running image, unless that has changed or a candidate's tag has moved.
+/// The stored note `TagMoved`, if it is about the running image. It is not if the image has changed
+/// since, or if a candidate's tag has moved.
 fn stored_note<'a>(target: &Target<'a>) -> Option<&'a str> {
     let (stored, note) = (target.stored?, target.was.note(Note::TagMoved)?);
     let is_same_image = stored.current.as_ref()?.image.as_deref() == Some(target.live_image());

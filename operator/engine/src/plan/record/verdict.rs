@@ -108,7 +108,8 @@ fn describe(
     }
 }
 
-/// The stored pod problem. It stays while the pods are unknown, as they are after a restart.
+/// The pod problem that an earlier reconcile stored. It is kept while the pods are unknown, as they are
+/// after the operator restarts.
 fn stored_trouble(target: &Target<'_>, active: &Release) -> Option<(ProgressingReason, String)> {
     let message = &condition(active, "Healthy")?.message;
     if target.observed.pods.value().is_some()
@@ -140,7 +141,8 @@ fn store(state: &RolloutState, message: &str, status: &mut ReleaseStatus, now: T
     };
     put_health(status, &Health { healthy, ready, message }, now);
     let conditions = &mut status.conditions;
-    // Both belong to a verdict, so any that exist are from an earlier activation.
+    // These two conditions are set only with or after a verdict, so any that exist now are left over
+    // from an earlier activation.
     conditions.retain(|one| ![AVAILABLE, CONTAINERS_STARTED].contains(&&*one.type_));
     let not_required = ReleaseState::from(RollbackRequiredReason::RolloutHealthy);
     let verdict = match state {

@@ -41,9 +41,9 @@ pub(super) fn build(
     stored: Option<&TargetStatus>,
     now: Timestamp,
 ) -> Vec<Condition> {
-    let stall = found.stall.as_ref();
+    let stall = found.stall.as_ref().map(|(stall, message)| (stall, message.to_string()));
     let (ready, held) = health.map(|health| (health.ready, health.held)).unzip();
-    let (status, reason, message) = match (&found.unknown, stall) {
+    let (status, reason, message) = match (&found.unknown, &stall) {
         (Some(why), _) => (Unknown, TargetReadyReason::Unknown, why.clone()),
         (None, Some((_, message))) => (False, TargetReadyReason::Stalled, message.clone()),
         (None, None) => ready.unwrap_or((Unknown, TargetReadyReason::Unknown, String::new())),
@@ -58,13 +58,16 @@ pub(super) fn build(
             None => condition(ProgressingReason::Idle.into(), False, ""),
         },
     ];
-    all.extend(stall.map(|(stall, message)| condition(stall.reason().into(), True, message)));
+    all.extend(stall.map(|(stall, message)| condition(stall.reason().into(), True, &message)));
     all.extend(held.flatten().map(|(reason, message)| condition(reason.into(), True, &message)));
     let notes = found.notes.values();
-    all.extend(notes.map(|(note, message)| note.condition(True, message, None, Time(now))));
+    all.extend(
+        notes.map(|(note, message)| note.condition(True, &message.to_string(), None, Time(now))),
+    );
     if let Some(stored) = stored {
         carry_transition_times(&mut all, &stored.conditions);
-        // Its deadline must not count the time in which something else was under way.
+        // A foreign rollout's deadline counts from this transition time. Reset the time when such a
+        // rollout begins, because `Progressing` may already have been true for another reason.
         let is_foreign = |one: &Condition| one.message == FOREIGN_ROLLOUT;
         if !stored.conditions.iter().any(is_foreign) {
             let began = all.iter_mut().filter(|one| one.type_ == "Progressing" && is_foreign(one));
@@ -144,7 +147,7 @@ fn held(target: &Target<'_>) -> Option<(HeldReason, String)> {
                 || "a hold moves nothing by itself".to_owned(),
                 |command| format!("to go there: {command}"),
             );
-            (HeldReason::Mismatch, format!("held at {tag}, which does not run; {advice}"))
+            (HeldReason::Mismatch, format!("held at {tag}, which is not running; {advice}"))
         }
     })
 }

@@ -19,6 +19,7 @@ use super::{
     target::Target,
 };
 use crate::{
+    message::Message,
     observed::{Accuracy, WorkloadFacts},
     settings::Settings,
 };
@@ -31,7 +32,8 @@ pub(super) fn report(
 ) -> Plan {
     notes::add(target, &mut findings);
     let found = findings.conclude();
-    // An estimate may hold an update back, but the status must not state it as a fact.
+    // What is known about other targets may be only an estimate. That is enough to hold an update back,
+    // but the status must not state it as a fact.
     let is_guess = target.neighbours.accuracy != Accuracy::Exact
         && (found.waits_at(Gate::FailedElsewhere) || found.waits_at(Gate::ConcurrencyLimit));
     let status = (!is_guess && !matches!(outcome, Outcome::Undecided))
@@ -61,7 +63,7 @@ pub(super) fn claim(target: &Target<'_>, findings: Findings) -> Plan {
 
 /// The plan for a workload with invalid annotations.
 pub(super) fn invalid(
-    problems: String,
+    problems: Message,
     workload: &WorkloadFacts,
     settings: &Settings,
     stored: Option<&TargetStatus>,
@@ -69,12 +71,13 @@ pub(super) fn invalid(
 ) -> Plan {
     let mut findings = Findings::default();
     findings.stall(Stall::InvalidConfig, problems);
+    let found = findings.conclude();
     let status = TargetStatus {
         waiting: None,
-        conditions: conditions::build(&findings.conclude(), None, stored, now),
+        conditions: conditions::build(&found, None, stored, now),
         ..status::identified(stored, workload, settings)
     };
-    Plan { status: Some(Box::new(status)), ..Plan::default() }
+    Plan { status: Some(Box::new(status)), ..found.plan }
 }
 
 /// The plan after a failed read: `Ready` becomes Unknown, and everything else stays.

@@ -13,15 +13,15 @@ use crate::{
     history::images,
     plan::{
         findings::{Findings, Found, Stall},
-        fixed_tag, group, migration, pause, rebuild, sightings, source,
+        group, migration, pause,
+        source::{fixed_tag, sightings, unread, withdrawn},
         target::Target,
-        withdrawn,
     },
     version::TagTemplate,
 };
 
 pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
-    source::report(target, findings);
+    unread::report(target, findings);
     pause::report_overdue(target, findings);
     group::report(target, findings);
     migration::report(target, findings);
@@ -48,9 +48,9 @@ pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
         findings.note(Note::PlatformsNotChecked, message);
     }
     if let Some(active) = target.active.filter(|_| target.owns_images()) {
-        let mut stored = images(active).iter().filter_map(|image| {
-            Some((rebuild::written(target, active, image), image.stored.as_ref()?))
-        });
+        let mut stored = images(active)
+            .iter()
+            .filter_map(|image| Some((target.written(active, image), image.stored.as_ref()?)));
         if let Some((asked, stored)) = stored.find(|(asked, stored)| asked != *stored) {
             findings.note(Note::ChangedByAdmission, format!("asked for {asked}, stored {stored}"));
         }
@@ -83,7 +83,9 @@ pub(super) fn about_selection(target: &Target<'_>, found: &Found) -> Vec<Conditi
     notes
 }
 
-/// `None` for a written form, and for the plain `{version}`, which most targets have and `why` assumes.
+/// Describes the form of image tags that Belay derived from the running image. There is nothing to say
+/// about a `tag-template` that the user wrote, or about the plain `{version}`, which most targets have
+/// and `kubectl release why` assumes.
 fn derived_form(target: &Target<'_>) -> Option<String> {
     if target.config.repo.fixed_tag().is_some() {
         return None;

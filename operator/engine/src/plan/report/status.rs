@@ -112,11 +112,14 @@ fn candidates(target: &Target<'_>, outcome: &Outcome, found: &Found) -> Vec<Cand
         if candidate.tag.is_empty() || all.iter().any(|one| one.tag == candidate.tag) {
             continue;
         }
-        let (gate, message) =
-            match found.gates.get(&candidate.tag).filter(|_| candidate.gate != Some(Gate::Hold)) {
-                Some((gate, message)) => (Some(*gate), message),
-                None => (candidate.gate, &candidate.message),
-            };
+        let (gate, message) = match found
+            .gates
+            .get(candidate.tag.as_str())
+            .filter(|_| candidate.gate != Some(Gate::Hold))
+        {
+            Some((gate, message)) => (Some(*gate), message),
+            None => (candidate.gate, &candidate.message),
+        };
         let new = CandidateStatus::new(&candidate.tag, gate);
         let stored = stored.iter().find(|one| one.tag == new.tag && one.gate == new.gate);
         all.push(CandidateStatus {

@@ -17,7 +17,7 @@ use crate::{
     time,
 };
 
-/// How long after a workload a restore from backup may still create its Releases.
+/// How long after a workload's creation a restore from backup may still be creating its Releases.
 const RESTORE_WINDOW: SignedDuration = SignedDuration::from_mins(10);
 
 /// A Release whose image another field manager has replaced.
@@ -30,7 +30,7 @@ pub(crate) struct Replaced<'a> {
 impl<'a> Target<'a> {
     pub(super) fn find_active(&self) -> Option<&'a Release> {
         let runs = |release: &Release, or_asked: bool| {
-            // A repository that was not followed yet says nothing about the Release.
+            // Skip a container for which the Release has no image, because Belay did not follow it then.
             let mut matches = (self.config.containers.iter())
                 .filter_map(|container| {
                     let (live, image) = (self.live(container), self.image_in(release, container)?);
@@ -80,7 +80,8 @@ impl<'a> Target<'a> {
         Some(Replaced { release, activation, ended: activation.end_time.as_ref()?.0 })
     }
 
-    /// False for an activation on a deleted workload of this name, or on another one with this target.
+    /// False for an activation on a deleted workload of the same name, or on another workload with the
+    /// same target name.
     pub(crate) fn is_of_this_workload(&self, activation: &Activation) -> bool {
         match &activation.workload {
             Some(workload) => workload.uid == self.workload.uid,
@@ -123,18 +124,18 @@ impl<'a> Target<'a> {
             .then_with(|| name(one).cmp(name(other)))
     }
 
-    /// Until when a restore from backup may create more Releases. A restored workload has Belay's
-    /// annotation from its creation on.
+    /// Until when a restore from backup may create more Releases. A workload counts as restored if it
+    /// already had Belay's `release` annotation when it was created.
     pub(crate) fn restore_ends(&self) -> Option<Timestamp> {
         self.annotated()?;
         let created = self.workload.created;
         let end = Some(time::plus(created, RESTORE_WINDOW)).filter(|end| self.now < *end)?;
         let mut owners = self.workload.annotation_held_by.iter();
         let was_applied_here = owners.any(|one| self.is_belay(one) && one.time >= Some(created));
-        // After `kubectl rollout undo` the annotation has another owner, and a Release that Belay
-        // applied here has ended.
-        // The Releases that have arrived so far prove nothing else: Belay itself gives a status and an
-        // activation to one that came without.
+        // `kubectl rollout undo` also gives the annotation another owner. It differs from a restore in
+        // that an activation which Belay applied to this workload has ended. Nothing else about the
+        // Releases shows that the restore is over: Belay itself gives a status and an activation to a
+        // Release that was restored without them.
         let was_undone = self.releases().any(|release| {
             let mut ended = activations(release).iter().filter(|one| one.end_time.is_some());
             ended.any(|one| self.is_of_this_workload(one) && is_applied(release, one))

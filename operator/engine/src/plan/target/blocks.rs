@@ -52,7 +52,8 @@ impl<'a> Target<'a> {
 
     pub(crate) fn blocks_release(&self, block: &Block, release: &Release) -> bool {
         let rank = self.rank(release);
-        // An old release has no publication time, so the Release's age identifies a hotfix.
+        // Without a publication time, a Release counts as a hotfix, which the block does not cover, if
+        // it was created after the target left the blocked version.
         let is_hotfix = rank.published.is_none()
             && block.from.tag != tag(release)
             && block.left.is_some_and(|left| created(&release.metadata) > Some(left));
@@ -60,7 +61,7 @@ impl<'a> Target<'a> {
     }
 
     pub(crate) fn mark(&self, tag: &str) -> Mark {
-        Mark { tag: tag.to_owned(), published: self.published(tag) }
+        Mark { tag: tag.into(), published: self.published(tag) }
     }
 
     /// The value of `allow`, until the activation that it permits has begun.
@@ -110,8 +111,9 @@ impl<'a> Target<'a> {
         Record::of(release, &self.settings.prefix)?.ok()
     }
 
-    /// Blocks a Release whose migration failed and uses `allow` up, unless that is done. The versions
-    /// below it are blocked too, because their migrations would meet a half-migrated database.
+    /// Blocks a Release whose migration failed and marks `allow` as used, unless that is done. The
+    /// versions between it and the running one are blocked too, because their migrations would meet a
+    /// half-migrated database.
     pub(crate) fn block_failed_migration(&self, release: &Release, attempt: u32) -> Option<Step> {
         let allow = self.config.allow.clone().filter(|allow| self.has_tag(release, allow));
         let running = Some(self.live_version().0).filter(|running| running != tag(release));

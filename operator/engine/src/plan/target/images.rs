@@ -5,9 +5,9 @@ use belay_api::{Release, annotations::AnnotationKey, release::ContainerImage};
 use super::Target;
 use crate::{
     annotations::ContainerName,
-    history::{images, name},
+    history::{images, name, tag},
     image::{ImageRef, Repository},
-    plan::{IntendedImage, findings::Stall, rebuild},
+    plan::{IntendedImage, findings::Stall},
 };
 
 impl<'a> Target<'a> {
@@ -24,15 +24,16 @@ impl<'a> Target<'a> {
         Some(self.live(container).parse::<ImageRef>().ok()?.repository().clone())
     }
 
-    /// Whether `image` is another variant than a container runs. A Rollback by digest hides the
-    /// variant in the live image, so the active Release comes first.
+    /// Whether `image` is a different variant from the one that a container runs. A Rollback by digest
+    /// removes the tag from the live image, so the variant is read from the active Release if possible.
     fn is_other_variant(&self, container: &ContainerName, image: &str) -> bool {
         let [own, other] = [self.asked_by_name(container), image].map(str::parse::<ImageRef>);
         own.ok().zip(other.ok()).is_some_and(|(own, other)| own.is_other_variant(&other))
     }
 
-    /// Like [`Self::asked`], but only for a container that the active Release names. That one compares
-    /// variants to find another container's image, so it cannot serve the comparison.
+    /// Like [`Self::asked`], but finds the container in the active Release only by its name. `asked` may
+    /// fall back on another container's image by comparing variants, so calling it from that comparison
+    /// would recurse.
     fn asked_by_name(&self, container: &ContainerName) -> &'a str {
         let name = container.to_string();
         let image = self.active.into_iter().flat_map(images).find(|one| one.container == name);
@@ -57,8 +58,8 @@ impl<'a> Target<'a> {
         containers.iter().all(|one| Some(self.leader(one)) == containers.first())
     }
 
-    /// A container's image in a Release. A Release from before the container was followed gives
-    /// another container's image of that repository and variant, if it has one.
+    /// A container's image in a Release. If Belay did not follow the container when the Release was
+    /// made, this is another container's image of the same repository and variant, if there is one.
     pub(crate) fn image_in<'r>(
         &self,
         release: &'r Release,
@@ -82,7 +83,7 @@ impl<'a> Target<'a> {
         recorded.map_or(self.live(container), |image| &image.asked)
     }
 
-    /// The same for the first followed container.
+    /// [`Self::asked`] for the first followed container.
     pub(crate) fn asked_image(&self) -> Option<ImageRef> {
         self.asked(self.config.containers.first()?).parse().ok()
     }
@@ -95,7 +96,8 @@ impl<'a> Target<'a> {
     /// The images that deploy a Release.
     pub(crate) fn images_of(&self, release: &Release) -> Vec<IntendedImage> {
         let image = |container: &ContainerName| {
-            let image = rebuild::pullable(self, release, self.image_in(release, container)?);
+            let written = self.written(release, self.image_in(release, container)?);
+            let image = self.replacement(tag(release), &written).unwrap_or(written);
             Some(IntendedImage { container: container.clone(), image })
         };
         self.config.containers.iter().filter_map(image).collect()
@@ -118,7 +120,8 @@ impl<'a> Target<'a> {
             let image_tag = if is_fixed || running == first.as_ref().and_then(ImageRef::tag) {
                 Some(image_tag.to_owned())
             } else {
-                // `tag-template` and a registry's tags give every container the same variant.
+                // With `tag-template` or a registry's tags, every container would get the same variant.
+                // Refuse a tag that would change this container's variant.
                 self.image_tag_like(running, tag)
                     .filter(|new| !self.is_other_variant(container, &repository.with_tag(new)))
             };
@@ -159,7 +162,7 @@ impl<'a> Target<'a> {
         if wanted.is_mirror_of(parsed.repository()) {
             return Ok(wanted.clone());
         }
-        Err(format!("{live} is live, which is not of {wanted}"))
+        Err(format!("the live image {live} is not from {wanted}"))
     }
 
     /// The annotation `image`, unless it is about another followed container's repository.

@@ -1,8 +1,8 @@
 //! The line of Releases that led to the running one.
 //!
-//! Digests have no order, and a version's number does not say whether it was left. So "back" is
-//! defined by what happened: an update adds a Release to the line, and a rollback cuts the line off
-//! after its destination.
+//! Digests have no order, and a version number does not show whether the target was rolled back from it.
+//! So "back" is defined by what happened: an update adds a Release to the line, and a rollback cuts the
+//! line off after its destination.
 
 use belay_api::{Release, release::Activation};
 use jiff::Timestamp;
@@ -13,7 +13,7 @@ use crate::history::{activations, is_applied, is_same, is_update};
 type Run<'a> = (&'a Release, &'a Activation);
 
 impl<'a> Target<'a> {
-    /// Oldest first. The bare tag is no version, so it has no place here.
+    /// Oldest first. A Release of the bare tag is left out, because it does not identify a version.
     pub(crate) fn line(&self) -> Vec<&'a Release> {
         let mut runs: Vec<Run<'a>> = Vec::new();
         for release in self.releases().filter(|one| !self.floats(one)) {
@@ -32,9 +32,9 @@ impl<'a> Target<'a> {
             match place {
                 Some(place) if is_update(release, activation) => _ = line.remove(place),
                 Some(place) if is_rollback => line.truncate(place),
-                // Helm's reset and its repair change nothing.
+                // Helm reverted the image, or Belay repaired it afterwards. Neither changes the line.
                 Some(_) => continue,
-                // A member follows its group to a version from before it joined.
+                // A member has followed its group back to a version that it never ran itself.
                 None if is_rollback && activation.ordinal == 1 => {
                     line.retain(|one| self.rank(one).is_below(&self.rank(release)));
                 }
@@ -45,7 +45,8 @@ impl<'a> Target<'a> {
         line
     }
 
-    /// Whether a Rollback began a run, or somebody else's write that Belay took for a rollback.
+    /// Whether the second activation began with a Rollback, or with another field manager's write that
+    /// Belay treated as a rollback.
     fn is_rollback(&self, (left, ended): Run<'_>, (release, began): Run<'_>) -> bool {
         let was_replaced = ended.changed_by().is_some() || ended.workload != began.workload;
         let is_blocked = self.block_of(left, ended.ordinal).is_some_and(|one| one.to.is_some());

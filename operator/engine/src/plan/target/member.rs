@@ -79,7 +79,8 @@ impl<'a> Member<'a> {
         self.summary.migrations.iter().map(|(release, record)| (&**release, record))
     }
 
-    /// The other operator that follows it, whose dry runs this one cannot know.
+    /// The other operator that follows this member, if there is one. This operator cannot see that one's
+    /// dry runs.
     pub(crate) fn other_operator(&self, own: &str) -> Option<&'a str> {
         self.peer.status.as_ref()?.instance.as_deref().filter(|instance| *instance != own)
     }
@@ -113,7 +114,7 @@ impl<'a> Member<'a> {
                 || reason(active, "Ready") == Some(ReleaseReadyReason::ScaledToZero))
     }
 
-    /// Those for which [`Peer::needs`] holds, and the one that it wants.
+    /// The member's Releases for which [`Peer::needs`] holds, and the one that its status names as `wanted`.
     pub(crate) fn releases(&self) -> impl Iterator<Item = &'a Release> + use<'a> {
         self.peer.releases.iter().map(|one| &**one)
     }
@@ -170,7 +171,7 @@ impl<'a> Member<'a> {
     pub(crate) fn is_ready_for(&self, tag: &str) -> bool {
         let Some(candidate) = self.candidate(tag).filter(|_| self.wants(tag)) else { return false };
         match candidate.gate() {
-            // A failed migration of an earlier release does not keep it from this one.
+            // A failed migration of an earlier release does not keep the member from taking this release.
             None => {
                 self.conditions
                     .stall
@@ -181,8 +182,8 @@ impl<'a> Member<'a> {
         }
     }
 
-    /// Why it does not run `tag`, by its own status. What it says about the group is left out,
-    /// because members would otherwise quote each other without end.
+    /// Why the member does not run `tag`, according to its own status. Its messages about waiting for
+    /// the group are left out, because members would otherwise quote each other without end.
     pub(crate) fn cause(&self, tag: &str) -> Option<&'a str> {
         let own_gate = self.candidate(tag).filter(|candidate| {
             let gate = candidate.known_gate();

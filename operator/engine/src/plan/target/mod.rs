@@ -6,6 +6,7 @@ mod images;
 mod line;
 mod member;
 mod owners;
+mod rebuild;
 mod route;
 mod stored;
 mod versions;
@@ -17,8 +18,10 @@ use belay_api::{
 };
 use jiff::Timestamp;
 
-pub(super) use self::{active::Replaced, member::Member, owners::NOBODY, stored::Conditions};
-use super::{findings::Stall, rebuild::Rebuild};
+pub(super) use self::{
+    active::Replaced, member::Member, owners::NOBODY, rebuild::Rebuild, stored::Conditions,
+};
+use super::findings::Stall;
 use crate::{
     annotations::{ParsedAnnotations, TargetSettings},
     block::Block,
@@ -49,7 +52,7 @@ pub(super) struct Target<'a> {
     pub(super) history: History<'a>,
     /// The Release that the pod template runs.
     pub(super) active: Option<&'a Release>,
-    /// What holds for its whole group. It is empty without one.
+    /// The state of the target's whole group. It is empty if the target is not in a group.
     pub(super) group: &'a View,
     /// The other members of its group.
     pub(super) peers: Vec<Member<'a>>,
@@ -167,13 +170,14 @@ impl<'a> Target<'a> {
         format!("kubectl release {verb} {} -n {}", self.config.target, self.observed.namespace)
     }
 
-    /// The stall that stays while Belay retries the update to this Release. It counts across
-    /// generations, or else the stall would seem to end whenever an autoscaler scales.
+    /// The stall that stays while Belay retries the update to this Release. It ignores the workload's
+    /// generation, or else the stall would seem to end whenever an autoscaler changes the replicas.
     pub(super) fn refusal(&self, release: &str) -> Option<(Stall, &str)> {
         let refused = self.observed.refused.as_ref();
         match &refused.filter(|one| one.release == release && one.attempt.is_none())?.cause {
             Refusal::Denied { message } => Some((Stall::ApplyRefused, message)),
-            // Most conflicts are with Helm, and no stall.
+            // Most conflicts are with Helm and are forced, so keep only a stall that the status already
+            // shows.
             Refusal::Conflict { .. } => self.was.stalled_by(&[Stall::FieldConflict]),
             Refusal::Failed { .. } => None,
         }

@@ -70,14 +70,14 @@ impl<'a> Target<'a> {
             || self.config.take_over.iter().any(|one| one == manager)
     }
 
-    /// The managers that the annotation `adopt` lets Belay force against. It counts only while the
-    /// manager that it names still holds the image that it names.
+    /// The field managers that the annotation `adopt` lets Belay force against. The annotation names a
+    /// manager and an image, and counts only while that manager still owns that image.
     pub(crate) fn adopted_managers(&self) -> Vec<&str> {
         let Some(Adopt::Image { manager, value }) = &self.config.adopt else { return Vec::new() };
         let (others, containers) = (self.other_owners(), &self.config.containers);
         let is_owner = others.iter().any(|one| one.manager == *manager)
             || (others.is_empty() && !self.owns_images() && manager == NOBODY);
-        // The annotation names one image, so it stands for the manager's other repositories too.
+        // The annotation can name only one image, so containers of other repositories need not match it.
         let Some(named) = containers.iter().find(|name| self.live(name) == value) else {
             return Vec::new();
         };

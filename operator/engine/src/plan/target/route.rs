@@ -50,7 +50,8 @@ impl<'a> Target<'a> {
     /// The Releases that a Rollback may go to without force, in the order in which it tries them.
     pub(crate) fn destinations(&self, from: &'a Release) -> Vec<&'a Release> {
         let mut line = self.line();
-        // Another member's rollback has skipped these, and this one has not followed it yet.
+        // Leave out the digests that another member's rollback has skipped, even if this target has not
+        // followed that rollback yet.
         for (_, block) in self.peers.iter().flat_map(|peer| &peer.blocks) {
             let place = |version: &str| line.iter().position(|one| tag(one) == version);
             let to = block
@@ -94,8 +95,8 @@ impl<'a> Target<'a> {
         })
     }
 
-    /// Whoever can write a Release can put any host into it, and the same path on another host need
-    /// not be a mirror.
+    /// Anybody who can write a Release can put any registry host into it, and the same path on another
+    /// host is not necessarily a mirror.
     fn has_permitted_registries(&self, release: &Release) -> bool {
         images(release).iter().all(|image| match &self.neighbours.registries {
             Registries::Listed { refused } => !refused.contains(&image.asked),

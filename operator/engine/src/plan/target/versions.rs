@@ -51,7 +51,7 @@ impl<'a> Target<'a> {
     }
 
     pub(crate) fn release_name(&self, tag: &str) -> String {
-        VersionId::of(tag).release_name(&self.config.target)
+        VersionId::from(tag).release_name(&self.config.target)
     }
 
     /// Whether a Release names the repository that the workload follows.
@@ -82,7 +82,7 @@ impl<'a> Target<'a> {
 
     /// The image tag that belongs to a release tag.
     pub(crate) fn image_tag(&self, form: &TagForm, tag: &str) -> Option<String> {
-        if VersionId::of(tag).is_digest() {
+        if VersionId::from(tag).is_digest() {
             return self.version(tag)?.pinned_tag();
         }
         let commit = self.version(tag).and_then(|one| one.commit.as_deref());
@@ -111,7 +111,7 @@ impl<'a> Target<'a> {
         self.version_of_image(self.live_image())
     }
 
-    /// The release tag and rank that fit an image. Its own tag stands in for an unknown release.
+    /// The release tag and rank that match an image. If no release matches, the image's own tag is used.
     pub(crate) fn version_of_image(&self, image: &str) -> (String, Rank) {
         let parsed = image.parse::<ImageRef>().ok();
         let image_tag = parsed.as_ref().and_then(ImageRef::tag);

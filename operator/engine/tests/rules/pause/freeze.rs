@@ -255,7 +255,7 @@ fn one_that_is_taken_away_meanwhile_is_claimed_again() {
     case.wait(30);
     case.strip_pauses();
     assert_eq!(brief(&case.reconcile_until_idle())[0], "apply 1.1.0");
-    assert!(case.message("RolledUnpaused").contains("takes the pause"));
+    assert!(case.message("RolledUnpaused").contains("keeps removing the pause"));
 }
 
 #[test]

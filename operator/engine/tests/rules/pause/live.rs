@@ -334,7 +334,7 @@ fn two_targets_with_one_scaled_object_do_not_share_it() {
     assert_eq!(brief(&case.work(300)), [] as [&str; 0]);
     assert_eq!(case.stalled().as_deref(), Some("DuplicateTarget"));
     let message = "Deployment/old has the ScaledObject web and is older; to follow this one too: \
-                   another belay.dev/scaledobject";
+                   use another belay.dev/scaledobject";
     assert_eq!(case.message("Stalled"), message);
     // The target keeps its own status, which still reports the active Release.
     assert_eq!(case.status().active, Some(name_of("v1.0.0")));

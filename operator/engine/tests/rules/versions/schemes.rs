@@ -64,16 +64,17 @@ fn publish(case: &mut Case, source: &mut Vec<ListedVersion>, tags: &str) {
         let commit = Some(format!("c0ffee{:a<34}", source.len()));
         source.retain(|one| one.tag != tag);
         let published = Some(at(case.now));
-        source.push(ListedVersion { tag: tag.to_owned(), published, commit, ..Default::default() });
+        source.push(ListedVersion { tag: tag.into(), published, commit, ..Default::default() });
     }
     let latest = source.last().cloned().unwrap();
     for _ in 0..3 {
         let (items, tag) = (vec![latest.clone()], Some(latest.tag.clone()));
-        *case.github() = Versions { items, latest: tag, truncated: false };
+        *case.github() =
+            Versions { items, latest: tag.map(|tag| tag.to_string()), truncated: false };
         let wants = ask(case).unwrap().wants;
         let is_listed = wants.recent || (wants.backport && is_backport(&latest, source));
         let is_read = |one: &&ListedVersion| {
-            is_listed || wants.tags.contains(&one.tag) || one.tag == latest.tag
+            is_listed || wants.tags.contains(one.tag.as_str()) || one.tag == latest.tag
         };
         let read = |one: &ListedVersion| ListedVersion {
             commit: one.commit.clone().filter(|_| wants.commits),

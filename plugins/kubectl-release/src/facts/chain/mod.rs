@@ -377,9 +377,8 @@ fn good(step: Step, inputs: &ChainInputs<'_>, selected: Option<&str>) -> String 
                 .filter_map(|one| {
                     let gate = one.known_gate()?;
                     let is_policy = gate.step() == Some(Step::Policy);
-                    // This gate has many causes. The advice after the first clause is left out.
+                    // This gate has many causes.
                     let cause = one.message.as_deref().filter(|_| gate == Gate::Pattern);
-                    let cause = cause.and_then(|message| message.split("; ").next());
                     let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
                     is_policy.then(|| format!("{} ignored: {gate}{cause}", one.tag))
                 })

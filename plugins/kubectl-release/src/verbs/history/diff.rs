@@ -64,7 +64,7 @@ fn chosen(word: &str, all: &[Entry]) -> Result<usize, Error> {
     let is_it = |entry: &Entry| {
         entry.name == word
             || entry.tag == word
-            || belay_engine::version::VersionId::of(&entry.tag).is_called(word)
+            || belay_engine::version::VersionId::from(entry.tag.as_str()).is_called(word)
     };
     all.iter().position(is_it).ok_or_else(|| {
         Error::new(Class::NotFound, format!("no Release {word:?}")).hint(format!(

@@ -190,7 +190,7 @@ impl Awaited {
     }
 
     fn is_version(&self, version: &str) -> bool {
-        is_same(version, &self.text) || VersionId::of(version).is_called(&self.text)
+        is_same(version, &self.text) || VersionId::from(version).is_called(&self.text)
     }
 
     fn is_digest(&self, digest: Option<&String>) -> bool {
@@ -242,7 +242,7 @@ impl Awaited {
             (!is_coming && (self.was_there || (named.is_some() && named != self.before)), named)
         } else {
             let active = releases.iter().copied().find(is_active).map(history::tag);
-            let rank = |tag| VersionId::of(tag).rank(&self.pattern, None);
+            let rank = |tag| VersionId::from(tag).rank(&self.pattern, None);
             let is_above =
                 |tag| !version.starts_with("sha256:") && rank(tag).is_above(&rank(version));
             // Without a range, Belay looks no further than the latest release.

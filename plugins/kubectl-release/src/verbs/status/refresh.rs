@@ -78,6 +78,7 @@ impl Refresh {
         let deadline = self.deadline;
         let over = async {
             match deadline {
+                #[expect(clippy::disallowed_methods, reason = "the pace of what a terminal shows")]
                 Some(deadline) => sleep_until(deadline).await,
                 None => std::future::pending().await,
             }
@@ -116,6 +117,7 @@ impl Refresh {
     /// Waits out the minimum interval after the read that started at `read`. Drains pending
     /// signals, because the next read covers them.
     pub(super) async fn throttle(&mut self, read: Instant) {
+        #[expect(clippy::disallowed_methods, reason = "the pace of what a terminal shows")]
         sleep_until(read + self.rate.pace).await;
         while let Some(Some(signal)) = self.signals.next().now_or_never() {
             self.polls |= signal != Signal::Changed;

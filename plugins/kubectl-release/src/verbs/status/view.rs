@@ -319,7 +319,7 @@ impl<'s> TargetView<'s> {
             format!(" @{}", if options.wide { digest } else { short_digest(&digest) })
         });
         let image = match container.image.split_once('@') {
-            Some((image, _)) if VersionId::of(&running).is_digest() => {
+            Some((image, _)) if VersionId::from(running.as_str()).is_digest() => {
                 let digest = running.split_once('@').map_or("", |(_, digest)| digest);
                 let short = format!("{image}@{digest}");
                 self.labelled(&running, if options.wide { &container.image } else { &short })

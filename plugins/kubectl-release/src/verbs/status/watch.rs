@@ -31,6 +31,9 @@ use crate::{
 /// At most five frames a second.
 const RATE: Rate = Rate { pace: Duration::from_millis(200), poll: 2 };
 
+/// How long a wait gives the operator to notice the end of a freeze.
+const THAW: Duration = Duration::from_secs(20);
+
 /// How changes are shown.
 enum Show {
     Frames(Screen),
@@ -60,13 +63,17 @@ pub(super) async fn run(
     let signals = signals(&cluster, &namespace, name, &snapshot);
     let mut refresh = Refresh::new(signals, RATE, args.timeout);
     refresh.poll_if(snapshot.workload().is_none());
-    let mut read = Instant::now();
+    let started = Instant::now();
+    let mut read = started;
     let mut news: Vec<_> = snapshot.outage().into_iter().flat_map(Outage::notes).collect();
     let mut is_last = false;
     loop {
         let view = TargetView::of(&snapshot, session.global.annotation_prefix.as_ref());
         // The operator polls namespaces, so it sees the end of a freeze a few seconds late.
         let is_thawing = view.summary.word == "Held"
+            && args.until != Some(Until::Held)
+            && started.elapsed() < THAW
+            && !is_last
             && view.status.hold.is_none()
             && cluster.is_frozen(&namespace, &view.prefix).await == Some(false);
         let (verdict, why) = match &mut awaited {

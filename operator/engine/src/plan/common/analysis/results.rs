@@ -96,7 +96,7 @@ impl History<'_> {
             _ => return None,
         };
         let active = self.active?;
-        // The user's own tests may write it.
+        // Something other than analysis, such as the user's own tests, may write the condition.
         let is_written = self.releases.iter().any(|release| {
             condition(release, kind).is_some_and(|one| {
                 let by_analysis =
@@ -122,12 +122,14 @@ impl History<'_> {
                 .then(|| no_template(active, label));
         };
         let feeding = checks.templates.values().filter(|one| feeds(kind, one.health, one.rollback));
-        let skipped = feeding.map(|one| match &one.state {
-            CheckState::Run(_) => None,
-            CheckState::Skipped(why) => Some(why.clone()),
-        });
-        let first = skipped.collect::<Option<Vec<_>>>()?.into_iter().next();
-        Some(first.unwrap_or_else(|| no_template(active, label)))
+        let mut skipped = None;
+        for check in feeding {
+            match &check.state {
+                CheckState::Run(_) => return None,
+                CheckState::Skipped(why) => skipped = skipped.or(Some(why)),
+            }
+        }
+        Some(skipped.cloned().unwrap_or_else(|| no_template(active, label)))
     }
 }
 
@@ -162,7 +164,7 @@ fn combine(
     });
     let runs = runs.iter().filter(|run| match all().find(|check| check.run() == Some(&run.name)) {
         Some(check) => counts(&check),
-        // The run of a corrected template has replaced it.
+        // This run ended with an error, and a run of the corrected template has replaced it.
         None if checks.is_some() && run.result == RunResult::Error => false,
         None => feeds(kind, run.health, run.rollback),
     });
@@ -175,7 +177,7 @@ fn combine(
     let old = condition(release, kind);
     let reason = old.and_then(|one| one.reason.parse().ok());
     let (result, message) = match (results.into_iter().max_by_key(|(result, _)| *result), reason) {
-        // A result outlives its runs.
+        // A stored result stays, even after its AnalysisRuns have been deleted.
         (_, Some(AnalysisFailed)) => return None,
         (Some((RunResult::Failed, why)), _) => (Some(RunResult::Failed), why),
         (_, Some(AnalysisSuccessful)) if !is_open => return None,
@@ -189,7 +191,7 @@ fn combine(
         }
         (Some((RunResult::Successful, _)), _) => (Some(RunResult::Successful), String::new()),
         (Some((result, why)), _) => (Some(result), why),
-        // Earlier versions stored no checks.
+        // Earlier versions of Belay did not store the checks.
         (None, Some(AnalysisInProgress | AnalysisError)) if checks.is_none() => {
             (Some(RunResult::Error), "its AnalysisRuns are gone".to_owned())
         }

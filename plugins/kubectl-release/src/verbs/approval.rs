@@ -1,7 +1,7 @@
 //! Code shared by the verbs that approve or reject a version for a target and its group.
 
 use belay_api::{Release, annotations::AnnotationKey, target::CandidateStatus};
-use belay_engine::{history::name, review::Rejected};
+use belay_engine::{approval::Rejected, history::name};
 use kube::{
     ResourceExt as _,
     api::{Patch, PatchParams},

@@ -3,24 +3,25 @@
 use belay_api::{Duration, Release, Rollback, annotations::ImageCheck};
 use jiff::{SignedDuration, Timestamp};
 
-use super::{IntendedImage, Lookup, findings::Findings, target::Target};
 use crate::{
     history::{created, is_healthy, is_same, is_system, version},
     image::ImageRef,
     observed::{Fact, ImageAnswer},
+    plan::{IntendedImage, Lookup, findings::Findings, target::Target},
     time,
 };
 
-pub(super) const THROTTLED: &str = "the registry is rate-limiting requests";
+pub(crate) const THROTTLED: &str = "the registry is rate-limiting requests";
 const MAX_POLL_INTERVAL: SignedDuration = SignedDuration::from_mins(5);
 const FIRST_LOOK_AGAIN: SignedDuration = SignedDuration::from_secs(30);
-/// An image may be pushed over a chart of the same version.
+/// How often to ask again about a tag that is not an image. Somebody may later push an image to a tag
+/// that now holds a Helm chart.
 const NO_IMAGE_INTERVAL: SignedDuration = SignedDuration::from_hours(1);
 
 /// The registry's answer about an image. Starts a lookup if the answer is missing or stale.
 ///
 /// The poll interval for an absent image grows with the time since `waiting_since`.
-pub(super) fn lookup<'a>(
+pub(crate) fn lookup<'a>(
     target: &Target<'a>,
     image: &str,
     waiting_since: Option<Timestamp>,
@@ -59,7 +60,7 @@ fn next_poll(
 }
 
 /// Keeps asking about a tag that exists, but does not name the awaited image yet.
-pub(super) fn poll(
+pub(crate) fn poll(
     target: &Target<'_>,
     image: &str,
     waiting_since: Option<Timestamp>,
@@ -71,19 +72,9 @@ pub(super) fn poll(
     }
 }
 
-/// Whether the registry's newest answer says that no node can pull the image.
-pub(super) fn is_gone(target: &Target<'_>, image: &str) -> bool {
-    let answers =
-        target.observed.heads.get(image).into_iter().chain(target.observed.images.get(image));
-    let answers: Vec<_> = answers.filter_map(|one| Some((one.read(), one.value()?))).collect();
-    // A HEAD finds an index whose manifests are missing.
-    answers.iter().any(|(_, answer)| matches!(answer, ImageAnswer::ManifestMissing { .. }))
-        || answers.iter().max_by_key(|(read, _)| *read).is_some_and(|(_, answer)| answer.is_gone())
-}
-
-/// Like [`head`], for a digest that its tag left at `left`. Most registries that drop such a digest do so
-/// within minutes, so Belay asks at once, and then less and less often.
-pub(super) fn head_of_left<'a>(
+/// Like [`head`], for a digest that the tag stopped pointing to at the time `left`. Most registries that
+/// delete untagged digests do so within minutes, so Belay asks at once, and then less and less often.
+pub(crate) fn head_of_left<'a>(
     target: &Target<'a>,
     image: &str,
     left: Timestamp,
@@ -102,7 +93,7 @@ pub(super) fn head_of_left<'a>(
 }
 
 /// The registry's last answer about an image's digest. Asks if there is none, and after each `interval`.
-pub(super) fn head<'a>(
+pub(crate) fn head<'a>(
     target: &Target<'a>,
     image: &str,
     interval: Option<Duration>,
@@ -117,8 +108,8 @@ pub(super) fn head<'a>(
     answer
 }
 
-/// An answer that says whether the image exists, or why there is none.
-pub(super) fn verdict(answer: &Fact<ImageAnswer>) -> Result<&ImageAnswer, String> {
+/// The answer, if it says whether the image exists. Otherwise the reason why the registry did not say.
+pub(crate) fn verdict(answer: &Fact<ImageAnswer>) -> Result<&ImageAnswer, String> {
     let why = match answer.get() {
         Ok(ImageAnswer::Denied { .. } | ImageAnswer::NotAllowed) => "access to the image is denied",
         Ok(ImageAnswer::Throttled { .. }) => THROTTLED,
@@ -129,19 +120,21 @@ pub(super) fn verdict(answer: &Fact<ImageAnswer>) -> Result<&ImageAnswer, String
 }
 
 /// The labels of an image that has been checked.
-pub(super) fn labels(target: &Target<'_>, image: &str) -> Option<String> {
+pub(crate) fn labels(target: &Target<'_>, image: &str) -> Option<String> {
     target.observed.images.get(image)?.value()?.details()?.labels(target.config.repo.fixed_tag()?)
 }
 
-/// Whether a Rollback's destination is checked first. A registry often deletes a digest that its tag has
-/// left, so for those a user's Rollback is checked too.
-pub(super) fn needs_recheck(target: &Target<'_>, rollback: &Rollback) -> bool {
+/// Whether Belay checks the destination's images in the registry before a Rollback. It always does for
+/// an automatic Rollback. For a fixed tag it also does for a user's Rollback without `force`, because
+/// registries often delete untagged digests.
+pub(crate) fn needs_recheck(target: &Target<'_>, rollback: &Rollback) -> bool {
     is_system(rollback) || (target.config.repo.fixed_tag().is_some() && !rollback.spec.force)
 }
 
 /// Whether the images of an earlier Release can still be deployed.
-pub(super) enum Recheck {
-    /// With these images. Where a tag has moved, they name the digest that was healthy.
+pub(crate) enum Recheck {
+    /// They can, as these images. If a tag has moved since, the image names the digest that was healthy
+    /// instead.
     Deployable(Vec<IntendedImage>),
     Gone,
     /// The registry must be asked for this image first.
@@ -150,7 +143,7 @@ pub(super) enum Recheck {
 
 /// Checks a Release's images before a Rollback goes to it. Only answers from after the
 /// Rollback's creation count, and a registry outage never stops the Rollback.
-pub(super) fn recheck(target: &Target<'_>, rollback: &Rollback, release: &Release) -> Recheck {
+pub(crate) fn recheck(target: &Target<'_>, rollback: &Rollback, release: &Release) -> Recheck {
     // The API server's clock may be ahead of ours.
     let since = created(&rollback.metadata).map_or(Timestamp::MIN, |time| time.min(target.now));
     let lifetime = target.settings.windows.image_answer.max(Duration::from_secs(1));
@@ -189,8 +182,8 @@ pub(super) fn recheck(target: &Target<'_>, rollback: &Rollback, release: &Releas
     Recheck::Deployable(images)
 }
 
-/// Whether the pods of a fixed tag's earlier digest still run beside those of a rollout that has not ended.
-/// Kubernetes keeps them if the template returns to that digest, so they need no pull.
+/// Whether pods with a fixed tag's previous digest still run, because the current rollout has not finished.
+/// Kubernetes keeps those pods if the pod template returns to that digest, so they need no pull.
 fn still_serves(target: &Target<'_>, release: &Release) -> bool {
     let rollout = &target.workload.rollout;
     version(release).is_digest()

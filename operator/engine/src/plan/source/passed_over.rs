@@ -1,27 +1,29 @@
-//! Tags that only their image rules out: it is none, or it is far older than the running one.
+//! Skips tags because of what they point to: an artifact that is not a container image, such as a Helm
+//! chart, or an image that is far older than the running one.
 
 use std::collections::BTreeMap;
 
 use belay_api::shell::quote;
 use jiff::{SignedDuration, Timestamp};
 
-use super::target::Target;
 use crate::{
     annotations::{ContainerName, Source},
     image::ImageRef,
     observed::{Fact, ImageAnswer},
+    plan::target::Target,
     selection::Flaw,
     time,
 };
 
-/// Half a year. A maintained older line is often rebuilt later than the next one.
+/// Half a year. The margin is wide because a higher version can have the older image: a maintained 1.x
+/// is often rebuilt after 2.0 was published.
 const MAX_OLDER: SignedDuration = SignedDuration::from_hours(183 * 24);
 /// The start of 2013, before any image was built. Reproducible builds claim 1970, 1980 or 2000.
 const FIRST_REAL_DATE: i64 = 1_356_998_400;
 
 /// The flaws that the registry's answers show, by image tag. An answer of any age counts, so that a
 /// date is not asked for again.
-pub(super) fn flaws(target: &Target<'_>) -> BTreeMap<String, Flaw> {
+pub(crate) fn flaws(target: &Target<'_>) -> BTreeMap<String, Flaw> {
     let entry = |(image, answer): (&String, &Fact<ImageAnswer>)| {
         let answer = answer.value()?;
         if !matches!(answer, ImageAnswer::NoImage { .. }) && old_date(target, answer).is_none() {
@@ -39,7 +41,7 @@ pub(super) fn flaws(target: &Target<'_>) -> BTreeMap<String, Flaw> {
 }
 
 /// Why `container` must not get the image that `answer` describes.
-pub(super) fn flaw(
+pub(crate) fn flaw(
     target: &Target<'_>,
     container: &ContainerName,
     tag: &str,
@@ -53,7 +55,7 @@ pub(super) fn flaw(
     let running = date(target, target.observed.images.get(target.asked(container))?.value()?)?;
     (time::between(built, running) > MAX_OLDER).then(|| {
         Flaw::Older(format!(
-            "its image was built on {}, and is far older than the running one of {}; to run it \
+            "its image was built on {}, and is far older than the running one, built on {}; to run it \
              anyway: {} --allow {}",
             built.strftime("%F"),
             running.strftime("%F"),
@@ -63,15 +65,16 @@ pub(super) fn flaw(
     })
 }
 
-/// An image's date, if it is so old that the running image's must be asked for. GitHub's releases
-/// have dates of their own, and a fixed tag needs no guess about what is next.
-pub(super) fn old_date(target: &Target<'_>, answer: &ImageAnswer) -> Option<Timestamp> {
+/// An image's build date, if it is old enough that Belay must compare it with the running image's. This
+/// applies only to a registry's tags: GitHub's releases have publication dates, and a fixed tag has only
+/// one candidate.
+pub(crate) fn old_date(target: &Target<'_>, answer: &ImageAnswer) -> Option<Timestamp> {
     let built =
         date(target, answer).filter(|_| matches!(target.config.repo, Source::Registry(_)))?;
     (time::between(built, target.now) > MAX_OLDER).then_some(built)
 }
 
-/// When an image was built, if its date can be true.
+/// When an image was built, if its date is plausible.
 fn date(target: &Target<'_>, answer: &ImageAnswer) -> Option<Timestamp> {
     let ImageAnswer::Present { built, .. } = answer else { return None };
     let tomorrow = time::plus(target.now, SignedDuration::from_hours(24));

@@ -8,32 +8,33 @@ use belay_api::{
 };
 use jiff::{SignedDuration, Timestamp};
 
-use super::{
-    findings::{Findings, Stall},
-    rebuild::{self, Rebuild},
-    registry,
-    target::Target,
-};
+use super::registry;
 use crate::{
     annotations::Source,
     history::{images, open_activation, tag},
     image::ImageRef,
+    message::Message,
     neighbours::is_rolling,
     observed::{ImageAnswer, SourceAnswer},
+    plan::{
+        findings::{Findings, Stall},
+        target::Target,
+    },
     time,
 };
 
-/// How long the update that replaces a dropped digest may take to start, if nobody has to act for it.
+/// After the registry has deleted the running digest, how long the next update may take to start before
+/// the target stalls. At a gate that a person can open, the target stalls at once.
 const PATIENCE: SignedDuration = SignedDuration::from_mins(5);
 
 enum Found {
-    /// It exists, or is not Belay's to judge.
+    /// The release or image exists, or Belay does not check it.
     Nothing,
     Unknown,
     Gone(String),
 }
 
-pub(super) fn report(target: &Target<'_>, findings: &mut Findings) {
+pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
     let Some(active) = target.active.filter(|one| open_activation(one).is_some()) else { return };
     let mut all = vec![on_github(target, active)];
     if target.config.image_check == ImageCheck::Required && !is_rolling(active) {
@@ -46,8 +47,8 @@ pub(super) fn report(target: &Target<'_>, findings: &mut Findings) {
     if let Some((what, (next, since))) = gone.zip(successor(target, active)) {
         report_dropped_pin(target, what, next, since, findings);
     } else if let Some(what) = gone {
-        let back = target.rollback_command(None).map(|it| format!("; to go back: {it}"));
-        findings.note(Note::Withdrawn, format!("{what}{}", back.unwrap_or_default()));
+        let advice = target.rollback_command(None).map(|it| format!("to go back: {it}"));
+        findings.note(Note::Withdrawn, Message { cause: what.clone(), advice });
     } else if all.iter().any(|one| matches!(one, Found::Unknown)) {
         keep(target, Note::Withdrawn, findings);
         if let Some((stall, message)) = target.was.stalled_by(&[Stall::Withdrawn]) {
@@ -56,13 +57,15 @@ pub(super) fn report(target: &Target<'_>, findings: &mut Findings) {
     }
 }
 
-/// The version that the fixed tag has moved on to, and since when. It is the running one after a rebuild.
+/// The version that the fixed tag has moved on to, and when it moved. After a rebuild, this can be the
+/// running version.
 fn successor<'a>(target: &Target<'a>, active: &Release) -> Option<(&'a str, Timestamp)> {
     let (named, pin) = target.versions()?.pinned()?;
     (named.tag != tag(active) || target.rebuild.is_some()).then_some((&named.tag, pin.since))
 }
 
-/// Every pod that is replaced from now on is lost, until the next version runs. Belay still passes no gate.
+/// The registry has deleted the running digest, so no replacement pod can start until the next version
+/// runs. Belay does not skip a gate even then; it stalls and tells the user how to open the gate.
 fn report_dropped_pin(
     target: &Target<'_>,
     what: &str,
@@ -94,15 +97,17 @@ fn report_dropped_pin(
             format!("see why it waits with {}", target.command("why"))
         }
     };
-    let message =
-        format!("{what}, so no new pod can start, and {next} waits at {gate}; to go on: {advice}");
-    findings.note(Note::Withdrawn, &message);
+    let message = Message::advising(
+        format!("{what}, so no new pod can start, and {next} waits at {gate}"),
+        format!("to go on: {advice}"),
+    );
+    findings.note(Note::Withdrawn, message.clone());
     findings.stall(Stall::Withdrawn, message);
 }
 
-/// While nobody answers, a note about the running activation stays. So an outage or a restart announces
-/// nothing twice.
-pub(super) fn keep(target: &Target<'_>, note: Note, findings: &mut Findings) {
+/// Keeps a stored note about the current activation while GitHub or the registry does not answer, so
+/// that an outage or a restart does not announce it a second time.
+pub(crate) fn keep(target: &Target<'_>, note: Note, findings: &mut Findings) {
     let began = target.active.and_then(open_activation).map(|open| open.start_time.0);
     if let Some(stored) = target.was.note(note)
         && began.is_some_and(|began| stored.since >= began)
@@ -126,14 +131,15 @@ fn on_github(target: &Target<'_>, active: &Release) -> Found {
     }
 }
 
-/// The tags and pinned digests that the registry once had. Any other image may never have been there.
+/// The running tags and pinned digests that the registry is known to have had. If any other image is
+/// missing, it may never have been there.
 fn running_images(target: &Target<'_>, active: &Release) -> Vec<String> {
     let was_listed = target.config.repo.is_registry() && target.is_from_source(active);
     let mut all = Vec::new();
     for image in images(active).iter().filter(|image| was_listed || image.digest.is_some()) {
-        all.push(rebuild::written(target, active, image));
+        all.push(target.written(active, image));
         let parsed = image.asked.parse::<ImageRef>().ok();
-        // The poll asks for a fixed tag.
+        // Leave out a fixed tag, which the poll of the source already checks.
         let parsed = parsed.filter(|it| target.config.repo.pinned_version(it).is_none());
         all.extend(parsed.and_then(|it| Some(it.repository().with_tag(it.tag()?))));
     }
@@ -146,11 +152,12 @@ fn in_registry(target: &Target<'_>, image: &str, findings: &mut Findings) -> Fou
     let Some(interval) = target.settings.windows.running_tag else { return Found::Nothing };
     let repo = &target.config.repo;
     let named = target.versions().and_then(|all| all.pinned());
-    let polled = target.rebuild.map(Rebuild::index).or(named.map(|(_, pin)| pin.digest.as_str()));
+    let polled =
+        target.rebuild.map(|one| one.index.as_str()).or(named.map(|(_, pin)| pin.digest.as_str()));
     if polled.is_some_and(|digest| image.ends_with(digest)) {
         return Found::Nothing;
     }
-    // Some registries answer 404 to those whom they do not let in.
+    // Some registries answer 404 when they deny access, so a 404 counts only while the source can be read.
     let has_access = !repo.is_registry() || target.versions().is_some();
     let lost_tag = matches!(repo, Source::FixedTag(..))
         && target.observed.source.value() == Some(&SourceAnswer::NotFound);

@@ -4,10 +4,10 @@ use belay_api::{
     AnnotationPrefix, annotations::AnnotationKey, rollback::InitiatorType::User, target::Gate,
 };
 use belay_engine::{
+    approval::Approved,
     migration::JobState,
     notification::Kind,
     observed::Fact,
-    review::Approved,
     selection::{Shortlist, TagFilter},
 };
 use rstest::rstest;
@@ -315,7 +315,9 @@ fn a_hotfix_can_start_below_a_version_that_waits(
     #[values(None, Some("all"))] approval: Option<&str>,
 ) {
     let mut case = Case::with(&[(AnnotationKey::Window, WINDOW), (AnnotationKey::Range, "^1")]);
-    approval.into_iter().for_each(|level| case.annotate(AnnotationKey::Approval, level));
+    if let Some(level) = approval {
+        case.annotate(AnnotationKey::Approval, level);
+    }
     case.publish("v1.1.0");
     case.work(10);
     case.approve("v1.1.0", false);
@@ -338,7 +340,7 @@ fn a_push_that_voids_an_approval_says_so(#[case] key: AnnotationKey, #[case] val
     case.work(10);
     case.approve(&version('b'), false);
     case.push('c');
-    let said = format!("the approval by alice was for {}, which the tag has left", version('b'));
+    let said = format!("the approval by alice was for {}, but the tag has moved on", version('b'));
     let causes: Vec<_> = news(&mut case, 100).into_iter().map(|one| one.cause).collect();
     assert_eq!(causes, [Some(said.clone())]);
     assert!(case.gate_message(&version('c')).contains(&said));
@@ -408,7 +410,7 @@ fn no_way_back_waits(
 }
 
 #[rstest]
-#[case("window", "Sat 03:00-04:00 Mars/Olympus", Some("is no time zone"))]
+#[case("window", "Sat 03:00-04:00 Mars/Olympus", Some("is not a time zone"))]
 #[case("window", "", Some("it is empty"))]
 #[case("approval", "true", Some("expected all or minor or major"))]
 #[case("approvals", "1", Some("is belay.dev/approval meant?"))]

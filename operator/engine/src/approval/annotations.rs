@@ -1,6 +1,7 @@
-//! What a person has said about a version: the annotations `approved` and `rejected` of Releases.
+//! The annotations `approved` and `rejected`, which record a person's decision about a version.
 //!
-//! They are on Releases because a chart or `kubectl rollout undo` could bring an old one back to a workload.
+//! They are stored on Releases and not on the workload, where a chart or `kubectl rollout undo` could bring
+//! back an old value.
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, limits};
 use serde::{Deserialize, Serialize};
@@ -22,10 +23,11 @@ pub struct Approved {
     /// Whether it may start outside a window.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub now: bool,
-    /// The last attempt of the Release's migration that had failed by then.
+    /// The number of the migration attempt that had already failed when the approval was given, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migration: Option<u32>,
-    /// The members that its group had. The approval also covers one that joins later with the same images.
+    /// The members of the group when the approval was given. It also covers a member that joins later with
+    /// the same images.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<String>,
 }
@@ -43,14 +45,15 @@ impl Approved {
         }
     }
 
-    /// The stored one. One that cannot be read approves nothing.
+    /// Reads the Release's approval. An annotation that cannot be parsed counts as no approval.
     pub fn of(release: &Release, prefix: &AnnotationPrefix) -> Option<Self> {
         let text = annotation(release, prefix, AnnotationKey::Approved)?;
         let read: Self = serde_json::from_str(text).ok()?;
         Some(Self { by: text::one_line(&read.by, limits::PRINCIPAL)?, ..read })
     }
 
-    /// The stored one, if it is unused and the Release still has the images that the person was shown.
+    /// Reads the Release's approval, if it is unused and the Release still has the images that the approver
+    /// was shown.
     pub fn valid(release: &Release, prefix: &AnnotationPrefix) -> Option<Self> {
         Self::of(release, prefix).filter(|it| {
             !it.is_used(release, prefix)
@@ -59,13 +62,15 @@ impl Approved {
         })
     }
 
-    /// Whether the attempt that it permits has been made.
+    /// Whether the approval is used up, because the Release has been activated or its migration has failed
+    /// since.
     pub fn is_used(&self, release: &Release, prefix: &AnnotationPrefix) -> bool {
         let next = Self::new(release, prefix, &self.by, self.now);
         next.ordinal != self.ordinal || next.migration > self.migration
     }
 
-    /// Whether it also covers a member that has joined since. `release` is that member's, once it exists.
+    /// Whether the approval also covers `member`, because it joined the group afterwards. `release` is that
+    /// member's Release of the version, if it has one yet.
     pub fn covers(
         &self,
         member: &str,
@@ -108,8 +113,8 @@ pub fn pinned_images(release: &Release, prefix: &AnnotationPrefix) -> Vec<String
     all
 }
 
-/// One line of the annotation `rejected`: `v2.0.0 by alice`. Every line rejects its first word, so that
-/// no edit can make the others unreadable.
+/// One line of the annotation `rejected`: `v2.0.0 by alice`. The first word of a line is the rejected tag,
+/// whatever follows, so a badly edited line cannot make the other lines unreadable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rejected<'a> {
     pub tag: &'a str,
@@ -117,8 +122,8 @@ pub struct Rejected<'a> {
 }
 
 impl<'a> Rejected<'a> {
-    /// The rejections that this Release holds. They are about any version of its target, because one that
-    /// waits for its age has no Release, and people may not create any.
+    /// The rejections that are stored on this Release. They may name any version of its target, because a
+    /// version that waits for `min-age` has no Release of its own yet, and users may not create Releases.
     pub fn all(
         release: &'a Release,
         prefix: &AnnotationPrefix,

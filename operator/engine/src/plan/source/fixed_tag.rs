@@ -3,7 +3,7 @@
 use belay_api::{Release, annotations::AnnotationKey, gates::WaitReason, target::Note};
 use jiff::{SignedDuration, Timestamp};
 
-use super::{findings::Findings, group, rebuild, registry, target::Target, withdrawn};
+use super::{registry, withdrawn};
 use crate::{
     annotations::Source,
     history::{
@@ -13,17 +13,19 @@ use crate::{
     image::ImageRef,
     migration::Outcome,
     observed::ImageAnswer,
+    plan::{findings::Findings, group, target::Target},
     selection::{Candidate, Pin, Selection, Versions},
     time,
 };
 
-/// How long every poll must have named an earlier digest before Belay returns to it.
+/// Belay returns to a digest that ran before only after every poll has reported it for this long.
 const STEADY: SignedDuration = SignedDuration::from_mins(5);
-/// An unchanged answer wakes nobody, so the target looks for it this often.
+/// A poll with an unchanged answer triggers no reconcile, so a waiting target checks for one this often.
 const NEXT_ANSWER: SignedDuration = SignedDuration::from_secs(15);
 
-/// Why one digest cannot be that of every followed container.
-pub(super) fn unrelated_images(target: &Target<'_>) -> Option<String> {
+/// All followed containers get the same digest. Returns an error message if one of them runs another
+/// repository or tag, to which that digest does not apply.
+pub(crate) fn unrelated_images(target: &Target<'_>) -> Option<String> {
     let Source::FixedTag(repository, _) = &target.config.repo else { return None };
     let first = target.asked_image()?;
     let is_related =
@@ -41,9 +43,9 @@ pub(super) fn unrelated_images(target: &Target<'_>) -> Option<String> {
     ))
 }
 
-/// Why a digest that has run before must wait. Mirrors that disagree would else cause a rollout at each
-/// poll.
-pub(super) fn unsteady(
+/// Why a digest that has run before must wait. Without the wait, mirrors that disagree would cause a
+/// rollout at each poll.
+pub(crate) fn unsteady(
     target: &Target<'_>,
     candidate: &Candidate,
     findings: &mut Findings,
@@ -58,27 +60,28 @@ pub(super) fn unsteady(
     findings.wake(due.max(time::plus(target.now, NEXT_ANSWER)));
     Some(
         "the tag is back on a digest that ran before; in case mirrors disagree, Belay waits for five \
-         minutes of equal answers"
+         minutes of identical answers"
             .to_owned(),
     )
 }
 
 /// The digest of an update that has begun, if the tag has moved on since. That update ends first, because
 /// its migration has started or another member already runs it. `selection` is about the newer digest.
-pub(super) fn begun(target: &Target<'_>, selection: &Selection) -> Option<Versions> {
+pub(crate) fn begun(target: &Target<'_>, selection: &Selection) -> Option<Versions> {
     let (named, _) = target.versions()?.pinned()?;
     let since = open_activation(target.active?)?.start_time.0;
     let release = moved_by_peer(target, since).or_else(|| migrated(target, since))?;
     let image = images(release).first()?;
-    if tag(release) == named.tag || registry::is_gone(target, &image.asked) {
+    if tag(release) == named.tag || target.is_gone(&image.asked) {
         return None;
     }
-    // Once a member has turned to the new digest, all must, or they would wait for each other. A member
-    // that already runs the older digest holds nobody back by preparing the new one.
+    // Once one member has started to prepare the new digest, all must switch to it, or they would wait
+    // for each other forever. A member that already runs the older digest does not count: it keeps
+    // nobody waiting by preparing the new one.
     let mut behind = target.peers.iter().filter(|peer| !peer.runs(tag(release)));
     let has_turned = target.history.release(&target.release_name(&named.tag)).is_some()
         || behind.any(|peer| peer.release(&named.tag).is_some())
-        || target.group.begun.contains_key(&named.tag);
+        || target.group.begun.contains_key(named.tag.as_str());
     if selection.choice.is_some() && (has_turned || target.refusal(name(release)).is_some()) {
         return None;
     }
@@ -87,7 +90,7 @@ pub(super) fn begun(target: &Target<'_>, selection: &Selection) -> Option<Versio
 }
 
 /// Whether another member has blocked what `selection` chose.
-pub(super) fn is_refused(target: &Target<'_>, selection: &Selection) -> bool {
+pub(crate) fn is_refused(target: &Target<'_>, selection: &Selection) -> bool {
     let chosen = selection.chosen().map(|one| &one.tag);
     group::blocks(target).any(|block| Some(&block.from.tag) == chosen)
 }
@@ -96,7 +99,8 @@ fn moved_by_peer<'a>(target: &Target<'a>, since: Timestamp) -> Option<&'a Releas
     target.peers.iter().filter_map(|peer| peer.active).find_map(|theirs| {
         let moved = group_update(theirs, target.config.group.as_ref()?)?.start_time.0;
         let own = target.history.release(&target.release_name(tag(theirs)))?;
-        // Otherwise it is that member which is behind.
+        // The other member is ahead only if it moved after this target last did, and after this target
+        // last ran that digest. Otherwise the other member is the one that is behind.
         let is_ahead = moved >= since
             && activations(own)
                 .iter()
@@ -118,8 +122,8 @@ fn migrated<'a>(target: &Target<'a>, since: Timestamp) -> Option<&'a Release> {
     is_under_way.then_some(release)
 }
 
-/// Says what a rollback or a new pod would run into.
-pub(super) fn report(target: &Target<'_>, findings: &mut Findings) {
+/// Adds notes if new pods could pull any image, or if a rollback would have no digest to go to.
+pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
     if target.config.repo.fixed_tag().is_none() {
         return;
     }
@@ -146,7 +150,8 @@ pub(super) fn report(target: &Target<'_>, findings: &mut Findings) {
     report_dropped(target, active, &destinations, findings);
 }
 
-/// A registry that has dropped the digest before the running one will drop the running one too.
+/// Warns if the registry has deleted the previous digest. Such a registry will probably delete the
+/// running digest too, once the tag moves on.
 fn report_dropped(
     target: &Target<'_>,
     active: &Release,
@@ -159,12 +164,12 @@ fn report_dropped(
         return;
     };
     let Some(image) = images(previous).first() else { return };
-    let image = rebuild::written(target, previous, image);
+    let image = target.written(previous, image);
     let answer = registry::head_of_left(target, &image, open.start_time.0, interval, findings);
     match answer.map(registry::verdict) {
         Some(Ok(ImageAnswer::Missing)) => {
             let message = format!(
-                "the registry has deleted what a rollback would go to: {}; after the next push it \
+                "the registry has deleted the digest that a rollback would go to: {}; after the next push it \
                  may delete the running digest too",
                 tag(previous)
             );

@@ -3,23 +3,27 @@
 use belay_api::{gates::WaitReason, target::Note};
 use jiff::Timestamp;
 
-use super::{
-    findings::{Findings, Stall},
-    target::Target,
+use crate::{
+    observed::SourceAnswer,
+    plan::{
+        findings::{Findings, Stall},
+        target::Target,
+    },
+    stored::last_read_clause,
+    time,
 };
-use crate::{observed::SourceAnswer, stored::last_read_clause, time};
 
-/// The source's last answer, which was no list.
+/// A poll of the source that did not return a list of versions.
 struct Failure {
     message: String,
-    /// `None` while it may still pass by itself.
+    /// `None` while the failure may still be temporary.
     stall: Option<Stall>,
     lasting_at: Timestamp,
 }
 
-/// Adds the note and the stall. They do not depend on whether selection ran, because a Rollback in
-/// between would otherwise end an outage and announce it again.
-pub(super) fn report(target: &Target<'_>, findings: &mut Findings) {
+/// Adds the note and the stall, even if selection did not run in this reconcile. Otherwise a Rollback
+/// during an outage would clear them, and Belay would announce the same outage again afterwards.
+pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
     let Some(Failure { message, stall, lasting_at }) = failure(target) else { return };
     findings.note(Note::SourceUnread, &message);
     match stall {
@@ -29,7 +33,7 @@ pub(super) fn report(target: &Target<'_>, findings: &mut Findings) {
 }
 
 /// Says why selection cannot run.
-pub(super) fn explain_wait(target: &Target<'_>, findings: &mut Findings) {
+pub(crate) fn explain_wait(target: &Target<'_>, findings: &mut Findings) {
     if let Some(SourceAnswer::Throttled { until }) = target.observed.source.value() {
         let reason = if target.config.repo.is_registry() {
             WaitReason::RegistryThrottled
@@ -40,8 +44,8 @@ pub(super) fn explain_wait(target: &Target<'_>, findings: &mut Findings) {
     }
     let Some(failure) = failure(target).filter(|failure| failure.stall.is_none()) else { return };
     findings.unknown(&failure.message);
-    // Only the source's answer can end a stall of the next update. Otherwise each failed poll would
-    // end it, and the next one would announce it again.
+    // These stalls can be detected only while the source can be read, so keep the stored one. Otherwise
+    // each failed poll would clear the stall, and the next successful poll would announce it again.
     if let Some((stall, message)) = target.was.stalled_by(&Stall::OF_NEXT_UPDATE) {
         findings.stall(stall, message);
     }

@@ -1,48 +1,42 @@
-//! An image is its manifests, not its index.
+//! Recognises a rebuild: a new image index that contains the same manifests as an existing Release.
 //!
-//! A cached rebuild gets a new attestation, and so a new index. If the nodes would pull the manifests of a
-//! Release from it, the plan treats the fixed tag as if it still named that Release. So the Release's block,
-//! rejection, approval and migration all hold. Belay writes the new index only once the old one is gone.
+//! A fully cached build still gets a new attestation, and so an index with a new digest. If the nodes
+//! would pull the same manifests from it as from a Release's index, the plan treats the fixed tag as if
+//! it still pointed to that Release. So the Release's block, rejection, approval and migration all still
+//! apply. Belay writes the new index to the workload only once the registry has deleted the old one.
 
-use belay_api::{Release, annotations::ImageCheck, release::ContainerImage};
+use belay_api::{
+    Release,
+    annotations::{AnnotationKey, ImageCheck},
+};
 
-use super::{Precondition, Step, findings::Findings, group, registry, target::Target};
+use super::registry;
 use crate::{
     digests::Digests,
-    history::{created, images, name, tag, version},
+    history::{created, has_failed, images, name, tag, version},
     observed::{ImageAnswer, ImageDetails},
+    plan::{
+        Precondition, RecordKind, Step,
+        findings::Findings,
+        group,
+        target::{Member, Rebuild, Target},
+    },
     selection::{Pin, Versions},
 };
 
 /// How many later indexes a Release remembers.
 const MAX_INDEXES: usize = 8;
 
-/// The fixed tag names another index of a Release's image.
-pub(super) struct Rebuild {
-    /// The tag's digest.
-    index: String,
-    /// What the plan sees in place of the source's answer.
-    pub(super) versions: Versions,
-}
-
-impl Rebuild {
-    pub(super) fn find(target: &Target<'_>) -> Option<Self> {
-        let (pin, prefix) = (new_pin(target)?, &target.settings.prefix);
-        // Another member's nodes may be of other platforms, so only the target's own record counts.
-        let is_recorded = |one: &&Release| Digests::of(one, prefix).indexes.contains(&pin.digest);
-        let recorded = target.releases().find(is_recorded);
-        let release = recorded.or_else(|| with_manifests(target, details(target, &pin.digest)?))?;
-        let digest = images(release).first()?.digest.clone()?;
-        let versions = Versions::of_fixed_tag(
-            target.config.repo.fixed_tag()?,
-            Pin { digest, since: pin.since },
-        );
-        Some(Self { index: pin.digest.clone(), versions })
-    }
-
-    pub(super) fn index(&self) -> &str {
-        &self.index
-    }
+pub(crate) fn find(target: &Target<'_>) -> Option<Rebuild> {
+    let (pin, prefix) = (new_pin(target)?, &target.settings.prefix);
+    // Another member's nodes may be of other platforms, so only the target's own record counts.
+    let is_recorded = |one: &&Release| Digests::of(one, prefix).indexes.contains(&pin.digest);
+    let recorded = target.releases().find(is_recorded);
+    let release = recorded.or_else(|| with_manifests(target, details(target, &pin.digest)?))?;
+    let digest = images(release).first()?.digest.clone()?;
+    let versions =
+        Versions::of_fixed_tag(target.config.repo.fixed_tag()?, Pin { digest, since: pin.since });
+    Some(Rebuild { index: pin.digest.clone(), versions })
 }
 
 /// The tag's digest, if no member has a Release of it.
@@ -63,7 +57,7 @@ fn with_manifests<'t>(target: &'t Target<'_>, details: &ImageDetails) -> Option<
             && details.for_nodes.iter().all(|one| own == Some(one) || members.contains(one))
     };
     let peers = target.peers.iter().filter(|peer| peer.follows(&target.config.repo));
-    let all = target.releases().chain(peers.flat_map(|peer| peer.releases()));
+    let all = target.releases().chain(peers.flat_map(Member::releases));
     all.filter(has_all).min_by_key(|release| (created(&release.metadata), tag(release)))
 }
 
@@ -79,7 +73,7 @@ fn details<'a>(target: &Target<'a>, digest: &str) -> Option<&'a ImageDetails> {
 
 /// Asks for the manifests of a new digest. True until the registry has answered or failed, because the
 /// digest must not count as a new version before that.
-pub(super) fn is_pending(target: &Target<'_>, findings: &mut Findings) -> bool {
+pub(crate) fn is_pending(target: &Target<'_>, findings: &mut Findings) -> bool {
     let Some(pin) = new_pin(target).filter(|_| target.rebuild.is_none()) else { return false };
     let Some(image) = image_with(target, &pin.digest) else { return false };
     let answer = target.observed.images.get(&image).and_then(|answer| answer.value());
@@ -89,7 +83,7 @@ pub(super) fn is_pending(target: &Target<'_>, findings: &mut Findings) -> bool {
 
 /// Notes the new index on the Release. A pipeline that waits for that digest finds it there, and a
 /// restarted operator need not ask again.
-pub(super) fn record(target: &Target<'_>) -> Option<Step> {
+pub(crate) fn record(target: &Target<'_>) -> Option<Step> {
     let Rebuild { index, versions } = target.rebuild?;
     let release = target.history.release(&target.release_name(&versions.pinned()?.0.tag))?;
     let mut digests = Digests::of(release, &target.settings.prefix);
@@ -106,8 +100,10 @@ pub(super) fn record(target: &Target<'_>) -> Option<Step> {
     Some(write(release, &digests))
 }
 
-pub(super) fn write(release: &Release, digests: &Digests) -> Step {
-    Step::RecordDigests {
+pub(crate) fn write(release: &Release, digests: &Digests) -> Step {
+    Step::Annotate {
+        kind: RecordKind::Release,
+        key: AnnotationKey::Digests,
         name: name(release).to_owned(),
         from: Precondition::of(&release.metadata),
         value: digests.to_annotation(),
@@ -115,7 +111,7 @@ pub(super) fn write(release: &Release, digests: &Digests) -> Step {
 }
 
 /// The manifests that a new Release of a version records.
-pub(super) fn manifests(target: &Target<'_>, version: &str) -> Vec<String> {
+pub(crate) fn manifests(target: &Target<'_>, version: &str) -> Vec<String> {
     let of_version = target.observed.images.iter().find_map(|(image, answer)| {
         let pinned = target.config.repo.pinned_version(&image.parse().ok()?)?;
         answer.value()?.details().filter(|_| pinned == version)
@@ -125,40 +121,15 @@ pub(super) fn manifests(target: &Target<'_>, version: &str) -> Vec<String> {
     details.map(|details| details.members.clone()).unwrap_or_default()
 }
 
-/// The image as Belay last wrote it, which may be with a later index than the Release's own.
-pub(super) fn written(target: &Target<'_>, release: &Release, image: &ContainerImage) -> String {
-    let stored = image.stored.as_deref().and_then(|stored| stored.split_once('@'));
-    if let (Some((name, own)), Some((_, stored))) = (image.asked.split_once('@'), stored)
-        && own != stored
-        && Digests::of(release, &target.settings.prefix).indexes.iter().any(|one| one == stored)
-    {
-        return format!("{name}@{stored}");
-    }
-    image.asked.clone()
-}
-
-/// The image with the tag's index, if that is a rebuild of `version` and the registry has dropped `image`.
-pub(super) fn replacement(target: &Target<'_>, version: &str, image: &str) -> Option<String> {
-    let Rebuild { index, versions } = target.rebuild?;
-    let (name, digest) = image.split_once('@')?;
-    let is_replaced =
-        versions.get(version).is_some() && digest != index && registry::is_gone(target, image);
-    is_replaced.then(|| format!("{name}@{index}"))
-}
-
-/// The image to write for a Release.
-pub(super) fn pullable(target: &Target<'_>, release: &Release, image: &ContainerImage) -> String {
-    let written = written(target, release, image);
-    replacement(target, tag(release), &written).unwrap_or(written)
-}
-
-/// The active Release, if its workload names an index that is gone, and the tag has an equal one.
-pub(super) fn to_repair<'a>(target: &Target<'a>) -> Option<&'a Release> {
+/// The active Release, if the registry has deleted the index that the workload names, and the tag points
+/// to a rebuild with the same manifests.
+pub(crate) fn to_repair<'a>(target: &Target<'a>) -> Option<&'a Release> {
     target.rebuild?;
-    let active = target.active?;
-    let image = written(target, active, images(active).first()?);
+    // A Release that has failed must be left, not deployed again.
+    let active = target.active.filter(|one| !has_failed(one) && !target.is_blocked(one))?;
+    let image = target.written(active, images(active).first()?);
     // If admission has written another digest, a new apply would change nothing.
     let is_live = target.live_image().ends_with(image.split_once('@')?.1);
     let may_write = !target.history.has_pending() && !target.workload.rollout.paused;
-    (is_live && may_write && replacement(target, tag(active), &image).is_some()).then_some(active)
+    (is_live && may_write && target.replacement(tag(active), &image).is_some()).then_some(active)
 }

@@ -8,17 +8,17 @@ use belay_api::{
 
 use super::target::Target;
 use crate::{
+    approval::{Approved, Rejected, Standing},
     history::{activations, condition, created, is_same, last_activation, open_activation, tag},
     migration::Outcome,
-    review::{Approved, Rejected},
-    selection::{Consent, Versions},
+    selection::Versions,
     text,
     version::VersionId,
 };
 
-/// By release tag.
-pub(super) fn of(target: &Target<'_>) -> BTreeMap<String, Consent> {
-    let mut all = BTreeMap::<_, Consent>::new();
+/// What is known about each version's approval, keyed by release tag.
+pub(super) fn of(target: &Target<'_>) -> BTreeMap<String, Standing> {
+    let mut all = BTreeMap::<_, Standing>::new();
     if target.config.has_waiting_releases() || target.config.is_frozen {
         let named = target.versions().and_then(Versions::pinned).map(|(named, _)| &*named.tag);
         let approved = target.group.approvals.keys().map(String::as_str);
@@ -38,12 +38,12 @@ pub(super) fn of(target: &Target<'_>) -> BTreeMap<String, Consent> {
     all
 }
 
-fn of_version(target: &Target<'_>, version: &str, release: Option<&Release>) -> Consent {
+fn of_version(target: &Target<'_>, version: &str, release: Option<&Release>) -> Standing {
     let (prefix, member) = (&target.settings.prefix, target.config.target.as_str());
     let mut shared = target.group.approvals.get(version).into_iter().flatten();
     let approved = (release.and_then(|release| Approved::valid(release, prefix)))
         .or_else(|| shared.find(|one| one.covers(member, release, prefix)).cloned());
-    Consent {
+    Standing {
         is_requested: release.is_some_and(is_requested),
         has_begun: release.is_some_and(|release| has_begun(target, release)),
         starts_now: approved.as_ref().is_some_and(|one| one.now),
@@ -59,7 +59,10 @@ fn void(target: &Target<'_>, version: &str, release: Option<&Release>) -> Option
     if target.version(version).is_some()
         && let Some((left, Approved { by, .. })) = overtaken(target)
     {
-        return Some(format!("the approval by {by} was for {}, which the tag has left", tag(left)));
+        return Some(format!(
+            "the approval by {by} was for {}, but the tag has moved on",
+            tag(left)
+        ));
     }
     let (release, key) = (release?, prefix.key(AnnotationKey::Approved));
     let Some(approved) = Approved::of(release, prefix) else {
@@ -71,7 +74,8 @@ fn void(target: &Target<'_>, version: &str, release: Option<&Release>) -> Option
     Some(format!("the approval by {} was for {what}", approved.by))
 }
 
-/// The newest digest that was approved and has not started, because a later push moved the tag.
+/// The newest approved Release of a fixed tag that never started, because a later push moved the tag to
+/// another digest first.
 fn overtaken<'a>(target: &Target<'a>) -> Option<(&'a Release, Approved)> {
     let (named, _) = target.versions()?.pinned()?;
     let last_move = open_activation(target.active?)?.start_time.0;
@@ -91,8 +95,9 @@ pub(super) fn is_requested(release: &Release) -> bool {
     condition(release, APPROVAL_REQUESTED).is_some()
 }
 
-/// Whether the update to this Release has begun, with its migration or on another member, since the
-/// Release was stored and last ran. A member that joins later waits as any target does.
+/// Whether the update to this Release is already under way: its migration has started, or another member
+/// has begun the update. That counts only if it happened after this Release was created and after its
+/// last activation began, so a member that joins the group later still has to pass the gates.
 pub(super) fn has_begun(target: &Target<'_>, release: &Release) -> bool {
     let own = target.migration(release).filter(|_| target.config.group.is_none());
     let own = own.filter(|one| matches!(one.outcome, Outcome::Running | Outcome::Succeeded));
@@ -107,7 +112,7 @@ pub(super) fn has_begun(target: &Target<'_>, release: &Release) -> bool {
 pub(super) fn is_needed(target: &Target<'_>, release: &Release) -> bool {
     let prefix = &target.settings.prefix;
     let is_ahead = |tag: &str| {
-        if VersionId::of(tag).is_digest() {
+        if VersionId::from(tag).is_digest() {
             return target.versions().is_none_or(|all| all.get(tag).is_some());
         }
         target.active.is_none_or(|active| !target.rank_of_tag(tag).is_below(&target.rank(active)))

@@ -1,8 +1,8 @@
-//! The clocks of `min-age` for a registry.
+//! Measures the age of a registry's tags, for `min-age`.
 //!
 //! Whoever pushes an image chooses its date, so the age counts from when Belay first saw the tag with
-//! that digest. The ReleaseTarget's annotation `sightings` keeps those times. If it is lost, they start
-//! again.
+//! that digest. The ReleaseTarget's annotation `sightings` keeps those times. If the annotation is lost,
+//! every age starts again from zero.
 
 use std::{borrow::Cow, collections::BTreeMap};
 
@@ -13,26 +13,28 @@ use belay_api::{
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{Step, consent, findings::Findings, registry, target::Target};
+use super::registry;
 use crate::{
     history::{activations, images, is_first_pin, tag, version},
     observed::{Fact, ImageAnswer},
+    plan::{Step, approval, findings::Findings, target::Target},
     selection::{ELIGIBLE, ListedVersion, Selection, Versions},
     text, time,
 };
 
-/// The most digests that are stored. A new tag then waits for a place, so it pushes no older one out.
+/// The most digests that are stored. At this limit a new tag waits for room, and does not evict an older one.
 const MAX_DIGESTS: usize = 100;
-/// After this many digests in a row that the tag has left too soon, a note says so.
+/// The status gets a note once a fixed tag has moved on from this many digests in a row before they
+/// reached `min-age`.
 const MAX_OUTRUN: u32 = 3;
-/// How often Belay asks again for a listed tag whose digest it has not got.
+/// How often Belay asks again for the digest of a listed tag, until the registry gives one.
 const RETRY: Duration = Duration::from_secs(300);
 
 #[derive(Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Sightings {
+pub(crate) struct Sightings {
     tags: Vec<Sighting>,
-    /// How many digests in a row a fixed tag has left before they were old enough.
+    /// How many times in a row a fixed tag has moved on before its digest reached `min-age`.
     outrun: u32,
 }
 
@@ -65,8 +67,9 @@ fn stored(target: &Target<'_>) -> Sightings {
 }
 
 impl Sightings {
-    /// The stored ones, without those whose tag is gone, and restarted where it has moved.
-    pub(super) fn of(target: &Target<'_>) -> Self {
+    /// The stored sightings, brought up to date: a deleted tag is dropped, and the age of a tag that
+    /// points to another digest starts again.
+    pub(crate) fn of(target: &Target<'_>) -> Self {
         let Self { mut tags, mut outrun } = stored(target);
         tags.retain_mut(|old| {
             let is_old_enough = target.now >= time::after(old.since, target.config.min_age);
@@ -89,8 +92,10 @@ impl Sightings {
         Self { tags, outrun }
     }
 
-    /// Adds the waiting tags that so many higher ones have followed that the shortlist has lost them.
-    pub(super) fn complete<'v>(
+    /// The shortlist keeps only a repository's highest tags (`ELIGIBLE`), so newer tags can push out one
+    /// that is still waiting for `min-age`. This adds such tags back. Otherwise no tag of a busy
+    /// repository would ever become old enough.
+    pub(crate) fn complete<'v>(
         &self,
         target: &Target<'_>,
         listed: &'v Versions,
@@ -104,7 +109,8 @@ impl Sightings {
         for Sighting { tag, .. } in unlisted {
             let rank = target.rank_of_tag(tag);
             if ranks.iter().filter(|other| !other.is_below(&rank)).count() >= ELIGIBLE {
-                let version = ListedVersion { tag: tag.clone(), ..ListedVersion::default() };
+                let version =
+                    ListedVersion { tag: tag.as_str().into(), ..ListedVersion::default() };
                 all.to_mut().items.push(version);
             }
         }
@@ -112,13 +118,13 @@ impl Sightings {
     }
 
     /// Since when each tag counts as seen.
-    pub(super) fn times(&self, target: &Target<'_>) -> BTreeMap<String, Timestamp> {
+    pub(crate) fn times(&self, target: &Target<'_>) -> BTreeMap<String, Timestamp> {
         let seen = self.tags.iter().map(|one| (one.tag.clone(), one.since));
         seen.chain(proven(target).map(|tag| (tag.to_owned(), Timestamp::MIN))).collect()
     }
 
-    /// Keeps those that still wait, adds new ones, and stores the result.
-    pub(super) fn record(
+    /// Keeps the sightings of tags that are still possible updates, adds new ones, and stores the result.
+    pub(crate) fn record(
         mut self,
         target: &Target<'_>,
         selection: &mut Selection,
@@ -138,7 +144,9 @@ impl Sightings {
             let (images, is_new) =
                 (images_of(target, tag), self.tags.iter().all(|one| one.tag != *tag));
             if is_new && room < images.len() {
-                let message = "its age counts once fewer tags wait before it".to_owned();
+                let message =
+                    "too many tags are waiting; its age starts to count when there is room"
+                        .to_owned();
                 explain(selection, tag, Gate::Age, message);
                 continue;
             }
@@ -154,7 +162,7 @@ impl Sightings {
                 Err(Unseen::Unread(why)) => explain(selection, tag, Gate::RegistryUnavailable, why),
             }
         }
-        // Tags that appear together cost one write.
+        // Wait until the registry has answered for every new tag, so that all are stored in one write.
         if is_complete {
             self.tags.extend(new);
         }
@@ -167,18 +175,19 @@ impl Sightings {
     }
 }
 
-/// The versions that need no wait: their digest has run here, or the group has begun with it. A first pin
-/// proves nothing.
+/// The versions that need not wait for `min-age`: their digest has run on this target, or the update to
+/// it has already begun. A first pin does not count, because that digest passed no gate.
 fn proven<'t>(target: &'t Target<'_>) -> impl Iterator<Item = &'t str> {
     let is_proven = |release: &&Release| {
         let has_run = !activations(release).is_empty() && !is_first_pin(release);
-        let has_begun = || version(release).is_digest() && consent::has_begun(target, release);
+        let has_begun = || version(release).is_digest() && approval::has_begun(target, release);
         (has_run && images(release).iter().all(|one| one.digest.is_some())) || has_begun()
     };
     target.releases().filter(|_| is_used(target)).filter(is_proven).map(tag)
 }
 
-/// The images whose digests must be asked for. The poll gives that of a fixed tag.
+/// The images whose digests must be looked up. There are none for a fixed tag, because polling the
+/// source already returns its digest.
 fn images_of(target: &Target<'_>, tag: &str) -> Vec<String> {
     let images = target.config.repo.fixed_tag().is_none().then(|| target.next_images(tag, tag));
     images.and_then(Result::ok).into_iter().flatten().map(|one| one.image).collect()
@@ -194,7 +203,7 @@ fn ask(target: &Target<'_>, images: &[String], findings: &mut Findings) {
     }
 }
 
-/// What a tag names, by the registry's answers so far.
+/// The digests that a tag points to, according to the registry's answers so far.
 fn sight(target: &Target<'_>, tag: &str) -> Result<Sighting, Unseen> {
     let mut sighting = Sighting { tag: tag.to_owned(), digests: Vec::new(), since: Timestamp::MIN };
     if target.config.repo.fixed_tag().is_some() {
@@ -215,8 +224,8 @@ fn sight(target: &Target<'_>, tag: &str) -> Result<Sighting, Unseen> {
     Ok(sighting)
 }
 
-/// The newest answer, unless the image check has one that an update would still use. So the digest that
-/// is deployed is always the one that has aged.
+/// The registry's newest answer about an image. An answer that the image check would still use for an update
+/// takes precedence, so that the digest that is deployed is always the one whose age was measured.
 fn answer<'a>(target: &Target<'a>, image: &str) -> Option<&'a Fact<ImageAnswer>> {
     let checked = target.observed.images.get(image);
     let is_in_use = |answer: &&Fact<ImageAnswer>| {
@@ -228,7 +237,7 @@ fn answer<'a>(target: &Target<'a>, image: &str) -> Option<&'a Fact<ImageAnswer>>
     checked.filter(is_in_use).or_else(newest)
 }
 
-/// Says why a candidate's clock has not started.
+/// Says why a candidate's age has not started to count.
 fn explain(selection: &mut Selection, tag: &str, gate: Gate, message: String) {
     let mut candidates = selection.candidates.iter_mut();
     if let Some(one) = candidates.find(|one| one.tag == tag && one.gate == Some(Gate::Age)) {
@@ -236,12 +245,12 @@ fn explain(selection: &mut Selection, tag: &str, gate: Gate, message: String) {
     }
 }
 
-pub(super) fn report(target: &Target<'_>, findings: &mut Findings) {
+pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
     let Sightings { tags, outrun } = stored(target);
     if outrun >= MAX_OUTRUN && !tags.is_empty() {
         let message = format!(
-            "the tag has left {MAX_OUTRUN} or more digests in a row within {}; nothing will deploy \
-             until it rests for that long",
+            "the tag moved {MAX_OUTRUN} or more times in a row, each within {}; nothing will deploy \
+             until it stays unchanged for that long",
             target.config.min_age
         );
         findings.note(Note::NeverOldEnough, message);

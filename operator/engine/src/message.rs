@@ -1,0 +1,31 @@
+//! A message for users, with its cause and its advice kept apart.
+
+use std::fmt;
+
+/// A status shows both parts. A notification shows only the cause, because the advised command may change
+/// the cluster, and should be run only by someone who has looked at the status first.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Message {
+    pub cause: String,
+    /// A command to run, with a few words before it.
+    pub advice: Option<String>,
+}
+
+impl Message {
+    pub(crate) fn advising(cause: impl Into<String>, advice: impl Into<String>) -> Self {
+        Self { cause: cause.into(), advice: Some(advice.into()) }
+    }
+}
+
+impl<Text: AsRef<str>> From<Text> for Message {
+    fn from(cause: Text) -> Self {
+        Self { cause: cause.as_ref().to_owned(), advice: None }
+    }
+}
+
+impl fmt::Display for Message {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.cause)?;
+        self.advice.iter().try_for_each(|advice| write!(f, "; {advice}"))
+    }
+}

@@ -1,0 +1,9 @@
+//! What the plan knows about a target's source: GitHub's releases, a registry's tags, or one fixed tag.
+
+pub(super) mod fixed_tag;
+pub(super) mod passed_over;
+pub(super) mod rebuild;
+pub(super) mod registry;
+pub(super) mod sightings;
+pub(super) mod unread;
+pub(super) mod withdrawn;
