@@ -2,14 +2,16 @@
 
 use std::{fmt::Write as _, path::Path};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use flate2::Compression;
 use glob::Pattern;
 
 use super::{Archive, LOCAL_REPOSITORY, VERSION, files_below, read, root};
 
 pub(super) fn pack(name: &str, url: Option<&str>, repository: Option<&str>) -> Result<Vec<u8>> {
-    let folder = root().join("charts").join(name).canonicalize().context("find the charts")?;
+    let folder = root().join("charts").join(name);
+    let templates = files_below(&folder.join("templates"))?;
+    ensure!(!templates.is_empty(), "cannot pack charts/{name}: it has no templates");
     let text = |file: &str| anyhow::Ok(String::from_utf8(read(&folder.join(file))?)?);
     let ignored =
         if folder.join(".helmignore").exists() { text(".helmignore")? } else { String::new() };

@@ -32,7 +32,7 @@ pub struct Image {
     pub(super) manifests: Vec<Blob>,
     pub(super) index: Blob,
     /// The platform of each manifest.
-    platforms: Vec<Platform>,
+    pub platforms: Vec<Platform>,
 }
 
 /// Content that is addressed by its digest.

@@ -1,13 +1,18 @@
 //! Installs the command-line tools on this machine.
 
-use std::{fs, path::Path, process::Command};
+use std::{
+    fs,
+    path::Path,
+    process::{Command, Stdio},
+};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 
 use super::Platform;
 
-/// Copies both tools from `programs` into `folder`, and registers `belay` with Helm 4.
-pub fn install(programs: &Path, folder: &Path) -> Result<()> {
+/// Copies both tools from `programs` into `folder`, and registers `belay` with Helm 4. Helm is optional,
+/// so if that last step fails, the result is a note for the user.
+pub fn install(programs: &Path, folder: &Path) -> Result<Option<String>> {
     let platform = Platform::here()?;
     for name in ["belay", "kubectl-release"].map(|name| platform.program(name)) {
         let (new, file) = (folder.join(format!(".{name}.new")), folder.join(&name));
@@ -18,8 +23,13 @@ pub fn install(programs: &Path, folder: &Path) -> Result<()> {
             .with_context(|| format!("install {}", file.display()))?;
     }
     let belay = folder.join(platform.program("belay"));
-    let status = Command::new(&belay).arg("install-plugin").status();
-    let status = status.with_context(|| format!("start {}", belay.display()))?;
-    ensure!(status.success(), "the tools are installed, but `belay install-plugin` failed");
-    Ok(())
+    let output = Command::new(&belay).arg("install-plugin").stdout(Stdio::inherit()).output();
+    let output = output.with_context(|| format!("start {}", belay.display()))?;
+    let mut note = String::from_utf8_lossy(&output.stderr).into_owned();
+    if !output.status.success() {
+        note.push_str(
+            "Once you have Helm 4, run `belay install-plugin`. Helm 3 needs no plugin.\n",
+        );
+    }
+    Ok(Some(note).filter(|note| !note.is_empty()))
 }

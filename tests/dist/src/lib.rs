@@ -144,10 +144,17 @@ fn read(file: &Path) -> Result<Vec<u8>> {
 
 /// All files below a folder.
 fn files_below(folder: &Path) -> Result<Vec<PathBuf>> {
-    let folder = glob::Pattern::escape(&folder.to_string_lossy());
-    let mut paths = glob::glob(&format!("{folder}/**/*"))?.collect::<Result<Vec<_>, _>>()?;
-    paths.retain(|path| path.is_file());
-    Ok(paths)
+    let mut files = Vec::new();
+    for entry in fs::read_dir(folder).with_context(|| format!("list {}", folder.display()))? {
+        let path = entry?.path();
+        if path.is_dir() {
+            files.extend(files_below(&path)?);
+        } else if path.is_file() {
+            files.push(path);
+        }
+    }
+    files.sort();
+    Ok(files)
 }
 
 fn write(folder: &Path, files: &Files) -> Result<()> {

@@ -1,7 +1,7 @@
 //! `cargo xtask dist`: builds the programs for release, and hands them to the packer.
 
 use std::{
-    env,
+    env, fs,
     path::{self, PathBuf},
     process::ExitCode,
 };
@@ -14,6 +14,9 @@ use crate::cargo::{self, Cargo, Profile};
 pub(crate) const PROGRAMS_VARIABLE: &str = "BELAY_PROGRAMS";
 
 const TAG: &str = concat!("v", env!("CARGO_PKG_VERSION"));
+
+/// The chart's default image.
+const LOCAL_REPOSITORY: &str = "localhost/belay-operator";
 
 /// What to pack, and where to.
 #[derive(Debug, clap::Args)]
@@ -52,17 +55,20 @@ pub(crate) fn run(cargo: &Cargo, options: Options) -> Result<ExitCode> {
             "cannot release {TAG} as {tag}: change the tag, or the version in Cargo.toml"
         );
     }
+    if !cfg!(target_os = "linux") {
+        let repository = options.push.as_deref().unwrap_or(LOCAL_REPOSITORY);
+        ensure!(options.push.is_none(), "cannot push: {}", without_image(repository));
+        eprintln!("note: {}", without_image(repository));
+    }
     let target = env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
     let out = options.out.unwrap_or_else(|| cargo.root().join(target).join("dist"));
+    let install = options.install.then(install_folder).transpose()?;
     // In the programs' profile, so that their dependencies are built only once.
     let profile = if options.programs.is_some() { Profile::Debug } else { Profile::Release };
     let programs = programs(cargo, options.programs)?;
     let mut packer = cargo.program("dist", profile)?;
-    if options.install {
-        let home = env::var_os("CARGO_HOME").map(PathBuf::from);
-        let home = home.or_else(|| Some(env::home_dir()?.join(".cargo")));
-        let home = home.context("cannot find cargo's folder: set CARGO_HOME")?;
-        packer.arg("--install").arg(home.join("bin"));
+    if let Some(folder) = install {
+        packer.arg("--install").arg(folder);
     }
     packer.arg("--programs").arg(programs);
     packer.arg("--out").arg(path::absolute(out).context("find the folder of --out")?);
@@ -71,6 +77,31 @@ pub(crate) fn run(cargo: &Cargo, options: Options) -> Result<ExitCode> {
     packer.args(options.smoke_test.then_some("--smoke-test"));
     packer.args(options.url.map(|url| format!("--url={url}")));
     cargo::hand_over(packer)
+}
+
+/// Cargo's `bin` folder. It is checked here, so that the long build does not end in an error.
+fn install_folder() -> Result<PathBuf> {
+    let home = env::var_os("CARGO_HOME").map(PathBuf::from);
+    let home = home.or_else(|| Some(env::home_dir()?.join(".cargo")));
+    let folder = home.context("cannot find cargo's folder: set CARGO_HOME")?.join("bin");
+    let probe = folder.join(".belay.new");
+    fs::create_dir_all(&folder)
+        .and_then(|()| fs::write(&probe, ""))
+        .and_then(|()| fs::remove_file(&probe))
+        .with_context(|| {
+            format!("cannot install into {}; leave out --install", folder.display())
+        })?;
+    Ok(folder)
+}
+
+/// Said before the long build, on a machine that cannot build the operator.
+fn without_image(repository: &str) -> String {
+    format!(
+        "only Linux can build the operator's image without a container engine. To build it under the \
+         name that the chart expects, run: docker build --file operator/Dockerfile --tag \
+         {repository}:{} .",
+        env!("CARGO_PKG_VERSION")
+    )
 }
 
 /// The folder of the released programs: the given one, or else that of a build.
@@ -84,4 +115,18 @@ pub(crate) fn programs(cargo: &Cargo, given: Option<PathBuf>) -> Result<PathBuf>
     let mut folder = cargo.executable("belay", &others, Profile::Release)?;
     folder.pop();
     Ok(folder)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_docker_command_gives_the_name_that_the_chart_expects() {
+        let values = include_str!("../../../charts/belay/values.yaml");
+        assert!(values.contains(&format!("repository: {LOCAL_REPOSITORY}\n")));
+        let name = format!("--tag {LOCAL_REPOSITORY}:{} .", &TAG[1..]);
+        assert!(without_image(LOCAL_REPOSITORY).ends_with(&name));
+        assert!(include_str!("../../../operator/Dockerfile").contains(&name));
+    }
 }

@@ -65,9 +65,15 @@ async fn run(
     for path in packages.write(&out)? {
         writeln!(io::stdout(), "wrote {}", path.display())?;
     }
+    if let Some(image) = &packages.image {
+        let platforms = image.platforms.iter().map(|one| format!("{}/{}", one.os, one.arch));
+        let platforms = platforms.collect::<Vec<_>>().join(" and ");
+        writeln!(io::stdout(), "the operator's image runs on {platforms} nodes")?;
+    }
     if let Some(folder) = install {
-        belay_dist::install(&programs, &folder)?;
+        let note = belay_dist::install(&programs, &folder)?;
         writeln!(io::stdout(), "installed belay and kubectl-release in {}", folder.display())?;
+        write!(io::stderr(), "{}", note.unwrap_or_default())?;
     }
     Ok(())
 }

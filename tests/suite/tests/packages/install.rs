@@ -85,3 +85,19 @@ async fn the_packer_installs_both_programs(
     ok(packer.env("HELM_PLUGINS", home.path().join(".local/share/helm/plugins"))).await?;
     home.both_programs_work().await
 }
+
+#[tokio::test]
+async fn without_a_working_helm_the_packer_installs_the_rest_and_says_what_is_left() -> Result<()> {
+    let home = tempfile::tempdir()?;
+    std::os::unix::fs::symlink("/bin/false", home.path().join("helm"))?;
+    let mut packer = Command::new(beside_test("dist")?);
+    packer.arg("--programs").arg(std::env::var("BELAY_PROGRAMS")?);
+    packer.arg("--out").arg(home.path().join("dist")).arg("--install").arg(home.path());
+    packer.env("PATH", format!("{}:{}", home.path().display(), std::env::var("PATH")?));
+    let output = packer.env("HELM_PLUGINS", home.path().join("plugins")).output().await?;
+    let said = String::from_utf8([output.stdout, output.stderr].concat())?;
+    assert!(output.status.success() && said.contains("run `belay install-plugin`"), "{said}");
+    assert!(said.contains("the operator's image runs on linux/"), "{said}");
+    assert!(["belay", "kubectl-release"].iter().all(|name| home.path().join(name).is_file()));
+    Ok(())
+}
