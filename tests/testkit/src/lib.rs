@@ -24,7 +24,7 @@ pub mod process;
 pub mod proxy;
 pub mod receiver;
 pub mod registry;
-pub mod relay;
+pub mod scripted;
 pub mod server;
 pub mod standing;
 pub mod tool;

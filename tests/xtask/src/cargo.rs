@@ -1,4 +1,5 @@
-//! Runs cargo, always for the whole workspace, so that features never differ between calls.
+//! Runs cargo, always for the whole workspace and with the same features, so that no call rebuilds what
+//! another has built.
 
 use std::{
     collections::BTreeMap,
@@ -44,6 +45,7 @@ pub(crate) struct TestBinary {
     pub(crate) executable: PathBuf,
     /// The package's folder. Like cargo, xtask runs tests there.
     pub(crate) folder: PathBuf,
+    pub(crate) required_features: Vec<String>,
 }
 
 /// How a program is built.
@@ -76,6 +78,20 @@ struct Artifact {
 struct Target {
     name: String,
     kind: Vec<String>,
+    /// Whether `cargo test` runs it.
+    test: bool,
+    #[serde(default, rename = "required-features")]
+    required_features: Vec<String>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Metadata {
+    packages: Vec<Package>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Package {
+    targets: Vec<Target>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -135,10 +151,37 @@ impl Cargo {
         Ok(())
     }
 
-    /// Builds every test executable, and the programs that tests start.
-    pub(crate) fn test_binaries(&self) -> Result<BTreeMap<String, TestBinary>> {
+    /// Builds every test executable, and every program.
+    pub(crate) fn all_tests(&self) -> Result<BTreeMap<String, TestBinary>> {
+        self.test_binaries(&["build", "--bins", "--tests"])
+    }
+
+    /// Builds the test executables whose `required-features` are wanted.
+    pub(crate) fn tests_where(
+        &self,
+        is_wanted: impl Fn(&[String]) -> bool,
+    ) -> Result<BTreeMap<String, TestBinary>> {
+        let mut command = self.command();
+        command.args(["metadata", "--format-version=1", "--no-deps"]).stderr(Stdio::inherit());
+        let output = command.output().context("start cargo")?;
+        let metadata: Metadata = serde_json::from_slice(&output.stdout)
+            .context("read the output of `cargo metadata`")?;
+        let mut arguments = vec!["test", "--no-run"];
+        let targets = metadata.packages.iter().flat_map(|package| &package.targets);
+        for target in targets.filter(|one| one.test && is_wanted(&one.required_features)) {
+            match target.kind.first().map(String::as_str) {
+                Some("test") => arguments.extend(["--test", &target.name]),
+                Some("bin") => arguments.extend(["--bin", &target.name]),
+                _ if arguments.contains(&"--lib") => {}
+                _ => arguments.push("--lib"),
+            }
+        }
+        self.test_binaries(&arguments)
+    }
+
+    fn test_binaries(&self, arguments: &[&str]) -> Result<BTreeMap<String, TestBinary>> {
         let mut binaries = BTreeMap::new();
-        for artifact in self.build(Profile::Debug, &["--bins", "--tests"])? {
+        for artifact in self.build(Profile::Debug, arguments)? {
             let (true, Some(executable)) = (artifact.profile.test, artifact.executable) else {
                 continue;
             };
@@ -149,8 +192,10 @@ impl Cargo {
                 Some("bin") => format!("{package}:bin:{}", artifact.target.name),
                 _ => format!("{package}:lib"),
             };
-            let folder = folder.to_owned();
-            binaries.insert(name.clone(), TestBinary { name, executable, folder });
+            let (folder, required_features) =
+                (folder.to_owned(), artifact.target.required_features);
+            let binary = TestBinary { name: name.clone(), executable, folder, required_features };
+            binaries.insert(name, binary);
         }
         Ok(binaries)
     }
@@ -170,9 +215,9 @@ impl Cargo {
         others: &[&str],
         profile: Profile,
     ) -> Result<PathBuf> {
-        let targets: Vec<_> =
-            [name].iter().chain(others).flat_map(|name| ["--bin", *name]).collect();
-        self.build(profile, &targets)?
+        let mut arguments = vec!["build"];
+        arguments.extend([name].iter().chain(others).flat_map(|name| ["--bin", *name]));
+        self.build(profile, &arguments)?
             .into_iter()
             .filter(|artifact| artifact.target.name == name && !artifact.profile.test)
             .find_map(|artifact| artifact.executable)
@@ -183,7 +228,7 @@ impl Cargo {
     pub(crate) fn model(&self, first: u64, sequences: u64) -> Result<()> {
         let status = self
             .command()
-            .args(["test", "--workspace", "--locked", "--test=model"])
+            .args(["test", "--workspace", "--locked", "--all-features", "--test=model"])
             .arg("--config=profile.dev.package.belay-engine.opt-level=2")
             .env("BELAY_MODEL_FIRST", first.to_string())
             .env("BELAY_MODEL_SEQUENCES", sequences.to_string())
@@ -193,10 +238,11 @@ impl Cargo {
         Ok(())
     }
 
-    fn build(&self, profile: Profile, targets: &[&str]) -> Result<Vec<Artifact>> {
-        let (mut command, mut arguments) = (self.command(), vec!["build"]);
+    fn build(&self, profile: Profile, arguments: &[&str]) -> Result<Vec<Artifact>> {
+        let (mut command, mut arguments) = (self.command(), arguments.to_vec());
         match profile {
-            Profile::Debug => {}
+            // The only features are those that make test executables opt-in.
+            Profile::Debug => arguments.push("--all-features"),
             Profile::Fuzz => arguments.push("--profile=fuzz"),
             Profile::Release => {
                 // With an explicit target, the flags do not apply to procedural macros, which
@@ -213,7 +259,6 @@ impl Cargo {
                 }
             }
         }
-        arguments.extend(targets);
         let output = command
             .args(&arguments)
             .args(["--workspace", "--locked", "--message-format=json-render-diagnostics"])

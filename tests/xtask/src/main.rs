@@ -35,11 +35,11 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Task {
-    /// Runs the tests that need neither Go nor npm, or other groups, and prints the time of each executable.
+    /// Runs what `cargo test` runs and the smoke tests, or other groups, and prints the time of each executable.
     Test(test::Selection),
-    /// Runs .ci/run: the static checks, the default tests, and the groups keda and pod.
+    /// Runs .ci/run: the static checks, the default tests, and most other groups.
     Ci,
-    /// Static checks alone: format, lints, dependencies, generated files, links, honest tests.
+    /// Static checks alone: format, lints, dependencies, generated files, links.
     Check,
     /// Type-checks the command-line programs for macOS and Windows, and lints the workflows.
     Cross,

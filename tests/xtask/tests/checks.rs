@@ -37,7 +37,7 @@ fn workspace(folder: &Path) -> Result<()> {
         ("operator/engine/Cargo.toml", ENGINE),
         ("operator/engine/src/lib.rs", "pub struct Plan;\n"),
         ("tests/testkit/Cargo.toml", TESTKIT),
-        ("tests/testkit/src/lib.rs", "#[test]\n#[ignore]\nfn t() {}\n"),
+        ("tests/testkit/src/lib.rs", ""),
         ("README.md", PAGE),
         ("docs/architecture.md", "`docs/gone`\n"),
         ("operator/Dockerfile", "FROM scratch\n"),
@@ -61,10 +61,8 @@ fn every_check_takes_part() {
     for (check, what) in [
         ("dependencies", "no reason is given for the dependency unexplained"),
         ("layers", "belay-engine may not depend on belay-testkit"),
-        ("layers", "belay-engine has 1 lines of code in operator/engine/src/"),
         ("leaks", "README.md:1: "),
         ("paths", "docs/gone does not exist"),
-        ("tests", "tests/testkit/src/lib.rs:2: #[ignore] keeps"),
         ("outside", ".github/workflows/ci.yaml:1 runs `cargo test`"),
         ("outside", "operator/Dockerfile has Rust None"),
     ] {

@@ -5,7 +5,7 @@ mod admission;
 mod apply;
 mod bed;
 mod lease;
-mod pauses;
+mod needs_keda;
 mod pods;
 mod reads;
 mod records;

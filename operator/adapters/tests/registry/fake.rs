@@ -2,60 +2,38 @@
 
 use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},
-    sync::{Arc, Mutex},
     time::Duration,
 };
 
 use belay_adapters::registry::{
-    Access, Content, Head, HostPolicy, Image, Lookup, PullCredential, Registry, RegistryError,
-    Settings,
+    Access, Content, Credentials, Head, HostPolicy, Image, Lookup, PullCredential, Registry,
+    RegistryError, Settings,
 };
-use belay_testkit::server::{self, Server};
+use belay_engine::{selection::TagFilter, version::Version};
+use belay_testkit::scripted::Scripted;
+pub(crate) use belay_testkit::scripted::Seen;
 use bytes::Bytes;
-use http::{Request, Response};
+use http::Response;
 use http_body_util::{BodyExt as _, Full, combinators::BoxBody};
-use tokio::{
-    io::{AsyncRead, AsyncWrite},
-    net::TcpListener,
-};
+use tokio::net::TcpListener;
 
 pub(crate) const DIGEST: &str =
     "sha256:aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa";
 
 pub(crate) type Body = BoxBody<Bytes, std::io::Error>;
 
-#[derive(Debug, Clone)]
-pub(crate) struct Seen {
-    pub(crate) method: String,
-    pub(crate) path: String,
-    pub(crate) query: String,
-    pub(crate) auth: String,
-    pub(crate) headers: http::HeaderMap,
-}
-
-impl Seen {
-    /// Method, path and credential in one line.
-    pub(crate) fn line(&self) -> String {
-        format!("{} {} {}", self.method, self.path, self.auth).trim_end().to_owned()
-    }
-}
-
 /// Dropping it stops the server.
 pub(crate) struct Fake {
     pub(crate) address: SocketAddr,
-    log: Arc<Mutex<Vec<Seen>>>,
-    _server: Server,
+    server: Scripted,
 }
 
 impl Fake {
     pub(crate) async fn start(
         answer: impl Fn(&Seen) -> Response<Body> + Send + Sync + 'static,
     ) -> Self {
-        let (log, answer) = (Arc::<Mutex<_>>::default(), Arc::new(answer));
-        let seen = log.clone();
-        let serve = move |connection| serve(connection, seen.clone(), answer.clone());
-        let server = Server::start(serve).await.unwrap();
-        Self { address: server.address, log, _server: server }
+        let server = Scripted::start(None, move |seen| Ok(answer(seen))).await.unwrap();
+        Self { address: server.address, server }
     }
 
     pub(crate) fn port(&self) -> u16 {
@@ -63,11 +41,11 @@ impl Fake {
     }
 
     pub(crate) fn lines(&self) -> Vec<String> {
-        self.log.lock().unwrap().iter().map(Seen::line).collect()
+        self.seen().iter().map(Seen::line).collect()
     }
 
     pub(crate) fn seen(&self) -> Vec<Seen> {
-        self.log.lock().unwrap().clone()
+        self.server.seen()
     }
 
     /// An image reference that names this server by its address.
@@ -90,31 +68,6 @@ impl Fake {
     ) -> Result<Head, RegistryError> {
         self.client().head(&self.image(), credential).await
     }
-}
-
-pub(crate) async fn serve<C>(
-    connection: C,
-    log: Arc<Mutex<Vec<Seen>>>,
-    answer: Arc<impl Fn(&Seen) -> Response<Body> + Send + Sync + ?Sized + 'static>,
-) where
-    C: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
-    server::http(connection, move |request: Request<Bytes>| {
-        let header = |name: http::HeaderName| {
-            let value = request.headers().get(name).map(|it| it.to_str().unwrap().to_owned());
-            value.unwrap_or_default()
-        };
-        let seen = Seen {
-            method: request.method().to_string(),
-            path: request.uri().path().to_owned(),
-            query: request.uri().query().unwrap_or_default().to_owned(),
-            auth: header(http::header::AUTHORIZATION),
-            headers: request.headers().clone(),
-        };
-        log.lock().unwrap().push(seen.clone());
-        std::future::ready(Ok(answer(&seen)))
-    })
-    .await;
 }
 
 /// A listener that must receive no connection.
@@ -229,4 +182,17 @@ pub(crate) fn chain(error: &dyn std::error::Error) -> String {
         cause = error.source();
     }
     text
+}
+
+/// The highest version of a repository, or why it is not known.
+pub(crate) async fn highest(client: &Registry, image: &Image, pod: &[PullCredential]) -> String {
+    let credentials = Credentials { pod: pod.to_vec(), as_operator: false };
+    match client.tags(image, credentials, &[TagFilter::default()]).await.unwrap().found {
+        Ok(Some(mut lists)) => {
+            let tags = lists.remove(0).items.into_iter().map(|one| one.tag.to_string());
+            tags.max_by_key(|tag| Version::find(tag)).unwrap_or_else(|| "empty".to_owned())
+        }
+        Ok(None) => "missing".to_owned(),
+        Err(error) => error.to_string(),
+    }
 }

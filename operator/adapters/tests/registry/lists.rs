@@ -9,8 +9,7 @@ use std::{
     },
 };
 
-use belay_adapters::registry::{Credentials, Image, PullCredential, Registry};
-use belay_engine::{selection::TagFilter, version::Version};
+use belay_adapters::registry::{Image, Registry};
 use bytes::Bytes;
 use flate2::{Compression, write::GzEncoder};
 use futures::stream;
@@ -21,23 +20,10 @@ use rstest::rstest;
 use serde_json::{Map, Value, json};
 
 use crate::fake::{
-    Body, Fake, Seen, Trap, answer, basic, bob, demands, eve, found, full, settings, word,
+    Body, Fake, Seen, Trap, answer, basic, bob, demands, eve, found, full, highest, settings, word,
 };
 
 const PATH: &str = "/v2/acme/web/tags/list";
-
-/// The highest version of a repository, or why it is not known.
-pub(crate) async fn highest(client: &Registry, image: &Image, pod: &[PullCredential]) -> String {
-    let credentials = Credentials { pod: pod.to_vec(), as_operator: false };
-    match client.tags(image, credentials, &[TagFilter::default()]).await.unwrap().found {
-        Ok(Some(mut lists)) => {
-            let tags = lists.remove(0).items.into_iter().map(|one| one.tag);
-            tags.max_by_key(|tag| Version::find(tag)).unwrap_or_else(|| "empty".to_owned())
-        }
-        Ok(None) => "missing".to_owned(),
-        Err(error) => error.to_string(),
-    }
-}
 
 fn parameter(seen: &Seen, name: &str) -> Option<String> {
     let mut pairs = form_urlencoded::parse(seen.query.as_bytes());

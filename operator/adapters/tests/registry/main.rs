@@ -1,5 +1,5 @@
-//! Tests the operator's registry client against a real registry, and against mocks for behaviour
-//! that a real one cannot produce on demand.
+//! Tests the operator's registry client against mocks, for behaviour that a real registry cannot produce
+//! on demand.
 
 #![expect(
     clippy::unwrap_used,
@@ -15,5 +15,4 @@ mod lists;
 mod own;
 mod platforms;
 mod quirks;
-mod real;
 mod tls;

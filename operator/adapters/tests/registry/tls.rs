@@ -1,14 +1,14 @@
 //! A registry whose certificate comes from a private authority, or is self-signed.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use belay_adapters::registry::{Image, Registry, Settings};
-use belay_testkit::server::Server;
+use belay_testkit::scripted::Scripted;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 use tokio_rustls::TlsAcceptor;
 
-use crate::fake::{DIGEST, Seen, found, serve, settings, word};
+use crate::fake::{DIGEST, found, settings, word};
 
 #[rstest::rstest]
 #[tokio::test]
@@ -35,26 +35,14 @@ async fn a_private_authority_is_trusted_where_it_is_handed_in(
         .with_single_cert(vec![leaf.der().clone()], key)
         .unwrap();
     let acceptor = TlsAcceptor::from(Arc::new(config));
-    let log: Arc<Mutex<Vec<Seen>>> = Arc::default();
-    let seen = log.clone();
-    let server = Server::start(move |connection| {
-        let (handshake, seen) = (acceptor.accept(connection), seen.clone());
-        async move {
-            // A client that does not trust the certificate aborts the handshake.
-            if let Ok(connection) = handshake.await {
-                serve(connection, seen, Arc::new(|_: &Seen| found())).await;
-            }
-        }
-    })
-    .await
-    .unwrap();
+    let server = Scripted::start(Some(acceptor), |_| Ok(found())).await.unwrap();
     let port = server.address.port();
     let image = Image::parse(&format!("registry.test:{port}/acme/web:v1")).unwrap();
     let named = [format!("registry.test:{port}")];
     let settings = settings(&named.each_ref().map(String::as_str));
     let client = Registry::new(settings.clone()).unwrap();
     assert_eq!(word(&client.head(&image, None).await), "transport");
-    assert_eq!(log.lock().unwrap().len(), 0, "nothing is sent to whom is not trusted");
+    assert_eq!(server.seen().len(), 0, "nothing is sent to whom is not trusted");
     let ca = vec![authority.der().clone()];
     let client = Registry::new(Settings { ca, ..settings }).unwrap();
     assert_eq!(word(&client.head(&image, None).await), format!("found {DIGEST}"));

@@ -1,8 +1,6 @@
 //! The chart `charts/belay` under both Helms: what it renders and rejects, which permissions it
 //! grants on the real API server, and the operator that it installs.
 
-mod admission;
-mod alerts;
 mod around;
 mod bed;
 mod company;
@@ -13,12 +11,13 @@ mod guard;
 mod hosted;
 mod kinds;
 mod migrations;
+mod needs_alerts;
+mod needs_keda;
 mod notifications;
 mod people;
 mod pod;
 mod rbac;
 mod rights;
 mod tenancy;
-mod uninstall;
 mod upgrade;
 mod values;

@@ -9,7 +9,7 @@ use belay_testkit::{Cluster, keda::Keda};
 use super::session::top;
 
 #[tokio::test]
-async fn every_example_is_applied() -> Result<()> {
+async fn needs_keda_to_apply_every_example() -> Result<()> {
     let cluster = Cluster::shared().await?;
     Keda::apply_crds(cluster).await?;
     let mut names = Vec::new();

@@ -7,7 +7,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use belay_suite::helms::Major;
+use belay_suite::{guide::SMOKE, helms::Major};
 use belay_testkit::{Cluster, cluster::Options, keda::Keda};
 use rstest::rstest;
 
@@ -21,19 +21,8 @@ use super::{
 const RECONFIGURING: &[&str] = &["keda", "access", "migrate"];
 
 /// Pages that share one installation. Each also needs a case in the test below.
-const INSTALLED: &[&str] = &[
-    "annotate",
-    "charts",
-    "helm",
-    "hold",
-    "incident",
-    "pipelines",
-    "quickstart",
-    "registry-tags",
-    "rollback",
-    "staging",
-    "troubleshooting",
-];
+const INSTALLED: &[&str] =
+    &["annotate", "charts", "hold", "pipelines", "rollback", "troubleshooting"];
 
 /// Commands that no page runs, with the page and the reason.
 const NOT_RUN: &str = include_str!("not-run.txt");
@@ -41,14 +30,9 @@ const NOT_RUN: &str = include_str!("not-run.txt");
 #[rstest]
 #[case("annotate")]
 #[case("charts")]
-#[case("helm")]
 #[case("hold")]
-#[case("incident")]
 #[case("pipelines")]
-#[case("quickstart")]
-#[case("registry-tags")]
 #[case("rollback")]
-#[case("staging")]
 #[case("troubleshooting")]
 #[tokio::test]
 async fn the_commands_of_a_page_do_what_it_shows(#[case] page: &str) -> Result<()> {
@@ -56,7 +40,7 @@ async fn the_commands_of_a_page_do_what_it_shows(#[case] page: &str) -> Result<(
 }
 
 #[tokio::test]
-async fn from_the_installation_to_its_end() -> Result<()> {
+async fn needs_keda_from_the_installation_to_its_end() -> Result<()> {
     let cluster: &'static Cluster = Box::leak(Box::new(Cluster::start(Options::default()).await?));
     let bed = Bed::empty(cluster).await?;
     // One page covers KEDA. The others run with it present.
@@ -74,17 +58,6 @@ async fn from_the_installation_to_its_end() -> Result<()> {
     Ok(())
 }
 
-mod exhaustive {
-    use super::*;
-
-    /// It enables more kinds, so it needs an installation of its own.
-    #[tokio::test]
-    async fn the_page_about_applications_does_what_it_shows() -> Result<()> {
-        let cluster = Box::leak(Box::new(Cluster::start(Options::default()).await?));
-        Bed::installed_in(cluster).await?.play("applications").await
-    }
-}
-
 fn names() -> Result<BTreeSet<String>> {
     let mut names = BTreeSet::new();
     for entry in fs::read_dir(top("docs/guide")).context("read the folder of the guide")? {
@@ -97,7 +70,7 @@ fn names() -> Result<BTreeSet<String>> {
 #[test]
 fn every_page_with_commands_is_run() -> Result<()> {
     // The post-renderer's own tests run its page.
-    let run = [RECONFIGURING, INSTALLED, &["applications", "install", "post-renderer"]].concat();
+    let run = [RECONFIGURING, INSTALLED, &SMOKE, &["install", "post-renderer"]].concat();
     let index = read_page("README")?;
     for name in names()? {
         let text = read_page(&name)?;

@@ -4,8 +4,8 @@
 
 mod app;
 mod application;
+mod approval;
 mod cleanup;
-mod consent;
 mod images;
 
 use std::{fmt::Write as _, fs};
@@ -90,8 +90,8 @@ async fn a_group_that_gains_a_member_passes_no_gate_and_only_goes_back() -> Resu
 async fn a_major_version_waits_for_a_person_and_its_window() -> Result<()> {
     real_node::isolated("a_major_version_waits_for_a_person_and_its_window", async |node| {
         let images = Images::new(node).await?;
-        let namespace = install(node, &images, &[app::repository(consent::NAME)], &[]).await?;
-        consent::play(node, &images, &namespace).await
+        let namespace = install(node, &images, &[app::repository(approval::NAME)], &[]).await?;
+        approval::play(node, &images, &namespace).await
     })
     .await
 }

@@ -1,6 +1,6 @@
 //! When a Rollback ends, the active Release is the one that its backend runs.
 //!
-//! The Argo CD here gives the answers in `recordings/argocd.json`, which `argo::cd` compares with the real one's.
+//! The Argo CD here gives the answers in `recordings/argocd.json`, which `needs_argo::cd` compares with the real one's.
 
 use std::{
     collections::HashMap,
@@ -17,13 +17,12 @@ use belay_api::{
 use belay_operator::{config::Allow, metrics::Metrics};
 use belay_suite::operator::{Bed, Running, Wiring};
 use belay_testkit::{
-    fault::{self, Calls, FaultPlan, Nth},
+    fault::{Answer, Call, Calls, Fault, FaultPlan, Nth, Relay, Trace, Verb},
     github::{DeploymentState, NewRelease, Rights},
     https::JsonServer,
-    relay::{Fault, Relay},
 };
 use futures::future::try_join_all;
-use http::{Method, Response};
+use http::{Method, Response, StatusCode, header::RETRY_AFTER};
 use kube::api::{ListParams, PostParams};
 use rstest::rstest;
 use serde_json::{Value, json};
@@ -169,46 +168,71 @@ pub(crate) async fn says(bed: &Bed, target: &str, words: &str) -> Result<()> {
     wait_for_rollback(bed, target, words, has).await
 }
 
+/// A driver's backend behind a relay. The paths of its calls name the target.
+pub(crate) struct Backend {
+    pub(crate) url: String,
+    plan: FaultPlan,
+    _relay: Relay,
+}
+
+impl Backend {
+    pub(crate) async fn start(upstream: &str) -> Result<Self> {
+        let plan = FaultPlan::new();
+        let relay = Relay::start(&plan, upstream.trim_start_matches("http://")).await?;
+        Ok(Self { url: relay.url(), plan, _relay: relay })
+    }
+
+    fn calls(&self, target: &str) -> Trace {
+        self.plan.trace().of(&Calls::any().segment(target))
+    }
+}
+
 /// The writes that took effect.
-pub(crate) fn writes(relay: &Relay, target: &str) -> Vec<Method> {
-    let accepted = relay.calls(target).into_iter().filter(|call| call.accepted.is_some());
-    accepted.map(|call| call.method).filter(|method| method != Method::GET).collect()
+pub(crate) fn writes(relay: &Backend, target: &str) -> Vec<Method> {
+    let taken = relay.calls(target).writes().filter(Call::is_taken);
+    let method = |call: &Call| match &call.id.verb {
+        Verb::Http(method) => Some(method.clone()),
+        _ => None,
+    };
+    taken.calls().iter().filter_map(method).collect()
 }
 
 /// Plays one Rollback undisturbed, and then one for each fault at each of its calls, up to the `polls`
 /// that follow its last write in any case.
 pub(crate) async fn under_every_fault(
-    relay: &Relay,
+    relay: &Backend,
     polls: usize,
     play: impl AsyncFn(&str) -> Result<()>,
 ) -> Result<()> {
     play("calm").await?;
-    let mut faults = Vec::new();
-    let calls = relay.calls("calm");
+    let calm = relay.calls("calm");
     let last_write =
-        calls.iter().rposition(|call| call.method != Method::GET).context("no write")?;
-    for (call, made) in calls[..=last_write + polls].iter().enumerate() {
-        for status in [Some(400), Some(403), Some(404), Some(429), Some(502), None] {
-            faults.push(Fault { call, status, takes_effect: true });
-            faults.extend((made.method != Method::GET).then_some(Fault {
-                call,
-                status,
-                takes_effect: false,
-            }));
+        calm.calls().iter().rposition(|call| call.id.is_write()).context("no write")?;
+    let mut faults = Vec::new();
+    for (nth, call) in (1..).zip(&calm.calls()[..=last_write + polls]) {
+        let mut pairs = vec![(Fault::ResetAfter, Fault::Reset)];
+        for status in [400, 403, 404, 429, 502] {
+            let mut answer =
+                Answer::new(StatusCode::from_u16(status)?).body(r#"{"message":"injected"}"#);
+            if status == 429 {
+                answer = answer.header(RETRY_AFTER, 1.into());
+            }
+            pairs.push((Fault::AnswerAfter(answer.clone()), Fault::Answer(answer)));
+        }
+        for (after_effect, without_effect) in pairs {
+            faults.push((nth, after_effect));
+            faults.extend(call.id.is_write().then_some((nth, without_effect)));
         }
     }
     let faults: Vec<_> = faults.into_iter().enumerate().collect();
     for some in faults.chunks(18) {
-        try_join_all(some.iter().map(async |(number, fault)| {
-            let target = format!("t{number}");
-            relay.inject(&target, *fault);
-            play(&target).await.with_context(|| format!("{fault:?}"))?;
-            ensure!(relay.calls(&target).len() > fault.call, "{fault:?} did not happen");
-            ensure!(
-                writes(relay, &target) == writes(relay, "calm"),
-                "{fault:?}: {:?}",
-                relay.calls(&target)
-            );
+        try_join_all(some.iter().map(async |(number, (nth, fault))| {
+            let (target, what) = (format!("t{number}"), format!("{fault:?} at call {nth}"));
+            relay.plan.inject(Calls::any().segment(&target), Nth::Only(*nth), fault.clone());
+            play(&target).await.with_context(|| what.clone())?;
+            let calls = relay.calls(&target);
+            ensure!(!calls.faults().calls().is_empty(), "{what} did not happen");
+            ensure!(writes(relay, &target) == writes(relay, "calm"), "{what}: {calls}");
             Ok(())
         }))
         .await?;
@@ -400,7 +424,7 @@ async fn each_rollback_and_release_counts_once_although_answers_are_lost() -> Re
             plan.inject(
                 Calls::any().writes().resource(resource),
                 Nth::Only(nth),
-                fault::Fault::ResetAfter,
+                Fault::ResetAfter,
             );
         }
     }
@@ -440,7 +464,7 @@ mod exhaustive {
     async fn argo_cd_deploys_once_whichever_answer_is_bad() -> Result<()> {
         let bed = Bed::new("argocd-faults").await?;
         let server = Scripted::start(&bed)?;
-        let relay = Relay::start(&server.url).await?;
+        let relay = Backend::start(&server.url).await?;
         let operator = Running::start(&bed, drivers(&bed, &relay.url)?)?;
         under_every_fault(&relay, 1, async |target| {
             roll_back(&bed, target, "acme/web", Driver::Argocd, 600).await?;
@@ -468,7 +492,7 @@ mod exhaustive {
             &bed.token,
             bed.github.create_token("deploys", &Rights::write(repos.clone()))?,
         )?;
-        let relay = Relay::start(bed.github.base_url()).await?;
+        let relay = Backend::start(bed.github.base_url()).await?;
         let operator = Running::start(&bed, deploys_all(&bed, &relay.url)?)?;
         under_every_fault(&relay, 2, async |target| {
             let repo = format!("acme/{target}");
@@ -479,12 +503,8 @@ mod exhaustive {
             .await?;
             // While another target's 429 holds the client back, a poll makes no call.
             bed.wait("the first poll", || async {
-                relay
-                    .calls(target)
-                    .iter()
-                    .find(|call| call.path.ends_with("/statuses"))
-                    .map(drop)
-                    .context("none")
+                ensure!(relay.calls(target).count(&Calls::any().segment("statuses")) > 0, "none");
+                Ok(())
             })
             .await?;
             bed.github.report_deployment(&repo, id.parse()?, DeploymentState::Success)?;

@@ -65,7 +65,9 @@ async fn an_image_is_the_manifests_that_a_node_can_pull() -> Result<()> {
     let arrives = async |digest: &str| {
         let words = format!("status web --until ready --for {digest} --timeout 1m");
         let shown = plugin(&bed, &words).await;
-        ensure!(shown.trim_end().ends_with(" runs"), "{shown}");
+        // A wait that succeeds prints only progress lines, which start with the time.
+        let is_progress = |line: &str| line.starts_with(|first: char| first.is_ascii_digit());
+        ensure!(!shown.is_empty() && shown.lines().all(is_progress), "{shown}");
         bed.live("web").await
     };
     let (_, first) = bed.push_main("indexes-1").await?;

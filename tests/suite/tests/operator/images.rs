@@ -12,13 +12,14 @@ use belay_api::{
 };
 use belay_suite::operator::{Bed, Running, Wiring};
 use belay_testkit::objects::Workload;
+use belay_testkit::scripted::Seen;
 use data_encoding::BASE64;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client, api::PostParams};
 use serde_json::json;
 
 use crate::{
-    scripted_registry::{Asked, Reply, ScriptedRegistry},
+    scripted_registry::{Reply, ScriptedRegistry},
     support::{REPO, gated, polls, stalled, wait_for_target, wired},
 };
 
@@ -64,8 +65,8 @@ fn basic() -> String {
 }
 
 /// Rejects requests without credentials.
-fn private(asked: &Asked) -> Reply {
-    if asked.authorization == basic() { Reply::found() } else { Reply::demand() }
+fn private(asked: &Seen) -> Reply {
+    if asked.auth == basic() { Reply::found() } else { Reply::demand() }
 }
 
 #[tokio::test]
@@ -101,7 +102,7 @@ async fn a_refused_credential_is_named_by_its_secret() -> Result<()> {
     let message = denied.message.unwrap_or_default();
     assert!(message.contains("pull-bob") && !message.contains("hunter2"), "{message}");
     // Each check gets the challenge, sends the credential, and makes no further request.
-    let asked: Vec<String> = registry.asked().into_iter().map(|it| it.authorization).collect();
+    let asked: Vec<String> = registry.asked().into_iter().map(|it| it.auth).collect();
     assert!(asked.len() >= 2, "{asked:?}");
     for check in asked.chunks_exact(2) {
         assert_eq!(check, [String::new(), basic()], "{asked:?}");
@@ -127,7 +128,7 @@ async fn a_pull_secret_of_another_namespace_is_never_used() -> Result<()> {
     gated(&bed, "web", "v1.1.0", Gate::RegistryDenied).await?;
     polls(&bed, 4).await?;
     let asked = registry.asked().split_off(before);
-    assert!(asked.iter().all(|it| it.authorization.is_empty()), "{asked:?}");
+    assert!(asked.iter().all(|it| it.auth.is_empty()), "{asked:?}");
     assert_eq!(bed.live("web").await?, registry.image("1.0.0"));
     ours.stop().await
 }
@@ -241,7 +242,7 @@ async fn on_mixed_nodes_only_those_that_the_pods_can_use_count() -> Result<()> {
         "status": { "nodeInfo": { "operatingSystem": "linux", "architecture": "arm64" } },
     }))?;
     Api::all(bed.client.clone()).create(&PostParams::default(), &node).await?;
-    let only_the_new = |asked: &Asked| {
+    let only_the_new = |asked: &Seen| {
         if asked.path.ends_with("1.0.0") { Reply::demand() } else { Reply::found() }
     };
     let registry = ScriptedRegistry::start(only_the_new).await?;

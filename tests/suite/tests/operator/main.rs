@@ -1,7 +1,6 @@
 //! The operator against the real API server and its controllers, a scripted GitHub and a registry.
 
 mod admission;
-mod argo;
 mod automation;
 mod backup;
 mod clocks;
@@ -20,6 +19,7 @@ mod kinds;
 mod lifetime;
 mod limitations;
 mod migrations;
+mod needs_argo;
 mod notifications;
 mod outages;
 mod ownership;
@@ -30,10 +30,9 @@ mod quiet;
 mod rollback;
 mod rollback_course;
 mod rolls;
-mod scripted_registry;
 mod selection;
 mod tags;
 mod verdict;
 mod warmup;
 
-use belay_suite::operator::support;
+use belay_suite::{operator::support, scripted_registry};

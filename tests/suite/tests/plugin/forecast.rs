@@ -55,7 +55,7 @@ const CHANGES: [(&str, &str, &str, &str); 7] = [
 #[tokio::test(flavor = "multi_thread")]
 async fn without_belay_in_the_cluster_helm_does_what_was_forecast() -> Result<()> {
     let cluster = crate::helms::bare_cluster().await?;
-    let crd = serde_yaml::from_str(include_str!("../../matrix/scaledobjects.yaml"))?;
+    let crd = serde_yaml::from_str(include_str!("../../charts/scaledobjects.yaml"))?;
     cluster.apply_crds(&[crd]).await?;
     tokio::try_join!(
         compare(cluster, Major::Three, Major::Three),

@@ -16,22 +16,21 @@ mod helms;
 mod history;
 mod hold;
 mod kinds;
-mod krew;
 mod leave;
 mod list;
 mod liveness;
 mod mockups;
+mod needs_krew;
 mod owners;
 mod present;
 mod proxies;
 mod rollback;
 mod run;
 mod scene;
-#[expect(dead_code, reason = "the operator's tests use the rest")]
-#[path = "../operator/scripted_registry.rs"]
-mod scripted_registry;
 mod shown;
 mod status;
 mod tasks;
 mod terminal;
 mod why;
+
+use belay_suite::scripted_registry;

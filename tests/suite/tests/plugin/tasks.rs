@@ -135,7 +135,7 @@ async fn exhaustive_go_back_freeze_and_see_what_waits() -> Result<()> {
 async fn exhaustive_doctor_leads_to_a_private_registry_and_finds_what_cannot_work() -> Result<()> {
     let bed = Bed::in_world(World::apart().await?, "setup").await?;
     let registry = ScriptedRegistry::start(|asked| {
-        if asked.authorization.is_empty() { Reply::demand() } else { Reply::found() }
+        if asked.auth.is_empty() { Reply::demand() } else { Reply::found() }
     });
     let registry = registry.await?;
     let operator =

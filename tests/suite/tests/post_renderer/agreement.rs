@@ -215,7 +215,9 @@ async fn outside_of_a_pod(#[values(Major::Three, Major::Four)] major: Major) -> 
 
 #[rstest]
 #[tokio::test]
-async fn in_a_pod(#[values(Major::Three, Major::Four)] major: Major) -> Result<()> {
+async fn needs_pod_to_agree_in_a_pod(
+    #[values(Major::Three, Major::Four)] major: Major,
+) -> Result<()> {
     compare(major, true, &sample()).await
 }
 

@@ -4,13 +4,6 @@
 //! All blocks of one Helm share a shell, a home, and a namespace, which stands where the page says
 //! `shop`.
 
-#[path = "../guide/page.rs"]
-mod page;
-#[path = "../guide/session.rs"]
-mod session;
-#[path = "../guide/shown.rs"]
-mod shown;
-
 use std::fs;
 
 use anyhow::{Result, ensure};
@@ -20,7 +13,7 @@ use rstest::rstest;
 
 use belay_suite::helms::{Major, belay};
 
-use self::{
+use belay_suite::guide::{
     page::Page,
     session::{Session, top},
 };

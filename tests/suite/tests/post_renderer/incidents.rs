@@ -273,7 +273,7 @@ data:
     Upgrade("hpa", DEFAULT, "kiosk/20/kiosk:1.0.0"), Silent,
 ])]
 #[case::exhaustive_keda_is_switched_off_while_idle(KIOSK, &[
-    Kubectl("apply --server-side --force-conflicts -f matrix/scaledobjects.yaml"),
+    Kubectl("apply --server-side --force-conflicts -f charts/scaledobjects.yaml"),
     Kubectl("wait --for=condition=Established crd/scaledobjects.keda.sh"),
     Upgrade("2 keda", DEFAULT, "kiosk/2/kiosk:1.0.0"), Kubectl("scale deployment/kiosk --replicas=0"),
     Upgrade("2 keda", DEFAULT, "kiosk/0/kiosk:1.0.0"), Warns("stays at 0"), Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.0.0"),

@@ -37,6 +37,10 @@ pub(crate) enum Mode {
     Helm3,
     ClientSide,
     ServerSide,
+    /// Installed by Helm 3 and upgraded by Helm 4, which keeps to client-side apply.
+    Helm3ThenHelm4,
+    /// Installed with client-side apply, and moved to server-side apply by its first upgrade.
+    Migrated,
 }
 
 pub(crate) struct Release {

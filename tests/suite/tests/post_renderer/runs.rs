@@ -282,7 +282,7 @@ impl Helm {
         helms::helm(self.cluster, self.major, self.state.path()).await
     }
 
-    /// `helm COMMAND web CHART --post-renderer belay` with the chart of the matrix.
+    /// `helm COMMAND web CHART --post-renderer belay` with the chart `matrix`.
     pub(crate) async fn web(&self, command: &[&str], belay: &[&str]) -> Result<Tool> {
         let arguments = belay.iter().map(|argument| format!("--post-renderer-args={argument}"));
         Ok(self
@@ -299,6 +299,11 @@ impl Helm {
     #[track_caller]
     pub(crate) fn report(&self) -> String {
         report(&helms::report_below(self.state.path()))
+    }
+
+    /// The report, if `belay` has run.
+    pub(crate) fn report_if_any(&self) -> Option<String> {
+        fs::read_to_string(helms::report_below(self.state.path())).ok()
     }
 
     /// Asserts that Helm failed because of `belay`, and that a user can find these words. Helm 3

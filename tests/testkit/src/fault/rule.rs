@@ -15,6 +15,7 @@ pub struct Calls {
     name: Option<String>,
     host: Option<String>,
     path: Option<String>,
+    segment: Option<String>,
     same: Option<CallId>,
 }
 
@@ -87,8 +88,16 @@ impl Calls {
         self
     }
 
+    /// Only non-Kubernetes calls whose path has this segment anywhere.
+    #[must_use]
+    pub fn segment(mut self, segment: &str) -> Self {
+        self.segment = Some(segment.to_owned());
+        self
+    }
+
     pub fn contains(&self, id: &CallId) -> bool {
-        let Self { writes, verb, group, resource, namespace, name, host, path, same } = self;
+        let Self { writes, verb, group, resource, namespace, name, host, path, segment, same } =
+            self;
         let of = |wanted: &Option<String>, found: Option<&str>| {
             wanted.as_deref().is_none_or(|wanted| found == Some(wanted))
         };
@@ -109,6 +118,9 @@ impl Calls {
             && path
                 .as_ref()
                 .is_none_or(|prefix| found_path.is_some_and(|it| it.starts_with(prefix)))
+            && segment.as_ref().is_none_or(|segment| {
+                found_path.is_some_and(|it| it.split('/').any(|one| one == segment))
+            })
             && same.as_ref().is_none_or(|same| same.is_same(id))
     }
 }
@@ -166,7 +178,8 @@ impl fmt::Display for Nth {
 
 impl fmt::Display for Calls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { writes, verb, group, resource, namespace, name, host, path, same } = self;
+        let Self { writes, verb, group, resource, namespace, name, host, path, segment, same } =
+            self;
         let mut words = Vec::new();
         words.extend(writes.then(|| "writes".to_owned()));
         words.extend(verb.as_ref().map(ToString::to_string));
@@ -179,6 +192,7 @@ impl fmt::Display for Calls {
         words.extend(name.as_ref().map(|name| format!("name={name}")));
         words.extend(host.as_ref().map(|host| format!("host={host}")));
         words.extend(path.as_ref().map(|path| format!("path={path}")));
+        words.extend(segment.as_ref().map(|segment| format!("segment={segment}")));
         words.extend(same.as_ref().map(|id| {
             let dry_run = if id.dry_run { " dryRun" } else { "" };
             format!("{} {}{dry_run}", id.verb, id.target)

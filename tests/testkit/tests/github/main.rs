@@ -5,10 +5,5 @@
 mod apps;
 mod command;
 mod deployments;
-mod limits;
-mod releases;
-mod repositories;
-mod scripts;
 mod support;
-mod tags;
 mod webhooks;

@@ -9,5 +9,7 @@ pub mod ownership;
 pub mod plugin;
 pub mod post_renderer;
 mod programs;
+#[cfg(test)]
+mod resources_tests;
 pub mod run;
 pub mod stats;

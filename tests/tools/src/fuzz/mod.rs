@@ -3,6 +3,8 @@
 //! A target takes bytes and panics when an invariant is broken. The same seed and corpus give the same
 //! inputs, so even a failure that kills the process, such as a stack overflow, can be reproduced.
 
+#[cfg(test)]
+mod corpus_tests;
 mod mutate;
 
 use std::{

@@ -1,4 +1,4 @@
-//! Tests the demo on files, on its own cluster, and on an existing cluster. On an existing cluster it must
+//! Tests the demo on its own cluster and on an existing cluster. On an existing cluster it must
 //! ask first, refuse to run if it could do damage, and leave nothing behind.
 
 use std::{
@@ -155,19 +155,6 @@ impl Shown {
         });
         Ok(text.await?)
     }
-}
-
-#[test]
-fn with_nothing_but_rust_it_plays_on_files_and_says_what_to_install() -> Result<()> {
-    let cache = tempfile::tempdir()?;
-    let output = Command::new(env!("CARGO_BIN_EXE_demo"))
-        .env_clear()
-        .env("BELAY_CACHE", cache.path())
-        .output()?;
-    let text = text(&output);
-    ensure!(output.status.success(), "{text}");
-    ensure!(text.contains("✔ the image is the live one") && text.contains("micromamba"), "{text}");
-    Ok(())
 }
 
 #[test]

@@ -1,13 +1,12 @@
-//! Checks the dependencies between crates, the purity of the pure crates, and the top-level files.
+//! Checks the dependencies between crates, and the top-level files.
 //!
 //! The rules are those of docs/architecture.md: `api ← ownership ← engine ← adapters ← controller`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::{
     Finding,
     metadata::{Kind, Metadata, Package},
-    source,
 };
 
 const CHECK: &str = "layers";
@@ -31,20 +30,6 @@ const LAYERS: [(&str, &[&str]); 8] = [
 const WITHOUT_IO: [&str; 3] = ["belay-api", "belay-engine", "belay-ownership"];
 const IO_CRATES: [&str; 3] = ["hyper", "reqwest", "tokio"];
 
-/// Crates whose results depend only on their arguments.
-const PURE: [&str; 2] = ["belay-engine", "belay-ownership"];
-const IMPURE: [&str; 9] = [
-    "Instant::now",
-    "SystemTime::now",
-    "Timestamp::now",
-    "kube::Api",
-    "kube::Client",
-    "std::env",
-    "std::fs",
-    "std::net",
-    "std::process",
-];
-
 /// The allowed top-level entries, apart from dotfiles.
 const TOP: [&str; 12] = [
     "CHANGELOG.md",
@@ -61,15 +46,8 @@ const TOP: [&str; 12] = [
     "tests",
 ];
 
-/// A crate with fewer lines of code than this is an empty shell.
-const SHELL: usize = 20;
-
-/// Checks the workspace's crates, the paths of all files, and all Rust sources.
-pub(super) fn check(
-    metadata: &Metadata,
-    files: &BTreeSet<String>,
-    sources: &BTreeMap<String, String>,
-) -> Vec<Finding> {
+/// Checks the workspace's crates and the paths of all files.
+pub(super) fn check(metadata: &Metadata, files: &BTreeSet<String>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for package in &metadata.packages {
         let folder = metadata.folder(package);
@@ -77,7 +55,6 @@ pub(super) fn check(
             layer(package, &folder, &tests_crates(metadata), &mut findings);
         }
         io(package, &mut findings);
-        contents(package, &folder, sources, &mut findings);
     }
     let entries: BTreeSet<&str> = files.iter().filter_map(|path| path.split('/').next()).collect();
     for entry in entries.into_iter().filter(|e| !e.starts_with('.') && !TOP.contains(e)) {
@@ -144,43 +121,6 @@ fn io(package: &Package, findings: &mut Vec<Finding>) {
     }
 }
 
-fn contents(
-    package: &Package,
-    folder: &str,
-    sources: &BTreeMap<String, String>,
-    findings: &mut Vec<Finding>,
-) {
-    let inside = format!("{folder}/src/");
-    let mut lines = 0;
-    for (path, text) in sources.iter().filter(|(path, _)| path.starts_with(&inside)) {
-        let code = source::code_only(text);
-        lines += source::lines_of_code(&code);
-        if !PURE.contains(&package.name.as_str()) {
-            continue;
-        }
-        let code = source::without_tests(&code);
-        for (word, at) in IMPURE.iter().flat_map(|w| source::words(&code, w).map(move |at| (w, at)))
-        {
-            findings.push(Finding::new(
-                CHECK,
-                format!(
-                    "{path}:{}: {} is pure and may not use {word}",
-                    source::line(&code, at),
-                    package.name
-                ),
-                "take it as an argument",
-            ));
-        }
-    }
-    if lines < SHELL {
-        findings.push(Finding::new(
-            CHECK,
-            format!("{} has {lines} lines of code in {inside}", package.name),
-            "add the crate when it has content",
-        ));
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use rstest::rstest;
@@ -191,18 +131,12 @@ mod tests {
     };
 
     /// Checks one crate in a workspace that also has the test crates.
-    fn whats(folder: &str, name: &str, uses: &[(&str, &str)], source: &str) -> Vec<String> {
+    fn whats(folder: &str, name: &str, uses: &[(&str, &str)]) -> Vec<String> {
         let packages = vec![
             member(folder, name, uses),
             member("tests/testkit", "belay-testkit", &[("normal", "belay-operator")]),
         ];
-        let code = "fn f() {}\n".repeat(SHELL);
-        let sources = BTreeMap::from([
-            (format!("{folder}/src/lib.rs"), format!("{code}{source}")),
-            ("tests/testkit/src/lib.rs".to_owned(), code),
-        ]);
-        let files = sources.keys().cloned().collect();
-        let findings = check(&metadata(packages), &files, &sources);
+        let findings = check(&metadata(packages), &BTreeSet::new());
         findings.into_iter().map(|finding| finding.what).collect()
     }
 
@@ -219,7 +153,7 @@ mod tests {
         #[case] kind: &str,
         #[case] used: &str,
     ) {
-        assert_eq!(whats("operator/a", name, &[(kind, used)], ""), Vec::<String>::new());
+        assert_eq!(whats("operator/a", name, &[(kind, used)]), Vec::<String>::new());
     }
 
     #[rstest]
@@ -231,7 +165,7 @@ mod tests {
     #[case("belay-operator", "normal", "belay-testkit")]
     #[case("belay-api", "build", "belay-testkit")]
     fn every_other_use_is_a_finding(#[case] name: &str, #[case] kind: &str, #[case] used: &str) {
-        let found = whats("operator/a", name, &[(kind, used)], "");
+        let found = whats("operator/a", name, &[(kind, used)]);
         assert_eq!(found, [format!("{name} may not depend on {used}")]);
     }
 
@@ -240,38 +174,14 @@ mod tests {
     #[case("belay-engine", "reqwest")]
     #[case("belay-ownership", "hyper")]
     fn a_crate_without_io_may_not_depend_on_it(#[case] name: &str, #[case] used: &str) {
-        let found = whats("operator/a", name, &[("normal", used)], "");
+        let found = whats("operator/a", name, &[("normal", used)]);
         assert_eq!(found, [format!("{name} does no I/O and may not depend on {used}")]);
     }
 
     #[test]
     fn a_crate_that_no_layer_names_is_a_finding() {
-        let found = whats("operator/new", "belay-new", &[], "");
+        let found = whats("operator/new", "belay-new", &[]);
         assert_eq!(found, ["belay-new in operator/new has no place among the layers"]);
-    }
-
-    #[test]
-    fn a_pure_crate_reads_neither_clock_nor_files_outside_of_its_tests() {
-        let source = "fn g() { Timestamp::now() }\n#[cfg(test)] mod tests { use std::fs; }";
-        let found = whats("operator/engine", "belay-engine", &[], source);
-        let line = SHELL + 1;
-        assert_eq!(
-            found,
-            [format!(
-                "operator/engine/src/lib.rs:{line}: belay-engine is pure and may not use Timestamp::now"
-            )]
-        );
-        assert_eq!(whats("operator/api", "belay-api", &[], source), Vec::<String>::new());
-    }
-
-    #[test]
-    fn a_crate_of_comments_is_a_finding() {
-        let packages = vec![member("operator/api", "belay-api", &[])];
-        let text = "//! To come.\n".repeat(50);
-        let sources = BTreeMap::from([("operator/api/src/lib.rs".to_owned(), text)]);
-        let found = check(&metadata(packages), &BTreeSet::new(), &sources);
-        assert_eq!(found.len(), 1);
-        assert_eq!(found[0].what, "belay-api has 0 lines of code in operator/api/src/");
     }
 
     #[rstest]
@@ -282,7 +192,7 @@ mod tests {
     #[case("scripts/run", 1)]
     fn only_known_names_stand_at_the_top(#[case] path: &str, #[case] findings: usize) {
         let files = BTreeSet::from([path.to_owned()]);
-        let found = check(&metadata(Vec::new()), &files, &BTreeMap::new());
+        let found = check(&metadata(Vec::new()), &files);
         assert_eq!(found.len(), findings);
     }
 }

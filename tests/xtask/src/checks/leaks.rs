@@ -1,6 +1,6 @@
 //! Finds machine-specific text: absolute paths and the hosts of package registries.
 
-use super::{Finding, source};
+use super::Finding;
 
 const CHECK: &str = "leaks";
 
@@ -35,7 +35,7 @@ pub(super) fn check(path: &str, bytes: &[u8]) -> Vec<Finding> {
         for (at, _) in found {
             findings.push(Finding::new(
                 CHECK,
-                format!("{path}:{}: {folder} is a path of one machine", source::line(text, at)),
+                format!("{path}:{}: {folder} is a path of one machine", line(text, at)),
                 "name it relative to the repository, or by the variable that leads there",
             ));
         }
@@ -44,7 +44,7 @@ pub(super) fn check(path: &str, bytes: &[u8]) -> Vec<Finding> {
         for (at, _) in text.match_indices(host) {
             findings.push(Finding::new(
                 CHECK,
-                format!("{path}:{}: {host} is a package registry", source::line(text, at)),
+                format!("{path}:{}: {host} is a package registry", line(text, at)),
                 "leave it to the configuration of the package manager \
                  (npm: `npm install --omit-lockfile-registry-resolved`)",
             ));
@@ -60,6 +60,10 @@ fn is_absolute(text: &str, at: usize, folder: &str) -> bool {
     let continued = before.is_some_and(|last| part_of_a_name(last) || ".~/>})]*$".contains(last));
     let after = text[at + folder.len()..].chars().next();
     !continued && (folder.ends_with('/') || !after.is_some_and(part_of_a_name))
+}
+
+fn line(text: &str, offset: usize) -> usize {
+    text[..offset].matches('\n').count() + 1
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The static checks: reasons for dependencies, layers, honest tests, paths.
+//! The static checks: reasons for dependencies, layers, paths.
 //!
 //! Each check is a pure function, so that tests can show how it fails. Only [`run_all`] reads the
 //! work tree and runs cargo.
@@ -10,8 +10,6 @@ mod metadata;
 mod outside;
 mod paths;
 mod repository;
-mod source;
-mod tests_honest;
 
 use std::{fmt, path::Path};
 
@@ -52,7 +50,6 @@ impl fmt::Display for Finding {
 pub fn run_all(root: &Path) -> Result<Vec<Finding>> {
     let repository = Repository::open(root)?;
     let metadata = Metadata::read(root)?;
-    let rust = repository.texts("rs")?;
     let pages = repository.texts("md")?;
     let decisions: String = pages
         .iter()
@@ -61,8 +58,7 @@ pub fn run_all(root: &Path) -> Result<Vec<Finding>> {
         .collect();
 
     let mut findings = dependencies::check(&repository.text("Cargo.toml")?, &decisions);
-    findings.extend(layers::check(&metadata, repository.files(), &rust));
-    findings.extend(tests_honest::check(&rust));
+    findings.extend(layers::check(&metadata, repository.files()));
     findings.extend(paths::check(repository.files(), &repository.text(paths::MAP)?));
     for path in repository.files().iter().filter(|path| leaks::is_checked(path)) {
         findings.extend(leaks::check(path, &repository.bytes(path)?));

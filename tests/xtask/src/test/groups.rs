@@ -7,7 +7,7 @@ use clap::ValueEnum;
 /// A group of tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub(crate) enum Group {
-    /// Crates by themselves and documentation examples. Starts no server.
+    /// What `cargo test` runs: crates by themselves, and documentation examples. Needs only Rust.
     Units,
     /// The image as a pod runs it, the archives, `cargo install --git`. Makes a release build. Needs git,
     /// `unshare` and user namespaces.
@@ -15,9 +15,11 @@ pub(crate) enum Group {
     Packages,
     /// `cargo xtask cross`. Needs a package manager for conda-forge.
     Cross,
-    /// The post-renderer, by itself and under both Helms; the guide.
+    /// Each main feature once, on one control plane and under both Helms.
+    Smoke,
+    /// The post-renderer under both Helms; the rest of the guide.
     PostRenderer,
-    /// The test bed: real servers, scripted GitHub, faults, clean-up.
+    /// The test bed: real servers and their clean-up.
     Testbed,
     /// The operator, its chart and the kubectl plugin on the real control plane.
     Operator,
@@ -39,73 +41,39 @@ pub(crate) enum Group {
     Krew,
     /// The scripted GitHub against GitHub's OpenAPI description. Needs npm.
     Openapi,
-    /// All cases of the long tables, such as crashes and the Helm matrix; kills and fuzzing. Needs Go.
+    /// All cases of the long tables, such as crashes and the stories of Helm; kills and fuzzing. Needs Go.
     Exhaustive,
 }
 
-/// Prefixes of `EXECUTABLE TEST`. The first matching row wins.
-const MEMBERS: &[(&str, Group)] = &[
-    ("tests/suite:keda", Group::Exhaustive),
-    ("tests/tools:kills", Group::Exhaustive),
-    ("tests/suite:post_renderer agreement::in_a_pod", Group::Pod),
-    ("tests/tools:demo with_nothing_but_rust", Group::Units),
-    ("tests/suite:operator argo::", Group::Argo),
-    ("tests/tools:demo", Group::Demo),
-    ("tests/suite:plugin krew::", Group::Krew),
-    ("tests/suite:guide tools::", Group::Tools),
-    ("tests/suite:node", Group::Node),
-    ("tests/suite:packages", Group::Packages),
-    ("tests/testkit:github_openapi", Group::Openapi),
-    ("operator/adapters:cluster pauses::", Group::Keda),
-    ("tests/suite:chart alerts::", Group::Alerts),
-    ("tests/suite:chart admission::", Group::Keda),
-    ("tests/suite:chart uninstall::", Group::Keda),
-    ("tests/suite:guide examples::", Group::Keda),
-    ("tests/suite:guide pages::from_the_installation", Group::Keda),
-    ("tests/suite:crashes", Group::Keda),
-    ("tests/suite:pause", Group::Keda),
-    ("operator/adapters:cluster", Group::Operator),
-    ("operator/adapters:registry", Group::Operator),
-    ("tests/suite:api", Group::Operator),
-    ("tests/suite:chart", Group::Operator),
-    ("tests/suite:hostile", Group::Operator),
-    ("tests/suite:operator", Group::Operator),
-    ("tests/suite:ownership", Group::Operator),
-    ("tests/suite:plugin", Group::Operator),
-    ("post-renderer:", Group::PostRenderer),
-    ("tests/suite:guide", Group::PostRenderer),
-    ("tests/suite:image_chart", Group::PostRenderer),
-    ("tests/suite:post_renderer", Group::PostRenderer),
-    ("tests/suite:testbed", Group::Testbed),
-    ("tests/testkit:", Group::Testbed),
-    ("operator/", Group::Units),
-    ("plugins/", Group::Units),
-    ("tests/components:", Group::Units),
-    ("tests/dist:", Group::Units),
-    ("tests/suite:lib", Group::Units),
-    ("tests/suite:rollouts", Group::Units),
-    ("tests/tools:", Group::Units),
-    ("tests/xtask:", Group::Units),
-];
-
 impl Group {
-    /// What `cargo xtask test` runs: these need neither Go nor npm.
-    pub(super) const DEFAULT: [Self; 4] =
-        [Self::Units, Self::PostRenderer, Self::Testbed, Self::Operator];
+    /// What `cargo xtask test` runs. No test of another executable may claim to be in these.
+    pub(super) const DEFAULT: [Self; 2] = [Self::Units, Self::Smoke];
 
     pub(super) fn name(self) -> String {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
 
-    /// The group of a test. A test without a group would never run, so that is an error.
-    pub(super) fn of(executable: &str, test: &str) -> Result<Self> {
+    /// The group of a test executable, which its `required-features` name.
+    pub(super) fn of_executable(required_features: &[String]) -> Result<Self> {
+        required_features.first().map_or(Ok(Self::Units), |feature| Self::called(feature))
+    }
+
+    /// The group of one test. It is that of its executable, unless its path has the word `exhaustive`, or
+    /// a module or function that starts with `needs_GROUP`.
+    pub(super) fn of_test(self, test: &str) -> Self {
         if test.split("::").any(is_exhaustive) {
-            return Ok(Self::Exhaustive);
+            return Self::Exhaustive;
         }
-        let name = format!("{executable} {test}");
-        let row = MEMBERS.iter().find(|(start, _)| name.starts_with(start));
-        row.map(|(_, group)| *group)
-            .with_context(|| format!("{name} belongs to no group: add it to {}", file!()))
+        let needs =
+            test.split("::").filter_map(|name| name.strip_prefix("needs_")?.split('_').next());
+        let mut groups = needs.filter_map(|name| Self::called(name).ok());
+        groups.find(|group| !Self::DEFAULT.contains(group)).unwrap_or(self)
+    }
+
+    fn called(name: &str) -> Result<Self> {
+        Self::from_str(name, false)
+            .ok()
+            .with_context(|| format!("no group of tests is called {name}"))
     }
 
     pub(super) fn needs(self, component: Component) -> bool {
@@ -138,27 +106,22 @@ mod tests {
     use super::*;
 
     #[rstest]
-    #[case("operator/api:lib", "a", Some(Group::Units))]
-    #[case("operator/api:lib", "a_non_exhaustive_enum", Some(Group::Units))]
-    #[case("tests/suite:plugin", "why::a", Some(Group::Operator))]
-    #[case("tests/suite:plugin", "krew::a", Some(Group::Krew))]
-    #[case("tests/suite:api", "a::exhaustive::b", Some(Group::Exhaustive))]
-    #[case("tests/suite:api", "a::exhaustive_b", Some(Group::Exhaustive))]
-    #[case("tests/suite:api", "a::case_02_exhaustive_b", Some(Group::Exhaustive))]
-    #[case("tests/suite:api", "a::case_1_b::is_on_2_exhaustive_true_", Some(Group::Exhaustive))]
-    #[case("tests/suite:forgotten", "a", None)]
+    #[case(None, "a", Some(Group::Units))]
+    #[case(None, "a_non_exhaustive_enum", Some(Group::Units))]
+    #[case(Some("post-renderer"), "why::needs_an_approval", Some(Group::PostRenderer))]
+    #[case(Some("operator"), "needs_krew::a", Some(Group::Krew))]
+    #[case(Some("operator"), "a::needs_keda_to_pause", Some(Group::Keda))]
+    #[case(Some("operator"), "needs_keda::exhaustive::b", Some(Group::Exhaustive))]
+    #[case(Some("operator"), "a::exhaustive_b", Some(Group::Exhaustive))]
+    #[case(Some("operator"), "a::case_02_exhaustive_b", Some(Group::Exhaustive))]
+    #[case(Some("operator"), "a::case_1_b::is_on_2_exhaustive_true_", Some(Group::Exhaustive))]
+    #[case(Some("misspelt"), "a", None)]
     fn every_test_has_a_group_or_is_an_error(
-        #[case] executable: &str,
+        #[case] feature: Option<&str>,
         #[case] test: &str,
         #[case] group: Option<Group>,
     ) {
-        assert_eq!(Group::of(executable, test).ok(), group);
-    }
-
-    #[test]
-    fn no_row_is_hidden_by_an_earlier_one() {
-        for (at, (row, _)) in MEMBERS.iter().enumerate() {
-            assert!(MEMBERS[..at].iter().all(|(earlier, _)| !row.starts_with(earlier)), "{row}");
-        }
+        let features: Vec<_> = feature.into_iter().map(str::to_owned).collect();
+        assert_eq!(Group::of_executable(&features).ok().map(|it| it.of_test(test)), group);
     }
 }

@@ -44,12 +44,13 @@ pub(super) fn list(binary: &TestBinary, filter: &str) -> Result<BTreeMap<Group, 
     let output = Command::new(&binary.executable).args(["--list", filter]).output();
     let output = output.with_context(|| format!("list the tests of {}", binary.name))?;
     ensure!(output.status.success(), "list the tests of {}: {}", binary.name, output.status);
+    let group = Group::of_executable(&binary.required_features)?;
     let mut groups = BTreeMap::<_, Vec<_>>::new();
     for test in String::from_utf8_lossy(&output.stdout)
         .lines()
         .filter_map(|line| line.strip_suffix(": test"))
     {
-        groups.entry(Group::of(&binary.name, test)?).or_default().push(test.to_owned());
+        groups.entry(group.of_test(test)).or_default().push(test.to_owned());
     }
     Ok(groups)
 }

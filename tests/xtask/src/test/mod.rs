@@ -33,7 +33,7 @@ const FUZZ_SECONDS: &str = "20";
 /// What to run.
 #[derive(Debug, Default, clap::Args)]
 pub(crate) struct Selection {
-    /// Only these groups. Default: units, post-renderer, testbed and operator.
+    /// Only these groups. Default: units and smoke.
     #[arg(long, value_enum, value_delimiter = ',')]
     pub(crate) group: Vec<Group>,
     /// Every group. Needs Go and npm.
@@ -75,7 +75,7 @@ pub(crate) fn provide(cargo: &Cargo, groups: &[Group]) -> Result<()> {
 pub(crate) fn run(cargo: &Cargo, selection: &Selection) -> Result<ExitCode> {
     let (groups, components) = (&selection.groups(), cargo.components());
     provide(cargo, groups)?;
-    let binaries = cargo.test_binaries()?;
+    let binaries = build(cargo, groups)?;
     let logs = components.cache().root().join("test-output");
     let is_alone = |job: &Job| job.group == Group::Exhaustive && ALONE.contains(&&*job.name);
     let (alone, shared) = jobs(cargo, &binaries, selection)?.into_iter().partition(is_alone);
@@ -94,6 +94,19 @@ pub(crate) fn run(cargo: &Cargo, selection: &Selection) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// Builds only what the default groups need, or else everything: any executable may have a test of any
+/// other group.
+fn build(cargo: &Cargo, groups: &[Group]) -> Result<BTreeMap<String, TestBinary>> {
+    if !groups.iter().all(|group| Group::DEFAULT.contains(group)) {
+        return cargo.all_tests();
+    }
+    if groups.contains(&Group::Smoke) {
+        cargo.executable("belay", &["belay-operator", "kubectl-release"], Profile::Debug)?;
+    }
+    cargo
+        .tests_where(|features| Group::of_executable(features).is_ok_and(|it| groups.contains(&it)))
+}
+
 fn jobs(
     cargo: &Cargo,
     binaries: &BTreeMap<String, TestBinary>,
@@ -109,7 +122,7 @@ fn jobs(
     }
     if selection.filter.is_none() {
         let mut doc = cargo.command();
-        doc.args(["test", "--workspace", "--locked", "--doc"]);
+        doc.args(["test", "--workspace", "--locked", "--all-features", "--doc"]);
         jobs.push(Job::program(Group::Units, "documentation examples", doc));
         if selection.groups().contains(&Group::Cross) {
             jobs.extend(

@@ -52,6 +52,6 @@ pub(super) fn summary(jobs: &[Finished], groups: &[Group]) {
     let others = Group::value_variants().iter().filter(|group| !groups.contains(group));
     let others: Vec<_> = others.map(|group| group.name()).collect();
     if !others.is_empty() {
-        println!("groups not run: {} (add --group NAME, or --all)", others.join(", "));
+        println!("left out: {}; to run them, add --group NAME or --all", others.join(", "));
     }
 }

@@ -101,7 +101,7 @@ const OTHER_ROLLBACK_FLAGS: [(&str, &str); 4] = [
         "description dry-run history-max",
         "a rollback runs no post-renderer, and these change no object",
     ),
-    ("server-side", "the matrix plays a client-side rollback to a stripped revision"),
+    ("server-side", "a story plays a client-side rollback to a stripped revision"),
     ("force help recreate-pods timeout wait wait-for-jobs", "as for an upgrade"),
 ];
 

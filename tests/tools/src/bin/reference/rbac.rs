@@ -60,7 +60,7 @@ const OPERATOR: [Purpose; 25] = [
     ("automatedrollbackpolicies.belay.dev", "list watch", false, "when to roll back"),
     ("automatedrollbackpolicies/status.belay.dev", "update", false, "whether a policy acts"),
     ("events.events.k8s.io", "create patch", false, "[events](events.md) on workloads"),
-    ("namespaces", "get", false, "the annotation `release-limit`"),
+    ("namespaces", "get", false, "the annotations `release-limit` and `hold`"),
     (
         "leases.coordination.k8s.io",
         "get",

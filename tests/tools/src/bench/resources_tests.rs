@@ -1,7 +1,7 @@
 //! The chart's default resources must cover the goals of the benchmarks with 1,000 targets.
 
+use super::run::FIGURES;
 use anyhow::{Context as _, Result, ensure};
-use belay_tools::bench::run::FIGURES;
 use serde_json::Value;
 
 #[test]
@@ -14,7 +14,7 @@ fn the_default_resources_cover_the_goals() -> Result<()> {
         let text = text.as_str().and_then(|text| text.strip_suffix("Mi"));
         Ok(text.context("not in Mi")?.parse()?)
     };
-    let values: Value = serde_yaml::from_str(include_str!("../../../charts/belay/values.yaml"))?;
+    let values: Value = serde_yaml::from_str(include_str!("../../../../charts/belay/values.yaml"))?;
     let resources = &values["resources"];
     ensure!(mebibytes(&resources["requests"]["memory"])? >= figure("operator/rest-memory")?);
     // The kernel kills a container that reaches its limit.

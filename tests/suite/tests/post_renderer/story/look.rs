@@ -13,20 +13,36 @@ use kube::{
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use super::data::Place;
 use belay_suite::helms::WEB;
 
-/// Where the workloads of one cell are.
+/// A container of some object.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Place {
+    /// `app` of the Deployment `web`.
+    Web,
+    /// `sidecar` of the same.
+    Sidecar,
+    /// Its init container.
+    Init,
+    /// `app` of the Deployment `web` in the second namespace.
+    Other,
+    /// `app` of the Deployment `web-hook`, a hook.
+    Hook,
+    /// `app` of `web`, a Deployment of another group.
+    Custom,
+}
+
+/// Where the workloads of one story are.
 pub(crate) struct Scene {
     pub(crate) client: Client,
     pub(crate) namespace: String,
     /// The second namespace.
     pub(crate) other: String,
-    /// The group of the cell's own CRD.
+    /// The group of the story's own CRD.
     pub(crate) group: String,
 }
 
-/// A snapshot of everything that the matrix checks.
+/// A snapshot of everything that is checked after a run of Helm.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Snapshot {
     /// `1.1.0 by helm/U`, or `absent`.
@@ -51,7 +67,7 @@ pub(crate) struct Rollouts {
 }
 
 impl Snapshot {
-    /// The state of a container as the matrix writes it.
+    /// The state of a container as stories write it.
     pub(crate) fn state(&self, place: Place) -> String {
         let of = |map: &BTreeMap<Place, String>| map.get(&place).cloned();
         let live = of(&self.live).unwrap_or_else(|| "absent".to_owned());
@@ -132,7 +148,11 @@ impl Scene {
 
     async fn look_at(&self, place: Place, look: &mut Snapshot) -> Result<()> {
         let api = self.api(place);
-        let Some(mut object) = api.get_opt(place.object()).await? else { return Ok(()) };
+        let mut object = match api.get(place.object()).await {
+            // Before its CRD exists, the 404 is plain text, which `get_opt` does not recognise.
+            Err(kube::Error::Api(status)) if status.code == 404 => return Ok(()),
+            found => found?,
+        };
         if place != Place::Custom {
             let what = format!("the controller to have seen {}/{}", self.namespace, place.object());
             object = wait::until(&what, wait::SOON, || async {

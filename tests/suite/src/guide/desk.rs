@@ -21,14 +21,14 @@ use belay_testkit::{
 use tokio::runtime::Runtime;
 
 #[derive(Debug)]
-pub(crate) struct Desk {
-    pub(crate) github: GitHub,
-    pub(crate) registry: Registry,
+pub(super) struct Desk {
+    pub(super) github: GitHub,
+    pub(super) registry: Registry,
 }
 
 impl Desk {
     /// Serves for as long as the test process lives; returns the port.
-    pub(crate) fn open(self: &Arc<Self>) -> Result<u16> {
+    pub(super) fn open(self: &Arc<Self>) -> Result<u16> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).context("open the desk")?;
         let port = listener.local_addr()?.port();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -78,7 +78,7 @@ impl Desk {
     }
 
     /// Pushes the image of a release, then publishes it.
-    pub(crate) async fn publish(&self, repo: &str, release: NewRelease) -> Result<()> {
+    pub(super) async fn publish(&self, repo: &str, release: NewRelease) -> Result<()> {
         let tag = release.tag.trim_start_matches('v').replace('+', "_");
         self.registry.push(repo, &tag).await?;
         self.github.publish(repo, release)?;
@@ -87,7 +87,7 @@ impl Desk {
 }
 
 /// Writes the program `gh`.
-pub(crate) fn write_gh(file: &Path, port: u16) -> Result<()> {
+pub(super) fn write_gh(file: &Path, port: u16) -> Result<()> {
     let script = format!(
         "#!/usr/bin/env bash\nexec 3<>/dev/tcp/127.0.0.1/{port} || exit 1\necho \"$*\" >&3\n\
          read -r status <&3\ncat <&3\nexit \"$status\"\n"

@@ -1,5 +1,8 @@
 //! Plays a list of steps with a real Helm, and checks the live fields after each.
 
+mod images;
+mod look;
+
 use std::fs;
 
 use anyhow::{Context as _, Result, ensure};
@@ -8,13 +11,15 @@ use belay_suite::programs::beside_test;
 use belay_testkit::tool::Finished;
 use tokio::process::Command;
 
+use self::images::Images;
+pub(crate) use self::look::Place;
 use crate::{
     release::{HOOK, Mode, Release, alerts},
     runs,
 };
 use Step::{
-    Client, Conflicts, Doctor, Driver, Earlier, Fails, Helm, Hooked, Kubectl, Live, Name, Paste,
-    Plain, Prints, Restore, Says, Server, Silent, Upgrade, Warns, Without,
+    Client, Conflicts, Doctor, Driver, Earlier, Fails, Helm, Hooked, In, Kubectl, Live, Name,
+    Paste, Plain, Prints, Restore, Says, Server, Silent, Upgrade, Warns, Without,
 };
 
 pub(crate) const DEFAULT: &str = "--post-renderer belay";
@@ -64,17 +69,69 @@ pub(crate) enum Step {
     Server(&'static [Self]),
     /// Steps only for client-side apply.
     Client(&'static [Self]),
+    /// Steps only for these modes.
+    In(&'static [Mode], &'static [Self]),
+
+    /// Later steps use this folder of `tests/suite/charts` in place of `matrix`, with these flags. `OTHER`
+    /// stands for a second namespace.
+    Use(&'static str, &'static str),
+    /// Later steps also check this container.
+    Watch(Place),
+    /// `helm` with `belay` and that chart: the verb and its flags. The checks below follow it.
+    Run(&'static str),
+    /// The same without `belay`.
+    Forget(&'static str),
+    /// The next run uses the Helm and the flags of another mode.
+    Like(Mode),
+    /// The operator applies this tag, with force.
+    Operator(Place, &'static str),
+    /// The same for `web`, without force.
+    Unforced(&'static str),
+    /// An autoscaler sets the replicas of `web`.
+    Scale(u8),
+    /// A paused ScaledObject with this `scaleTargetRef` appears. KEDA would keep no HPA for it.
+    PausedScaler(&'static str),
+
+    /// The run or the apply failed with these words. Without this check, it must succeed.
+    Refused(&'static str),
+    /// What `belay` decided. Without this check for `web`, `belay` must not have run.
+    Decides(Place, &'static str),
+    /// The state of a container.
+    Image(Place, &'static str),
+    /// Helm's newest record, such as `2 failed`. After a success it is the next one, `deployed`.
+    Record(&'static str),
+    /// The image that `template` or a dry run printed.
+    Renders(&'static str),
+    /// How often `web` rolled, if its image does not show that.
+    Rolls(i64),
+    /// The spec of `web` changed without a rollout.
+    Touched,
+    /// An object with a JSONPath, and the live value.
+    Get(&'static str, &'static str),
+    /// The anchor of a heading in the guide that tells users what to do about this.
+    Guide(&'static str),
+}
+
+/// The steps that a mode plays.
+fn flatten(steps: &[Step], mode: Mode) -> Vec<Step> {
+    let is_server_side = matches!(mode, Mode::ServerSide | Mode::Migrated);
+    let of = |step: &Step| match *step {
+        Server(steps) if is_server_side => flatten(steps, mode),
+        Client(steps) if !is_server_side => flatten(steps, mode),
+        In(modes, steps) if modes.contains(&mode) => flatten(steps, mode),
+        Server(_) | Client(_) | In(..) => Vec::new(),
+        step => vec![step],
+    };
+    steps.iter().flat_map(of).collect()
 }
 
 pub(crate) async fn tell(chart: Chart, steps: &[Step], mode: Mode) -> Result<()> {
     let (mut release, mut last) = (Release::new(mode).await?, None);
-    let steps = steps.iter().flat_map(|step| match (step, mode == Mode::ServerSide) {
-        (Server(steps), true) | (Client(steps), false) => steps,
-        _ => std::slice::from_ref(step),
-    });
-    for (index, step) in steps.enumerate() {
-        let played = play(&mut release, chart, *step, last.as_ref()).await;
-        last = played.with_context(|| format!("step {}: {step:?}", index + 1))?.or(last);
+    let (steps, mut images) = (flatten(steps, mode), Images::new(&release)?);
+    for (index, step) in steps.iter().enumerate() {
+        let what = || format!("step {}: {step:?}", index + 1);
+        images.play(&mut release, *step, &steps[index + 1..]).await.with_context(what)?;
+        last = play(&mut release, chart, *step, last.as_ref()).await.with_context(what)?.or(last);
     }
     Ok(())
 }
@@ -156,7 +213,8 @@ async fn play(
         Prints(words, is) => {
             ensure!(last.is_some_and(|it| it.stdout.contains(words) == is), "{last:?}");
         }
-        Live(_) | Server(_) | Client(_) => {}
+        // `Live` is checked below, and `Images` plays the rest.
+        _ => {}
     }
     if let Some(ended) = &ended {
         ensure!(ended.status.success() != matches!(step, Fails(..)), "{}", ended.stderr);

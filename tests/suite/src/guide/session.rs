@@ -19,21 +19,21 @@ const DEADLINE: Duration = Duration::from_mins(6);
 
 /// Where and with what the commands of a page run.
 #[derive(Debug)]
-pub(crate) struct Session {
+pub struct Session {
     /// The session's own folder, for the home, the programs and the output.
-    pub(crate) folder: PathBuf,
-    pub(crate) work: PathBuf,
+    pub folder: PathBuf,
+    pub work: PathBuf,
     /// Programs, by the names that the page gives them.
-    pub(crate) programs: Vec<(&'static str, PathBuf)>,
-    pub(crate) variables: Vec<(&'static str, String)>,
+    pub programs: Vec<(&'static str, PathBuf)>,
+    pub variables: Vec<(&'static str, String)>,
     /// The cluster that the commands speak to.
-    pub(crate) kubeconfig: PathBuf,
+    pub kubeconfig: PathBuf,
 }
 
 impl Session {
     /// Runs the steps in order. Stops at the first command that fails or succeeds contrary to the
     /// page.
-    pub(crate) async fn run(&self, page: &Page) -> Result<()> {
+    pub async fn run(&self, page: &Page) -> Result<()> {
         ensure!(!page.steps.is_empty(), "the page has no commands");
         let (home, bin) = (self.folder.join("home"), self.folder.join("bin"));
         fs::create_dir_all(&home)?;
@@ -133,6 +133,6 @@ impl Session {
 }
 
 /// A file of this repository.
-pub(crate) fn top(path: &str) -> PathBuf {
+pub fn top(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path)
 }

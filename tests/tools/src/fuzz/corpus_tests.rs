@@ -1,6 +1,6 @@
 //! Runs every saved input through its fuzz target, as a regression test.
 
-use belay_tools::fuzz::{Files, TARGETS};
+use super::{Files, TARGETS};
 
 #[test]
 fn the_corpus_and_all_crashes_of_every_target_are_survived() {

@@ -9,18 +9,12 @@ use anyhow::{Result, ensure};
 const ERRORS: [&str; 3] = ["Error: ", "Error from server", "belay: "];
 
 /// Whether a command with this output is expected to fail.
-pub(crate) fn fails(shown: &[String]) -> bool {
+pub fn fails(shown: &[String]) -> bool {
     shown.iter().any(|line| ERRORS.iter().any(|error| line.trim_start().starts_with(error)))
 }
 
 /// Whether a command went as shown.
-pub(crate) fn check(
-    line: usize,
-    command: &str,
-    shown: &[String],
-    code: &str,
-    output: &str,
-) -> Result<()> {
+pub fn check(line: usize, command: &str, shown: &[String], code: &str, output: &str) -> Result<()> {
     let words = |text: &str| text.split_whitespace().map(mask).collect::<Vec<_>>().join(" ");
     let printed: Vec<String> = output.lines().map(words).filter(|line| !line.is_empty()).collect();
     let wanted: Vec<String> =

@@ -1,7 +1,7 @@
 //! Parses a guide page into the commands to run, their expected output, and the files to write.
 
+use crate::helms::Major;
 use anyhow::{Result, bail, ensure};
-use belay_suite::helms::Major;
 
 /// Languages of blocks that are not run.
 const TEXT: [&str; 4] = ["json", "sh", "text", "yaml"];
@@ -11,16 +11,16 @@ const REASONS: [&str; 2] = ["cloud", "github"];
 
 /// A page, as one Helm runs it.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Page {
-    pub(crate) steps: Vec<Step>,
+pub struct Page {
+    pub steps: Vec<Step>,
     /// The commands that are not run, each as `REASON: COMMAND`.
-    pub(crate) not_run: Vec<String>,
+    pub not_run: Vec<String>,
     /// Whether a block belongs to one Helm, so that the page is run with each.
-    pub(crate) for_each_helm: bool,
+    pub for_each_helm: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Step {
+pub enum Step {
     /// `shown` is the output that the page expects.
     Command { line: usize, command: String, shown: Vec<String> },
     /// A file that the page shows.
@@ -36,7 +36,7 @@ struct Block<'p> {
 }
 
 impl Page {
-    pub(crate) fn read(text: &str, major: Major) -> Result<Self> {
+    pub fn read(text: &str, major: Major) -> Result<Self> {
         let mut page = Self::default();
         for block in blocks(text)? {
             page.add(&block, major)?;

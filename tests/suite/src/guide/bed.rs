@@ -11,13 +11,13 @@ use std::{
     sync::Arc,
 };
 
-use anyhow::{Context as _, Result, ensure};
-use belay_components::Binary;
-use belay_suite::{
+use crate::{
     folders::copy,
     helms::{Major, belay},
     programs::beside_test,
 };
+use anyhow::{Context as _, Result, ensure};
+use belay_components::Binary;
 use belay_testkit::{
     Cluster,
     github::{GitHub, LimitSettings, NewRelease, Rights},
@@ -42,14 +42,14 @@ const SAMPLE: &str = "stefanprodan/podinfo";
 const PRIVATE: &str = "registry.example.com";
 const LOGIN: (&str, &str) = ("deploy-bot", "a token that may pull");
 
-pub(crate) fn read_page(name: &str) -> Result<String> {
+pub fn read_page(name: &str) -> Result<String> {
     fs::read_to_string(top(&format!("docs/guide/{name}.md")))
         .with_context(|| format!("read the page {name}"))
 }
 
 /// A cluster, with the mock GitHub and the registry that its pages use.
-pub(crate) struct Bed {
-    pub(crate) cluster: &'static Cluster,
+pub struct Bed {
+    pub cluster: &'static Cluster,
     desk: Arc<Desk>,
     private: Front,
     port: u16,
@@ -59,7 +59,7 @@ pub(crate) struct Bed {
 
 impl Bed {
     /// A cluster without Belay, ready for the installation.
-    pub(crate) async fn empty(cluster: &'static Cluster) -> Result<Self> {
+    pub async fn empty(cluster: &'static Cluster) -> Result<Self> {
         let github = GitHub::start().await?;
         github.set_limits(LimitSettings::off())?;
         let none: [&str; 0] = [];
@@ -75,13 +75,14 @@ impl Bed {
     }
 
     /// The shared cluster in which Belay watches all namespaces.
-    pub(crate) async fn installed() -> Result<&'static Self> {
+    pub async fn installed() -> Result<&'static Self> {
         static BED: OnceCell<Bed> = OnceCell::const_new();
-        BED.get_or_try_init(|| async { Self::installed_in(Cluster::shared().await?).await }).await
+        BED.get_or_try_init(|| async { Self::installed_in(Cluster::shared().await?, &[]).await })
+            .await
     }
 
-    /// Like `installed`, in the given cluster.
-    pub(crate) async fn installed_in(cluster: &'static Cluster) -> Result<Self> {
+    /// Like `installed`, in the given cluster and with further values of the chart.
+    pub async fn installed_in(cluster: &'static Cluster, values: &[&str]) -> Result<Self> {
         let bed = Self::empty(cluster).await?;
         let kubectl = |words: &[&str]| anyhow::Ok(bed.cluster.tool(Binary::Kubectl)?.args(words));
         kubectl(&["create", "namespace", HOME])?.ok().await?;
@@ -92,13 +93,14 @@ impl Bed {
         bed.furnish(&work, "acme")?;
         let helm = bed.cluster.tool(Binary::Helm4)?.current_dir(&work);
         let helm = helm.args(["install", "belay", "charts/belay", "-n", HOME, "--wait"]);
+        let helm = helm.args(values.iter().map(|value| format!("--set={value}")));
         let installed = helm.args(["--set", "github.tokenSecret.name=github-token"]).ok().await;
         installed.with_context(|| bed.node.trouble())?;
         Ok(bed)
     }
 
     /// Runs a page with Helm 4, or with both Helms if one of its blocks names a version.
-    pub(crate) async fn play(&self, name: &str) -> Result<()> {
+    pub async fn play(&self, name: &str) -> Result<()> {
         let text = read_page(name)?;
         let told = |error: anyhow::Error| {
             anyhow::anyhow!("docs/guide/{name}.md: {error:#}\n{}", self.trouble())
@@ -112,12 +114,12 @@ impl Bed {
     }
 
     /// Describes the operator's state, for the message of a failed test.
-    pub(crate) fn trouble(&self) -> String {
+    pub fn trouble(&self) -> String {
         self.node.trouble()
     }
 
     /// Runs the commands of a text, and returns the folder that they ran in.
-    pub(crate) async fn play_with(
+    pub async fn play_with(
         &self,
         name: &str,
         text: &str,

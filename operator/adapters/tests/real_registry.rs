@@ -1,13 +1,16 @@
-//! The registry of go-containerregistry.
+//! Tests the operator's registry client against a real registry, that of go-containerregistry.
+
+#![expect(clippy::unwrap_used, reason = "a helper of a test fails as the test does")]
+
+#[expect(dead_code, reason = "most of it serves the tests against mocks")]
+#[path = "registry/fake.rs"]
+mod fake;
 
 use belay_adapters::registry::{Head, Image, PullCredential, Registry};
 use belay_components::{Binary, Component, Components};
 use belay_testkit::{process::Run, registry};
 
-use crate::{
-    fake::{access, bob, eve, platforms_of, settings},
-    lists::highest,
-};
+use crate::fake::{access, bob, eve, highest, platforms_of, settings};
 
 struct World {
     server: registry::Registry,
@@ -43,7 +46,7 @@ async fn what_was_pushed_is_found_under_its_digest_and_for_its_platform() {
     assert_eq!(platforms_of(&content), ["linux/amd64"]);
 
     let by_digest = world.image(&format!("acme/web@{pushed}"));
-    let (digest, _) = crate::fake::access(world.client.head(&by_digest, None).await);
+    let (digest, _) = fake::access(world.client.head(&by_digest, None).await);
     assert_eq!(digest, pushed);
     for missing in ["acme/web:v2", "acme/nothing:v1"] {
         let head = world.client.head(&world.image(missing), None).await;

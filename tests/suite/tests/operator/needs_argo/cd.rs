@@ -8,7 +8,6 @@ use belay_suite::operator::{Bed, Running, Wiring, World};
 use belay_testkit::{
     argo::{self, ArgoCd},
     fault::{Calls, Fault, FaultPlan, Nth},
-    relay::Relay,
 };
 use http::Method;
 use serde_json::{Value, json};
@@ -16,8 +15,8 @@ use tempfile::TempDir;
 
 use crate::{
     drivers::{
-        MARK, NAMESPACE, is_active, recorded, roll_back, says, succeeds_at_once, under_every_fault,
-        writes,
+        Backend, MARK, NAMESPACE, is_active, recorded, roll_back, says, succeeds_at_once,
+        under_every_fault, writes,
     },
     pipelines::{drivers, shows},
     support::{ended, kubectl, traced},
@@ -27,7 +26,7 @@ use crate::{
 struct Lab {
     bed: Bed,
     server: ArgoCd,
-    relay: Relay,
+    relay: Backend,
     git: TempDir,
 }
 
@@ -36,7 +35,12 @@ impl Lab {
         let bed = Bed::in_world(World::apart().await?, "argocd").await?;
         let server = ArgoCd::start(bed.world.cluster, &bed.namespace).await?;
         fs::write(&bed.token, &server.token)?;
-        Ok(Self { relay: Relay::start(&server.url).await?, bed, server, git: tempfile::tempdir()? })
+        Ok(Self {
+            relay: Backend::start(&server.url).await?,
+            bed,
+            server,
+            git: tempfile::tempdir()?,
+        })
     }
 
     fn operator(&self) -> Result<Running> {

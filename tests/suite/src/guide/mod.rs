@@ -1,0 +1,11 @@
+//! Runs the commands of the guide's pages with the real programs, and compares their output.
+
+pub mod bed;
+mod desk;
+pub mod page;
+pub mod session;
+pub mod shown;
+
+/// The pages that the `smoke` tests run. Together they show each main feature.
+pub const SMOKE: [&str; 6] =
+    ["applications", "helm", "incident", "quickstart", "registry-tags", "staging"];

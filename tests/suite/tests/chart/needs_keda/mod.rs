@@ -1,0 +1,4 @@
+//! The chart together with KEDA's CRDs.
+
+mod admission;
+mod uninstall;
