@@ -21,7 +21,6 @@ use crate::{
     judge::RolloutState,
     migration::Outcome as JobOutcome,
     observed::ReleaseLimit,
-    selection::Versions,
 };
 
 /// `wanted` names the Releases that the target is waiting to move to, or offers.
@@ -75,11 +74,8 @@ fn cull(target: &Target<'_>, wanted: &[String], findings: &mut Findings) -> Opti
         |one: &Release| last_activation(one).is_some() || target.migration(one).is_some();
     let tried =
         LazyCell::new(|| target.history.releases.iter().filter(|one| was_tried(one)).count());
-    // The plan would create the Release of a fixed tag's digest again at once.
-    let named = target.versions().and_then(Versions::pinned).map(|(named, _)| named.tag.as_str());
     let is_needed = |release: &Release| {
         (was_tried(release) && *tried <= releases_to_keep(limit))
-            || (!was_tried(release) && named == Some(tag(release)))
             || wanted.iter().any(|one| one == name(release))
             || way_back.is_some_and(|way_back| is_same(way_back, release))
             || is_blocking(release)

@@ -31,7 +31,8 @@ pub(crate) fn find(target: &Target<'_>) -> Option<Rebuild> {
     let (pin, prefix) = (new_pin(target)?, &target.settings.prefix);
     // Another member's nodes may be of other platforms, so only the target's own record counts.
     let is_recorded = |one: &&Release| Digests::of(one, prefix).indexes.contains(&pin.digest);
-    let recorded = target.releases().find(is_recorded);
+    // A Release that was just created has no images yet, so it cannot give the digest.
+    let recorded = target.releases().filter(|one| !images(one).is_empty()).find(is_recorded);
     let release = recorded.or_else(|| with_manifests(target, details(target, &pin.digest)?))?;
     let digest = images(release).first()?.digest.clone()?;
     let versions =
