@@ -92,6 +92,35 @@ async fn a_watch_ends_by_what_it_waits_for(
     Ok(())
 }
 
+/// No operator runs, so each status stays as it was before the `resume`.
+#[rstest]
+#[case::hold("Held", json!({ "hold": "true" }), None)]
+#[case::block(
+    "RolledBack",
+    json!({ "candidates": [{ "tag": "v2.0.0", "gate": "Blocked" }] }),
+    Some("--allow v2.0.0")
+)]
+#[tokio::test]
+async fn a_wait_does_not_fail_on_what_resume_has_just_lifted(
+    #[case] word: &str,
+    #[case] mut status: Value,
+    #[case] flags: Option<&str>,
+) -> Result<()> {
+    let scene = Scene::new("resumed").await?;
+    scene.deployment("web", "1.9.2", 0).await?;
+    status["conditions"] = conditions(word)?;
+    scene.target("web", status).await?;
+    let shell = scene.shell()?;
+    if flags.is_none() {
+        assert_eq!(shell.run("hold web").await?.exit, Exit::Done);
+    }
+    let resume = format!("resume web {}", flags.unwrap_or("--yes"));
+    assert_eq!(shell.run(&resume).await?.exit, Exit::Done);
+    let ran = shell.run("status web --until ready --timeout 2s").await?;
+    assert_eq!(ran.exit, Exit::Timeout, "{ran:?}");
+    Ok(())
+}
+
 #[tokio::test]
 async fn a_target_that_is_not_followed_yet_says_what_to_do() -> Result<()> {
     let scene = Scene::new("unfollowed").await?;

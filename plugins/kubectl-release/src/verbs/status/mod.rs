@@ -11,6 +11,7 @@ mod list;
 mod page;
 mod pipelines;
 mod refresh;
+mod resumed;
 mod screen;
 mod tree;
 mod view;

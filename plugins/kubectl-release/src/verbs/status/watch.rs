@@ -31,8 +31,8 @@ use crate::{
 /// At most five frames a second.
 const RATE: Rate = Rate { pace: Duration::from_millis(200), poll: 2 };
 
-/// How long a wait gives the operator to notice the end of a freeze.
-const THAW: Duration = Duration::from_secs(20);
+/// How long a wait gives the operator to notice a `resume`.
+const RESUME: Duration = Duration::from_secs(20);
 
 /// How changes are shown.
 enum Show {
@@ -69,15 +69,11 @@ pub(super) async fn run(
     let mut is_last = false;
     loop {
         let view = TargetView::of(&snapshot, session.global.annotation_prefix.as_ref());
-        // The operator polls namespaces, so it sees the end of a freeze a few seconds late.
-        let is_thawing = view.summary.word == "Held"
-            && args.until != Some(Until::Held)
-            && started.elapsed() < THAW
-            && !is_last
-            && view.status.hold.is_none()
-            && cluster.is_frozen(&namespace, &view.prefix).await == Some(false);
+        let is_resuming = args.until != Some(Until::Held)
+            && started.elapsed() < RESUME
+            && view.predates_resume(&cluster).await;
         let (verdict, why) = match &mut awaited {
-            _ if is_thawing => (None, None),
+            _ if is_resuming => (None, None),
             // Do not end on a status that describes a previous image.
             _ if view.stale_note().is_some() => (None, None),
             None => (verdict(&view.summary, args.until), None),
