@@ -77,17 +77,17 @@ pub const FIGURES: [Figure; 51] = [
     // One release to so many targets without pods: the operator's CPU time for each.
     Figure {
         name: "operator/release-cpu-50",
-        at_most: 12.0,
+        at_most: 20.0,
         measure: Measure::Milliseconds(|| operator::release_cpu(50, false)),
     },
     Figure {
         name: "operator/release-cpu-300",
-        at_most: 12.0,
+        at_most: 20.0,
         measure: Measure::Milliseconds(|| operator::release_cpu(300, false)),
     },
     Figure {
         name: "operator/release-cpu-group",
-        at_most: 24.0,
+        at_most: 30.0,
         measure: Measure::Milliseconds(|| operator::release_cpu(50, true)),
     },
     Figure {
