@@ -162,7 +162,7 @@ spec:
                       maxLength: 1024
                       type: string
                     since:
-                      description: When this gate began to apply.
+                      description: When the candidate began to wait. It restarts when a wait for the registry begins.
                       format: date-time
                       type: string
                     tag:

@@ -13,6 +13,8 @@ const INDEX: &str = "application/vnd.oci.image.index.v1+json";
 pub enum Reply {
     /// The image, for this platform.
     Image(&'static str, &'static str),
+    /// The image, as this index.
+    Index(String),
     /// A list with this one tag.
     Tag(&'static str),
     /// A status, with further headers, each `Name: value`.
@@ -23,6 +25,22 @@ impl Reply {
     /// The image, for the nodes of the test bed.
     pub fn found() -> Self {
         Self::Image("linux", "amd64")
+    }
+
+    /// An index with one manifest for each operating system and architecture.
+    pub fn of_platforms(platforms: &[(&str, &str)]) -> Self {
+        let manifest = |(os, architecture): &(&str, &str)| {
+            json!({
+                "mediaType": "application/vnd.oci.image.manifest.v1+json",
+                "digest": format!("sha256:{}", "a".repeat(64)),
+                "size": 1,
+                "platform": { "os": os, "architecture": architecture },
+            })
+        };
+        let manifests: Vec<_> = platforms.iter().map(manifest).collect();
+        Self::Index(
+            json!({ "schemaVersion": 2, "mediaType": INDEX, "manifests": manifests }).to_string(),
+        )
     }
 
     /// A challenge for user name and password.
@@ -67,7 +85,9 @@ fn answer(reply: Reply) -> http::Result<Response<String>> {
         Reply::Status(status, headers) => (status, headers, String::new()),
         Reply::Tag(tag) => ("200 OK", Vec::new(), json!({ "tags": [tag] }).to_string()),
         Reply::Image(os, architecture) => {
-            let body = index(os, architecture);
+            return answer(Reply::of_platforms(&[(os, architecture)]));
+        }
+        Reply::Index(body) => {
             let digest = HEXLOWER.encode(&Sha256::digest(&body));
             let headers = vec![
                 format!("Content-Type: {INDEX}"),
@@ -79,14 +99,4 @@ fn answer(reply: Reply) -> http::Result<Response<String>> {
     let headers = headers.iter().filter_map(|header| header.split_once(": "));
     let response = Response::builder().status(&status[..3]);
     headers.fold(response, |response, (name, value)| response.header(name, value)).body(body)
-}
-
-fn index(os: &str, architecture: &str) -> String {
-    let manifest = json!({
-        "mediaType": "application/vnd.oci.image.manifest.v1+json",
-        "digest": format!("sha256:{}", "a".repeat(64)),
-        "size": 1,
-        "platform": { "os": os, "architecture": architecture },
-    });
-    json!({ "schemaVersion": 2, "mediaType": INDEX, "manifests": [manifest] }).to_string()
 }

@@ -47,7 +47,7 @@ impl AnnotationPrefix {
 
     /// Returns an annotation's full key, such as `belay.dev/repo`.
     pub fn key(&self, annotation: impl Annotation) -> String {
-        format!("{}/{annotation}", self.0)
+        [&self.0, "/", annotation.as_str()].concat()
     }
 
     /// Returns the name in `key`, or `None` if the key has another prefix. A name that is no

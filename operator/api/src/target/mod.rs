@@ -297,7 +297,7 @@ pub struct CandidateStatus {
     #[schemars(length(max = limits::ITEM_MESSAGE))]
     pub message: Option<String>,
 
-    /// When this gate began to apply.
+    /// When the candidate began to wait. It restarts when a wait for the registry begins.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,
 }

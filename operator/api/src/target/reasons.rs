@@ -167,6 +167,14 @@ table! {
 }
 
 impl StalledReason {
+    /// Whether the stall is about an earlier version, so that a newer one may still start.
+    pub fn is_ended_by_update(self) -> bool {
+        matches!(
+            self,
+            Self::Broken | Self::MigrationFailed | Self::RollbackFailed | Self::Withdrawn
+        )
+    }
+
     /// The step at which updates have stopped.
     pub fn step(self) -> UpdateStep {
         self.row()

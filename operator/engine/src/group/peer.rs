@@ -12,7 +12,7 @@ use super::{Derived, Fingerprint};
 use crate::{
     annotations::{ParsedAnnotations, TargetSettings},
     block::Block,
-    history::{created, has_ended, open_activation, reason},
+    history::{announced, created, has_ended, last_activation, open_activation, reason},
     migration::Record,
     observed::WorkloadFacts,
     settings::Settings,
@@ -58,9 +58,10 @@ impl Peer {
         Self { workload, status, releases, rollback, summary: Derived::default() }
     }
 
-    /// Whether the other members need to see this Release. They do if it is active, or was active until
+    /// Whether the other members need to see this Release. They do if it is active, is being restored, or was active until
     /// someone replaced its image. They also do if it holds a block or a rejection, or if it holds an
-    /// approval or a migration and no later Release has superseded it.
+    /// approval or a migration and no later Release has superseded it. And they do if it is a digest that
+    /// has not run yet, so that all members recognise its rebuilds.
     pub fn needs(release: &Release, prefix: &AnnotationPrefix) -> bool {
         let state = reason(release, "Active");
         let is_current = state != Some(ActiveReason::Superseded);
@@ -68,8 +69,10 @@ impl Peer {
         let has = |key| annotations.is_some_and(|all| all.contains_key(&prefix.key(key)));
         open_activation(release).is_some()
             || state == Some(ActiveReason::ImageChanged)
+            || announced(release).is_some()
             || has(AnnotationKey::Blocked)
             || has(AnnotationKey::Rejected)
+            || (last_activation(release).is_none() && has(AnnotationKey::Digests))
             || (is_current && (has(AnnotationKey::Migration) || has(AnnotationKey::Approved)))
     }
 

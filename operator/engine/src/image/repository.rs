@@ -54,7 +54,9 @@ impl Repository {
     /// Whether `other` has the same path, on any host. Docker Hub's `library/` is optional, since
     /// many mirrors omit it.
     pub fn is_mirror_of(&self, other: &Self) -> bool {
-        let short = |path: &str| path.strip_prefix(HUB_LIBRARY).unwrap_or(path).to_owned();
+        fn short(path: &str) -> &str {
+            path.strip_prefix(HUB_LIBRARY).unwrap_or(path)
+        }
         let hub = self.host == HUB || other.host == HUB;
         self.path == other.path || (hub && short(&self.path) == short(&other.path))
     }
@@ -70,7 +72,7 @@ impl Repository {
 
     /// Formats the reference to `tag` in this repository.
     pub fn with_tag(&self, tag: &str) -> String {
-        format!("{}:{tag}", self.spelled)
+        [&self.spelled, ":", tag].concat()
     }
 }
 
@@ -112,7 +114,7 @@ impl FromStr for Repository {
 /// Docker's rule for whether a name's first component is a host: it has a dot or a port, is
 /// `localhost`, or has upper-case letters, which a path cannot.
 fn is_host_like(first: &str) -> bool {
-    first.contains(['.', ':', '[']) || first == "localhost" || first != first.to_ascii_lowercase()
+    first == "localhost" || first.bytes().any(|b| matches!(b, b'.' | b':' | b'[' | b'A'..=b'Z'))
 }
 
 fn is_host(text: &str) -> bool {

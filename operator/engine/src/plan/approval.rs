@@ -97,14 +97,16 @@ pub(super) fn is_requested(release: &Release) -> bool {
 
 /// Whether the update to this Release is already under way: its migration has started, or another member
 /// has begun the update. That counts only if it happened after this Release was created and after its
-/// last activation began, so a member that joins the group later still has to pass the gates.
+/// last activation. So the gates apply to a member that joins later, and to one that has left the version.
 pub(super) fn has_begun(target: &Target<'_>, release: &Release) -> bool {
     let own = target.migration(release).filter(|_| target.config.group.is_none());
     let own = own.filter(|one| matches!(one.outcome, Outcome::Running | Outcome::Succeeded));
     let began = target.group.begun.get(tag(release)).copied().or(own.map(|record| record.since));
     began.is_some_and(|began| {
         created(&release.metadata).is_some_and(|created| created <= began)
-            && activations(release).iter().all(|one| one.start_time.0 < began)
+            && activations(release).iter().all(|one| {
+                one.start_time.0 < began && one.end_time.as_ref().is_none_or(|end| end.0 <= began)
+            })
     })
 }
 

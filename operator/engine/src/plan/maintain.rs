@@ -17,7 +17,7 @@ use super::{
     target::Target,
 };
 use crate::{
-    history::{is_same, last_activation, name, tag, version},
+    history::{is_same, last_activation, name, tag, version, was_healthy},
     judge::RolloutState,
     migration::Outcome as JobOutcome,
     observed::ReleaseLimit,
@@ -74,16 +74,22 @@ fn cull(target: &Target<'_>, wanted: &[String], findings: &mut Findings) -> Opti
         |one: &Release| last_activation(one).is_some() || target.migration(one).is_some();
     let tried =
         LazyCell::new(|| target.history.releases.iter().filter(|one| was_tried(one)).count());
+    let line = LazyCell::new(|| target.line());
     let is_needed = |release: &Release| {
         (was_tried(release) && *tried <= releases_to_keep(limit))
             || wanted.iter().any(|one| one == name(release))
             || way_back.is_some_and(|way_back| is_same(way_back, release))
+            || line.iter().rfind(|one| was_healthy(one)).is_some_and(|one| is_same(one, release))
             || is_blocking(release)
+            || target.version(tag(release)).is_some_and(|named| named.pin.is_some())
+            || target.peers.iter().any(|peer| peer.may_be_followed_to(tag(release)))
             || approval::is_needed(target, release)
             || target.migration(release).is_some_and(|one| one.outcome == JobOutcome::Running)
             || target.replaced().is_some_and(|replaced| is_same(replaced.release, release))
     };
+    // Releases that a rollback has skipped go before its destination, which alone shows that they were skipped.
+    let worth = |one: &Release| (was_tried(one), line.iter().any(|other| is_same(one, other)));
     target.history.cull(limit, is_needed, |one, other| {
-        was_tried(one).cmp(&was_tried(other)).then_with(|| target.by_age(one, other))
+        worth(one).cmp(&worth(other)).then_with(|| target.by_age(one, other))
     })
 }

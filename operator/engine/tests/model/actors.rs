@@ -254,6 +254,9 @@ impl World {
         self.now += 1;
         *value_mut(&mut self.seen.target) = None;
         let (now, image) = (self.now, self.image_of("1.0.0"));
+        while !self.deployment.pods.is_empty() {
+            self.delete_pod(0);
+        }
         let deployment = &mut self.deployment;
         deployment.uid += 1;
         deployment.created = now;
@@ -265,7 +268,6 @@ impl World {
         }
         deployment.release = None;
         deployment.release_by.clear();
-        deployment.pods.clear();
         (deployment.replicas, deployment.updated, deployment.available) = (0, 0, 0);
         self.by_person = None;
         self.touch(false);

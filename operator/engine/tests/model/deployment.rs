@@ -9,7 +9,10 @@ use belay_engine::{
     workload::WorkloadKind,
 };
 
-use crate::world::{World, at, held, live, origin};
+use crate::{
+    namespace::HOUR,
+    world::{World, at, held, live, origin},
+};
 
 /// A pod, with the template that it was created from.
 #[derive(Debug, Clone)]
@@ -67,6 +70,8 @@ pub(crate) struct Deployment {
     reason: &'static str,
     last_update: i64,
     pub(crate) pods: Vec<Pod>,
+    /// When the last pod of each image was deleted.
+    ended: BTreeMap<String, i64>,
 }
 
 fn count(pods: &[Pod], holds: impl Fn(&Pod) -> bool) -> i32 {
@@ -107,6 +112,7 @@ impl Deployment {
             reason: "NewReplicaSetCreated",
             last_update: created,
             pods: Vec::new(),
+            ended: BTreeMap::new(),
         }
     }
 
@@ -272,7 +278,7 @@ impl World {
         };
         let surplus = surplus.or_else(|| (wanted == 0 && replicas > 0).then_some(0));
         if let Some(index) = surplus {
-            self.deployment.pods.remove(index);
+            self.delete_pod(index);
         } else if !deployment.paused && updated < wanted && replicas < wanted + 1 {
             self.next += 1;
             let pulled = deployment.containers.iter().map(|part| self.pull(&part.image)).collect();
@@ -292,6 +298,11 @@ impl World {
             return false;
         }
         true
+    }
+
+    pub(crate) fn delete_pod(&mut self, index: usize) {
+        let pod = self.deployment.pods.remove(index);
+        self.deployment.ended.insert(origin(&pod.pulled[0]), self.now);
     }
 
     /// The kubelet advances one pod to its final state.
@@ -331,8 +342,8 @@ impl World {
     pub(crate) fn drain_or_add_node(&mut self) {
         self.has_no_room = !self.has_no_room;
         self.show(|| format!("no room: {}", self.has_no_room));
-        if self.has_no_room {
-            self.deployment.pods.pop();
+        if self.has_no_room && !self.deployment.pods.is_empty() {
+            self.delete_pod(self.deployment.pods.len() - 1);
         }
         self.touch(false);
     }
@@ -343,8 +354,11 @@ impl World {
         unready.peek().is_some() && unready.all(|pod| !pod.has_node && self.deployment.is_new(pod))
     }
 
+    /// Whether a pod runs the image, or did within the hour for which Belay trusts what it has seen.
     pub(crate) fn has_pulled(&self, image: &str) -> bool {
+        let ended = self.deployment.ended.get(&origin(image));
         self.deployment.pods.iter().any(|pod| pod.runs(image))
+            || ended.is_some_and(|at| self.now < at + HOUR)
     }
 
     /// One pod fails or recovers.

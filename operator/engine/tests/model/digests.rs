@@ -65,7 +65,7 @@ impl World {
         if left.as_deref() != Some(version) {
             self.habits.dropped.remove(&digest_of(version));
             self.move_tag(digest_of(version));
-            self.pushed.insert(version.to_owned(), self.now);
+            self.pushed.entry(version.to_owned()).or_insert(self.now);
         }
         self.registry.insert(format!("{REPOSITORY}:{version}"));
         if let Some(left) = left.filter(|_| self.habits.drops) {
@@ -174,7 +174,7 @@ impl World {
         }
     }
 
-    /// Belay never writes the bare tag, and never starts a digest that nobody has pushed.
+    /// Belay writes the bare tag only if a person forces it, and never starts a digest that nobody has pushed.
     pub(crate) fn check_digest(&self, intent: &Intent) -> Result<(), String> {
         let is_pinned = intent.images.iter().all(|one| version_in(&one.image).is_some());
         let is_known = self.release(&intent.release).is_some_and(|release| {
@@ -184,7 +184,12 @@ impl World {
                 || self.annotation("group").is_some()
                 || pushed.any(|pin| images(release)[0].digest.as_ref() == Some(&pin.digest))
         });
-        if self.named.is_none() || (is_pinned && is_known) {
+        let is_forced = intent.attempt.is_some()
+            && self
+                .rollbacks()
+                .iter()
+                .any(|one| one.spec.force && one.spec.to_release_ref.name == intent.release);
+        if self.named.is_none() || is_forced || (is_pinned && is_known) {
             return Ok(());
         }
         Err(format!("no digest of the tag: {intent:?}"))

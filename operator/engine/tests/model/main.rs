@@ -43,6 +43,7 @@ use world::World;
 
 const SEQUENCES: u64 = 300;
 const MANY_SEQUENCES: u64 = 20_000;
+const MAX_FAILURES: usize = 50;
 
 /// Situations that a run of `SEQUENCES` sequences must reach.
 const REQUIRED_COVERAGE: &[&str] = &[
@@ -106,7 +107,7 @@ struct Sum {
     reconciles: u64,
     coverage: BTreeMap<String, u32>,
     pairs: BTreeSet<(Feature, Feature)>,
-    broken: Vec<String>,
+    broken: Vec<u64>,
 }
 
 impl Sum {
@@ -124,7 +125,9 @@ impl Sum {
         }
         self.pairs.extend(pairs(features.into_iter().collect()));
         if let Err(error) = result {
-            self.broken.push(format!("BELAY_MODEL_SEED={seed}: {error}"));
+            // A long run shows its failures at once, with `--nocapture`.
+            eprintln!("BELAY_MODEL_SEED={seed}: {error}");
+            self.broken.push(seed);
         }
     }
 }
@@ -134,7 +137,7 @@ fn pairs(all: Vec<Feature>) -> impl Iterator<Item = (Feature, Feature)> {
     indexes.map(move |(first, second)| (all[first], all[second]))
 }
 
-/// Runs these seeds on all cores, and stops after ten failures.
+/// Runs these seeds on all cores, and stops after `MAX_FAILURES`.
 fn run_all(seeds: std::ops::RangeInclusive<u64>, is_shown: bool) -> Sum {
     let next = AtomicU64::new(*seeds.start());
     let sum = Mutex::new(Sum::default());
@@ -144,7 +147,7 @@ fn run_all(seeds: std::ops::RangeInclusive<u64>, is_shown: bool) -> Sum {
             scope.spawn(|| {
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed > *seeds.end() || sum.lock().unwrap().broken.len() >= 10 {
+                    if seed > *seeds.end() || sum.lock().unwrap().broken.len() >= MAX_FAILURES {
                         return;
                     }
                     let mut sequence = Sequence::new(seed, is_shown);
@@ -165,7 +168,7 @@ fn whatever_happens_the_rules_hold_and_the_world_comes_to_rest() {
     let seeds = one.map_or(first..=first + (sequences - 1), |seed| seed..=seed);
     let sum = run_all(seeds, one.is_some());
     println!("{sequences} sequences, {} passes; {:#?}", sum.reconciles, sum.coverage);
-    assert!(sum.broken.is_empty(), "{}", sum.broken.join("\n"));
+    assert!(sum.broken.is_empty(), "these seeds failed: {:?}", sum.broken);
     // An invariant proves nothing if no sequence exercises it.
     if sequences >= SEQUENCES && one.is_none() {
         let rare = if sequences >= MANY_SEQUENCES { RARE_COVERAGE } else { &[] };
@@ -179,6 +182,19 @@ fn whatever_happens_the_rules_hold_and_the_world_comes_to_rest() {
             .filter(|pair| !pair.0.excludes(pair.1) && !sum.pairs.contains(pair))
             .collect();
         assert!(apart.is_empty(), "never together: {apart:?}");
+    }
+}
+
+/// Long runs have found faults with these seeds, which the first `SEQUENCES` do not reach. A change to what
+/// a sequence draws makes them ordinary seeds.
+#[test]
+fn rare_faults_stay_fixed() {
+    let seeds = [
+        369, 465, 469, 1589, 1776, 2576, 2621, 3295, 4569, 5876, 7665, 7702, 9024, 9773, 9982,
+        10094, 16854, 17053, 18043, 18622, 30933, 32883, 38639, 57222, 62952,
+    ];
+    for seed in seeds {
+        assert_eq!(Sequence::new(seed, false).run(), Ok(()), "BELAY_MODEL_SEED={seed}");
     }
 }
 

@@ -57,6 +57,20 @@ impl Namespace {
         self.members.iter_mut().for_each(|one| one.annotate(name, value));
     }
 
+    /// Belay can recognise a rebuild only if it has had the time to store the first build as a Release.
+    pub(crate) fn rebuild(&mut self) {
+        let version = self.members[0].named_version().unwrap();
+        let mut followed = self.members.iter().filter(|one| one.former_repo.is_none());
+        let is_stored = |one: &World| one.release_of(&version).is_some();
+        if !followed.clone().any(is_stored) {
+            self.ledger.unrecognised.insert(version.clone());
+        }
+        if !followed.all(is_stored) {
+            self.members.iter_mut().for_each(|one| _ = one.past.rejected.remove(&version));
+        }
+        self.members.iter_mut().for_each(World::rebuild);
+    }
+
     /// Ends the running migrations.
     pub(crate) fn end_jobs(&mut self, succeeds: bool) {
         for version in self.jobs.running() {

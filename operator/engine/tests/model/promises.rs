@@ -20,8 +20,8 @@ use belay_engine::{
 
 use crate::{
     namespace::Namespace,
-    rules::{last, verdict},
-    world::{US, World, image, number_of},
+    rules::{block, last, tag, verdict},
+    world::{US, World, at, image, number_of},
 };
 
 pub(crate) const WINDOW: &str = "00:00-06:00 UTC; 12:00-18:00 UTC";
@@ -38,12 +38,14 @@ pub(crate) fn is_open(now: i64) -> bool {
 /// What happened in the namespace.
 #[derive(Default)]
 pub(crate) struct Ledger {
-    /// The versions whose update the group has begun, with the members that have made it.
+    /// The versions whose update the group has begun, with the uids of the workloads that have made it.
     begun: BTreeMap<String, BTreeSet<String>>,
     /// Since when the annotations of the group's members differ.
     differs_since: Option<i64>,
     /// The versions that have run on any member, also on one that is gone.
     ran: BTreeSet<String>,
+    /// The versions that were rebuilt before they had a Release.
+    pub(crate) unrecognised: BTreeSet<String>,
 }
 
 /// What happened to one target.
@@ -55,6 +57,8 @@ pub(crate) struct Past {
     updated_to: BTreeSet<String>,
     /// The versions that a rollback left or skipped.
     left: BTreeSet<String>,
+    /// The versions that were on the line when Helm or a new workload put an earlier one back.
+    displaced: BTreeSet<String>,
     /// Belay's last apply, until its Release is active.
     applied: Option<(String, Kind)>,
     /// Since when the workload has named the bare tag.
@@ -143,6 +147,12 @@ impl Namespace {
         self.ledger.differs_since = differs.then(|| self.ledger.differs_since.unwrap_or(now));
     }
 
+    /// A member that leaves takes its blocks along, and one that returns may have named a rebuild by itself.
+    pub(crate) fn forget_shared_past(&mut self) {
+        self.members.iter_mut().for_each(|one| one.past.left.clear());
+        self.ledger.unrecognised.extend(self.members[0].named_version());
+    }
+
     /// Returns the reason for an apply.
     pub(crate) fn check_plan(&mut self, index: usize, plan: &Plan) -> Result<Option<Kind>, String> {
         match (&plan.step, &plan.status) {
@@ -152,6 +162,13 @@ impl Namespace {
             }
             (Some(Step::RollbackStatus { name, status, .. }), _) => {
                 self.check_destination(index, name, status)?;
+            }
+            // A migration has begun with its record, a moment before its Job starts.
+            (Some(Step::RecordMigration { name, value, .. }), _) if value.contains("running") => {
+                let version = self.members[index].release(name).and_then(number).unwrap();
+                if self.gate_of_start(index, &version).is_ok() {
+                    self.begin(index, &version);
+                }
             }
             (Some(Step::DeleteRelease { name, .. }), _) => self.check_cull(index, name)?,
             (None, Some(status)) => self.check_alarms(index, status)?,
@@ -272,7 +289,8 @@ impl Namespace {
             (
                 self.peers(index)
                     .any(|one| one.blocks(version) && !is_allowed(one) && !one.runs(version))
-                    && !self.peers(index).any(|one| one.runs(version)),
+                    && !self.peers(index).any(|one| one.runs(version))
+                    && !(member.named.is_some() && self.has_two_names(index, version)),
                 "a member has blocked it",
             ),
             (
@@ -287,7 +305,16 @@ impl Namespace {
             return Err(what);
         }
         let has_begun = self.ledger.begun.get(&self.key(index, version));
-        if has_begun.is_some_and(|moved| !moved.contains(member.name())) {
+        // A member that leaves its group takes its migration along.
+        let has_migrated = member.group().is_none()
+            && !member.has_run(version)
+            && self
+                .jobs
+                .started
+                .iter()
+                .any(|images| number_of(&images[0]).as_deref() == Some(version));
+        if has_migrated || has_begun.is_some_and(|moved| !moved.contains(&member.deployment.uid()))
+        {
             return Ok(());
         }
         let approvals = || self.group(index).filter_map(|one| one.past.approved.get(version));
@@ -312,15 +339,23 @@ impl Namespace {
         }
     }
 
+    /// Whether a rebuild has become a second Release, as it may if Belay could not know the first one.
+    fn has_two_names(&self, index: usize, version: &str) -> bool {
+        let all = self.group(index).flat_map(World::releases);
+        let names: BTreeSet<_> =
+            all.filter(|one| number(one).as_deref() == Some(version)).map(tag).collect();
+        self.ledger.unrecognised.contains(version) && names.len() > 1
+    }
+
     fn key(&self, index: usize, version: &str) -> String {
         let member = &self.members[index];
         format!("{} {version}", member.group().unwrap_or(member.name()))
     }
 
     fn begin(&mut self, index: usize, version: &str) -> &mut BTreeSet<String> {
-        let (key, name) = (self.key(index, version), self.members[index].name());
+        let (key, uid) = (self.key(index, version), self.members[index].deployment.uid());
         let moved = self.ledger.begun.entry(key).or_default();
-        if moved.contains(name) {
+        if moved.contains(&uid) {
             moved.clear();
         }
         moved
@@ -339,10 +374,9 @@ impl Namespace {
         let Some(version) = member.release(&intent.release).and_then(number) else { return };
         member.past.applied = Some((version.clone(), kind));
         if kind == Kind::Update {
-            member.past.approved.remove(&version);
             member.past.updated_to.insert(version.clone());
-            let name = member.name().to_owned();
-            self.begin(index, &version).insert(name);
+            let uid = member.deployment.uid();
+            self.begin(index, &version).insert(uid);
         }
     }
 
@@ -358,9 +392,16 @@ impl Namespace {
         };
         let member = &self.members[index];
         let is_twin = |one: &Release| {
-            one.metadata.name.as_deref() != Some(name) && number(one).as_ref() == Some(&version)
+            // The other members do not see a Release that an update has replaced.
+            let is_replaced =
+                last(one).is_some_and(|it| it.end_time.is_some()) && block(one).is_none();
+            one.metadata.name.as_deref() != Some(name)
+                && number(one).as_ref() == Some(&version)
+                && !(is_replaced && member.group().is_some())
         };
-        if member.named.is_some() && member.releases().any(is_twin) {
+        let is_known = member.named_version().as_ref() == Some(&version)
+            && !self.ledger.unrecognised.contains(&version);
+        if is_known && member.releases().any(is_twin) {
             return Err(format!("a rebuild of {version} has become a Release of its own"));
         }
         let old = member.release(name).and_then(|one| one.status.clone()).unwrap_or_default();
@@ -396,19 +437,23 @@ impl Namespace {
         self.members.iter_mut().for_each(|one| _ = one.past.left.remove(version));
         self.ledger.ran.insert(version.to_owned());
         let member = &mut self.members[index];
-        let has_blocked = member.past.line.last().is_some_and(|last| member.blocks(last));
+        let has_blocked = member.past.line.last().and_then(|last| block(member.release_of(last)?));
+        let has_blocked = has_blocked.is_some_and(|block| block.counts_at(at(member.now)));
         let (has_no_order, past) = (member.named.is_some(), &mut member.past);
         let applied = past.applied.take().filter(|(applied, _)| applied == version);
         let kind = applied.map_or(Kind::Other, |(_, kind)| kind);
         let place = past.line.iter().position(|one| one == version);
         let is_first = past.ran.insert(version.to_owned());
+        past.displaced.remove(version);
         let left = match (kind, place) {
             (Kind::Update, _) => {
+                past.approved.remove(version);
                 past.line.retain(|one| one != version);
                 Vec::new()
             }
             // Helm's reset and a recreated workload leave nothing behind.
-            (Kind::Other, Some(_)) if !has_blocked => {
+            (Kind::Other, Some(place)) if !has_blocked => {
+                past.displaced.extend(past.line[place + 1..].iter().cloned());
                 past.healthy = None;
                 return;
             }
@@ -419,7 +464,8 @@ impl Namespace {
             }
             (_, None) => Vec::new(),
         };
-        past.left.extend(left.into_iter().filter(|one| kind == Kind::Rollback && one != version));
+        let left = left.into_iter().filter(|one| one != version && !past.displaced.contains(one));
+        past.left.extend(left.filter(|_| kind == Kind::Rollback));
         past.line.push(version.to_owned());
         past.healthy = None;
     }
@@ -464,6 +510,7 @@ impl Namespace {
         let is_lower = member.named.is_some() || before < last_one;
         let is_way_back = running.as_ref() == Some(last_one)
             && is_lower
+            && !self.peers(index).any(|one| one.blocks(last_one))
             && verdict(last(release)) == Some(Verdict::Healthy)
             && !self.group(index).any(|one| one.blocks(before) || one.past.left.contains(before));
         if is_way_back {

@@ -318,7 +318,10 @@ impl Sequence {
             Feature::Approve => self.shop.approve(index, pick, flag),
             Feature::Reject => self.shop.reject(index, pick),
             Feature::Rollback => member.roll_back(),
-            _ => member.leave_or_return(),
+            _ => {
+                member.leave_or_return();
+                self.shop.forget_shared_past();
+            }
         }
     }
 
@@ -335,6 +338,7 @@ impl Sequence {
             }
             2 if is_group && index > 0 => {
                 self.reach(Feature::Leaves, index);
+                self.shop.forget_shared_past();
                 if self.rng.roll(2) == 0 {
                     self.shop.members.remove(index);
                 } else {
@@ -365,7 +369,7 @@ impl Sequence {
                 self.reach(Feature::NoRoom, index);
             }
             11 | 12 if is_fixed => {
-                self.shop.members.iter_mut().for_each(World::rebuild);
+                self.shop.rebuild();
                 self.reach(Feature::Rebuilt, index);
             }
             _ => member.scale_to(*self.rng.pick(&[0, 1, 2, 2, 3])),
@@ -376,6 +380,7 @@ impl Sequence {
     /// A member moves to a chart of its own, which has no gates, or comes back.
     fn toggle_membership(&mut self, index: usize) {
         let joins = self.shop.members[index].annotation("group").is_none();
+        self.shop.forget_shared_past();
         let keys = ["group", "before", "approval", "window", "min-age"];
         for key in keys {
             let value = self.shop.members[0].annotation(key).filter(|_| joins).map(str::to_owned);
@@ -431,21 +436,29 @@ impl Sequence {
         }
         // Longer than all of the operator's delays combined: a day after repeated reverts, and an hour
         // for each missing image.
-        let last_write = self.shop.work(48 * HOUR)?;
+        let mut last_write = self.shop.work(48 * HOUR)?;
+        if last_write > self.shop.now() - HOUR {
+            // A version that has failed for its surroundings gets two more tries, a day apart.
+            last_write = self.shop.work(72 * HOUR)?;
+        }
         let is_waiting = self.shop.members.iter().any(|one| one.annotation("window").is_some());
         if last_write > self.shop.now() - HOUR && !is_waiting {
-            return Err("the operator still writes after two days".to_owned());
+            return Err("the operator still writes after five days".to_owned());
         }
-        if is_waiting {
-            // Nothing wakes a member when a window closes, because nothing can start then.
+        // Nothing wakes a member when a window closes, or when the registry deletes an image that waits
+        // anyway, because nothing can start then.
+        if is_waiting || self.has(Feature::RegistryDeletes) {
             self.shop.work(0)?;
         }
         let count = self.shop.members.len();
         (0..count).try_for_each(|index| self.shop.check_at_rest(index))?;
         for pass in 0..count.max(4) {
+            let old = self.shop.members[pass % count].target().map(|it| it.status.clone());
             let (effects, plan) = self.shop.reconcile(pass % count, Crash::Never)?;
             if effects.wrote {
-                return Err(format!("a quiet pass wrote: {:?} {:?}", plan.step, plan.status));
+                let (old, new) = (format!("{old:#?}"), format!("{:#?}", plan.status));
+                let change = old.lines().zip(new.lines()).find(|(old, new)| old != new);
+                return Err(format!("a quiet pass wrote: {change:?} {:?}", plan.step));
             }
             self.shop.set_time(self.shop.now() + i64::from(!is_waiting));
         }

@@ -1,7 +1,7 @@
 //! Invariants of the operator's writes.
 
 use belay_api::{
-    Release, Rollback,
+    AnnotationPrefix, Release, Rollback,
     gates::Verdict,
     release::{Activation, ReleaseStatus},
     rollback::{InitiatorType, RollbackStatus},
@@ -10,7 +10,7 @@ use belay_api::{
 use belay_engine::{
     block::Block,
     history::is_group_rollback,
-    plan::{Intent, Plan, Step},
+    plan::{Intent, Plan, Reason, Step},
     version::{Rank, TagPattern, Version, VersionId},
     workload::WorkloadKind,
 };
@@ -36,12 +36,8 @@ pub(crate) fn tag(release: &Release) -> &str {
     &release.config().revisions[0].id
 }
 
-fn block(release: &Release) -> Option<Block> {
-    let annotations = release.metadata.annotations.as_ref()?;
-    let block = Block::parse(annotations.get("belay.dev/blocked")?).ok()?;
-    let mut activations = release.status.iter().flat_map(|status| &status.activations);
-    let ended = activations.find(|one| one.ordinal == block.ordinal);
-    Some(Block { left: ended.and_then(|one| Some(one.end_time.as_ref()?.0)), ..block })
+pub(crate) fn block(release: &Release) -> Option<Block> {
+    Block::of(release, &AnnotationPrefix::default())
 }
 
 impl World {
@@ -139,7 +135,7 @@ impl World {
             let live = version_of(&part.image);
             // A downgrade is allowed if it is the only way to leave a refused version.
             live.as_ref().zip(version_of(image)).is_some_and(|(live, new)| {
-                new < *live && !self.is_refused(&format!("v{live}"), Some(live))
+                new < *live && !self.is_refused(&self.tag_of(&live.to_string()), Some(live))
             })
         };
         if self.named.is_none() && deployment.containers.iter().all(is_lower) {
@@ -195,12 +191,18 @@ impl World {
     /// An update must not return to a Release that was abandoned, unless `allow` names it.
     fn check_blocks(&self, intent: &Intent, release: &Release) -> Result<(), String> {
         let tag = tag(release);
-        if self.annotation("allow") == Some(tag) {
+        // `main` is an image that a person has set, and no version.
+        if self.annotation("allow") == Some(tag) || tag == "main" {
             return Ok(());
         }
         let pattern = TagPattern::default();
         let version = pattern.version_of(tag).and_then(Version::parse);
-        if self.is_refused(tag, version.as_ref()) {
+        // It may have followed its group back into the range of an earlier block.
+        let is_restored = intent.reason == Reason::Restore
+            && self.group().is_some()
+            && verdict(last(release)) == Some(Verdict::Healthy)
+            && block(release).is_none();
+        if self.is_refused(tag, version.as_ref()) && !is_restored {
             return Err(format!("a blocked Release: {intent:?}"));
         }
         let is_over = block(release).is_some_and(|block| block.until.is_some());

@@ -104,9 +104,10 @@ impl World {
         if !matches!(stall, Some("ChangedByPerson" | "FieldConflict")) {
             return;
         }
-        let part = &self.deployment.containers[0];
-        let manager = part.owners.keys().find(|one| *one != US).map_or("unknown", String::as_str);
-        let value = format!("{manager}={}", self.image());
+        let mut owners = self.deployment.containers.iter().filter_map(|part| {
+            Some(format!("{}={}", part.owners.keys().find(|one| *one != US)?, part.image))
+        });
+        let value = owners.next().unwrap_or_else(|| format!("unknown={}", self.image()));
         self.show(|| format!("adopt {value}"));
         self.annotate("adopt", Some(&value));
     }

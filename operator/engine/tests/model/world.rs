@@ -102,7 +102,7 @@ pub(crate) struct World {
     /// What the fixed tag names, if the workload follows one.
     pub(crate) named: Option<Pin>,
     pub(crate) habits: Habits,
-    /// When each version was published, or the fixed tag last moved to it.
+    /// When each version was first published.
     pub(crate) pushed: BTreeMap<String, i64>,
     pub(crate) was_deleted: BTreeSet<String>,
     /// The version that a node has for the fixed tag, and starts without asking the registry.

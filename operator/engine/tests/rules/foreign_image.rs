@@ -405,11 +405,20 @@ fn a_conflict_with_anyone_else_is_said_and_not_forced() {
 #[case::one_may_not(&["helm", "kubectl-edit"], false)]
 #[case::a_gitops_controller(&["helm", "argocd-controller"], false)]
 #[case::nobody(&[], false)]
-fn force_needs_leave_against_all_that_conflict(#[case] managers: &[&str], #[case] forced: bool) {
+fn force_needs_leave_against_all_that_conflict(
+    #[case] managers: &[&str],
+    #[case] forced: bool,
+    #[values(true, false)] share_the_image: bool,
+) {
+    // Belay's own annotation needs nobody's permission.
+    let forced = forced || (!share_the_image && managers.contains(&"kubectl-edit"));
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
     let now = case.now;
     let owners = managers.iter().filter(|one| !one.starts_with("argocd"));
     let owners: Vec<_> = owners.map(|one| held_by(one, false, now)).collect();
+    if share_the_image {
+        case.workload().containers[0].held_by.extend(owners.clone());
+    }
     case.workload().annotation_held_by.extend(owners);
     case.reconcile_until_idle();
     case.publish("v1.2.0");

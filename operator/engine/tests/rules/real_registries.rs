@@ -105,6 +105,24 @@ fn a_block_and_a_rejection_hold_for_a_rebuild(#[values(false, true)] is_rejected
 }
 
 #[test]
+fn a_wait_counts_on_from_one_gate_to_the_next_and_a_rejection_under_a_hold_outlasts_a_rebuild() {
+    let mut case = Case::indexed();
+    case.annotate(AnnotationKey::MinAge, "10m");
+    case.annotate(AnnotationKey::Hold, "true");
+    case.push_index('c', '2');
+    case.work(10);
+    let since = case.status().candidates[0].since.clone();
+    case.work(HOUR);
+    assert_eq!(case.gate(&version('c')), Some(Gate::Hold));
+    assert_eq!(case.status().candidates[0].since, since);
+    case.set_on_release(&version('b'), "rejected", &version('c'));
+    case.work(10);
+    case.strip(AnnotationKey::Hold);
+    case.push_index('d', '2');
+    assert!(!writes_workload(&case.work(HOUR)));
+}
+
+#[test]
 fn an_equal_index_replaces_a_dropped_one_even_under_a_hold_and_is_the_way_back() {
     let mut case = Case::indexed();
     case.annotate(AnnotationKey::Hold, "true");

@@ -7,7 +7,7 @@ use belay_api::{
     annotations::AnnotationKey,
     conditions::find,
     shell::quote,
-    target::{CandidateStatus, Gate},
+    target::{CandidateStatus, Gate, StalledReason},
 };
 use belay_engine::{
     annotations::Windows,
@@ -51,9 +51,6 @@ pub struct ApproveArgs {
     #[command(flatten)]
     pub change: ChangeArgs,
 }
-
-/// The stalls that do not keep a newer release from starting.
-const REPLACED_BY_UPDATE: [&str; 4] = ["Broken", "RollbackFailed", "MigrationFailed", "Withdrawn"];
 
 /// A member that has yet to move, and its Release of the version.
 type Move<'a> = (&'a Snapshot, &'a Release);
@@ -250,8 +247,8 @@ fn starts(
         } else if hold.is_none() && status.hold.is_none() && is_true("Held").is_some() {
             waits.push("the hold of the namespace has ended".to_owned());
         }
-        if let Some(stall) =
-            is_true("Stalled").filter(|one| !REPLACED_BY_UPDATE.contains(&&*one.reason))
+        if let Some(stall) = is_true("Stalled")
+            .filter(|one| !one.reason.parse().is_ok_and(StalledReason::is_ended_by_update))
         {
             waits.push(format!("{name} is no longer stalled ({})", stall.reason));
         } else if let Some(progress) = is_true("Progressing").filter(|_| {

@@ -155,6 +155,32 @@ async fn an_image_for_other_nodes_is_not_gone_to() -> Result<()> {
     operator.stop().await
 }
 
+#[rstest::rstest]
+#[case::a_thousand_platforms(1_000, None)]
+#[case::several_megabytes(30_000, Some("too large"))]
+#[tokio::test]
+async fn a_huge_index_costs_few_requests(
+    #[case] platforms: usize,
+    #[case] cause: Option<&str>,
+) -> Result<()> {
+    let bed = Bed::new("hugeindex").await?;
+    let names: Vec<_> = (1..platforms).map(|number| format!("cpu{number}")).collect();
+    let all: Vec<_> =
+        names.iter().map(|name| ("linux", &**name)).chain([("linux", "amd64")]).collect();
+    let huge = Reply::of_platforms(&all);
+    let registry = ScriptedRegistry::start(move |_| huge.clone()).await?;
+    let operator = following(&bed, &registry, &web(&registry)).await?;
+    bed.publish("v1.1.0")?;
+    if let Some(cause) = cause {
+        let waits = gated(&bed, "web", "v1.1.0", Gate::RegistryUnavailable).await?;
+        assert!(waits.message.as_ref().is_some_and(|it| it.contains(cause)), "{waits:?}");
+    } else {
+        bed.wait_for_image("web", &registry.image("1.1.0")).await?;
+    }
+    assert!(registry.asked().len() < 20, "{:?}", registry.asked());
+    operator.stop().await
+}
+
 /// Argo CD Image Updater kept querying a registry that answered 429, for every tag.
 #[tokio::test]
 async fn a_registry_that_asks_for_patience_gets_it() -> Result<()> {

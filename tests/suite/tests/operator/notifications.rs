@@ -2,15 +2,18 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use belay_adapters::{
     notify::{Settings, Timing},
     registry::HostPolicy,
 };
 use belay_suite::operator::{Bed, Running, Wiring};
 use belay_testkit::receiver::{Receiver, write_secret};
+use kubectl_release::Exit;
 use serde_json::{Value, json};
 use tempfile::TempDir;
+
+use crate::pipelines::run_plugin;
 
 pub(crate) struct Webhook {
     receiver: Receiver,
@@ -32,14 +35,22 @@ impl Webhook {
         Ok(Wiring { notify: Some(settings), ..Wiring::default() })
     }
 
-    /// Waits for an event in a message whose signature the receiver has verified.
+    /// Waits for an event in a message whose signature the receiver has verified, and pastes its command.
     pub(crate) async fn heard(&self, bed: &Bed, kind: &str) -> Result<Value> {
-        bed.wait(kind, || async {
-            let events = self.receiver.events();
-            let event = events.iter().find(|event| event["type"] == kind);
-            event.cloned().with_context(|| format!("{events:?}"))
-        })
-        .await
+        let event = bed
+            .wait(kind, || async {
+                let events = self.receiver.events();
+                let event = events.iter().find(|event| event["type"] == kind);
+                event.cloned().with_context(|| format!("{events:?}"))
+            })
+            .await?;
+        let next = event["next"].as_str().and_then(|next| next.strip_prefix("kubectl release "));
+        let words = next.context("no command")?.replace(&format!(" -n {}", bed.namespace), "");
+        let reads = ["status", "why", "history"].iter().any(|verb| words.starts_with(verb));
+        let words = if reads { words } else { format!("{words} --yes --dry-run=server") };
+        let (exit, said) = run_plugin(bed, &words).await;
+        ensure!(matches!(exit, Exit::Done | Exit::Bad), "{words}: {said}");
+        Ok(event)
     }
 }
 

@@ -19,13 +19,17 @@ const REPO: &str = "acme/web";
 
 /// All that `kubectl release WORDS` prints.
 pub(crate) async fn plugin(bed: &Bed, words: &str) -> String {
+    run_plugin(bed, words).await.1
+}
+
+pub(crate) async fn run_plugin(bed: &Bed, words: &str) -> (kubectl_release::Exit, String) {
     let (mut out, captured) =
         Out::captured(jiff::Timestamp::now(), Terminal::default(), [].into(), "");
     let words = format!("kubectl-release {words} -n {} --kubeconfig", bed.namespace);
     let arguments =
         words.split(' ').map(Into::into).chain([bed.world.cluster.admin_kubeconfig().into()]);
-    Box::pin(kubectl_release::run(arguments.collect(), &mut out)).await;
-    captured.stdout.text() + &captured.stderr.text()
+    let exit = Box::pin(kubectl_release::run(arguments.collect(), &mut out)).await;
+    (exit, captured.stdout.text() + &captured.stderr.text())
 }
 
 pub(crate) async fn shows(bed: &Bed, words: &str, wanted: &str) -> Result<()> {

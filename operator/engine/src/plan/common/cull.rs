@@ -6,9 +6,7 @@ use belay_api::{Release, Rollback};
 
 use super::rollback_status::counts_until;
 use crate::{
-    history::{
-        History, from_release, has_ended, is_same, name, rollback_name, to_release, was_healthy,
-    },
+    history::{History, from_release, has_ended, name, rollback_name, to_release},
     observed::ReleaseLimit,
     plan::{Precondition, Step},
 };
@@ -38,10 +36,8 @@ impl History<'_> {
     ) -> Option<Step> {
         if self.releases.len() > releases_to_keep(limit) {
             let all = || self.releases.iter().copied();
-            let newest_healthy = all().filter(|one| was_healthy(one)).max_by(|a, b| by_age(a, b));
             let is_kept = |release: &Release| {
                 self.is_active(release)
-                    || newest_healthy.is_some_and(|healthy| is_same(healthy, release))
                     || is_needed(release)
                     || self.pending().any(|one| {
                         one.spec.to_release_ref.name == name(release) || moves(one, release)

@@ -35,9 +35,12 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
         || target.gitops().is_some()
         || target.workload.rollout.paused
         || target.history.has_pending()
-        || target.restore_ends().is_some()
         || fixed_tag::unrelated_images(target).is_some()
     {
+        return Continue(());
+    }
+    if let Some(until) = target.restore_ends() {
+        findings.wake(until);
         return Continue(());
     }
     let releases = candidates(target);
@@ -84,12 +87,16 @@ fn candidates<'a>(target: &Target<'a>) -> Vec<&'a Release> {
     // know that the previous version can no longer run.
     let way_back = own.filter(|_| target.config.on_failure == OnFailure::Rollback);
     best.extend(way_back.and_then(|own| target.destinations(own).first().copied()));
+    // Once a temporary block has expired, the Release gets another try.
+    let is_failed = |one: &Release| {
+        must_roll_back(one) && target.block(one).is_none_or(|block| block.counts_at(target.now))
+    };
     best.retain(|release| {
         let own = target.history.release(&target.release_name(tag(release)));
         !target.floats(release)
-            && !must_roll_back(release)
+            && !is_failed(release)
             && !target.is_blocked_in_group(release)
-            && own.is_none_or(|own| !must_roll_back(own))
+            && !own.is_some_and(is_failed)
     });
     best
 }
@@ -122,7 +129,10 @@ fn may_keep_its_pods(target: &Target<'_>, findings: &mut Findings) -> bool {
         return false;
     };
     let is_migrated = !group::migrates(target) || group::migrated(target, &chosen.tag).is_some();
+    // Nothing shows yet that a member which runs another version can follow.
+    let is_first = target.peers.iter().any(|peer| peer.active.is_some() && !peer.runs(&chosen.tag));
     let is_free = target.version(&chosen.tag).is_some()
+        && !is_first
         && is_migrated
         && target.config.unread_gates.is_empty()
         && advance::gate_of(target, chosen, unreported).is_none();

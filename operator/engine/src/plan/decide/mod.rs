@@ -77,7 +77,7 @@ fn rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findings) ->
     if rebuild::is_pending(target, findings) {
         return Break(Decision::Undecided);
     }
-    write(rebuild::record(target))?;
+    write(rebuild::record(target).or_else(|| rebuild::store_rejected(target, findings)))?;
     let gitops = target.gitops();
     if let Some(manager) = gitops {
         findings.stall(Stall::GitOpsOwnsImage, gitops_message(manager));

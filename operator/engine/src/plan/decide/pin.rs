@@ -8,8 +8,8 @@ use std::{
     ops::ControlFlow::{self, Break, Continue},
 };
 
-use belay_api::{Release, release::ContainerImage};
-use jiff::SignedDuration;
+use belay_api::Release;
+use jiff::{SignedDuration, Timestamp};
 
 use super::{Decision, Rule, advance::concurrency_gate, write};
 use crate::{
@@ -49,16 +49,20 @@ pub(super) fn running_digest<'a>(
     target: &Target<'a>,
     findings: &mut Findings,
 ) -> Rule<'a, Option<String>> {
-    // Other code reports each of these as a stall.
+    // Other code reports each of these.
     if target.gitops().is_some()
+        || target.workload.rollout.paused
         || !target.config.unread_gates.is_empty()
         || fixed_tag::unrelated_images(target).is_some()
     {
         return Continue(None);
     }
     let found = match stored(target) {
-        Some(release) => Ok(Continue(release)),
-        None => from_pods(target, findings),
+        Some((release, until)) if !is_lost(target, release, findings)? => {
+            findings.wake(until);
+            Ok(Continue(release))
+        }
+        _ => from_pods(target, findings),
     };
     let release = match found {
         Ok(rule) => rule?,
@@ -79,17 +83,30 @@ pub(super) fn running_digest<'a>(
     Break(Decision::Apply(Reason::FirstPin, release))
 }
 
-/// The Release that an earlier reconcile created from the pods' digest. It differs from the Release of a
-/// candidate in that it does not name the target's source.
-fn stored<'a>(target: &Target<'a>) -> Option<&'a Release> {
-    target.releases().find(|release| {
-        let is_recent = |at| at >= target.workload.created && target.now < time::plus(at, TRUSTED);
-        version(release).is_digest()
+/// The Release that an earlier reconcile created from the pods' digest, and until when it is trusted. It
+/// differs from the Release of a candidate in that it does not name the target's source.
+fn stored<'a>(target: &Target<'a>) -> Option<(&'a Release, Timestamp)> {
+    target.releases().find_map(|release| {
+        let at = created(&release.metadata).filter(|at| *at >= target.workload.created)?;
+        let until = time::plus(at, TRUSTED);
+        let is_baseline = version(release).is_digest()
             && !target.is_from_source(release)
             && activations(release).is_empty()
-            && !images(release).is_empty()
-            && created(&release.metadata).is_some_and(is_recent)
+            && !images(release).is_empty();
+        (is_baseline && target.now < until).then_some((release, until))
     })
+}
+
+/// Whether the registry has deleted the digest while its pin was waiting.
+fn is_lost<'a>(target: &Target<'a>, release: &Release, findings: &mut Findings) -> Rule<'a, bool> {
+    let is_next = concurrency_gate(target, &mut Findings::default()).is_none();
+    let Some(first) = target.images_of(release).into_iter().next().filter(|_| is_next) else {
+        return Continue(false);
+    };
+    match registry::lookup(target, &first.image, None, findings) {
+        Some(_) => Continue(target.is_gone(&first.image)),
+        None => Break(Decision::Undecided),
+    }
 }
 
 /// Stores the Release of the digest that the pods run.
@@ -102,6 +119,11 @@ fn from_pods<'a>(
     let image_of = |digest: &str| repository.with_tag(&format!("{fixed}@{digest}"));
     let mut digests = pod_digests(target, findings)?;
     let named = target.versions().and_then(Versions::pinned).map(|(_, pin)| pin.digest.as_str());
+    if let Some((rebuild, named)) = target.rebuild.zip(named)
+        && digests.remove(rebuild.index.as_str())
+    {
+        digests.insert(named);
+    }
     // Some container runtimes report the digest of their platform's manifest instead of the index's.
     if let Some(named) = named.filter(|named| digests.iter().any(|one| one != named))
         && let ImageAnswer::Present { details: Some(details), .. } =
@@ -116,7 +138,8 @@ fn from_pods<'a>(
     };
     let id = VersionId::pinned(fixed, digest).ok_or_else(|| unknown(NO_DIGEST))?.to_string();
     let image = image_of(digest);
-    match ask(target, &image, findings)? {
+    let pullable = target.replacement(&id, &image);
+    match ask(target, pullable.as_ref().unwrap_or(&image), findings)? {
         // The digest may be one platform's manifest from an earlier index, which nodes of other
         // platforms could not run.
         ImageAnswer::Present { missing_platforms, .. }
@@ -135,13 +158,7 @@ fn from_pods<'a>(
     if target.is_blocked(release) {
         return Err(unknown(&format!("its pods ran {id}, which is blocked")));
     }
-    let pinned = target.config.containers.iter().map(|container| ContainerImage {
-        container: container.to_string(),
-        asked: image.clone(),
-        stored: None,
-        digest: Some(digest.to_owned()),
-    });
-    let step = update_release(release, |status| status.images = pinned.collect());
+    let step = update_release(release, |status| status.images = target.pinned(&image, digest));
     Ok(write(step).map_continue(|()| release))
 }
 
@@ -182,7 +199,7 @@ pub(super) fn digests_in<'p>(
 fn group_digests<'a>(target: &Target<'a>) -> Result<BTreeSet<&'a str>, Obstacle> {
     // A stalled member may never get a baseline, and its next update would in turn wait for this target.
     let mut moving = target.peers.iter().filter(|peer| peer.conditions.stall.is_none());
-    if let Some(peer) = moving.find(|peer| peer.has_pods() && peer.active.is_none()) {
+    if let Some(peer) = moving.find(|peer| peer.has_pods() && !peer.has_history()) {
         return Err(Obstacle::Unread(format!("{} of its group has no baseline", peer.name)));
     }
     let active = target.peers.iter().filter_map(|peer| peer.active);

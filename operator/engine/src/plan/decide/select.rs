@@ -16,6 +16,7 @@ use crate::{
         target::Target,
     },
     selection::{Context, Missing, Selection, Versions, select},
+    time,
 };
 
 /// For the mode `observe`: reports what Belay would deploy.
@@ -65,6 +66,14 @@ pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option
                 findings.stall(Stall::InvalidConfig, message);
                 return None;
             }
+            // Earlier releases are candidates only while the latest one is too young.
+            let latest = releases.latest.as_deref().and_then(|tag| releases.get(tag)?.published);
+            let of_age = latest.map(|published| time::after(published, target.config.min_age));
+            if let Some(of_age) =
+                of_age.filter(|it| target.config.min_age.as_secs() > 0 && target.now < *it)
+            {
+                findings.wake(of_age);
+            }
             let sightings = Sightings::of(target);
             let blocks: Vec<_> = target.blocks().map(|(_, block)| block.clone()).collect();
             let image = target.asked_image();
@@ -93,7 +102,7 @@ pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option
                 let seen =
                     begun.items.iter().map(|one| (one.tag.to_string(), Timestamp::MIN)).collect();
                 let rest = choose(&Context { releases: &begun, seen: &seen, ..context });
-                if rest.choice.is_some() && !fixed_tag::is_refused(target, &rest) {
+                if rest.chosen().is_some_and(|one| !group::is_refused(target, one)) {
                     // The newer digest that the tag points to still needs a Release, or nobody could
                     // approve it.
                     let offers: Vec<_> = selection.waiting().cloned().collect();

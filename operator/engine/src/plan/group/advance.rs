@@ -45,6 +45,10 @@ pub(crate) fn obstacle(target: &Target<'_>, candidate: &Candidate) -> Option<Str
     target.group.mismatch.clone().or_else(|| target.peers.iter().find_map(by_peer))
 }
 
+pub(crate) fn is_refused(target: &Target<'_>, candidate: &Candidate) -> bool {
+    target.peers.iter().any(|peer| refusal(target, peer, candidate).is_some())
+}
+
 /// Says that a member has blocked a candidate, or is failing on it.
 fn refusal(target: &Target<'_>, peer: &Member<'_>, candidate: &Candidate) -> Option<String> {
     let tag = &candidate.tag;

@@ -12,7 +12,9 @@ use belay_api::{annotations::AnnotationKey, target::Note};
 use jiff::SignedDuration;
 
 pub(super) use self::{
-    advance::{blocks, explain_refusals, is_held, obstacle, running_versions, unready_member},
+    advance::{
+        blocks, explain_refusals, is_held, is_refused, obstacle, running_versions, unready_member,
+    },
     copy::Copy,
     migration::{migrated, migrates, migration_template, releases},
     retreat::{follow_retreat, has_left, take_over_block},

@@ -31,6 +31,8 @@ struct Retreat<'t> {
     /// `None` until the member's activation has ended.
     at: Option<Timestamp>,
     is_by_person: bool,
+    /// See [`Member::has_skipped`].
+    has_skipped: bool,
 }
 
 fn retreats<'t>(target: &'t Target<'_>, ours: &'t Release) -> impl Iterator<Item = Retreat<'t>> {
@@ -45,9 +47,10 @@ fn retreats<'t>(target: &'t Target<'_>, ours: &'t Release) -> impl Iterator<Item
             BlockedReason::RolledBackByHelm | BlockedReason::RolledBackByPerson
         ) || (peer.peer.rollback.as_ref())
             .is_some_and(|one| !is_system(one) && from_release(one) == Some(name(left)));
-        // A failure says nothing about the versions that the member skipped.
-        let concerns_us =
-            block.from.tag == tag(ours) || (is_by_person && target.blocks_release(block, ours));
+        // A failure says nothing about the versions that the member never ran.
+        let has_skipped = peer.has_skipped(left, block);
+        let concerns_us = block.from.tag == tag(ours)
+            || ((is_by_person || has_skipped) && target.blocks_release(block, ours));
         // Digests have no order, so any other digest ranks as a step back. A later update of the member
         // must not be mistaken for one.
         let has_updated = version(left).is_digest()
@@ -61,6 +64,7 @@ fn retreats<'t>(target: &'t Target<'_>, ours: &'t Release) -> impl Iterator<Item
             to,
             at: block.left,
             is_by_person,
+            has_skipped,
         })
     };
     let peers = target.peers.iter();
@@ -152,6 +156,7 @@ fn destination<'a>(
     let previous = target.destinations(active).first().copied().filter(|previous| {
         let rank = target.rank(previous);
         !retreat.is_by_person
+            && !retreat.has_skipped
             && rank.is_above(&target.rank_of_tag(retreat.to))
             && rank.is_below(&target.rank(active))
     });

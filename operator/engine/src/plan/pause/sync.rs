@@ -22,7 +22,10 @@ use crate::{
     },
     judge::RolloutState,
     observed::ClaimFacts,
-    plan::{Lookup, Outcome, Step, findings::Findings, rollout::Rollout, target::Target},
+    plan::{
+        Lookup, Outcome, Step, findings::Findings, rollout::Rollout, source::rebuild,
+        target::Target,
+    },
     time,
 };
 
@@ -175,7 +178,7 @@ fn awaits_apply(target: &Target<'_>, facts: &ClaimFacts) -> bool {
             last.start_time.0 < claim.since
                 || last.end_time.as_ref().is_some_and(|end| end.0 <= claim.since)
         };
-        may_pause(target) && last.is_none_or(is_earlier)
+        may_pause(target) && (last.is_none_or(is_earlier) || rebuild::to_repair(target).is_some())
     })
 }
 

@@ -22,7 +22,10 @@ use super::{
     findings::Findings,
 };
 use crate::{
-    history::{History, activations, condition, created, last_activation, name, open_activation},
+    history::{
+        History, activations, condition, created, last_activation, name, open_activation,
+        was_healthy,
+    },
     observed::PipelineFacts,
     settings::Settings,
     stored,
@@ -165,17 +168,18 @@ impl<'a> Pipeline<'a> {
             .or_else(|| {
                 // Keep the newest Release, which may be about to become active.
                 let newest = history.releases.iter().max_by_key(|one| created(&one.metadata))?;
-                let needed =
-                    [way_back, Some(name(newest)), self.unfinished().map(|(one, _)| name(one))];
                 let age = |one: &Release| {
                     let created = created(&one.metadata);
                     (self.ended(one).or(created), created)
                 };
-                history.cull(
-                    &facts.release_limit,
-                    |one| needed.contains(&Some(name(one))),
-                    |one, other| age(one).cmp(&age(other)).then_with(|| by_age(one, other)),
-                )
+                let order = |one: &Release, other: &Release| {
+                    age(one).cmp(&age(other)).then_with(|| by_age(one, other))
+                };
+                let healthy = history.releases.iter().filter(|one| was_healthy(one));
+                let healthy = healthy.max_by(|one, other| order(one, other)).map(|one| name(one));
+                let unfinished = self.unfinished().map(|(one, _)| name(one));
+                let needed = [way_back, healthy, Some(name(newest)), unfinished];
+                history.cull(&facts.release_limit, |one| needed.contains(&Some(name(one))), order)
             })
     }
 

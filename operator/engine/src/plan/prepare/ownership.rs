@@ -127,8 +127,13 @@ pub(super) fn retry(
 }
 
 fn is_replaceable(target: &Target<'_>, manager: &str) -> bool {
-    let owners = target.other_owners().into_iter().chain(&target.workload.annotation_held_by);
-    let mut entries = owners.filter(|owner| owner.manager == manager).peekable();
+    let (of_images, of_annotation) = (target.other_owners(), &target.workload.annotation_held_by);
+    let is_manager = |owner: &&HeldBy| owner.manager == manager;
+    // After `kubectl rollout undo`, kubectl may still share Belay's own annotation, but no image.
+    if target.owns_images() && !of_images.iter().any(is_manager) {
+        return of_annotation.iter().any(|owner| is_manager(&owner));
+    }
+    let mut entries = of_images.into_iter().chain(of_annotation).filter(is_manager).peekable();
     // `kubectl apply --server-side` co-owns every image that it leaves unchanged. If it changed one,
     // `decide` has stopped the update already.
     let is_tool = |owner: &HeldBy| target.is_tool(owner) || owner.is_kubectl_apply();

@@ -137,12 +137,12 @@ fn cause(target: &Target<'_>, release: &Release) -> Cause {
         message: String::new(),
     };
     // A failed rollout that has recovered is activated again only to get a new verdict, so it keeps its
-    // cause.
+    // cause. It loses the message, by which the other members would take it for a new update of the group.
     if let Some(active) = condition(release, "Active").filter(|one| one.status == "True")
         && let Some(last) = last_activation(release).filter(|last| target.is_of_this_workload(last))
         && let (Ok(reason), Some(initiator)) = (active.reason.parse(), &last.initiator)
     {
-        return Cause { message: active.message.clone(), ..cause(reason, initiator) };
+        return cause(reason, initiator);
     }
     if !target.has_applied(release) {
         let is_first = target.releases().all(|one| activations(one).is_empty());

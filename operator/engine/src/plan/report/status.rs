@@ -4,8 +4,8 @@ use belay_api::{
     gates::ForgeBudget,
     limits,
     target::{
-        BlockStatus, CandidateStatus, Current, ForgeStatus, Gate, Revert, TargetStatus, Waiting,
-        Wanted, Workload,
+        BlockStatus, CandidateStatus, Current, ForgeStatus, Gate, Revert, TargetStatus, UpdateStep,
+        Waiting, Wanted, Workload,
     },
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -121,7 +121,7 @@ fn candidates(target: &Target<'_>, outcome: &Outcome, found: &Found) -> Vec<Cand
             None => (candidate.gate, &candidate.message),
         };
         let new = CandidateStatus::new(&candidate.tag, gate);
-        let stored = stored.iter().find(|one| one.tag == new.tag && one.gate == new.gate);
+        let stored = stored.iter().find(|one| one.tag == new.tag && is_same_wait(one, &new));
         all.push(CandidateStatus {
             message: Some(message.clone()).filter(|text| !text.is_empty()),
             since: stored.and_then(|stored| stored.since.clone()).or(Some(Time(target.now))),
@@ -129,6 +129,15 @@ fn candidates(target: &Target<'_>, outcome: &Outcome, found: &Found) -> Vec<Cand
         });
     }
     all
+}
+
+/// A wait goes on when the version passes one gate and meets the next. A wait for the registry starts its own
+/// time, because Belay's polls and its patience count from there.
+fn is_same_wait(old: &CandidateStatus, new: &CandidateStatus) -> bool {
+    let step = |one: &CandidateStatus| one.known_gate().filter(|it| *it != Gate::Blocked)?.step();
+    old.gate == new.gate
+        || (matches!(step(old), Some(UpdateStep::Release | UpdateStep::Image))
+            && step(new) == Some(UpdateStep::Release))
 }
 
 /// The blocks in force: the highest version first, or the latest digest.

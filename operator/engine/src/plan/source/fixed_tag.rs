@@ -7,13 +7,15 @@ use super::{registry, withdrawn};
 use crate::{
     annotations::Source,
     history::{
-        activations, group_update, images, last_activation, name, open_activation, remark, tag,
-        version,
+        activations, group_update, images, last_activation, open_activation, remark, tag, version,
     },
     image::ImageRef,
     migration::Outcome,
     observed::ImageAnswer,
-    plan::{findings::Findings, group, target::Target},
+    plan::{
+        findings::Findings,
+        target::{Member, Target},
+    },
     selection::{Candidate, Pin, Selection, Versions},
     time,
 };
@@ -70,7 +72,8 @@ pub(crate) fn unsteady(
 pub(crate) fn begun(target: &Target<'_>, selection: &Selection) -> Option<Versions> {
     let (named, _) = target.versions()?.pinned()?;
     let since = open_activation(target.active?)?.start_time.0;
-    let release = moved_by_peer(target, since).or_else(|| migrated(target, since))?;
+    let updates = migrated(target, since).into_iter().chain(moved_by_peer(target, since));
+    let (release, _) = updates.max_by_key(|(_, began)| *began)?;
     let image = images(release).first()?;
     if tag(release) == named.tag || target.is_gone(&image.asked) {
         return None;
@@ -82,20 +85,17 @@ pub(crate) fn begun(target: &Target<'_>, selection: &Selection) -> Option<Versio
     let has_turned = target.history.release(&target.release_name(&named.tag)).is_some()
         || behind.any(|peer| peer.release(&named.tag).is_some())
         || target.group.begun.contains_key(named.tag.as_str());
-    if selection.choice.is_some() && (has_turned || target.refusal(name(release)).is_some()) {
+    if selection.choice.is_some()
+        && (has_turned || target.refusal(&target.release_name(tag(release))).is_some())
+    {
         return None;
     }
     let pin = Pin { digest: image.digest.clone()?, since };
     Some(Versions::of_fixed_tag(target.config.repo.fixed_tag()?, pin))
 }
 
-/// Whether another member has blocked what `selection` chose.
-pub(crate) fn is_refused(target: &Target<'_>, selection: &Selection) -> bool {
-    let chosen = selection.chosen().map(|one| &one.tag);
-    group::blocks(target).any(|block| Some(&block.from.tag) == chosen)
-}
-
-fn moved_by_peer<'a>(target: &Target<'a>, since: Timestamp) -> Option<&'a Release> {
+/// The Release that another member has moved ahead to, and when.
+fn moved_by_peer<'a>(target: &Target<'a>, since: Timestamp) -> Option<(&'a Release, Timestamp)> {
     target.peers.iter().filter_map(|peer| peer.active).find_map(|theirs| {
         let moved = group_update(theirs, target.config.group.as_ref()?)?.start_time.0;
         let own = target.history.release(&target.release_name(tag(theirs)))?;
@@ -105,21 +105,20 @@ fn moved_by_peer<'a>(target: &Target<'a>, since: Timestamp) -> Option<&'a Releas
             && activations(own)
                 .iter()
                 .all(|one| one.end_time.as_ref().is_some_and(|end| end.0 < moved));
-        (is_ahead && version(own).is_digest()).then_some(own)
+        (is_ahead && version(own).is_digest()).then_some((own, moved))
     })
 }
 
-/// The Release of the last migration, unless that has failed or the target has moved since.
-fn migrated<'a>(target: &Target<'a>, since: Timestamp) -> Option<&'a Release> {
-    let runs = target.releases().flat_map(|own| {
-        group::releases(target, tag(own)).filter_map(move |one| Some((own, target.migration(one)?)))
-    });
+/// The Release of the group's last migration and its time, unless it has failed or the target has moved since.
+fn migrated<'a>(target: &Target<'a>, since: Timestamp) -> Option<(&'a Release, Timestamp)> {
+    let all = target.releases().chain(target.peers.iter().flat_map(Member::releases));
+    let runs = all.filter_map(|one| Some((one, target.migration(one)?)));
     let (release, last) = runs
         .max_by_key(|(_, record)| (record.since, matches!(record.outcome, Outcome::Failed(_))))?;
     let is_under_way = matches!(last.outcome, Outcome::Running | Outcome::Succeeded)
         && last.since > since
         && version(release).is_digest();
-    is_under_way.then_some(release)
+    is_under_way.then_some((release, last.since))
 }
 
 /// Adds notes if new pods could pull any image, or if a rollback would have no digest to go to.

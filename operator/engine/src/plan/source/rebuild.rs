@@ -17,8 +17,10 @@ use crate::{
     observed::{ImageAnswer, ImageDetails},
     plan::{
         Precondition, RecordKind, Step,
+        common::objects::update_release,
         findings::Findings,
         group,
+        new_release::{Origin, create_release},
         target::{Member, Rebuild, Target},
     },
     selection::{Pin, Versions},
@@ -80,6 +82,22 @@ pub(crate) fn is_pending(target: &Target<'_>, findings: &mut Findings) -> bool {
     let answer = target.observed.images.get(&image).and_then(|answer| answer.value());
     !matches!(answer, Some(ImageAnswer::Present { .. }))
         && registry::lookup(target, &image, Some(pin.since), findings).is_none()
+}
+
+/// Stores a rejected digest as a Release if it has none, so that Belay recognises its rebuilds.
+pub(crate) fn store_rejected(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
+    let (named, pin) = target.versions()?.pinned().filter(|_| target.rebuild.is_none())?;
+    let release = target.history.release(&target.release_name(&named.tag));
+    if release.is_some_and(|one| !images(one).is_empty()) || !target.is_rejected(&named.tag) {
+        return None;
+    }
+    details(target, &pin.digest)?;
+    let image = image_with(target, &pin.digest)?;
+    let Some(release) = release else {
+        let labels = registry::labels(target, &image);
+        return Some(create_release(target, &named.tag, Origin::Source, labels, findings));
+    };
+    update_release(release, |status| status.images = target.pinned(&image, &pin.digest))
 }
 
 /// Notes the new index on the Release. A pipeline that waits for that digest finds it there, and a

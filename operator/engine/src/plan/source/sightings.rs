@@ -166,6 +166,10 @@ impl Sightings {
         if is_complete {
             self.tags.extend(new);
         }
+        // The count ends when a digest is old enough, even one that another gate holds back.
+        for one in self.tags.iter().filter(|_| self.outrun > 0) {
+            findings.wake(time::after(one.since, target.config.min_age));
+        }
         if let Some(record) = target.observed.target.value().and_then(Option::as_ref)
             && self != stored(target)
             && let Ok(value) = serde_json::to_string(&self)

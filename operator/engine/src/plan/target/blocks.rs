@@ -2,8 +2,9 @@
 
 use belay_api::{Release, reasons::BlockedReason};
 
-use super::Target;
+use super::{Member, Target};
 use crate::{
+    approval::Rejected,
     block::{Allowed, Block, MAX_TEMPORARY, MIGRATION, Mark},
     history::{activations, created, is_same, tag},
     migration::Record,
@@ -36,18 +37,26 @@ impl<'a> Target<'a> {
         self.blocks().any(|(_, block)| self.blocks_release(block, release))
     }
 
+    /// Whether a person has rejected a version, on any member of the group.
+    pub(crate) fn is_rejected(&self, version: &str) -> bool {
+        let mut own = self.releases().flat_map(|one| Rejected::all(one, &self.settings.prefix));
+        self.group.rejections.contains_key(version) || own.any(|one| one.tag == version)
+    }
+
     /// Whether any member of the group has blocked a Release's version. A failure on another member says
-    /// nothing about the versions that this member has skipped.
+    /// nothing about the versions that the member never ran.
     pub(crate) fn is_blocked_in_group(&self, release: &Release) -> bool {
-        let has_failed = |block: &Block| {
-            matches!(block.reason, BlockedReason::RolloutFailed | BlockedReason::BlockedTemporarily)
-        };
-        let mut theirs = self.peers.iter().flat_map(|peer| &peer.blocks).map(|(_, block)| block);
-        self.is_blocked(release)
-            || theirs.any(|block| {
-                block.from.tag == tag(release)
-                    || (!has_failed(block) && self.blocks_release(block, release))
+        let is_blocked_by = |peer: &Member<'_>| {
+            peer.blocks.iter().any(|(left, block)| {
+                let has_failed = matches!(
+                    block.reason,
+                    BlockedReason::RolloutFailed | BlockedReason::BlockedTemporarily
+                );
+                let has_range = !has_failed || peer.has_skipped(left, block);
+                block.from.tag == tag(release) || (has_range && self.blocks_release(block, release))
             })
+        };
+        self.is_blocked(release) || self.peers.iter().any(is_blocked_by)
     }
 
     pub(crate) fn blocks_release(&self, block: &Block, release: &Release) -> bool {

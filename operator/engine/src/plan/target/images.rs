@@ -103,6 +103,17 @@ impl<'a> Target<'a> {
         self.config.containers.iter().filter_map(image).collect()
     }
 
+    /// What a Release records for a fixed tag's digest, which all followed containers share.
+    pub(crate) fn pinned(&self, image: &str, digest: &str) -> Vec<ContainerImage> {
+        let pinned = |container: &ContainerName| ContainerImage {
+            container: container.to_string(),
+            asked: image.to_owned(),
+            stored: None,
+            digest: Some(digest.to_owned()),
+        };
+        self.config.containers.iter().map(pinned).collect()
+    }
+
     /// The images of a new release, one for each [leader](Self::leader). `image_tag` is that of the
     /// first container.
     pub(crate) fn next_images(

@@ -49,7 +49,11 @@ impl<'a> Target<'a> {
     /// Belay treated as a rollback.
     fn is_rollback(&self, (left, ended): Run<'_>, (release, began): Run<'_>) -> bool {
         let was_replaced = ended.changed_by().is_some() || ended.workload != began.workload;
-        let is_blocked = self.block_of(left, ended.ordinal).is_some_and(|one| one.to.is_some());
+        // A later block of the same Release replaces the earlier one, and only counts it.
+        let is_blocked = self.block(left).is_some_and(|block| {
+            (block.ordinal == ended.ordinal && block.to.is_some())
+                || (block.ordinal > ended.ordinal && block.count > 1)
+        });
         !is_applied(release, began) && (!was_replaced || is_blocked)
     }
 }

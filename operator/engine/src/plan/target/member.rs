@@ -9,7 +9,7 @@ use belay_api::{
 
 use crate::{
     annotations::{Source, TargetSettings},
-    block::Block,
+    block::{Block, MIGRATION},
     group::{Peer, Summary},
     history::{
         has_ended, is_healthy, is_same, last_activation, name, open_activation, reason, tag,
@@ -75,6 +75,13 @@ impl<'a> Member<'a> {
         self.active.or_else(replaced)
     }
 
+    /// Whether any Release has been active on its workload.
+    pub(crate) fn has_history(&self) -> bool {
+        let mut workloads =
+            self.releases().filter_map(|one| last_activation(one)?.workload.as_ref());
+        self.active.is_some() || workloads.any(|one| one.uid == self.peer.workload.uid)
+    }
+
     pub(crate) fn migrations(&self) -> impl Iterator<Item = (&'a Release, &'a Record)> + use<'a> {
         self.summary.migrations.iter().map(|(release, record)| (&**release, record))
     }
@@ -95,6 +102,22 @@ impl<'a> Member<'a> {
 
     pub(crate) fn runs(&self, wanted: &str) -> bool {
         self.active.is_some_and(|active| tag(active) == wanted)
+    }
+
+    /// Whether it went from `left` further back than to the version that it ran before, for example because
+    /// that image is gone.
+    pub(crate) fn has_skipped(&self, left: &Release, block: &Block) -> bool {
+        let previous = left.status.as_ref().and_then(|status| status.previous_release.as_ref());
+        let to = block.to.as_ref().zip(self.config).filter(|_| block.ordinal != MIGRATION);
+        to.zip(previous).is_some_and(|((to, config), previous)| {
+            to.tag.release_name(&config.target) != previous.release_ref.name
+        })
+    }
+
+    /// Whether it runs `version`, or is going back to it.
+    pub(crate) fn may_be_followed_to(&self, version: &str) -> bool {
+        let mut ends = self.blocks.iter().filter_map(|(_, block)| block.to.as_ref());
+        self.runs(version) || ends.any(|end| end.tag == version)
     }
 
     /// Whether it still has to move to `tag`, or to record that it has. A version that Helm or a person

@@ -302,14 +302,11 @@ fn refusal(candidate: &CandidateStatus) -> Option<String> {
 
 /// A stall that keeps the version out. Others are about what ran before, and a push may end them.
 fn stall(summary: &Summary, candidate: Option<&CandidateStatus>) -> Option<String> {
-    use StalledReason::{
-        Broken, InvalidConfig, MigrationFailed, RollbackFailed, SourceUnavailable, Withdrawn,
-    };
-
     let cause = summary.stalled.as_ref()?;
     let stops_it = match cause.reason {
-        Some(InvalidConfig) => true,
-        Some(Broken | MigrationFailed | RollbackFailed | SourceUnavailable | Withdrawn) => false,
+        Some(StalledReason::InvalidConfig) => true,
+        Some(StalledReason::SourceUnavailable) => false,
+        Some(reason) if reason.is_ended_by_update() => false,
         _ => candidate.is_some(),
     };
     stops_it.then(|| format!("is not deployed: {}", cause.sentence()))
