@@ -166,7 +166,9 @@ spec:
                       maxLength: 1024
                       type: string
                     since:
-                      description: When the candidate began to wait. It restarts when a wait for the registry begins.
+                      description: >-
+                        When the candidate began to wait. It restarts when a wait for the registry
+                        begins.
                       format: date-time
                       type: string
                     tag:
