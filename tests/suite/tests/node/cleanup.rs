@@ -79,6 +79,7 @@ pub(crate) async fn play(node: &RealNode, operator: &str) -> Result<()> {
         r#"get releasetarget/web -o=jsonpath={.status.conditions[?(@.type=="Stalled")].message}"#;
     let message = get(message).await?;
     let (_, words) = message.split_once("kubectl release approve web ").context("no advice")?;
+    let words = words.replace(&format!("-n {shop} "), "");
     let (code, shown) = plugin(&format!("approve {words} --yes")).await?;
     ensure!(code == Some(0), "{shown}");
     ends_with(&crashing, 3).await?;

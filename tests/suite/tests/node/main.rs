@@ -101,7 +101,7 @@ async fn the_real_registry_s_cleanup_leaves_the_workload_serving() -> Result<()>
     real_node::isolated("the_real_registry_s_cleanup_leaves_the_workload_serving", async |node| {
         let images = Images::new(node).await?;
         // Only the registry's notifications can announce a push in time.
-        let hosts = format!("--set=allowHosts={{http://{OTHER_REGISTRY}}}");
+        let hosts = format!("--set=allowHosts={{http://{GITHUB},http://{OTHER_REGISTRY}}}");
         let options = ["--set=pollInterval=1h,webhook.secretName=github", &hosts];
         let namespace = install(node, &images, &[], &options).await?;
         cleanup::play(node, &namespace).await
