@@ -387,7 +387,10 @@ impl Game {
             }
             // No warning excuses these.
             let is_lower = kind == Kind::Job && now.is_some() && now < chart;
-            let is_frozen = kind == Kind::CronJob && chart == Some(Some(0)) && now != plain;
+            // Helm applies CronJobs after the Job on which it fails.
+            let is_unreached = run == Run::Failure && (now, plain) == (was, plain_before);
+            let is_frozen =
+                kind == Kind::CronJob && chart == Some(Some(0)) && now != plain && !is_unreached;
             ensure!(!is_lower && !is_frozen, "a job is worse off; {story}");
             // A warning about the way back excuses nothing but the rollback.
             let names_it = |line: &&str| {
