@@ -181,12 +181,15 @@ impl Found {
     }
 
     /// Converts the workload and one of its containers into the engine's input. `upcoming` returns an
-    /// annotation as it is after this upgrade.
+    /// annotation as it is after this upgrade. `was_kept` says whether the deployed revision holds an image in
+    /// place of the chart's.
     pub fn about<'a>(
         &self,
         name: &ContainerName,
         upcoming: impl Fn(AnnotationKey) -> Option<&'a str>,
+        was_kept: impl Fn(&str) -> bool,
     ) -> Live {
+        let live = self.containers.iter().find(|live| live.name == *name);
         let own = |key: String| self.annotations.get(&key).cloned();
         let owners = self.owners(&self.kind.image_path(name));
         let is_named = |annotation| may_be_followed(annotation, name);
@@ -195,9 +198,11 @@ impl Found {
             let was = has(AnnotationKey::Release) || has(AnnotationKey::Repo);
             if was { Followed::Formerly } else { Followed::No }
         } else if is_named(upcoming(AnnotationKey::Container)) {
-            let was = has(AnnotationKey::Release)
-                && has(AnnotationKey::Repo)
-                && is_named(self.annotation(AnnotationKey::Container));
+            // A rollback that creates the workload again brings back the kept image, but neither the
+            // operator's annotation nor its ownership.
+            let was = has(AnnotationKey::Repo)
+                && is_named(self.annotation(AnnotationKey::Container))
+                && (has(AnnotationKey::Release) || live.is_some_and(|live| was_kept(&live.image)));
             if was { Followed::Yes } else { Followed::No }
         } else {
             // Another operator may own the image of a container that Belay leaves out.
@@ -205,7 +210,6 @@ impl Found {
                 self.annotators(AnnotationKey::Release).iter().any(|it| owners.contains(it));
             if is_belays { Followed::Formerly } else { Followed::No }
         };
-        let live = self.containers.iter().find(|live| live.name == *name);
         Live::Found(LiveObject {
             followed,
             release_name: self.release_name().map(str::to_owned),

@@ -296,7 +296,15 @@ impl Observed {
         let Some(key) = self.key(target) else { return Live::Unnamed };
         match self.objects.get(&key) {
             Some(Ok(Some(found))) => {
-                found.about(&container.full_name(), |key| self.upcoming(context, target, key))
+                let name = container.full_name();
+                let was_kept = |image: &str| {
+                    let path = target.kind.image_path(&name);
+                    container.image.as_deref() != Some(image)
+                        && self.previous(context, &self.named(target)).is_ok_and(|previous| {
+                            previous.memos().contains_key(&path) && previous.stored(&path) == image
+                        })
+                };
+                found.about(&name, |key| self.upcoming(context, target, key), was_kept)
             }
             Some(Ok(None)) => Live::NotFound,
             Some(Err(error)) => Live::Unknown { why: error.to_string() },

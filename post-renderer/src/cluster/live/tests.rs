@@ -39,7 +39,7 @@ fn found(annotations: &Value) -> Found {
 fn about(found: &Found, list: ContainerList, container: &str) -> LiveObject {
     let name =
         ContainerName { is_init: list == ContainerList::InitContainers, name: container.into() };
-    match found.about(&name, |key| found.annotation(key)) {
+    match found.about(&name, |key| found.annotation(key), |_| false) {
         Live::Found(object) => object,
         other => panic!("{other:?}"),
     }
