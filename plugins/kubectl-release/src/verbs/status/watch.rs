@@ -91,8 +91,10 @@ pub(super) async fn run(
             return Err(timed_out(args, &view, awaited.as_ref()));
         }
         if verdict.is_some() && matches!(show, Show::Frames(_)) {
-            // The final frame includes the parts that earlier frames skip.
-            let whole = cluster.snapshot(&namespace, name, PARTS).await;
+            // The final frame includes the parts that earlier frames skip. Its advice depends on the other
+            // members and on a freeze.
+            let parts = Parts { members: true, surroundings: true, ..PARTS };
+            let whole = cluster.snapshot(&namespace, name, parts).await;
             if whole.target().is_some() {
                 snapshot = whole;
             }
