@@ -1,8 +1,8 @@
 //! The clusters that the pages run on: one with Belay installed, and one without.
 //!
 //! Pages show what a reader types. Here `ghcr.io` is a local registry, `registry.example.com` is the
-//! same behind a password, GitHub is a mock, and `charts/belay` is a copy whose defaults point to
-//! them. Each page gets its own names in place of `shop` and `acme`, and starts with the release
+//! same behind a password, GitHub and Slack are mocks, and `charts/belay` is a copy whose defaults
+//! point to them. Each page gets its own names in place of `shop` and `acme`, and starts with the release
 //! v1.0.0 of `acme/web`.
 
 use std::{
@@ -22,6 +22,7 @@ use belay_testkit::{
     Cluster,
     github::{GitHub, LimitSettings, NewRelease, Rights},
     operator::ChartNode,
+    receiver::Receiver,
     registry::{Front, Registry},
 };
 use tokio::sync::OnceCell;
@@ -42,6 +43,9 @@ const SAMPLE: &str = "stefanprodan/podinfo";
 const PRIVATE: &str = "registry.example.com";
 const LOGIN: (&str, &str) = ("deploy-bot", "a token that may pull");
 
+/// The chat service of the page about notifications.
+const CHAT: &str = "https://hooks.slack.com";
+
 pub fn read_page(name: &str) -> Result<String> {
     fs::read_to_string(top(&format!("docs/guide/{name}.md")))
         .with_context(|| format!("read the page {name}"))
@@ -52,6 +56,7 @@ pub struct Bed {
     pub cluster: &'static Cluster,
     desk: Arc<Desk>,
     private: Front,
+    chat: Receiver,
     port: u16,
     token: String,
     node: ChartNode,
@@ -71,7 +76,8 @@ impl Bed {
         }
         let port = desk.open()?;
         let private = desk.registry.front("acme-access/web", Some(LOGIN)).await?;
-        Ok(Self { cluster, desk, private, port, token, node: ChartNode::start(cluster)? })
+        let (chat, node) = (Receiver::start(None, &[])?, ChartNode::start(cluster)?);
+        Ok(Self { cluster, desk, private, chat, port, token, node })
     }
 
     /// The shared cluster in which Belay watches all namespaces.
@@ -128,7 +134,8 @@ impl Bed {
     ) -> Result<PathBuf> {
         let owner = format!("acme-{name}{more}");
         let text = text.replace("acme", &owner).replace("shop", &format!("shop-{name}{more}"));
-        let page = Page::read(&text.replace(PRIVATE, self.private.host()), major)?;
+        let text = text.replace(PRIVATE, self.private.host()).replace(CHAT, &self.chat.origin());
+        let page = Page::read(&text, major)?;
         let folder = self.cluster.run().folder().join(format!("page-{name}{more}"));
         let work = folder.join("work");
         self.furnish(&work, &owner)?;
@@ -171,7 +178,7 @@ impl Bed {
         })?;
         let values = work.join("charts/belay/values.yaml");
         let registry = self.desk.registry.host();
-        let private = self.private.host();
+        let (private, chat) = (self.private.host(), self.chat.origin());
         let github = self.desk.github.base_url();
         let mut text = fs::read_to_string(&values)?;
         for (old, new) in [
@@ -179,7 +186,7 @@ impl Bed {
             ("mirrors: {}", format!("mirrors: {{ghcr.io: {registry:?}}}")),
             (
                 "allowHosts: []",
-                format!("allowHosts: [\"http://{registry}\", \"http://{private}\"]"),
+                format!("allowHosts: [\"http://{registry}\", \"http://{private}\", {chat:?}]"),
             ),
             ("pollInterval: 60s", "pollInterval: 1s".to_owned()),
         ] {

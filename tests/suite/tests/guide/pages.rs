@@ -18,7 +18,7 @@ use super::{
 };
 
 /// Pages that reconfigure the operator. They run in this order, between the two parts of `install`.
-const RECONFIGURING: &[&str] = &["keda", "access", "migrate"];
+const RECONFIGURING: &[&str] = &["notifications", "keda", "access", "migrate"];
 
 /// Pages that share one installation. Each also needs a case in the test below.
 const INSTALLED: &[&str] =

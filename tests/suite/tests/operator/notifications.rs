@@ -55,6 +55,12 @@ impl Webhook {
 }
 
 mod exhaustive {
+    use belay_testkit::{
+        fate::Fate,
+        kubelet::{Kubelet, Pace},
+        wait,
+    };
+
     use super::*;
     use crate::{automation::policy, pipelines::deploy};
 
@@ -63,6 +69,8 @@ mod exhaustive {
         let (bed, webhook) = (Bed::new("notify").await?, Webhook::start()?);
         let operator = bed.following(webhook.wiring()?).await?;
         bed.release("v1.1.0+no-pull").await?;
+        webhook.heard(&bed, "release.failed").await?;
+        webhook.heard(&bed, "release.blocked").await?;
         let event = webhook.heard(&bed, "rollback.succeeded").await?;
         assert_eq!([&event["from"], &event["to"]], ["v1.1.0+no-pull", "v1.0.0"]);
         assert_eq!(event["next"], format!("kubectl release history web -n {}", bed.namespace));
@@ -93,6 +101,31 @@ mod exhaustive {
             assert!(!request.body["text"].to_string().contains('<'), "{}", request.body);
         }
         assert!(metrics.text().contains(r#"outcome="dropped"} 0"#), "{}", metrics.text());
+        operator.stop().await
+    }
+
+    #[tokio::test]
+    async fn an_outage_and_a_request_for_approval_are_announced() -> Result<()> {
+        let (bed, webhook) = (Bed::new("notifyoutage").await?, Webhook::start()?);
+        let node = format!("kubelet-{}", bed.namespace);
+        let kubelet = Kubelet::start(bed.world.cluster, &node, Pace::AtOnce)?;
+        bed.release("v1.0.0").await?;
+        let web = bed.web("1.0.0").on_node(&node).annotation("belay.dev/approval", "all");
+        bed.create(&web, "helm").await?;
+        let operator = Running::start(&bed, webhook.wiring()?)?;
+        bed.wait_for_healthy("web", "v1.0.0").await?;
+        let pod = kubelet.pod("the pod", &bed.namespace, |_| true).await?;
+        kubelet.become_(&pod, Fate::NeverReady);
+        // The operator reports an outage only after a minute.
+        wait::until("an event", 2 * wait::SOON, || async {
+            webhook.receiver.events().pop().ok_or_else(|| "none".to_owned())
+        })
+        .await?;
+        webhook.heard(&bed, "target.unavailable").await?;
+        kubelet.become_(&pod, Fate::Ready);
+        webhook.heard(&bed, "target.available").await?;
+        bed.release("v1.1.0").await?;
+        webhook.heard(&bed, "release.available").await?;
         operator.stop().await
     }
 

@@ -7,9 +7,12 @@ use belay_testkit::fault::{Answer, Calls, Fault, FaultPlan, Nth, PatchKind, Verb
 use http::StatusCode;
 use rstest::rstest;
 
-use crate::support::{
-    ask_for, ended, following_to, polls, release, retag, roll, rollback, stalled, traced,
-    wait_for_activation, wait_for_release, wired,
+use crate::{
+    notifications::Webhook,
+    support::{
+        ask_for, ended, following_to, polls, release, retag, roll, rollback, stalled, traced,
+        wait_for_activation, wait_for_release, wired,
+    },
 };
 
 fn applies() -> Calls {
@@ -55,8 +58,8 @@ mod exhaustive {
         #[case] outcome: &str,
     ) -> Result<()> {
         let bed = Bed::new("attempts").await?;
-        let plan = FaultPlan::new();
-        let mut wiring = wired(|_| {});
+        let (plan, webhook) = (FaultPlan::new(), Webhook::start()?);
+        let mut wiring = webhook.wiring()?;
         wiring.client = Some(traced(&bed, &plan)?);
         let operator = following_to(&bed, wiring, &["v1.1.0"]).await?;
         let before = plan.trace().count(&applies());
@@ -71,6 +74,7 @@ mod exhaustive {
             let made = plan.trace().count(&applies()) - before;
             assert_eq!(made, 3, "{}", plan.trace().of(&applies()));
             stalled(&bed, "web", StalledReason::RollbackFailed).await?;
+            webhook.heard(&bed, "rollback.failed").await?;
             assert_eq!(bed.live("web").await?, bed.image("1.1.0"));
             roll(&bed, "v1.2.0").await?;
         } else {
