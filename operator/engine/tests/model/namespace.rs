@@ -61,14 +61,19 @@ impl Namespace {
     pub(crate) fn rebuild(&mut self) {
         let version = self.members[0].named_version().unwrap();
         let mut followed = self.members.iter().filter(|one| one.former_repo.is_none());
-        let is_stored = |one: &World| one.release_of(&version).is_some();
-        if !followed.clone().any(is_stored) {
+        if followed.all(|one| one.release_of(&version).is_none()) {
             self.ledger.unrecognised.insert(version.clone());
         }
-        if !followed.all(is_stored) {
-            self.members.iter_mut().for_each(|one| _ = one.past.rejected.remove(&version));
-        }
+        self.forget_unstored_rejection(&version);
         self.members.iter_mut().for_each(World::rebuild);
+    }
+
+    /// The version is about to get another index. A rejection without a Release names only the old one.
+    pub(crate) fn forget_unstored_rejection(&mut self, version: &str) {
+        let mut followed = self.members.iter().filter(|one| one.former_repo.is_none());
+        if followed.any(|one| one.release_of(version).is_none()) {
+            self.members.iter_mut().for_each(|one| _ = one.past.rejected.remove(version));
+        }
     }
 
     /// Ends the running migrations.

@@ -263,6 +263,9 @@ impl Sequence {
         let is_higher = !higher.is_empty() && self.rng.roll(4) > 0;
         let version = *self.rng.pick(if is_higher { &higher } else { &VERSIONS[..] });
         self.show(|| format!("{version} is pushed"));
+        if self.shop.ledger.unrecognised.contains(version) {
+            self.shop.forget_unstored_rejection(version);
+        }
         let lacking = (self.rng.roll(8) == 0).then_some(index);
         for (at, member) in self.shop.members.iter_mut().enumerate() {
             member.publish(version, lacking != Some(at));

@@ -50,7 +50,7 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
     for release in releases {
         let Some(copy) = group::Copy::of(target, release) else { continue };
         // Ask the registry first: the bare tag is better than a digest that can no longer be pulled.
-        if registry::lookup(target, copy.image(), None, findings).is_none() {
+        if registry::lookup_since_push(target, copy.image(), findings).is_none() {
             return Break(Decision::Undecided);
         }
         if target.is_gone(copy.image()) && target.replacement(tag(release), copy.image()).is_none()

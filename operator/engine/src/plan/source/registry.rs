@@ -49,6 +49,23 @@ pub(crate) fn lookup<'a>(
     Some(answer)
 }
 
+/// Like [`lookup`], but an answer from before the fixed tag last moved does not count, because the registry
+/// may have deleted the digest with that push.
+pub(crate) fn lookup_since_push<'a>(
+    target: &Target<'a>,
+    image: &str,
+    findings: &mut Findings,
+) -> Option<&'a Fact<ImageAnswer>> {
+    let answer = lookup(target, image, None, findings)?;
+    let moved = target.versions().and_then(|all| all.pinned()).map(|(_, pin)| pin.since);
+    let is_present = matches!(answer.value(), Some(ImageAnswer::Present { .. }));
+    if is_present && moved.is_some_and(|moved| answer.read() < moved && moved <= target.now) {
+        findings.look_up(Lookup::Image(image.to_owned()));
+        return None;
+    }
+    Some(answer)
+}
+
 fn next_poll(
     target: &Target<'_>,
     answer: &Fact<ImageAnswer>,

@@ -8,7 +8,7 @@ use belay_api::{Release, release::Activation};
 use jiff::Timestamp;
 
 use super::Target;
-use crate::history::{activations, is_applied, is_same, is_update};
+use crate::history::{activations, is_applied, is_same, is_update, name, to_release};
 
 type Run<'a> = (&'a Release, &'a Activation);
 
@@ -54,6 +54,14 @@ impl<'a> Target<'a> {
             (block.ordinal == ended.ordinal && block.to.is_some())
                 || (block.ordinal > ended.ordinal && block.count > 1)
         });
-        !is_applied(release, began) && (!was_replaced || is_blocked)
+        // The Release that the Rollback left may have been deleted, so that `left` is an earlier one.
+        let is_requested = || {
+            self.history.rollbacks.iter().any(|one| {
+                to_release(one) == Some(name(release))
+                    && began.initiator.as_ref() == Some(&one.spec.initiated_by.principal)
+            })
+        };
+        let has_left = !is_same(left, release) && (!was_replaced || is_blocked);
+        !is_applied(release, began) && (has_left || is_requested())
     }
 }

@@ -26,12 +26,13 @@ impl Target<'_> {
         image.asked.clone()
     }
 
-    /// `image` with the digest that the fixed tag now points to, if that is a rebuild of `version` and
-    /// the registry has deleted `image`.
+    /// `image` with the digest that the fixed tag now points to, if that is another index of `version`
+    /// and the registry has deleted `image`.
     pub(crate) fn replacement(&self, version: &str, image: &str) -> Option<String> {
-        let Rebuild { index, versions } = self.rebuild?;
+        let (named, pin) = self.versions()?.pinned()?;
+        let index = self.rebuild.map_or(&pin.digest, |rebuild| &rebuild.index);
         let (name, digest) = image.split_once('@')?;
-        let is_replaced = versions.get(version).is_some() && digest != index && self.is_gone(image);
+        let is_replaced = named.tag == version && digest != index && self.is_gone(image);
         is_replaced.then(|| format!("{name}@{index}"))
     }
 
