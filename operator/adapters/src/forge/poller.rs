@@ -267,15 +267,18 @@ impl Poller {
         let next = if std::mem::take(&mut entry.again) { now } else { next };
         let next = entry.hinted.filter(|due| *due > reading.at).map_or(next, |due| due.min(next));
         entry.due = Some(next);
-        let changed = match &entry.view {
-            Some(view) => view.is_low != is_low || !view.reading.has_same_content(&reading),
-            None => true,
+        let new = Arc::new(View { reading, next, is_low });
+        let old = entry.view.replace(new.clone()).filter(|old| old.is_low == is_low);
+        let is_news = |wants| {
+            old.as_ref().is_none_or(|old| !old.reading.has_same_content(&new.reading, wants))
         };
+        let followers =
+            state.followers.iter().filter(|(_, it)| it.repo == *repo && is_news(&it.wants));
+        let followers: Vec<_> = followers.map(|(follower, _)| follower.clone()).collect();
+        drop(state);
+        let changed = !followers.is_empty();
         tracing::debug!(%repo, %next, changed, ?wants, "read a repository");
-        entry.view = Some(Arc::new(View { reading, next, is_low }));
         if changed {
-            let followers = state.followers_of(repo);
-            drop(state);
             (self.on_change)(repo, &followers);
         }
     }

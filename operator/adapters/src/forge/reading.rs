@@ -173,11 +173,14 @@ impl PollResult {
         self.identity.as_ref().err().into_iter().chain(parts).next()
     }
 
-    /// Compares two results, ignoring the time and the request counts.
-    pub fn has_same_content(&self, other: &Self) -> bool {
+    /// Whether two results are the same for a follower with these wants. The time and the request counts do
+    /// not count, and neither do the tags that only other followers want: they change with every update.
+    pub fn has_same_content(&self, other: &Self, wants: &Wants) -> bool {
         let Self { at: _, identity, latest, list, recent, backport, commits, tags, requests: _ } =
             self;
-        (identity, latest, list, tags) == (&other.identity, &other.latest, &other.list, &other.tags)
+        (identity, latest, list) == (&other.identity, &other.latest, &other.list)
             && (recent, backport, commits) == (&other.recent, &other.backport, &other.commits)
+            && self.problem() == other.problem()
+            && wants.tags.iter().all(|tag| tags.get(tag) == other.tags.get(tag))
     }
 }

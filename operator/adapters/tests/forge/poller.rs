@@ -119,6 +119,21 @@ async fn one_reading_serves_all_followers_and_is_repeated() {
 }
 
 #[tokio::test]
+async fn a_tag_that_one_follower_wants_wakes_no_other() {
+    let github = github();
+    let (forge, _file) = with_token(&github);
+    let running = Running::with(forge);
+    running.follow("a", REPO, latest());
+    running.until("the latest", REPO, shows("v1.0.0")).await;
+    running.follow("b", REPO, Wants { tags: ["v1.0.0".to_owned()].into(), ..latest() });
+    running.until("the tag", REPO, |view| !view.reading.tags.is_empty()).await;
+    running.poller.unfollow("b");
+    running.until("less again", REPO, |view| view.reading.tags.is_empty()).await;
+    let changes = running.changes.lock().unwrap().clone();
+    assert_eq!(changes.iter().map(|(_, woken)| woken.join(" ")).collect::<Vec<_>>(), ["a", "b"]);
+}
+
+#[tokio::test]
 async fn a_budget_that_becomes_low_is_told_although_the_reading_is_the_same() {
     let github = github();
     let (forge, _file) = with_token(&github);

@@ -152,7 +152,7 @@ async fn no_release_is_not_the_same_as_no_repository() {
     github.publish("acme/secret", NewRelease::new("v1")).unwrap();
     let private = forge.read(&slug("acme/secret"), &wants).await;
     let missing = forge.read(&slug("acme/nothing"), &wants).await;
-    assert!(private.has_same_content(&missing), "{private:?} {missing:?}");
+    assert!(private.has_same_content(&missing, &wants), "{private:?} {missing:?}");
     assert_eq!(latest(&private), Err(Unknown::Hidden));
     assert_eq!(private.list, Some(Err(Unknown::Hidden)));
     assert_eq!(private.tags["v1"], Err(Unknown::Hidden));
