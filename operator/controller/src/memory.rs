@@ -65,7 +65,7 @@ pub(crate) struct State {
     /// Tracks pending dry runs only. Their results are stored in `dry_run` or `refused`.
     pub(crate) dry_runs: Lookups<Box<Intent>, ()>,
     /// The last dry run, if it was accepted and no apply has followed.
-    pub(crate) dry_run: Option<Box<DryRun>>,
+    pub(crate) dry_run: Option<Arc<DryRun>>,
     /// The last apply or dry run, if it was refused.
     pub(crate) refused: Option<Refused>,
     /// The last write of a pause, if it was refused.
@@ -241,7 +241,7 @@ impl State {
         self.refused.take_if(|refused| {
             refused.attempt.is_none() && !matches!(refused.cause, Refusal::Conflict { .. })
         });
-        self.dry_run = Some(Box::new(DryRun { intent, at }));
+        self.dry_run = Some(Arc::new(DryRun { intent, at }));
     }
 
     /// Stores a refused write of a pause, and counts how often in a row it was refused.

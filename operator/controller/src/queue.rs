@@ -21,6 +21,9 @@ pub(crate) enum Priority {
     Rollback,
     /// The target may need a rollback soon.
     Rollout,
+    /// A routine reconcile of a target whose Releases are still unpacked. At the end of a long line, they would
+    /// have to be unpacked again, which costs more than the reconcile.
+    Unpacked,
     Routine,
 }
 

@@ -332,7 +332,7 @@ async fn follow(
             () = &mut stop => return,
             _ = started.recv() => {}
         }
-        let priority = |key: &Key| operator.stores.priority(key);
+        let priority = |key: &Key| operator.stores.queue_priority(key);
         queue::run(requests, options.concurrency, stop, priority, |key| {
             operator.clone().reconcile(key)
         })

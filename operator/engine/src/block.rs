@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    annotations::annotation,
     history::{activations, last_activation, tag},
     migration::Record,
     selection::Versions,
@@ -100,8 +101,7 @@ impl Block {
 
     /// The block that a Release carries. An unreadable annotation still blocks that Release.
     pub fn of(release: &Release, prefix: &AnnotationPrefix) -> Option<Self> {
-        let text =
-            release.metadata.annotations.as_ref()?.get(&prefix.key(AnnotationKey::Blocked))?;
+        let text = annotation(&release.metadata, prefix, AnnotationKey::Blocked)?;
         let block = Self::parse(text).unwrap_or_else(|_| Self {
             from: Mark { tag: tag(release).into(), published: None },
             to: None,

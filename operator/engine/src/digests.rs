@@ -6,6 +6,8 @@
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey};
 use serde::{Deserialize, Serialize};
 
+use crate::annotations::annotation;
+
 /// The digests that belong to a Release, apart from its own.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -25,8 +27,7 @@ impl Digests {
     /// Empty if the annotation is missing or damaged. Another index then counts as a new image, and an
     /// approval that covered a migration's image is void.
     pub fn of(release: &Release, prefix: &AnnotationPrefix) -> Self {
-        let annotations = release.metadata.annotations.as_ref();
-        let text = annotations.and_then(|all| all.get(&prefix.key(AnnotationKey::Digests)));
+        let text = annotation(&release.metadata, prefix, AnnotationKey::Digests);
         text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
     }
 

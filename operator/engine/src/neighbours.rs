@@ -13,6 +13,7 @@ pub use crate::history::is_healthy;
 use crate::{
     Timestamp,
     annotations::Source,
+    annotations::annotation,
     block::{Block, MAX_TEMPORARY},
     history::{activations, has_failed, last_activation, reason, verdict},
     judge::is_environmental,
@@ -81,8 +82,7 @@ pub fn rolled_back<'r>(
 }
 
 fn block(release: &Release, prefix: &AnnotationPrefix) -> Option<Block> {
-    let annotations = release.metadata.annotations.as_ref()?;
-    Block::parse(annotations.get(&prefix.key(AnnotationKey::Blocked))?).ok()
+    Block::parse(annotation(&release.metadata, prefix, AnnotationKey::Blocked)?).ok()
 }
 
 /// A temporary block means that the cluster was at fault, not the release.

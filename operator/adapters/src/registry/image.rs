@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use oci_client::Reference;
+use belay_engine::image::ImageRef;
 use reqwest::Url;
 use serde::Deserialize;
 
@@ -18,11 +18,15 @@ pub struct Image {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("read {text:?} as an image")]
+#[error("read {text:?} as an image: {problem}")]
 pub struct InvalidImage {
     text: String,
-    source: oci_client::ParseError,
+    problem: &'static str,
 }
+
+/// Nodes treat this name of Docker Hub like any other registry: it has its own pull secrets, and no implicit
+/// `library/`.
+const HUB_HOST: &str = "registry-1.docker.io";
 
 impl Image {
     /// Parses an image from a pod spec: `nginx` means `docker.io/library/nginx:latest`.
@@ -30,16 +34,21 @@ impl Image {
     /// # Errors
     /// [`InvalidImage`]. An IPv6 address as the host is not supported.
     pub fn parse(text: &str) -> Result<Self, InvalidImage> {
-        let reference: Reference = text
-            .parse()
-            .map_err(|source| InvalidImage { text: belay_api::limits::clip(text, 100), source })?;
-        let digest = reference.digest().map(str::to_ascii_lowercase);
-        let tag = reference.tag().unwrap_or("latest").to_owned();
+        let invalid = |problem| InvalidImage { text: belay_api::limits::clip(text, 100), problem };
+        // oci-client's parser would first compile a regular expression, which takes 70 ms.
+        let image = text.parse::<ImageRef>().map_err(|error| invalid(error.problem()))?;
+        let (registry, repository) = match image.repository().spelled().split_once('/') {
+            Some((HUB_HOST, path)) => (HUB_HOST, path),
+            _ => (image.repository().host(), image.repository().path()),
+        };
+        if registry.starts_with('[') {
+            return Err(invalid("an IPv6 address as its host is not supported"));
+        }
         Ok(Self {
-            registry: reference.registry().to_ascii_lowercase(),
-            repository: reference.repository().to_owned(),
-            version: digest.clone().unwrap_or(tag),
-            digest,
+            registry: registry.to_owned(),
+            repository: repository.to_owned(),
+            version: image.digest().or(image.tag()).unwrap_or("latest").to_owned(),
+            digest: image.digest().map(str::to_owned),
             upstream: None,
         })
     }
@@ -131,6 +140,7 @@ mod tests {
     #[rstest]
     #[case("nginx", "docker.io", "index.docker.io", "library/nginx", "latest")]
     #[case("index.docker.io/a/b:1", "docker.io", "index.docker.io", "a/b", "1")]
+    #[case("registry-1.docker.io/a:1", "registry-1.docker.io", "registry-1.docker.io", "a", "1")]
     #[case("GHCR.io/acme/web:v1", "ghcr.io", "ghcr.io", "acme/web", "v1")]
     #[case("127.0.0.1:5000/web:v1", "127.0.0.1:5000", "127.0.0.1:5000", "web", "v1")]
     fn an_image_is_taken_apart(

@@ -37,12 +37,12 @@ impl Operator {
     }
 
     /// The accepted dry runs of a target and of the other members of its group.
-    pub(super) fn dry_runs(&self, target: &TargetId) -> BTreeMap<String, DryRun> {
+    pub(super) fn dry_runs(&self, target: &TargetId) -> BTreeMap<String, Arc<DryRun>> {
         let accepted = |member: TargetId| {
             let name = member.name.clone();
             let dry_run =
                 self.memory.with(&Key::Target(member), |state| state.dry_run.clone())??;
-            Some((name.to_string(), *dry_run))
+            Some((name.to_string(), dry_run))
         };
         self.stores.with_peers(target).into_iter().filter_map(accepted).collect()
     }

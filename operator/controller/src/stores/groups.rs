@@ -24,6 +24,8 @@ const WORDING_DELAY_PER_MEMBER: Duration = Duration::from_millis(200);
 pub(super) struct Groups {
     members: HashMap<WorkloadId, Arc<Peer>>,
     by_name: HashMap<NamespacedName, Arc<Group>>,
+    /// The targets of each group's members.
+    targets: HashMap<NamespacedName, Vec<TargetId>>,
     /// What each group looked like when its members were last queued.
     announced: HashMap<NamespacedName, Fingerprint>,
 }
@@ -76,9 +78,20 @@ impl Inner {
 
     /// A target and the other members of its group.
     pub(super) fn with_peers(&self, target: &TargetId) -> Vec<TargetId> {
-        let members = self.workloads.owner(target).into_iter().flat_map(|one| self.members(one));
-        let others = members.filter_map(Workload::target_id).filter(|other| other != target);
-        [target.clone()].into_iter().chain(others).collect()
+        let group = self.workloads.owner(target).and_then(|one| one.group_id());
+        let members = group.and_then(|id| self.groups.targets.get(&id)).into_iter().flatten();
+        [target].into_iter().chain(members.filter(|other| *other != target)).cloned().collect()
+    }
+
+    /// Updates the targets of the workload's group, after a member has joined, left or changed its target.
+    pub(super) fn list_targets(&mut self, workload: &Workload) {
+        let Some(id) = workload.group_id() else { return };
+        let targets: Vec<_> = self.members(workload).filter_map(Workload::target_id).collect();
+        if targets.is_empty() {
+            self.groups.targets.remove(&id);
+        } else {
+            self.groups.targets.insert(id, targets);
+        }
     }
 }
 

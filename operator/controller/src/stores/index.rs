@@ -255,8 +255,12 @@ impl Inner {
         let membership = |workload: &Option<Arc<Workload>>| {
             workload.as_ref().filter(|one| !one.facts.deleting).and_then(|one| one.group_id())
         };
+        let target = |workload: &Option<Arc<Workload>>| workload.as_ref()?.target.clone();
         for workload in old.iter().chain(&new) {
             keys.extend(self.keys_near(workload));
+            if membership(&old) != membership(&new) || target(&old) != target(&new) {
+                self.list_targets(workload);
+            }
             self.groups.forget(workload);
             // Only one workload owns a target, so this change may give the target's objects to another
             // workload with the same target name, or take them away.

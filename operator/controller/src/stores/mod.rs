@@ -184,6 +184,12 @@ impl Stores {
         key.target().map_or(Priority::Routine, |id| self.inner().priority(id, &self.prefix))
     }
 
+    /// The key's priority in the work queue.
+    pub(crate) fn queue_priority(&self, key: &Key) -> Priority {
+        let is_unpacked = key.target().is_some_and(|id| self.inner().releases.is_unpacked(id));
+        self.priority(key).min(if is_unpacked { Priority::Unpacked } else { Priority::Routine })
+    }
+
     pub(crate) fn snapshot(&self, key: &Key) -> Snapshot {
         let mut snapshot = self.inner().snapshot(key, &self.prefix);
         if self.is_listing() {

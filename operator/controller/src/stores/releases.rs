@@ -85,6 +85,10 @@ impl Releases {
         releases
     }
 
+    pub(super) fn is_unpacked(&self, id: &TargetId) -> bool {
+        self.recent.borrow().iter().any(|(of, _)| of == id)
+    }
+
     fn unpacked(&mut self, id: &TargetId) -> Option<&mut Unpacked> {
         self.recent.get_mut().iter_mut().find(|(of, _)| of == id).map(|(_, unpacked)| unpacked)
     }

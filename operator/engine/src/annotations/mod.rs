@@ -13,9 +13,10 @@ mod source;
 mod window;
 
 use belay_api::{
-    Duration, TargetName,
-    annotations::{Approval, ImageCheck, Mode, OnFailure, PauseMode},
+    AnnotationPrefix, Duration, NamedValue as _, TargetName,
+    annotations::{AnnotationKey, Approval, ImageCheck, Mode, OnFailure, PauseMode},
 };
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 pub use self::{
     containers::{ContainerName, LiveContainer},
@@ -31,6 +32,17 @@ use crate::{
     image::Repository,
     version::{Range, TagPattern, TagTemplate},
 };
+
+/// Returns one of Belay's annotations on an object. A plan asks this of every Release many times, and a
+/// Release has few annotations, so comparing them all is quicker than building the key.
+pub(crate) fn annotation<'m>(
+    metadata: &'m ObjectMeta,
+    prefix: &AnnotationPrefix,
+    key: AnnotationKey,
+) -> Option<&'m str> {
+    let mut all = metadata.annotations.iter().flatten();
+    all.find(|(name, _)| prefix.strip(name) == Some(key.as_str())).map(|(_, value)| &**value)
+}
 
 /// A target's parsed annotations, with defaults applied.
 #[derive(Debug, Clone, PartialEq, Eq)]

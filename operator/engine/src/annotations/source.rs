@@ -54,7 +54,9 @@ impl Source {
 
     /// Whether `text`, such as the source of a Release's revision, names this source.
     pub fn is(&self, text: &str) -> bool {
-        text.parse::<Self>().is_ok_and(|other| other == *self)
+        // Every reconcile asks this of each Release, and the spelling is nearly always the same.
+        matches!(self, Self::Github(repo) if repo.as_str() == text)
+            || text.parse::<Self>().is_ok_and(|other| other == *self)
     }
 
     /// The type of the revisions that Releases from this source have.

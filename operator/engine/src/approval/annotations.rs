@@ -7,6 +7,7 @@ use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, limits};
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    annotations::annotation,
     digests::Digests,
     history::{images, last_activation},
     migration::{Outcome, Record},
@@ -47,7 +48,7 @@ impl Approved {
 
     /// Reads the Release's approval. An annotation that cannot be parsed counts as no approval.
     pub fn of(release: &Release, prefix: &AnnotationPrefix) -> Option<Self> {
-        let text = annotation(release, prefix, AnnotationKey::Approved)?;
+        let text = annotation(&release.metadata, prefix, AnnotationKey::Approved)?;
         let read: Self = serde_json::from_str(text).ok()?;
         Some(Self { by: text::one_line(&read.by, limits::PRINCIPAL)?, ..read })
     }
@@ -128,7 +129,8 @@ impl<'a> Rejected<'a> {
         release: &'a Release,
         prefix: &AnnotationPrefix,
     ) -> impl Iterator<Item = Self> + use<'a> {
-        let text = annotation(release, prefix, AnnotationKey::Rejected).unwrap_or_default();
+        let text =
+            annotation(&release.metadata, prefix, AnnotationKey::Rejected).unwrap_or_default();
         text.lines().map(str::trim).filter(|line| !line.is_empty()).map(|line| {
             let (tag, rest) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
             Self { tag, by: rest.trim().strip_prefix("by ").unwrap_or("a person") }
@@ -141,12 +143,4 @@ impl<'a> Rejected<'a> {
             all.into_iter().map(|one| format!("{} by {}", one.tag, one.by)).collect();
         (!lines.is_empty()).then(|| lines.join("\n"))
     }
-}
-
-fn annotation<'r>(
-    release: &'r Release,
-    prefix: &AnnotationPrefix,
-    key: AnnotationKey,
-) -> Option<&'r str> {
-    release.metadata.annotations.as_ref()?.get(&prefix.key(key)).map(String::as_str)
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Derived, Fingerprint};
 use crate::{
-    annotations::{ParsedAnnotations, TargetSettings},
+    annotations::{ParsedAnnotations, TargetSettings, annotation},
     block::Block,
     history::{announced, created, has_ended, last_activation, open_activation, reason},
     migration::Record,
@@ -58,15 +58,15 @@ impl Peer {
         Self { workload, status, releases, rollback, summary: Derived::default() }
     }
 
-    /// Whether the other members need to see this Release. They do if it is active, is being restored, or was active until
-    /// someone replaced its image. They also do if it holds a block or a rejection, or if it holds an
-    /// approval or a migration and no later Release has superseded it. And they do if it is a digest that
-    /// has not run yet, so that all members recognise its rebuilds.
+    /// Whether the other members need to see this Release. They do if it:
+    /// - is active, is being restored, or was active until someone replaced its image;
+    /// - holds a block or a rejection;
+    /// - holds an approval or a migration, and no later Release has superseded it;
+    /// - is a digest that has not run yet, so that all members recognise its rebuilds.
     pub fn needs(release: &Release, prefix: &AnnotationPrefix) -> bool {
         let state = reason(release, "Active");
         let is_current = state != Some(ActiveReason::Superseded);
-        let annotations = release.metadata.annotations.as_ref();
-        let has = |key| annotations.is_some_and(|all| all.contains_key(&prefix.key(key)));
+        let has = |key| annotation(&release.metadata, prefix, key).is_some();
         open_activation(release).is_some()
             || state == Some(ActiveReason::ImageChanged)
             || announced(release).is_some()

@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 pub use self::{release::*, rollback::*};
-use crate::settings::Settings;
+use crate::{annotations::annotation, settings::Settings};
 
 /// The Releases and Rollbacks of one target, whether Belay or a pipeline deploys it.
 pub(crate) struct History<'a> {
@@ -49,7 +49,7 @@ impl<'a> History<'a> {
         release: &'r Release,
         key: AnnotationKey,
     ) -> Option<&'r str> {
-        let value = release.metadata.annotations.as_ref()?.get(&self.settings.prefix.key(key))?;
+        let value = annotation(&release.metadata, &self.settings.prefix, key)?;
         Some(value.trim()).filter(|value| !value.is_empty())
     }
 

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{JOB_INFIX, trouble};
 use crate::{
-    annotations::{ContainerName, LiveContainer},
+    annotations::{ContainerName, LiveContainer, annotation},
     observed::Fact,
     text,
 };
@@ -155,7 +155,7 @@ impl Template {
 }
 
 fn named<'m>(metadata: &'m ObjectMeta, prefix: &AnnotationPrefix) -> Option<&'m str> {
-    Some(metadata.annotations.as_ref()?.get(&prefix.key(AnnotationKey::Container))?)
+    annotation(metadata, prefix, AnnotationKey::Container)
 }
 
 impl Job {

@@ -6,6 +6,8 @@ use belay_api::{
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::annotations::annotation;
+
 const MAX_LENGTH: usize = 16 * 1024;
 
 /// The latest attempt of a Release's migration.
@@ -39,8 +41,8 @@ impl Record {
     /// `None` if the migration never began. A damaged annotation is an error, because the migration
     /// may have run.
     pub fn of(release: &Release, prefix: &AnnotationPrefix) -> Option<Result<Self, String>> {
+        let text = annotation(&release.metadata, prefix, AnnotationKey::Migration)?;
         let key = prefix.key(AnnotationKey::Migration);
-        let text = release.metadata.annotations.as_ref()?.get(&key)?;
         let record = Some(text)
             .filter(|text| text.len() <= MAX_LENGTH)
             .and_then(|text| serde_json::from_str::<Self>(text).ok())

@@ -20,6 +20,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 
 use super::{Event, Kind};
 use crate::{
+    annotations::annotation,
     approval::pinned_images,
     history::{
         activations, analysis_failure, condition, from_release, has_ended, has_failed, is_system,
@@ -292,9 +293,8 @@ impl Subject<'_> {
     /// annotation: the annotation is set before the status write, so it would look the same before and
     /// after.
     fn is_deploying(&self, release: &Release) -> bool {
-        let start = self.prefix.key(AnnotationKey::DeploymentStartTime);
         let progress = release.status.as_ref().and_then(|status| status.progress.as_ref());
-        has_annotation(&release.metadata, &start)
+        annotation(&release.metadata, self.prefix, AnnotationKey::DeploymentStartTime).is_some()
             && progress.is_none_or(|progress| progress.succeeded_time.is_none())
     }
 
@@ -327,12 +327,8 @@ impl Subject<'_> {
     /// Whether the object has a backup of its status. Its first status is then a restored one, whose events
     /// were announced long ago.
     fn has_backup(&self, metadata: &ObjectMeta) -> bool {
-        has_annotation(metadata, &self.prefix.key(AnnotationKey::SavedStatus))
+        annotation(metadata, self.prefix, AnnotationKey::SavedStatus).is_some()
     }
-}
-
-fn has_annotation(metadata: &ObjectMeta, key: &str) -> bool {
-    metadata.annotations.as_ref().is_some_and(|all| all.contains_key(key))
 }
 
 fn is(condition: &Condition, reason: impl NamedValue) -> bool {

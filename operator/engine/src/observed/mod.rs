@@ -92,7 +92,7 @@ pub struct Automation {
     /// The last accepted dry runs of this target and of the other members, by target name. They are
     /// lost with the process.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub dry_runs: BTreeMap<String, DryRun>,
+    pub dry_runs: BTreeMap<String, Arc<DryRun>>,
 }
 
 /// An apply that the API server has accepted as a dry run.

@@ -40,7 +40,8 @@ impl ReleaseQuery {
             let source = Source::Github(self.repo.clone());
             let releases = group.members().iter().flat_map(|peer| &peer.releases);
             let active = releases.filter(|release| open_activation(release).is_some());
-            self.wants.tags.extend(active.filter_map(|one| tag_from(one, &source)).map(Into::into));
+            let tags: BTreeSet<_> = active.filter_map(|one| tag_from(one, &source)).collect();
+            self.wants.tags.extend(tags.into_iter().map(Into::into));
         }
         self
     }

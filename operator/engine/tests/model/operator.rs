@@ -303,7 +303,7 @@ impl World {
         if self.is_accepted(intent) {
             self.seen.refused.take_if(|one| !matches!(one.cause, Refusal::Conflict { .. }));
             let dry_run = DryRun { intent: intent.clone(), at: at(self.now) };
-            self.seen.automation.dry_runs.insert(self.name().to_owned(), dry_run);
+            self.seen.automation.dry_runs.insert(self.name().to_owned(), dry_run.into());
         }
     }
 

@@ -24,7 +24,7 @@ impl Case {
             if let Lookup::DryRun { target, intent } = lookup {
                 if self.is_accepted(intent) {
                     let dry_run = DryRun { intent: *intent.clone(), at: at(self.now) };
-                    self.observed.automation.dry_runs.insert(target.clone(), dry_run);
+                    self.observed.automation.dry_runs.insert(target.clone(), dry_run.into());
                     self.observed
                         .refused
                         .take_if(|one| !matches!(one.cause, Refusal::Conflict { .. }));

@@ -15,6 +15,7 @@ use super::{
     rollback_status::{End, write_rollback},
 };
 use crate::{
+    annotations::annotation,
     history::{History, activations, condition, has_ended, has_started},
     plan::{Precondition, RecordKind, Step},
 };
@@ -70,7 +71,7 @@ pub fn refuse_saved_status(
 
 impl History<'_> {
     fn saved<'m>(&self, metadata: &'m ObjectMeta) -> Option<&'m str> {
-        Some(metadata.annotations.as_ref()?.get(&self.settings.prefix.key(SavedStatus))?)
+        annotation(metadata, &self.settings.prefix, SavedStatus)
     }
 
     fn read_saved<S: DeserializeOwned>(

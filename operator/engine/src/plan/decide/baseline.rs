@@ -181,8 +181,8 @@ fn newer_healthy_release<'a>(target: &Target<'a>, rank: &Rank) -> Option<&'a Rel
     };
     target
         .releases()
-        .filter(|one| !target.floats(one) && !target.is_rejected(tag(one)))
-        .filter(|one| was_healthy(one) && !target.history.is_active(one) && !target.is_blocked(one))
+        .filter(|one| was_healthy(one) && !target.history.is_active(one) && !target.floats(one))
+        .filter(|one| !target.is_blocked(one) && !target.is_rejected(tag(one)))
         .max_by(|one, other| target.by_age(one, other))
         .filter(|release| rank.is_below(&target.rank(release)))
 }

@@ -22,6 +22,7 @@ use super::{
     findings::Findings,
 };
 use crate::{
+    annotations::annotation,
     history::{
         History, activations, condition, created, last_activation, name, open_activation,
         was_healthy,
@@ -36,9 +37,7 @@ use crate::{
 /// for one of an operator with another annotation prefix, so that Belay leaves their status alone.
 pub fn is_from_pipeline(release: &Release, prefix: &AnnotationPrefix) -> bool {
     use AnnotationKey::{Active, DeploymentEndTime, PreviousRelease};
-    let has = |key| {
-        release.metadata.annotations.as_ref().is_some_and(|all| all.contains_key(&prefix.key(key)))
-    };
+    let has = |key| annotation(&release.metadata, prefix, key).is_some();
     [Active, DeploymentStartTime, DeploymentEndTime, PreviousRelease].into_iter().any(has)
         || release.status.is_none() && release.config().workload_ref.is_none()
         || condition(release, "AnnotationsValid")

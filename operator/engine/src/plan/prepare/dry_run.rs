@@ -21,7 +21,7 @@ pub(super) fn is_needed(target: &Target<'_>) -> bool {
 }
 
 fn own<'a>(target: &Target<'a>) -> Option<&'a DryRun> {
-    target.observed.automation.dry_runs.get(target.config.target.as_str())
+    Some(target.observed.automation.dry_runs.get(target.config.target.as_str())?)
 }
 
 /// Continues once a dry run of the target's own apply has been accepted, however long ago.

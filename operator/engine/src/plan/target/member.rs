@@ -149,10 +149,9 @@ impl<'a> Member<'a> {
     /// The accepted dry run of its move to `tag`, unless its workload has changed since.
     pub(crate) fn dry_run(&self, target: &Target<'a>, tag: &str) -> Option<&'a DryRun> {
         let (release, sent) =
-            (self.release(tag)?, target.observed.automation.dry_runs.get(self.name));
-        sent.filter(|one| {
-            one.intent.is_for(&self.peer.workload) && one.intent.release == name(release)
-        })
+            (self.release(tag)?, target.observed.automation.dry_runs.get(self.name)?);
+        (sent.intent.is_for(&self.peer.workload) && sent.intent.release == name(release))
+            .then_some(sent)
     }
 
     /// Whether its `allow` lets it try `tag` once more.
