@@ -9,7 +9,9 @@ use belay_api::{
     AnnotationPrefix, Release,
     annotations::AnnotationKey,
     reasons::TargetReadyReason,
-    target::{CandidateStatus, Gate, Note, StalledReason, TargetStatus, UpdateStep},
+    target::{
+        CandidateStatus, Gate, Note, ProgressingReason, StalledReason, TargetStatus, UpdateStep,
+    },
 };
 use belay_engine::{
     annotations::Source,
@@ -278,9 +280,16 @@ impl Awaited {
             return Some(Err("failed".to_owned()));
         }
         // A hold, or trouble with a later version, takes nothing from this one. But the rest of its group
-        // may still pull it back.
-        let is_healthy =
-            active.is_some_and(is_healthy) && !(self.is_in_group && summary.progressing.is_some());
+        // may still pull it back. And the Release gets its verdict a moment before the status does, so the
+        // last line of the wait would still say `Baking`.
+        let is_unfinished = summary.progressing.as_ref().is_some_and(|cause| {
+            self.is_in_group
+                || matches!(
+                    cause.reason,
+                    Some(ProgressingReason::Rolling | ProgressingReason::Baking)
+                )
+        });
+        let is_healthy = active.is_some_and(is_healthy) && !is_unfinished;
         let is_rolled_out = self.until_rolled_out && summary.is_rolled_out();
         if summary.is_ready() || is_healthy || is_rolled_out {
             return Some(Ok(()));
