@@ -199,7 +199,7 @@ async fn images_on_hosts_of_the_operators_own_network_are_not_asked_for() -> Res
         ("hexadecimal", "0x7f000001:TRAP", NOT_PERMITTED),
         ("octal", "0177.0.0.1:TRAP", NOT_PERMITTED),
         ("unspecified", "0.0.0.0:TRAP", NOT_PERMITTED),
-        ("version-6", "[::1]:TRAP", "invalid reference format"),
+        ("version-6", "[::1]:TRAP", "an IPv6 address as its host is not supported"),
     ];
     for (name, host, _) in hosts {
         follow(&bed, name, &trap.in_text(host)).await?;

@@ -42,7 +42,9 @@ impl Mounts {
             let mut volumes = pod.volumes.iter().flatten();
             let volume = volumes.find(|volume| volume.name == mount.name);
             let volume = volume.ok_or_else(|| format!("it has no volume {}", mount.name))?;
-            let own = folder.join(&mount.name);
+            // The operator names a webhook after the last part of its folder.
+            let last = Path::new(&mount.mount_path).file_name().unwrap_or_default();
+            let own = folder.join(&mount.name).join(last);
             fs::create_dir_all(&own).map_err(file)?;
             for (path, text) in files(client, namespace, volume).await? {
                 write(&own, &path, &text)?;
