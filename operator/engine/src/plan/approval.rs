@@ -8,6 +8,7 @@ use belay_api::{
 
 use super::target::Target;
 use crate::{
+    annotations::annotation,
     approval::{Approved, Rejected, Standing},
     history::{activations, condition, created, is_same, last_activation, open_activation, tag},
     migration::Outcome,
@@ -64,10 +65,11 @@ fn void(target: &Target<'_>, version: &str, release: Option<&Release>) -> Option
             tag(left)
         ));
     }
-    let (release, key) = (release?, prefix.key(AnnotationKey::Approved));
+    let release = release?;
     let Some(approved) = Approved::of(release, prefix) else {
-        let has_one = release.metadata.annotations.as_ref()?.contains_key(&key);
-        return has_one.then(|| format!("its Release's {key} cannot be read"));
+        let key = AnnotationKey::Approved;
+        return annotation(&release.metadata, prefix, key)
+            .map(|_| format!("its Release's {} cannot be read", prefix.key(key)));
     };
     let what =
         if approved.is_used(release, prefix) { "an earlier attempt" } else { "other images" };

@@ -14,6 +14,7 @@ use serde_json::json;
 
 use super::{Pipeline, mirror::mark_active};
 use crate::{
+    annotations::annotation,
     driver::{Answer, Deployment, GaveUp, Journal, Request, ResolvedRollback, State},
     history::{condition, has_started, is_same, is_system, name, rollback_name, tag},
     plan::{
@@ -106,8 +107,8 @@ impl Pipeline<'_> {
     }
 
     fn journal(&self, rollback: &Rollback) -> Option<Journal> {
-        let key = self.history.settings.prefix.key(AnnotationKey::Journal);
-        let text = rollback.metadata.annotations.as_ref().and_then(|all| all.get(&key));
+        let prefix = &self.history.settings.prefix;
+        let text = annotation(&rollback.metadata, prefix, AnnotationKey::Journal);
         let uid = rollback.metadata.uid.clone().unwrap_or_default();
         let stored = text.and_then(|text| serde_json::from_str::<Journal>(text).ok());
         stored.filter(|journal| journal.rollback == uid).or_else(|| {

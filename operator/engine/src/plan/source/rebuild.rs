@@ -143,6 +143,7 @@ pub(crate) fn manifests(target: &Target<'_>, version: &str) -> Vec<String> {
 /// The active Release, if the registry has deleted the index that the workload names, and the tag points
 /// to another index with the same manifests.
 pub(crate) fn to_repair<'a>(target: &Target<'a>) -> Option<&'a Release> {
+    target.polled_digest()?;
     // A Release that has failed must be left, not deployed again.
     let active = target.active.filter(|one| !has_failed(one) && !target.is_blocked(one))?;
     let image = target.written(active, images(active).first()?);

@@ -152,9 +152,7 @@ fn in_registry(target: &Target<'_>, image: &str, findings: &mut Findings) -> Fou
     let Some(interval) = target.settings.windows.running_tag else { return Found::Nothing };
     let repo = &target.config.repo;
     let named = target.versions().and_then(|all| all.pinned());
-    let polled =
-        target.rebuild.map(|one| one.index.as_str()).or(named.map(|(_, pin)| pin.digest.as_str()));
-    if polled.is_some_and(|digest| image.ends_with(digest)) {
+    if target.polled_digest().is_some_and(|digest| image.ends_with(digest)) {
         return Found::Nothing;
     }
     // Some registries answer 404 when they deny access, so a 404 counts only while the source can be read.

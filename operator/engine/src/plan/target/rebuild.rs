@@ -26,11 +26,17 @@ impl Target<'_> {
         image.asked.clone()
     }
 
+    /// The digest that the fixed tag points to. After a rebuild, it is not the digest of the tag's version.
+    pub(crate) fn polled_digest(&self) -> Option<&str> {
+        let (_, pin) = self.versions()?.pinned()?;
+        Some(self.rebuild.map_or(&pin.digest, |rebuild| &rebuild.index))
+    }
+
     /// `image` with the digest that the fixed tag now points to, if that is another index of `version`
     /// and the registry has deleted `image`.
     pub(crate) fn replacement(&self, version: &str, image: &str) -> Option<String> {
-        let (named, pin) = self.versions()?.pinned()?;
-        let index = self.rebuild.map_or(&pin.digest, |rebuild| &rebuild.index);
+        let (named, _) = self.versions()?.pinned()?;
+        let index = self.polled_digest()?;
         let (name, digest) = image.split_once('@')?;
         let is_replaced = named.tag == version && digest != index && self.is_gone(image);
         is_replaced.then(|| format!("{name}@{index}"))
