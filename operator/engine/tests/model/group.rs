@@ -618,6 +618,33 @@ fn a_rejection_holds_for_a_member_that_joins_later() {
     assert!(group.all_run("1.1.0"));
 }
 
+#[rstest]
+#[case::alone(1, WEB)]
+#[case::the_same_member(3, WEB)]
+#[case::another_member(3, JOBS)]
+fn a_push_completes_a_failed_rollback_and_the_next_goes_further_back(
+    #[case] members: usize,
+    #[case] next: usize,
+) {
+    let mut group = Group::with(World::follow_fixed_tag);
+    group.members.truncate(members);
+    for version in ["1.1.0", "1.2.0", "1.3.0"] {
+        group.publish(version);
+        group.work(400).unwrap();
+    }
+    group.members.iter_mut().for_each(|one| one.delete_image("1.1.0"));
+    let dropped = group.members[WEB].release_of("1.1.0").unwrap().metadata.name.clone();
+    group.members[WEB].request_rollback("first", dropped.unwrap(), false);
+    group.work(400).unwrap();
+    assert!(group.all_run("1.3.0"));
+    group.publish("1.1.0");
+    group.work(2_000).unwrap();
+    assert!(group.all_run("1.1.0"));
+    group.members[next].request_rollback("second", String::new(), false);
+    group.work(400).unwrap();
+    assert!(group.all_run("1.0.0"), "{:?}", group.versions());
+}
+
 #[test]
 fn a_freeze_lets_the_group_finish_and_go_back_and_starts_nothing() {
     let mut group = Group::migrating();

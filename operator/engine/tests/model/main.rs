@@ -191,8 +191,8 @@ fn whatever_happens_the_rules_hold_and_the_world_comes_to_rest() {
 fn rare_faults_stay_fixed() {
     let seeds = [
         369, 465, 469, 1589, 1776, 2576, 2621, 3295, 4569, 5876, 7665, 7702, 9024, 9773, 9982,
-        10094, 16854, 17053, 18043, 18622, 30933, 32883, 38639, 57222, 62952, 135_086, 153_319,
-        169_098, 171_955,
+        10094, 16854, 17053, 18043, 18622, 30933, 32883, 38639, 57222, 62952, 65115, 135_086,
+        153_319, 169_098, 171_955,
     ];
     for seed in seeds {
         assert_eq!(Sequence::new(seed, false).run(), Ok(()), "BELAY_MODEL_SEED={seed}");

@@ -8,7 +8,10 @@ use belay_api::{Release, release::Activation};
 use jiff::Timestamp;
 
 use super::Target;
-use crate::history::{activations, is_applied, is_same, is_update, name, to_release};
+use crate::{
+    block::Block,
+    history::{activations, is_applied, is_same, is_update, name, tag, to_release},
+};
 
 type Run<'a> = (&'a Release, &'a Activation);
 
@@ -28,8 +31,12 @@ impl<'a> Target<'a> {
         let (mut line, mut previous) = (Vec::<&Release>::new(), None);
         for run @ (release, activation) in runs {
             let place = line.iter().position(|one| is_same(one, release));
-            let is_rollback = previous.replace(run).is_some_and(|left| self.is_rollback(left, run));
+            let left = previous.replace(run);
+            let is_rollback = left.is_some_and(|left| self.is_rollback(left, run));
             match place {
+                Some(place) if left.is_some_and(|left| self.completes_rollback(left, run)) => {
+                    line.truncate(place);
+                }
                 Some(place) if is_update(release, activation) => _ = line.remove(place),
                 Some(place) if is_rollback => line.truncate(place),
                 // Helm reverted the image, or Belay repaired it afterwards. Neither changes the line.
@@ -43,6 +50,18 @@ impl<'a> Target<'a> {
             line.push(release);
         }
         line
+    }
+
+    /// Whether an update reached the destination of a rollback that had failed, on any member. That happens
+    /// when the registry has dropped a digest, and the team pushes it again.
+    fn completes_rollback(&self, (left, ended): Run<'_>, (release, began): Run<'_>) -> bool {
+        let leads_here = |block: &Block| {
+            block.from.tag == tag(left)
+                && block.to.as_ref().is_some_and(|to| to.tag == tag(release))
+        };
+        let own = self.block(left).filter(|block| block.ordinal == ended.ordinal);
+        let theirs = self.peers.iter().flat_map(|peer| &peer.blocks).map(|(_, block)| *block);
+        is_update(release, began) && own.into_iter().chain(theirs).any(leads_here)
     }
 
     /// Whether the second activation began with a Rollback, or with another field manager's write that
