@@ -160,10 +160,12 @@ mod tests {
         assert_eq!(asked[2].body["note"], "v3 failed");
     }
 
-    #[tokio::test]
-    async fn one_that_cannot_be_sent_does_not_keep_back_the_next() {
-        let no = Answer::refusal(403, "Forbidden", "no", json!({}));
-        let server = Server::answering([no, Answer::ok(&json!({ "metadata": {} }))]);
+    #[rstest]
+    #[case::refused(Answer::refusal(403, "Forbidden", "no", json!({})))]
+    #[case::never_answered(Answer::Silence)]
+    #[tokio::test(start_paused = true)]
+    async fn one_that_cannot_be_sent_does_not_keep_back_the_next(#[case] first: Answer) {
+        let server = Server::answering([first, Answer::ok(&json!({ "metadata": {} }))]);
         send(&server, vec![notice("one"), notice("two")]).await;
         assert_eq!(server.lines().len(), 2);
     }
