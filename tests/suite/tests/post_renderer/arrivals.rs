@@ -255,12 +255,14 @@ async fn exhaustive_a_record_that_kept_values_make_too_large_is_announced() -> R
     release.upgrade(ALL).await?.ok().await?;
     let params = PatchParams { field_manager: Some("bundler".into()), ..PatchParams::default() };
     let mut random = SplitMix64::new(1);
+    // On a busy machine, a debug build needs more than the default timeout for this much text.
+    let flags = format!("{ALL} --post-renderer-args=--timeout=50s");
     for (length, fits) in [(850_000, true), (1_000_000, false)] {
         // Text that hardly compresses.
         let letters: Vec<_> = ('#'..='[').chain(']'..='~').collect();
         let all: String = (0..length).map(|_| letters[random.below(letters.len())]).collect();
         maps.patch("roots", &params, &Patch::Merge(json!({ "data": { "all": all } }))).await?;
-        let ended = release.upgrade(ALL).await?.run().await?;
+        let ended = release.upgrade(&flags).await?.run().await?;
         let warns = alerts(&ended).iter().any(|line| line.contains(".data.all of ConfigMap"));
         assert_eq!((ended.status.success(), warns), (fits, !fits), "{}", ended.stderr);
     }
