@@ -34,10 +34,13 @@ impl<'a> Target<'a> {
             let left = previous.replace(run);
             let is_rollback = left.is_some_and(|left| self.is_rollback(left, run));
             match place {
-                Some(place) if left.is_some_and(|left| self.completes_rollback(left, run)) => {
-                    line.truncate(place);
+                Some(place) if is_update(release, activation) => {
+                    if left.is_some_and(|left| self.completes_rollback(left, release)) {
+                        line.truncate(place);
+                    } else {
+                        line.remove(place);
+                    }
                 }
-                Some(place) if is_update(release, activation) => _ = line.remove(place),
                 Some(place) if is_rollback => line.truncate(place),
                 // Helm reverted the image, or Belay repaired it afterwards. Neither changes the line.
                 Some(_) => continue,
@@ -54,14 +57,14 @@ impl<'a> Target<'a> {
 
     /// Whether an update reached the destination of a rollback that had failed, on any member. That happens
     /// when the registry has dropped a digest, and the team pushes it again.
-    fn completes_rollback(&self, (left, ended): Run<'_>, (release, began): Run<'_>) -> bool {
+    fn completes_rollback(&self, (left, ended): Run<'_>, release: &Release) -> bool {
         let leads_here = |block: &Block| {
             block.from.tag == tag(left)
                 && block.to.as_ref().is_some_and(|to| to.tag == tag(release))
         };
         let own = self.block(left).filter(|block| block.ordinal == ended.ordinal);
         let theirs = self.peers.iter().flat_map(|peer| &peer.blocks).map(|(_, block)| *block);
-        is_update(release, began) && own.into_iter().chain(theirs).any(leads_here)
+        own.into_iter().chain(theirs).any(leads_here)
     }
 
     /// Whether the second activation began with a Rollback, or with another field manager's write that
