@@ -145,7 +145,7 @@ fn plan(target: &Target) -> Vec<Line> {
         lines.push(row("helm, then", line));
     }
     if let Some(bad) = forecasts.iter().find(|one| !one.three.is_good() || !one.four.is_good()) {
-        let words = format!("set the chart's image to {} first, so that nothing rolls", bad.live);
+        let words = format!("set the chart's image to {} first, so that Helm keeps it", bad.live);
         lines.push(row("hint", words));
     }
     lines.push(Line::new());
