@@ -22,7 +22,7 @@ use crate::{
 /// With more timeouts than this, chance is not the cause, and retrying each would take too long.
 const MAX_RETRIES: usize = 5;
 
-/// Executables whose exhaustive tests run after all others, one at a time. The post-renderer's keep the
+/// Executables whose exhaustive tests run before all others, one at a time. The post-renderer's keep the
 /// machine so busy that neighbours miss their deadlines. The others give the operator only seconds, to
 /// renew its Lease or to live.
 const ALONE: [&str; 3] = ["tests/suite:post_renderer", "tests/suite:crashes", "tests/tools:kills"];
@@ -80,8 +80,8 @@ pub(crate) fn run(cargo: &Cargo, selection: &Selection) -> Result<ExitCode> {
     let is_alone = |job: &Job| job.group == Group::Exhaustive && ALONE.contains(&&*job.name);
     let (alone, shared) = jobs(cargo, &binaries, selection)?.into_iter().partition(is_alone);
     report::heading();
-    let mut finished = run_all(shared, lanes(groups), &logs)?;
-    finished.extend(run_all(alone, 1, &logs)?);
+    let mut finished = run_all(alone, 1, &logs)?;
+    finished.extend(run_all(shared, lanes(groups), &logs)?);
     retry(cargo, &binaries, &mut finished, &logs.join("retries"))?;
     report::summary(&finished, groups);
     if finished.iter().any(|job| !job.failures.is_empty()) {
