@@ -219,6 +219,7 @@ pub struct TemplateSpec {
 pub struct PolicyStatus {
     /// When the policy last created a Rollback.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<schema::Time>")]
     pub last_automated_rollback_time: Option<Time>,
 
     /// The Release for which the policy last fired. It does not fire again until an update has

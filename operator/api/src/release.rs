@@ -334,10 +334,12 @@ pub struct Activation {
     pub ordinal: i64,
 
     /// When the Release became active.
+    #[schemars(with = "schema::Time")]
     pub start_time: Time,
 
     /// When the Release stopped being active.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<schema::Time>")]
     pub end_time: Option<Time>,
 
     /// Who or what activated the Release: a GitHub release, a user or a field manager.
@@ -400,6 +402,7 @@ pub struct PreviousRelease {
     pub release_ref: ReleaseRef,
 
     /// When it was replaced.
+    #[schemars(with = "schema::Time")]
     pub transition_time: Time,
 }
 
@@ -443,15 +446,18 @@ pub struct Progress {
 
     /// When the rollout last made progress. The deadline counts from this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<schema::Time>")]
     pub last_progress_time: Option<Time>,
 
     /// When the rollout first succeeded. An unstable bake fails at a fixed time after this. For a
     /// Release from a pipeline, this is when its deployment ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<schema::Time>")]
     pub succeeded_time: Option<Time>,
 
     /// When the current period of availability began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<schema::Time>")]
     pub bake_since: Option<Time>,
 
     /// The total length of earlier periods of availability.
@@ -460,5 +466,6 @@ pub struct Progress {
 
     /// When availability was lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<schema::Time>")]
     pub broken_since: Option<Time>,
 }

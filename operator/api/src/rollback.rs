@@ -241,14 +241,17 @@ pub struct RollbackStatus {
 
     /// When the next attempt starts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<schema::Time>")]
     pub next_attempt_time: Option<Time>,
 
     /// When the Rollback started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<schema::Time>")]
     pub start_time: Option<Time>,
 
     /// When the Rollback ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<schema::Time>")]
     pub completion_time: Option<Time>,
 
     /// The driver's ID for the deployment.

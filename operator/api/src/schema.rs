@@ -1,6 +1,8 @@
 //! Parts of the CRD schemas that the derive macros cannot generate.
 
-use schemars::{Schema, SchemaGenerator, json_schema};
+use std::borrow::Cow;
+
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde_json::{Map, Value, json};
 
 use crate::limits;
@@ -36,6 +38,20 @@ pub(crate) fn rule_at(field_path: &str, rule: &str, message: &str) -> Value {
 /// `self == oldSelf`, for a required field.
 pub(crate) fn immutable() -> Value {
     json!([rule("self == oldSelf", "is immutable")])
+}
+
+/// The schema of `metav1.Time`. k8s-openapi offers it only together with those of all its types,
+/// which are most of that crate's code.
+pub(crate) struct Time;
+
+impl JsonSchema for Time {
+    fn schema_name() -> Cow<'static, str> {
+        "io.k8s.apimachinery.pkg.apis.meta.v1.Time".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({ "type": "string", "format": "date-time" })
+    }
 }
 
 /// A list of `metav1.Condition`, keyed by `type`.

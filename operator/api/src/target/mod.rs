@@ -276,6 +276,7 @@ pub struct Wanted {
 
     /// When Belay selected this image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<schema::Time>")]
     pub since: Option<Time>,
 }
 
@@ -299,6 +300,7 @@ pub struct CandidateStatus {
 
     /// When the candidate began to wait. It restarts when a wait for the registry begins.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<schema::Time>")]
     pub since: Option<Time>,
 }
 
@@ -345,6 +347,7 @@ pub struct BlockStatus {
 
     /// When a temporary block expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<schema::Time>")]
     pub until: Option<Time>,
 
     /// How many times `from` has failed or been rolled back.
@@ -366,6 +369,7 @@ pub struct Revert {
     pub value: String,
 
     /// When Belay noticed the revert.
+    #[schemars(with = "schema::Time")]
     pub time: Time,
 }
 
@@ -385,6 +389,7 @@ pub struct PauseStatus {
     pub release: String,
 
     /// When the pause expires.
+    #[schemars(with = "schema::Time")]
     pub expires: Time,
 }
 
@@ -397,6 +402,7 @@ pub struct Waiting {
 
     /// When the wait ends, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<schema::Time>")]
     pub until: Option<Time>,
 }
 
@@ -410,6 +416,7 @@ pub struct ForgeStatus {
 
     /// When the rate limit resets. Set only while it is exhausted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<schema::Time>")]
     pub reset_time: Option<Time>,
 }
 
