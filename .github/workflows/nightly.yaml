@@ -5,6 +5,9 @@ on:
   workflow_dispatch:
 permissions:
   contents: read
+env:
+  CARGO_INCREMENTAL: "0"
+  BELAY_MODEL_SEQUENCES: "300"
 jobs:
   all:
     strategy:
@@ -27,4 +30,4 @@ jobs:
     - uses: actions/checkout@v5
       with:
         persist-credentials: false
-    - run: cargo xtask model
+    - run: cargo xtask model --new-seeds

@@ -5,6 +5,7 @@ on:
 permissions:
   contents: read
 env:
+  CARGO_INCREMENTAL: "0"
   URL: ${{ github.server_url }}/${{ github.repository }}
 defaults: {run: {shell: bash}}
 jobs:

@@ -45,11 +45,6 @@ impl Cache {
         &self.root
     }
 
-    /// Cargo's target folder that all clones share.
-    pub fn cargo_target(&self) -> PathBuf {
-        self.root.join("target")
-    }
-
     /// Where running test beds keep their data and logs.
     pub fn runs(&self) -> PathBuf {
         self.root.join("run")

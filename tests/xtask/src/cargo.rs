@@ -2,7 +2,6 @@
 //! another has built.
 
 use std::{
-    collections::BTreeMap,
     ffi::OsStr,
     path::{Path, PathBuf},
     process::{Command, ExitCode, Stdio},
@@ -10,9 +9,7 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 use belay_components::{Components, KUBERNETES_VARIABLE};
-use serde::Deserialize;
-
-use crate::shared_target::SharedTarget;
+use serde::{Deserialize, de::DeserializeOwned};
 
 /// The programs that a program expects to find in its own folder.
 fn needs(program: &str) -> &'static [&'static str] {
@@ -33,27 +30,16 @@ pub(crate) struct Cargo {
     components: Components,
     /// The value of `--kubernetes`, which is passed to every child.
     kubernetes: Option<String>,
-    target: Option<SharedTarget>,
-}
-
-/// A test executable.
-#[derive(Debug, Clone)]
-pub(crate) struct TestBinary {
-    /// Package and target, such as `belay-suite/testbed`. The names of `lib` and `bin` targets end
-    /// in their kind.
-    pub(crate) name: String,
-    pub(crate) executable: PathBuf,
-    /// The package's folder. Like cargo, xtask runs tests there.
-    pub(crate) folder: PathBuf,
-    pub(crate) required_features: Vec<String>,
 }
 
 /// How a program is built.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Profile {
     Debug,
-    /// For packages and benchmarks. Linked statically, except on macOS.
+    /// For published packages and benchmarks. Linked statically, except on macOS.
     Release,
+    /// Linked like `Release`, but optimised less, for somebody who waits for an installation.
+    Quick,
     /// Optimised, with assertions.
     Fuzz,
 }
@@ -67,51 +53,31 @@ enum Message {
 }
 
 #[derive(Debug, Deserialize)]
-struct Artifact {
-    executable: Option<PathBuf>,
-    manifest_path: PathBuf,
-    target: Target,
-    profile: ArtifactProfile,
+pub(crate) struct Artifact {
+    pub(crate) executable: Option<PathBuf>,
+    pub(crate) target: Target,
+    pub(crate) profile: ArtifactProfile,
 }
 
 #[derive(Debug, Deserialize)]
-struct Target {
-    name: String,
-    kind: Vec<String>,
-    /// Whether `cargo test` runs it.
-    test: bool,
-    #[serde(default, rename = "required-features")]
-    required_features: Vec<String>,
+pub(crate) struct Target {
+    pub(crate) name: String,
+    pub(crate) kind: Vec<String>,
+    pub(crate) src_path: PathBuf,
+    /// Whether plain `cargo test` runs it.
+    pub(crate) test: bool,
 }
 
 #[derive(Debug, Deserialize)]
-struct Metadata {
-    packages: Vec<Package>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Package {
-    targets: Vec<Target>,
-}
-
-#[derive(Debug, Deserialize)]
-struct ArtifactProfile {
-    test: bool,
+pub(crate) struct ArtifactProfile {
+    pub(crate) test: bool,
 }
 
 impl Cargo {
     pub(crate) fn new(root: &Path, kubernetes: Option<String>) -> Result<Self> {
         let components = Components::for_kubernetes(kubernetes.as_deref())?;
         let xtask = std::env::current_exe().context("find xtask")?;
-        Ok(Self { root: root.to_owned(), xtask, components, kubernetes, target: None })
-    }
-
-    /// Switches to the target folder that clones share, unless the user has chosen one.
-    pub(crate) fn shared(mut self) -> Result<Self> {
-        if std::env::var_os("CARGO_TARGET_DIR").is_none() {
-            self.target = Some(SharedTarget::take(self.components.cache(), &self.root)?);
-        }
-        Ok(self)
+        Ok(Self { root: root.to_owned(), xtask, components, kubernetes })
     }
 
     pub(crate) fn root(&self) -> &Path {
@@ -137,9 +103,7 @@ impl Cargo {
 
     pub(crate) fn command(&self) -> Command {
         let mut command = self.child(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-        command
-            .stdin(Stdio::null())
-            .envs(self.target.as_ref().map(|target| ("CARGO_TARGET_DIR", &target.folder)));
+        command.stdin(Stdio::null());
         command
     }
 
@@ -151,53 +115,12 @@ impl Cargo {
         Ok(())
     }
 
-    /// Builds every test executable, and every program.
-    pub(crate) fn all_tests(&self) -> Result<BTreeMap<String, TestBinary>> {
-        self.test_binaries(&["build", "--bins", "--tests"])
-    }
-
-    /// Builds the test executables whose `required-features` are wanted.
-    pub(crate) fn tests_where(
-        &self,
-        is_wanted: impl Fn(&[String]) -> bool,
-    ) -> Result<BTreeMap<String, TestBinary>> {
+    /// Cargo's description of the workspace's own packages.
+    pub(crate) fn metadata<T: DeserializeOwned>(&self) -> Result<T> {
         let mut command = self.command();
         command.args(["metadata", "--format-version=1", "--no-deps"]).stderr(Stdio::inherit());
         let output = command.output().context("start cargo")?;
-        let metadata: Metadata = serde_json::from_slice(&output.stdout)
-            .context("read the output of `cargo metadata`")?;
-        let mut arguments = vec!["test", "--no-run"];
-        let targets = metadata.packages.iter().flat_map(|package| &package.targets);
-        for target in targets.filter(|one| one.test && is_wanted(&one.required_features)) {
-            match target.kind.first().map(String::as_str) {
-                Some("test") => arguments.extend(["--test", &target.name]),
-                Some("bin") => arguments.extend(["--bin", &target.name]),
-                _ if arguments.contains(&"--lib") => {}
-                _ => arguments.push("--lib"),
-            }
-        }
-        self.test_binaries(&arguments)
-    }
-
-    fn test_binaries(&self, arguments: &[&str]) -> Result<BTreeMap<String, TestBinary>> {
-        let mut binaries = BTreeMap::new();
-        for artifact in self.build(Profile::Debug, arguments)? {
-            let (true, Some(executable)) = (artifact.profile.test, artifact.executable) else {
-                continue;
-            };
-            let folder = artifact.manifest_path.parent().context("a manifest has no folder")?;
-            let package = folder.strip_prefix(&self.root).unwrap_or(folder).display().to_string();
-            let name = match artifact.target.kind.first().map(String::as_str) {
-                Some("test") => format!("{package}:{}", artifact.target.name),
-                Some("bin") => format!("{package}:bin:{}", artifact.target.name),
-                _ => format!("{package}:lib"),
-            };
-            let (folder, required_features) =
-                (folder.to_owned(), artifact.target.required_features);
-            let binary = TestBinary { name: name.clone(), executable, folder, required_features };
-            binaries.insert(name, binary);
-        }
-        Ok(binaries)
+        serde_json::from_slice(&output.stdout).context("read the output of `cargo metadata`")
     }
 
     /// Builds a program of the workspace with those that it needs, and returns a command that runs it.
@@ -226,9 +149,10 @@ impl Cargo {
 
     /// Runs sequences of the operator's model from this seed on, with the engine optimised.
     pub(crate) fn model(&self, first: u64, sequences: u64) -> Result<()> {
+        println!("model: {sequences} sequences from seed {first}");
         let status = self
             .command()
-            .args(["test", "--workspace", "--locked", "--all-features", "--test=model"])
+            .args(["test", "--workspace", "--locked", "--test=model"])
             .arg("--config=profile.dev.package.belay-engine.opt-level=2")
             .env("BELAY_MODEL_FIRST", first.to_string())
             .env("BELAY_MODEL_SEQUENCES", sequences.to_string())
@@ -238,25 +162,22 @@ impl Cargo {
         Ok(())
     }
 
-    fn build(&self, profile: Profile, arguments: &[&str]) -> Result<Vec<Artifact>> {
-        let (mut command, mut arguments) = (self.command(), arguments.to_vec());
-        match profile {
-            // The only features are those that make test executables opt-in.
-            Profile::Debug => arguments.push("--all-features"),
-            Profile::Fuzz => arguments.push("--profile=fuzz"),
-            Profile::Release => {
-                // With an explicit target, the flags do not apply to procedural macros, which
-                // cannot be static.
-                arguments.extend(["--release", "--target=host-tuple"]);
-                if cfg!(any(target_os = "linux", windows)) {
-                    command.env("RUSTFLAGS", "-C target-feature=+crt-static");
-                    command.env_remove("CARGO_ENCODED_RUSTFLAGS");
-                }
-                // All tasks share one release build in the clone's own target folder, apart from
-                // other clones' programs.
-                if self.target.is_some() {
-                    command.env_remove("CARGO_TARGET_DIR");
-                }
+    pub(crate) fn build(&self, profile: Profile, arguments: &[&str]) -> Result<Vec<Artifact>> {
+        let mut command = self.command();
+        let mut arguments = arguments.to_vec();
+        arguments.push(match profile {
+            Profile::Debug => "--profile=dev",
+            Profile::Release => "--profile=release",
+            Profile::Quick => "--profile=quick",
+            Profile::Fuzz => "--profile=fuzz",
+        });
+        if matches!(profile, Profile::Release | Profile::Quick) {
+            // With an explicit target, the flags do not apply to procedural macros, which cannot
+            // be static.
+            arguments.push("--target=host-tuple");
+            if cfg!(any(target_os = "linux", windows)) {
+                command.env("RUSTFLAGS", "-C target-feature=+crt-static");
+                command.env_remove("CARGO_ENCODED_RUSTFLAGS");
             }
         }
         let output = command
@@ -328,13 +249,13 @@ impl Cargo {
         hand_over(self.program("kills", Profile::Debug)?)
     }
 
-    pub(crate) fn fuzz(&self, name: &str, seconds: u64, seed: Option<u64>) -> Result<ExitCode> {
+    pub(crate) fn fuzz(&self, name: &str, seconds: u64, seed: Option<u64>) -> Result<Command> {
         let mut command = self.program("fuzz", Profile::Fuzz)?;
         command.args([name, "--seconds", &seconds.to_string()]);
         if let Some(seed) = seed {
             command.args(["--seed", &seed.to_string()]);
         }
-        hand_over(command)
+        Ok(command)
     }
 }
 

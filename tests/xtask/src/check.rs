@@ -22,16 +22,10 @@ pub(crate) fn run(cargo: &Cargo) -> Result<ExitCode> {
     // Links to other hosts are left out, because a check that needs the network would be flaky.
     let lychee = "--offline --include-fragments --no-progress";
     lint(cargo, Binary::Lychee, lychee, &checks::pages(cargo.root())?)?;
-    cargo.ok(&[
-        "clippy",
-        "--workspace",
-        "--all-targets",
-        "--all-features",
-        "--locked",
-        "--",
-        "-D",
-        "warnings",
-    ])?;
+    // `--all-targets` leaves out the test executables that have `test = false`.
+    for targets in ["--all-targets", "--test=*"] {
+        cargo.ok(&["clippy", "--workspace", targets, "--locked", "--", "-D", "warnings"])?;
+    }
     generate::run(cargo, true)?;
     println!("static checks passed");
     Ok(ExitCode::SUCCESS)

@@ -25,6 +25,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     /// Also installs `belay` and `kubectl release` into cargo's `bin` folder, and the Helm 4 plugin.
+    /// Optimises less, to finish sooner.
     #[arg(long)]
     install: bool,
     /// Uploads the image to HOST/PATH, and makes that the packaged chart's default. Logs in with
@@ -63,10 +64,11 @@ pub(crate) fn run(cargo: &Cargo, options: Options) -> Result<ExitCode> {
     let target = env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
     let out = options.out.unwrap_or_else(|| cargo.root().join(target).join("dist"));
     let install = options.install.then(install_folder).transpose()?;
+    let profile = if options.install { Profile::Quick } else { Profile::Release };
     // In the programs' profile, so that their dependencies are built only once.
-    let profile = if options.programs.is_some() { Profile::Debug } else { Profile::Release };
-    let programs = programs(cargo, options.programs)?;
-    let mut packer = cargo.program("dist", profile)?;
+    let packer_profile = if options.programs.is_some() { Profile::Debug } else { profile };
+    let programs = programs(cargo, options.programs, profile)?;
+    let mut packer = cargo.program("dist", packer_profile)?;
     if let Some(folder) = install {
         packer.arg("--install").arg(folder);
     }
@@ -105,14 +107,14 @@ fn without_image(repository: &str) -> String {
 }
 
 /// The folder of the released programs: the given one, or else that of a build.
-pub(crate) fn programs(cargo: &Cargo, given: Option<PathBuf>) -> Result<PathBuf> {
+pub(crate) fn programs(cargo: &Cargo, given: Option<PathBuf>, profile: Profile) -> Result<PathBuf> {
     if let Some(folder) = given {
         return path::absolute(folder).context("find the folder of the programs");
     }
     // The operator is released only for Linux.
     let mut others = vec!["kubectl-release"];
     others.extend(cfg!(target_os = "linux").then_some("belay-operator"));
-    let mut folder = cargo.executable("belay", &others, Profile::Release)?;
+    let mut folder = cargo.executable("belay", &others, profile)?;
     folder.pop();
     Ok(folder)
 }

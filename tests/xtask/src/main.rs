@@ -6,7 +6,6 @@ mod check;
 mod cross;
 mod dist;
 mod generate;
-mod shared_target;
 mod soak;
 mod test;
 
@@ -50,7 +49,11 @@ enum Task {
         arguments: Vec<String>,
     },
     /// Runs 20,000 sequences of the operator's model, with the engine optimised.
-    Model,
+    Model {
+        /// Draws seeds that no earlier run had, instead of the first 20,000.
+        #[arg(long)]
+        new_seeds: bool,
+    },
     /// Long runs that do not fit into CI: fresh seeds, many repetitions.
     Soak {
         /// How long, in minutes; in any case until the operator's model has run 2 million sequences.
@@ -150,21 +153,24 @@ fn run(Arguments { task, kubernetes }: Arguments) -> Result<ExitCode> {
     let root = root()?;
     let cargo = Cargo::new(&root, kubernetes)?;
     match task {
-        Task::Test(selection) => test::run(&cargo.shared()?, &selection),
+        Task::Test(selection) => test::run(&cargo, &selection),
         Task::Ci => cargo::hand_over(cargo.child(root.join(".ci/run"))),
-        Task::Check => check::run(&cargo.shared()?),
+        Task::Check => check::run(&cargo),
         Task::Cross => cross::run(&cargo),
         Task::EmptyArchive { arguments } => cross::empty_archive(&arguments),
-        Task::Model => cargo.shared()?.model(1, 20_000).map(|()| ExitCode::SUCCESS),
+        Task::Model { new_seeds } => {
+            let first = if new_seeds { soak::fresh_seed()? } else { 1 };
+            cargo.model(first, 20_000).map(|()| ExitCode::SUCCESS)
+        }
         Task::Soak { kills: true, .. } => cargo.kills(),
         Task::Soak { minutes, .. } => soak::run(&cargo, minutes),
         Task::Cluster { arguments } => cargo.testbed("cluster", &arguments),
         Task::Github { arguments } => cargo.testbed("github", &arguments),
-        Task::Demo { arguments } => demo(&cargo.shared()?, &arguments),
-        Task::Generate { check } => generate::run(&cargo.shared()?, check),
+        Task::Demo { arguments } => demo(&cargo, &arguments),
+        Task::Generate { check } => generate::run(&cargo, check),
         Task::Bench { only, json } => cargo.bench(only.as_deref(), json),
-        Task::Dist(options) => dist::run(&cargo.shared()?, options),
-        Task::Fuzz { name, seconds, seed } => cargo.fuzz(&name, seconds, seed),
+        Task::Dist(options) => dist::run(&cargo, options),
+        Task::Fuzz { name, seconds, seed } => cargo::hand_over(cargo.fuzz(&name, seconds, seed)?),
         Task::Replay { file } => cargo.replay(&file),
         Task::RecordRollouts { only, out } => {
             cargo.record_rollouts(only.as_deref(), out.as_deref())

@@ -26,9 +26,9 @@ pub(crate) fn run(cargo: &Cargo, minutes: u64) -> Result<ExitCode> {
     let first = fresh_seed()?;
     let (mut rounds, mut sequences) = (0, 0);
     while start.elapsed() < limit || sequences < SEQUENCES {
-        let code = cargo.fuzz("all", seconds, None)?;
-        if code != ExitCode::SUCCESS {
-            return Ok(code);
+        let status = cargo.fuzz("all", seconds, None)?.status().context("start the fuzzer")?;
+        if !status.success() {
+            return Ok(ExitCode::FAILURE);
         }
         cargo.model(first + sequences, SEQUENCES_PER_ROUND)?;
         sequences += SEQUENCES_PER_ROUND;
@@ -48,8 +48,8 @@ pub(crate) fn run(cargo: &Cargo, minutes: u64) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the start of a range of seeds that no earlier soak used.
-fn fresh_seed() -> Result<u64> {
+/// Returns the start of a range of seeds that no earlier run used.
+pub(crate) fn fresh_seed() -> Result<u64> {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).context("read the clock")?;
     // Each second gets its own range of three million.
     Ok(now.as_secs() * 3_000_000)

@@ -1,11 +1,12 @@
 //! The groups of tests: which tests belong to each, and what each needs.
 
-use anyhow::{Context as _, Result};
 use belay_components::Component;
 use clap::ValueEnum;
+use serde::Deserialize;
 
 /// A group of tests.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub(crate) enum Group {
     /// What `cargo test` runs: crates by themselves, and documentation examples. Needs only Rust.
     Units,
@@ -53,11 +54,6 @@ impl Group {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
 
-    /// The group of a test executable, which its `required-features` name.
-    pub(super) fn of_executable(required_features: &[String]) -> Result<Self> {
-        required_features.first().map_or(Ok(Self::Units), |feature| Self::called(feature))
-    }
-
     /// The group of one test. It is that of its executable, unless its path has the word `exhaustive`, or
     /// a module or function that starts with `needs_GROUP`.
     pub(super) fn of_test(self, test: &str) -> Self {
@@ -66,14 +62,20 @@ impl Group {
         }
         let needs =
             test.split("::").filter_map(|name| name.strip_prefix("needs_")?.split('_').next());
-        let mut groups = needs.filter_map(|name| Self::called(name).ok());
+        let mut groups = needs.filter_map(|name| Self::from_str(name, false).ok());
         groups.find(|group| !Self::DEFAULT.contains(group)).unwrap_or(self)
     }
 
-    fn called(name: &str) -> Result<Self> {
-        Self::from_str(name, false)
-            .ok()
-            .with_context(|| format!("no group of tests is called {name}"))
+    /// The programs that its tests start. Cargo builds only those of a test's own package.
+    pub(super) fn programs(self) -> &'static [&'static str] {
+        match self {
+            Self::Units | Self::Cross | Self::Openapi => &[],
+            Self::Packages => &["belay", "belay-operator", "kubectl-release", "dist"],
+            Self::Demo | Self::Testbed => {
+                &["belay", "belay-operator", "kubectl-release", "demo", "testbed"]
+            }
+            _ => &["belay", "belay-operator", "kubectl-release"],
+        }
     }
 
     pub(super) fn needs(self, component: Component) -> bool {
@@ -106,22 +108,20 @@ mod tests {
     use super::*;
 
     #[rstest]
-    #[case(None, "a", Some(Group::Units))]
-    #[case(None, "a_non_exhaustive_enum", Some(Group::Units))]
-    #[case(Some("post-renderer"), "why::needs_an_approval", Some(Group::PostRenderer))]
-    #[case(Some("operator"), "needs_krew::a", Some(Group::Krew))]
-    #[case(Some("operator"), "a::needs_keda_to_pause", Some(Group::Keda))]
-    #[case(Some("operator"), "needs_keda::exhaustive::b", Some(Group::Exhaustive))]
-    #[case(Some("operator"), "a::exhaustive_b", Some(Group::Exhaustive))]
-    #[case(Some("operator"), "a::case_02_exhaustive_b", Some(Group::Exhaustive))]
-    #[case(Some("operator"), "a::case_1_b::is_on_2_exhaustive_true_", Some(Group::Exhaustive))]
-    #[case(Some("misspelt"), "a", None)]
-    fn every_test_has_a_group_or_is_an_error(
-        #[case] feature: Option<&str>,
+    #[case(Group::Units, "a", Group::Units)]
+    #[case(Group::Units, "a_non_exhaustive_enum", Group::Units)]
+    #[case(Group::PostRenderer, "why::needs_an_approval", Group::PostRenderer)]
+    #[case(Group::Operator, "needs_krew::a", Group::Krew)]
+    #[case(Group::Operator, "a::needs_keda_to_pause", Group::Keda)]
+    #[case(Group::Operator, "needs_keda::exhaustive::b", Group::Exhaustive)]
+    #[case(Group::Operator, "a::exhaustive_b", Group::Exhaustive)]
+    #[case(Group::Operator, "a::case_02_exhaustive_b", Group::Exhaustive)]
+    #[case(Group::Operator, "a::case_1_b::is_on_2_exhaustive_true_", Group::Exhaustive)]
+    fn a_name_can_move_a_test_to_another_group(
+        #[case] own: Group,
         #[case] test: &str,
-        #[case] group: Option<Group>,
+        #[case] expected: Group,
     ) {
-        let features: Vec<_> = feature.into_iter().map(str::to_owned).collect();
-        assert_eq!(Group::of_executable(&features).ok().map(|it| it.of_test(test)), group);
+        assert_eq!(own.of_test(test), expected);
     }
 }

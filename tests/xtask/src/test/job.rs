@@ -13,10 +13,11 @@ use belay_components::{ALLOWED_VARIABLE, Component};
 
 use super::{
     Group,
+    executables::TestBinary,
     output::{self, Failure},
 };
 use crate::{
-    cargo::{Cargo, TestBinary},
+    cargo::{Cargo, Profile},
     dist::{self, PROGRAMS_VARIABLE},
 };
 
@@ -33,8 +34,6 @@ pub(super) struct Finished {
     pub(super) name: String,
     pub(super) passed: usize,
     pub(super) failures: Vec<Failure>,
-    /// Tests that timed out, but passed when run alone.
-    pub(super) flaky: Vec<Failure>,
     pub(super) time: Duration,
     pub(super) log: PathBuf,
 }
@@ -44,13 +43,21 @@ pub(super) fn list(binary: &TestBinary, filter: &str) -> Result<BTreeMap<Group, 
     let output = Command::new(&binary.executable).args(["--list", filter]).output();
     let output = output.with_context(|| format!("list the tests of {}", binary.name))?;
     ensure!(output.status.success(), "list the tests of {}: {}", binary.name, output.status);
-    let group = Group::of_executable(&binary.required_features)?;
     let mut groups = BTreeMap::<_, Vec<_>>::new();
     for test in String::from_utf8_lossy(&output.stdout)
         .lines()
         .filter_map(|line| line.strip_suffix(": test"))
     {
-        groups.entry(group.of_test(test)).or_default().push(test.to_owned());
+        let group = binary.groups[0].of_test(test);
+        // A run of that group alone would not build this executable, and so miss the test.
+        ensure!(
+            binary.groups.contains(&group),
+            "{} has the test {test} of the group `{}`: add that group to its line in \
+             [package.metadata.groups] of its Cargo.toml",
+            binary.name,
+            group.name()
+        );
+        groups.entry(group).or_default().push(test.to_owned());
     }
     Ok(groups)
 }
@@ -70,7 +77,7 @@ impl Job {
         command.current_dir(&binary.folder).arg("--exact").args(tests);
         if group == Group::Packages {
             let given = std::env::var_os(PROGRAMS_VARIABLE).map(PathBuf::from);
-            command.env(PROGRAMS_VARIABLE, dist::programs(cargo, given)?);
+            command.env(PROGRAMS_VARIABLE, dist::programs(cargo, given, Profile::Release)?);
         } else {
             // Only `cargo install` contacts a public host, and a debug build is slow to load the
             // system's CAs.
@@ -110,30 +117,7 @@ impl Job {
             // A program without tests of its own counts as one.
             passed = 1;
         }
-        Ok(Finished {
-            group,
-            name,
-            passed,
-            failures,
-            flaky: Vec::new(),
-            time: start.elapsed(),
-            log,
-        })
-    }
-}
-
-impl Finished {
-    /// Reruns each test that timed out. `alone` runs one test and returns whether it passed.
-    pub(super) fn retry(&mut self, mut alone: impl FnMut(&str) -> Result<bool>) -> Result<()> {
-        for failure in std::mem::take(&mut self.failures) {
-            if failure.is_timeout() && alone(&failure.test)? {
-                self.passed += 1;
-                self.flaky.push(failure);
-            } else {
-                self.failures.push(failure);
-            }
-        }
-        Ok(())
+        Ok(Finished { group, name, passed, failures, time: start.elapsed(), log })
     }
 }
 
@@ -164,28 +148,5 @@ mod tests {
     ) {
         let finished = run(script, expected);
         assert_eq!((finished.passed, finished.failures.len()), counts);
-    }
-
-    #[test]
-    fn only_a_timeout_is_retried_and_only_once() {
-        let failure = |(test, output): (&str, &str)| Failure {
-            test: test.to_owned(),
-            output: output.to_owned(),
-        };
-        let timeout = "waited 60 s for a pod; last seen: none";
-        let [slow, stuck, wrong] =
-            [("slow", timeout), ("stuck", timeout), ("wrong", "1 is not 2")].map(failure);
-        let mut finished = Finished {
-            failures: vec![slow.clone(), stuck.clone(), wrong.clone()],
-            ..run("true", None)
-        };
-        let mut retried = Vec::new();
-        let alone = |test: &str| {
-            retried.push(test.to_owned());
-            Ok(test != "stuck")
-        };
-        finished.retry(alone).unwrap();
-        assert_eq!(retried, ["slow", "stuck"]);
-        assert_eq!((finished.flaky, finished.failures), (vec![slow], vec![stuck, wrong]));
     }
 }

@@ -1,5 +1,6 @@
 //! `cargo xtask test`: provides the servers, builds the tests, runs the chosen groups.
 
+mod executables;
 mod groups;
 mod job;
 mod output;
@@ -13,14 +14,14 @@ use clap::ValueEnum as _;
 use xtask::floors::{self, Floors};
 
 pub(crate) use self::groups::Group;
-use self::job::{Finished, Job};
+use self::{
+    executables::TestBinary,
+    job::{Finished, Job},
+};
 use crate::{
-    cargo::{Cargo, Profile, TestBinary},
+    cargo::{Cargo, Profile},
     cross,
 };
-
-/// With more timeouts than this, chance is not the cause, and retrying each would take too long.
-const MAX_RETRIES: usize = 5;
 
 /// Executables whose exhaustive tests run before all others, one at a time. The post-renderer's keep the
 /// machine so busy that neighbours miss their deadlines. The others give the operator only seconds, to
@@ -75,14 +76,13 @@ pub(crate) fn provide(cargo: &Cargo, groups: &[Group]) -> Result<()> {
 pub(crate) fn run(cargo: &Cargo, selection: &Selection) -> Result<ExitCode> {
     let (groups, components) = (&selection.groups(), cargo.components());
     provide(cargo, groups)?;
-    let binaries = build(cargo, groups)?;
+    let binaries = executables::build(cargo, groups)?;
     let logs = components.cache().root().join("test-output");
     let is_alone = |job: &Job| job.group == Group::Exhaustive && ALONE.contains(&&*job.name);
     let (alone, shared) = jobs(cargo, &binaries, selection)?.into_iter().partition(is_alone);
     report::heading();
     let mut finished = run_all(alone, 1, &logs)?;
     finished.extend(run_all(shared, lanes(groups), &logs)?);
-    retry(cargo, &binaries, &mut finished, &logs.join("retries"))?;
     report::summary(&finished, groups);
     if finished.iter().any(|job| !job.failures.is_empty()) {
         return Ok(ExitCode::FAILURE);
@@ -94,26 +94,9 @@ pub(crate) fn run(cargo: &Cargo, selection: &Selection) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Builds only what the default groups need, or else everything: any executable may have a test of any
-/// other group.
-fn build(cargo: &Cargo, groups: &[Group]) -> Result<BTreeMap<String, TestBinary>> {
-    if !groups.iter().all(|group| Group::DEFAULT.contains(group)) {
-        return cargo.all_tests();
-    }
-    if groups.contains(&Group::Smoke) {
-        cargo.executable("belay", &["belay-operator", "kubectl-release"], Profile::Debug)?;
-    }
-    cargo
-        .tests_where(|features| Group::of_executable(features).is_ok_and(|it| groups.contains(&it)))
-}
-
-fn jobs(
-    cargo: &Cargo,
-    binaries: &BTreeMap<String, TestBinary>,
-    selection: &Selection,
-) -> Result<Vec<Job>> {
+fn jobs(cargo: &Cargo, binaries: &[TestBinary], selection: &Selection) -> Result<Vec<Job>> {
     let mut jobs = Vec::new();
-    for binary in binaries.values() {
+    for binary in binaries {
         let groups = job::list(binary, selection.filter.as_deref().unwrap_or_default())?;
         for (group, tests) in groups.iter().filter(|(group, _)| selection.groups().contains(group))
         {
@@ -122,7 +105,7 @@ fn jobs(
     }
     if selection.filter.is_none() {
         let mut doc = cargo.command();
-        doc.args(["test", "--workspace", "--locked", "--all-features", "--doc"]);
+        doc.args(["test", "--workspace", "--locked", "--doc"]);
         jobs.push(Job::program(Group::Units, "documentation examples", doc));
         if selection.groups().contains(&Group::Cross) {
             jobs.extend(
@@ -162,28 +145,6 @@ fn run_all(jobs: Vec<Job>, lanes: usize, logs: &Path) -> Result<Vec<Finished>> {
         }
         Ok(finished)
     })
-}
-
-fn retry(
-    cargo: &Cargo,
-    binaries: &BTreeMap<String, TestBinary>,
-    finished: &mut [Finished],
-    logs: &Path,
-) -> Result<()> {
-    let timeouts =
-        finished.iter().flat_map(|job| &job.failures).filter(|one| one.is_timeout()).count();
-    if timeouts > MAX_RETRIES {
-        println!("{timeouts} tests timed out, too many to be chance: none is run again");
-        return Ok(());
-    }
-    for job in finished {
-        let (group, Some(binary)) = (job.group, binaries.get(&job.name)) else { continue };
-        job.retry(|test| {
-            println!("{} {test} timed out: running it once more, alone", binary.name);
-            Ok(Job::tests(cargo, group, binary, &[test.to_owned()])?.run(logs)?.failures.is_empty())
-        })?;
-    }
-    Ok(())
 }
 
 /// Checks that the number of tests has not fallen.

@@ -5,11 +5,6 @@ const LINES: usize = 20;
 /// Limit on the characters shown per line. Some lines hold whole objects.
 const WIDTH: usize = 500;
 
-/// Parts of the test bed's timeout messages (`TestbedError::Timeout` and `NotReady`).
-const TIMEOUTS: [&str; 2] = ["; last seen: ", " was not ready within "];
-/// Parts of messages that show a real failure, even if something also timed out.
-const VERDICTS: [&str; 2] = ["broken rule", "\nassertion "];
-
 /// A test that failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Failure {
@@ -18,12 +13,6 @@ pub(super) struct Failure {
 }
 
 impl Failure {
-    /// Whether a slow machine may be the only cause.
-    pub(super) fn is_timeout(&self) -> bool {
-        let says = |words: &&str| self.output.contains(words);
-        TIMEOUTS.iter().any(says) && !VERDICTS.iter().any(says)
-    }
-
     /// The beginning of its output, without the backtrace.
     pub(super) fn excerpt(&self) -> Vec<String> {
         let lines = self.output.lines().filter(|line| !line.trim().is_empty());
@@ -63,8 +52,6 @@ pub(super) fn failures(output: &str) -> Vec<Failure> {
 
 #[cfg(test)]
 mod tests {
-    use rstest::rstest;
-
     use super::*;
 
     #[test]
@@ -102,15 +89,5 @@ test result: FAILED. 1 passed; 2 failed; 0 ignored";
             Failure { test: String::new(), output }.excerpt(),
             vec!["ä".repeat(WIDTH); LINES]
         );
-    }
-
-    #[rstest]
-    #[case("Error: waited 60 s for a pod; last seen: none", true)]
-    #[case("Error: etcd was not ready within 120 s", true)]
-    #[case("Error: the image is 1.0.0", false)]
-    #[case("waited 60 s for a pod; last seen: none\nbroken rule (Writes)", false)]
-    #[case("waited 60 s for a pod; last seen: none\nassertion failed: paused", false)]
-    fn only_a_wait_that_ran_out_is_a_timeout(#[case] output: String, #[case] expected: bool) {
-        assert_eq!(Failure { test: String::new(), output }.is_timeout(), expected);
     }
 }

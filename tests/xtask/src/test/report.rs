@@ -31,19 +31,17 @@ pub(super) fn passed_by_group(jobs: &[Finished]) -> BTreeMap<String, u64> {
     counts
 }
 
-/// The last lines: flaky tests, failures, the counts, and the groups that did not run.
+/// The last lines: failures, the counts, and the groups that did not run.
 pub(super) fn summary(jobs: &[Finished], groups: &[Group]) {
     for job in jobs {
-        for (word, failures) in [("flaky", &job.flaky), ("FAILED", &job.failures)] {
-            for failure in failures {
-                println!(
-                    "\n{word}: {} {}\n  {}",
-                    job.name,
-                    failure.test,
-                    failure.excerpt().join("\n  ")
-                );
-                println!("  whole output: {}", job.log.display());
-            }
+        for failure in &job.failures {
+            println!(
+                "\nFAILED: {} {}\n  {}",
+                job.name,
+                failure.test,
+                failure.excerpt().join("\n  ")
+            );
+            println!("  whole output: {}", job.log.display());
         }
     }
     let passed: usize = jobs.iter().map(|job| job.passed).sum();
