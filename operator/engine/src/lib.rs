@@ -14,7 +14,6 @@ pub mod digests;
 pub mod driver;
 pub mod group;
 pub mod history;
-pub mod image;
 pub mod judge;
 pub mod message;
 pub mod migration;
@@ -22,17 +21,15 @@ pub mod neighbours;
 pub mod notification;
 pub mod observed;
 pub mod pause;
-pub mod placement;
 pub mod plan;
-pub mod post_render;
 pub mod reverted;
 pub mod selection;
 pub mod settings;
 pub mod stored;
 mod text;
 mod time;
-pub mod version;
 pub mod workload;
 
+pub use belay_workload::{image, placement, version};
 /// The timestamp type that `k8s-openapi` uses.
 pub use jiff::Timestamp;

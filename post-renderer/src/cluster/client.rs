@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use belay_connect::{Overrides, Proxy, Transport};
-use belay_engine::post_render::FetchError;
+use belay_render_rules::FetchError;
 use bytes::Bytes;
 use http::{Request, StatusCode, header};
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};

@@ -1,7 +1,7 @@
 //! Errors in reading live objects, worded so that the user can act on them.
 
 use belay_connect::{ProxyError, error_chain};
-use belay_engine::post_render::FetchError;
+use belay_render_rules::FetchError;
 use http::StatusCode;
 
 use crate::cluster::{Cluster, status::Status};

@@ -3,15 +3,12 @@
 use std::collections::BTreeMap;
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
-use belay_engine::{
-    annotations::{self, ContainerName},
-    post_render::{
-        FetchError, Followed, Live, LiveContainer, LiveObject, Owner, is_helm,
-        replicas::{self, Replicas},
-    },
-    workload::{Spec, may_be_followed},
-};
 use belay_ownership::{FieldPath, Operation, Ownership};
+use belay_render_rules::{
+    FetchError, Followed, Live, LiveContainer, LiveObject, Owner,
+    replicas::{self, Replicas},
+};
+use belay_workload::{ContainerName, Spec, is_helm, may_be_followed};
 use bytes::Bytes;
 use http::StatusCode;
 use serde::Deserialize;
@@ -51,7 +48,7 @@ pub struct Found {
     ownership: Ownership,
     replicas: Option<i64>,
     pub(crate) is_being_deleted: bool,
-    containers: Vec<annotations::LiveContainer>,
+    containers: Vec<belay_workload::LiveContainer>,
     prefix: AnnotationPrefix,
     /// The response body and request path, so that `--fields all` needs no second GET.
     answer: Option<(Bytes, String)>,

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use belay_engine::post_render::{FetchError, is_secret};
 use belay_ownership::conflict::ReportedConflict;
+use belay_render_rules::{FetchError, is_secret};
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use http::{Request, StatusCode, header};

@@ -1,6 +1,6 @@
 //! API paths of objects, and the RBAC rules needed to access them.
 
-use belay_engine::post_render::FetchError;
+use belay_render_rules::FetchError;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
 /// Characters to percent-encode in a path segment.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use belay_connect::helm_record::{self, Driver};
-use belay_engine::post_render::{FetchError, record::Record};
+use belay_render_rules::{FetchError, record::Record};
 use bytes::Bytes;
 use http::StatusCode;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use belay_engine::post_render::one_line;
+use belay_render_rules::one_line;
 
 use crate::helm::stderr;
 

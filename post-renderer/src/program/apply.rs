@@ -1,6 +1,6 @@
 //! Works out whether Helm will use client-side or server-side apply.
 
-use belay_engine::post_render::Apply;
+use belay_render_rules::Apply;
 
 use crate::{
     helm::ServerSide,

@@ -6,10 +6,7 @@ use std::{
 };
 
 use belay_api::AnnotationPrefix;
-use belay_engine::post_render::{
-    self,
-    owners::{self, KeepField},
-};
+use belay_render_rules::owners::{self, KeepField};
 use clap::{
     Arg, CommandFactory as _, FromArgMatches as _, Id, Parser, ValueEnum,
     builder::{BoolishValueParser, Resettable},
@@ -205,7 +202,7 @@ impl Reporting {
     }
 }
 
-impl From<Mode> for post_render::Mode {
+impl From<Mode> for belay_render_rules::Mode {
     fn from(mode: Mode) -> Self {
         match mode {
             Mode::Auto => Self::Auto,

@@ -1,6 +1,6 @@
 //! Reads what the engine's rules need, asks it about each image and field, and reports its answers.
 
-use belay_engine::post_render::{
+use belay_render_rules::{
     Apply, Decision, FieldDecision, FieldVerdict, Settings, Verdict, kept::KeptImage, memo::Memo,
 };
 

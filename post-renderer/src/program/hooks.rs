@@ -1,6 +1,6 @@
 //! Finds the hooks that run between this program's reads and Helm's writes.
 
-use belay_engine::post_render::hooks;
+use belay_render_rules::hooks;
 use memchr::memmem::Finder;
 
 use crate::{

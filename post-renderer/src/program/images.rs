@@ -3,15 +3,13 @@
 use std::cmp::Ordering;
 
 use belay_api::{TargetName, annotations::AnnotationKey};
-use belay_engine::{
-    post_render::{
-        self, Decision, Followed, Live, Question, Role, Settings, Verdict,
-        history::Change,
-        kept::{self, KeptImage},
-        memo::Memo,
-    },
-    workload::may_be_followed,
+use belay_render_rules::{
+    Decision, Followed, Live, Question, Role, Settings, Verdict,
+    history::Change,
+    kept::{self, KeptImage},
+    memo::Memo,
 };
+use belay_workload::may_be_followed;
 
 use crate::{
     program::{Context, observe::Observed, signature},
@@ -42,8 +40,9 @@ impl<'a> Images<'a> {
         let places = targets
             .filter(|(_, target)| self.observed.covers(target))
             .flat_map(|(index, target)| (0..target.containers.len()).map(move |at| (index, at)));
-        let mut verdicts: Verdicts =
-            places.map(|at| (at, post_render::decide(&self.question(at), settings))).collect();
+        let mut verdicts: Verdicts = places
+            .map(|at| (at, belay_render_rules::decide(&self.question(at), settings)))
+            .collect();
         if !settings.offline && verdicts.iter().any(|(at, _)| self.group(*at).is_some()) {
             let kept = self.kept(&verdicts);
             for (at, verdict) in verdicts.iter_mut().filter(|it| it.1.decision == Decision::PASS) {

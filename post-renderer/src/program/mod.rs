@@ -26,12 +26,13 @@ use std::{
     process::ExitCode,
 };
 
-use belay_engine::post_render::is_helm;
+use belay_workload::is_helm;
 use cli::{Cli, Reporting};
 use exit::Exit;
 use guard::{Guard, Signals};
-pub use output::FAILURE_LINE;
 use reporter::Reporter;
+
+pub use output::FAILURE_LINE;
 
 use crate::{
     helm::{Command, Environment, Parent, environment, parent},

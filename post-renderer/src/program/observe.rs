@@ -8,15 +8,16 @@ use std::{
 
 use belay_api::{NamedValue as _, annotations::AnnotationKey, shell::quote};
 use belay_connect::{error_chain, file};
-use belay_engine::post_render::{
+use belay_ownership::FieldPath;
+use belay_render_rules::{
     FetchError, Live,
     history::{History, Previous, UnknownPrevious},
-    hooks, is_helm,
+    hooks,
     memo::MARK,
     record::Record,
     replicas::Replicas,
 };
-use belay_ownership::FieldPath;
+use belay_workload::is_helm;
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 

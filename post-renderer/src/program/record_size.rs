@@ -1,7 +1,7 @@
 //! Warns if the values that are kept make Helm's record of the revision too large to store.
 
 use belay_connect::helm_record::{MAX_STORED_BYTES, stored_size};
-use belay_engine::post_render::FieldDecision;
+use belay_render_rules::FieldDecision;
 
 use crate::program::{Context, fields::Decided, observe::Observed};
 

@@ -3,7 +3,7 @@
 use std::{borrow::Cow, fs};
 
 use belay_connect::error_chain;
-use belay_engine::post_render::{Decision, Verdict};
+use belay_render_rules::{Decision, Verdict};
 
 use crate::{
     helm::{Command, DryRun, Parent},

@@ -8,7 +8,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use belay_engine::post_render::one_line;
+use belay_render_rules::one_line;
 
 use crate::{
     program::{

@@ -1,6 +1,6 @@
 //! Signs a revision with a comment, so that the next run can trust it even if nothing was edited.
 
-use belay_engine::post_render::memo::Memo;
+use belay_render_rules::memo::Memo;
 use memchr::memmem;
 
 use crate::{

@@ -1,7 +1,7 @@
 //! Warns of an upgrade that breaks the rollback to the deployed revision, or refuses it if Helm is
 //! to roll back by itself.
 
-use belay_engine::post_render::{
+use belay_render_rules::{
     Apply, Settings,
     history::Previous,
     hooks::is_hook,

@@ -3,7 +3,7 @@
 pub mod file;
 mod text;
 
-use belay_engine::post_render::{Decision, FieldDecision};
+use belay_render_rules::{Decision, FieldDecision};
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;

@@ -1,6 +1,6 @@
 use std::fmt::Write as _;
 
-use belay_engine::post_render::one_line;
+use belay_render_rules::one_line;
 
 use crate::report::{Fact, Report};
 

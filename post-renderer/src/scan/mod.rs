@@ -14,9 +14,10 @@ mod tree;
 use std::{borrow::Cow, collections::BTreeMap, fmt};
 
 use belay_connect::dialect::{Keep, to_standard_yaml};
-use belay_engine::annotations::ContainerName;
-pub use belay_engine::workload::WorkloadKind;
+use belay_workload::ContainerName;
 use memchr::memmem::Finder;
+
+pub use belay_workload::WorkloadKind;
 
 pub(crate) use self::layout::{Entry, Layout};
 pub use self::{
@@ -39,7 +40,7 @@ use crate::{
 pub const FILENAME_ANNOTATION: &str = "postrenderer.helm.sh/postrender-filename";
 
 /// Marks an object as a Helm hook.
-pub const HOOK_ANNOTATION: &str = belay_engine::post_render::hooks::ANNOTATION;
+pub const HOOK_ANNOTATION: &str = belay_render_rules::hooks::ANNOTATION;
 
 const MAX_ALIASED_NODES: usize = 400_000;
 const TOO_MANY_ALIASES: &str = "the aliases of its document expand to more than 400,000 nodes";

@@ -4,8 +4,8 @@ use belay_connect::{
     dialect::{Keep, to_standard_yaml},
     file,
 };
-use belay_engine::post_render::item_index;
 use belay_ownership::{Element, FieldPath};
+use belay_render_rules::item_index;
 use serde_json::{Value, json};
 
 use crate::scan::{FILENAME_ANNOTATION, HOOK_ANNOTATION, Manifest, field::index, libyaml};

@@ -15,8 +15,8 @@ use std::{
     ops::Range,
 };
 
-use belay_engine::image::is_writable;
 use belay_ownership::Element;
+use belay_workload::image::is_writable;
 use serde_json::Value;
 
 pub use self::comment::add_comments;

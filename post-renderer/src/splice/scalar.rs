@@ -113,6 +113,6 @@ mod tests {
     #[case("web\u{85}x", false)]
     #[case("web\u{2028}x", false)]
     fn control_characters_are_no_image(#[case] value: &str, #[case] expected: bool) {
-        assert_eq!(belay_engine::image::is_writable(value), expected);
+        assert_eq!(belay_workload::image::is_writable(value), expected);
     }
 }

@@ -1,75 +1,8 @@
 //! Finds the containers of a workload whose images Belay updates.
 
-use std::{fmt, str::FromStr};
-
-use belay_api::limits;
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use belay_workload::{ContainerName, LiveContainer};
 
 use crate::{image::ImageRef, workload::followed_containers};
-
-const INIT: &str = "init:";
-
-/// A container of a pod template: `NAME`, or `init:NAME` for an init container.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ContainerName {
-    pub is_init: bool,
-    pub name: String,
-}
-
-/// A container of the live pod template.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct LiveContainer {
-    pub name: ContainerName,
-    pub image: String,
-}
-
-impl ContainerName {
-    /// The field of the pod spec that lists this container.
-    pub fn list(&self) -> &'static str {
-        if self.is_init { "initContainers" } else { "containers" }
-    }
-}
-
-impl FromStr for ContainerName {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let (is_init, name) = match text.strip_prefix(INIT) {
-            Some(name) => (true, name),
-            None => (false, text),
-        };
-        let is_label = !name.is_empty()
-            && name.len() <= 63
-            && name.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
-            && !name.starts_with('-')
-            && !name.ends_with('-');
-        if is_label {
-            Ok(Self { is_init, name: name.to_owned() })
-        } else {
-            Err(format!("{:?} is not a valid container name", limits::clip(text, 70)))
-        }
-    }
-}
-
-impl fmt::Display for ContainerName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let init = if self.is_init { INIT } else { "" };
-        write!(f, "{init}{}", self.name)
-    }
-}
-
-impl Serialize for ContainerName {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
-    }
-}
-
-impl<'de> Deserialize<'de> for ContainerName {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        String::deserialize(deserializer)?.parse().map_err(de::Error::custom)
-    }
-}
 
 /// The followed containers, and those that use the same repository but are not followed.
 #[derive(Debug, PartialEq, Eq)]

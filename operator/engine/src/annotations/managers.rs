@@ -1,7 +1,7 @@
-//! Recognizes field managers by name, and parses the annotations that allow overwriting their
-//! images.
+//! Parses the annotations that allow overwriting the images of other field managers.
 
 use belay_api::limits;
+use belay_workload::{is_gitops, is_kubectl};
 
 /// Limit on the managers in `take-over`.
 const MAX_MANAGERS: usize = 20;
@@ -16,19 +16,6 @@ pub enum Adopt {
         /// `NAMESPACE/NAME`.
         lease: String,
     },
-}
-
-/// Whether a manager is a GitOps controller, which would revert Belay's image.
-pub fn is_gitops(manager: &str) -> bool {
-    // Older versions of Argo CD use plain `argocd`.
-    manager == "argocd"
-        || manager.starts_with("argocd-")
-        || matches!(manager, "kustomize-controller" | "helm-controller")
-}
-
-/// Whether a manager is a person's kubectl.
-pub fn is_kubectl(manager: &str) -> bool {
-    manager.starts_with("kubectl")
 }
 
 /// Parses `take-over`, a comma-separated list of exact names.
@@ -96,18 +83,6 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
-
-    #[rstest]
-    #[case("argocd-controller", true)]
-    #[case("argocd-application-controller", true)]
-    #[case("argocd", true)]
-    #[case("argocdish", false)]
-    #[case("kustomize-controller", true)]
-    #[case("helm-controller", true)]
-    #[case("helm", false)]
-    fn gitops_controllers_are_known(#[case] manager: &str, #[case] expected: bool) {
-        assert_eq!(is_gitops(manager), expected);
-    }
 
     #[rstest]
     #[case("spinnaker", &["spinnaker"])]

@@ -16,11 +16,11 @@ use belay_api::{
     AnnotationPrefix, Duration, NamedValue as _, TargetName,
     annotations::{AnnotationKey, Approval, ImageCheck, Mode, OnFailure, PauseMode},
 };
+pub use belay_workload::{ContainerName, LiveContainer, is_gitops, is_helm, is_kubectl};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 pub use self::{
-    containers::{ContainerName, LiveContainer},
-    managers::{Adopt, is_gitops, is_kubectl},
+    managers::Adopt,
     nearest::nearest,
     problem::Problem,
     read::{ParsedAnnotations, Subject, Support, read, target_name},

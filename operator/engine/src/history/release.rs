@@ -11,14 +11,12 @@ use belay_api::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
+pub use crate::version::APPLICATION;
 use crate::{
     stored::{FIRST_PIN, REPAIR, RESTORE, github_initiator, registry_initiator, updated_with},
     text,
     version::VersionId,
 };
-
-/// The name of the revision in the Releases that Belay creates.
-pub const APPLICATION: &str = "application";
 
 pub fn name(release: &Release) -> &str {
     release.metadata.name.as_deref().unwrap_or_default()

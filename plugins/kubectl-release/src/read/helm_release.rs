@@ -6,14 +6,14 @@ use std::{
 };
 
 use belay_connect::helm_record::{Driver, newest_and_deployed};
-use belay_engine::post_render::{
+use belay_ownership::conflict::ReportedConflict;
+use belay_render_rules::{
     Comparison, FetchError, Settings,
     forecast::Drift,
     history::History,
     is_secret,
     replicas::{self, AUTOSCALERS, Search},
 };
-use belay_ownership::conflict::ReportedConflict;
 use futures::{StreamExt as _, future::join_all, stream};
 use k8s_openapi::{
     ByteString,

@@ -1,7 +1,7 @@
 //! `adopt`: lets the operator take the image over, once, from its current field manager.
 
 use belay_api::{ReleaseTarget, annotations::AnnotationKey};
-use belay_engine::{annotations::is_gitops, post_render::is_helm};
+use belay_engine::annotations::{is_gitops, is_helm};
 use clap::Args;
 use kube::runtime::wait::await_condition;
 

@@ -6,7 +6,7 @@
 //! drop every other field that Helm owns.
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
-use belay_engine::{history::has_ended, post_render::is_helm};
+use belay_engine::{annotations::is_helm, history::has_ended};
 use belay_ownership::{FieldPath, Ownership};
 use clap::Args;
 use json_patch::{PatchOperation, RemoveOperation, TestOperation, jsonptr::PointerBuf};

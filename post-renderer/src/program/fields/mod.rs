@@ -4,7 +4,8 @@ mod validate;
 
 use std::collections::BTreeMap;
 
-use belay_engine::post_render::{
+use belay_ownership::{FieldPath, conflict::ReportedConflict};
+use belay_render_rules::{
     Comparison, FetchError, FieldDecision, FieldVerdict, Settings, SharedFields,
     hooks::is_hook,
     is_secret,
@@ -12,7 +13,6 @@ use belay_engine::post_render::{
     kept::KeptImage,
     replicas::{self, AUTOSCALERS, Replicas, Search},
 };
-use belay_ownership::{FieldPath, conflict::ReportedConflict};
 use memchr::memmem::{self, Finder};
 use serde_json::Value;
 

@@ -1,7 +1,7 @@
 //! Asks the API server whether an object is still valid with the values that are kept.
 
-use belay_engine::post_render::{FieldVerdict, Settings};
 use belay_ownership::FieldPath;
+use belay_render_rules::{FieldVerdict, Settings};
 
 use super::{Decided, Facts, Shared};
 use crate::{

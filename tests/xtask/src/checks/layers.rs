@@ -1,6 +1,7 @@
 //! Checks the dependencies between crates, and the top-level files.
 //!
-//! The rules are those of docs/architecture.md: `api ← ownership ← engine ← adapters ← controller`.
+//! The rules are those of docs/architecture.md: `api ← ownership ← workload ← engine ← adapters ←
+//! controller`, and `workload ← rules ← post-renderer`.
 
 use std::collections::BTreeSet;
 
@@ -12,22 +13,31 @@ use super::{
 const CHECK: &str = "layers";
 
 /// The crates outside tests/, each with the workspace crates that it may use.
-const LAYERS: [(&str, &[&str]); 8] = [
+const LAYERS: [(&str, &[&str]); 10] = [
     ("belay-api", &[]),
     ("belay-connect", &[]),
     ("belay-ownership", &["belay-api"]),
-    ("belay-engine", &["belay-api", "belay-ownership"]),
+    ("belay-workload", &["belay-api", "belay-ownership"]),
+    ("belay-render-rules", &["belay-api", "belay-ownership", "belay-workload"]),
+    ("belay-engine", &["belay-api", "belay-ownership", "belay-workload"]),
     ("belay-adapters", &["belay-api", "belay-connect", "belay-ownership", "belay-engine"]),
     (
         "belay-operator",
         &["belay-api", "belay-connect", "belay-ownership", "belay-engine", "belay-adapters"],
     ),
-    ("belay-post-renderer", &["belay-api", "belay-connect", "belay-ownership", "belay-engine"]),
-    ("kubectl-release", &["belay-api", "belay-connect", "belay-ownership", "belay-engine"]),
+    (
+        "belay-post-renderer",
+        &["belay-api", "belay-connect", "belay-ownership", "belay-workload", "belay-render-rules"],
+    ),
+    (
+        "kubectl-release",
+        &["belay-api", "belay-connect", "belay-ownership", "belay-engine", "belay-render-rules"],
+    ),
 ];
 
 /// Crates that do no I/O. belay-api depends on kube only for its derive macros.
-const WITHOUT_IO: [&str; 3] = ["belay-api", "belay-engine", "belay-ownership"];
+const WITHOUT_IO: [&str; 5] =
+    ["belay-api", "belay-engine", "belay-ownership", "belay-render-rules", "belay-workload"];
 const IO_CRATES: [&str; 3] = ["hyper", "reqwest", "tokio"];
 
 /// The allowed top-level entries, apart from dotfiles.
@@ -143,7 +153,7 @@ mod tests {
     #[rstest]
     #[case("belay-ownership", "normal", "belay-api")]
     #[case("belay-operator", "normal", "belay-adapters")]
-    #[case("belay-post-renderer", "build", "belay-engine")]
+    #[case("belay-post-renderer", "build", "belay-render-rules")]
     #[case("kubectl-release", "normal", "belay-ownership")]
     #[case("belay-api", "dev", "belay-testkit")]
     #[case("belay-api", "dev", "tokio")]
@@ -159,7 +169,7 @@ mod tests {
     #[rstest]
     #[case("belay-api", "normal", "belay-ownership")]
     #[case("belay-engine", "normal", "belay-adapters")]
-    #[case("belay-post-renderer", "normal", "belay-operator")]
+    #[case("belay-post-renderer", "normal", "belay-engine")]
     #[case("belay-post-renderer", "dev", "belay-adapters")]
     #[case("kubectl-release", "normal", "belay-adapters")]
     #[case("belay-operator", "normal", "belay-testkit")]

@@ -63,7 +63,7 @@ impl<'a> Target<'a> {
     /// Whether a manager is a deployment tool, whose image Belay replaces without asking.
     pub(crate) fn is_tool(&self, owner: &HeldBy) -> bool {
         let manager = owner.manager.as_str();
-        crate::post_render::is_helm(manager)
+        crate::annotations::is_helm(manager)
             // A server-side apply under this name does not come from `kubectl apply`.
             || (manager == "kubectl-client-side-apply" && !owner.applies)
             || self.settings.migrate_from.as_deref() == Some(manager)

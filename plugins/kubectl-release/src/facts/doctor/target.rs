@@ -7,7 +7,7 @@ use belay_api::{
     reasons::TargetReadyReason,
     target::{Note, TargetStatus},
 };
-use belay_engine::{annotations::is_gitops, post_render::is_helm};
+use belay_engine::annotations::{is_gitops, is_helm};
 use belay_ownership::{BEFORE_FIRST_APPLY, FieldPath, Operation, Ownership};
 use jiff::Timestamp;
 use kube::{ResourceExt as _, api::DynamicObject};

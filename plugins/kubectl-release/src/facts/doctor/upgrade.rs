@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote};
-use belay_engine::post_render::{
+use belay_ownership::Identity;
+use belay_render_rules::{
     Apply, Settings,
     forecast::Drift,
     history::History,
@@ -13,7 +14,6 @@ use belay_engine::post_render::{
     owners::{KeepField, is_controller},
     replicas, shown,
 };
-use belay_ownership::Identity;
 use serde_json::{Value, json};
 
 use super::{Check, Finding, Level};

@@ -1,8 +1,8 @@
 //! Forecasts a target's next `helm upgrade` under Helm 3 and 4, with and without the post-renderer.
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
-use belay_engine::post_render::hooks::runs_first;
 use belay_ownership::Identity;
+use belay_render_rules::hooks::runs_first;
 use k8s_openapi::api::core::v1::Secret;
 
 use super::{

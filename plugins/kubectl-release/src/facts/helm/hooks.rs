@@ -1,7 +1,8 @@
 //! Hooks that `helm upgrade` runs with a followed image, and that Belay's updates skip.
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
-use belay_engine::{image::ImageRef, post_render::jobs};
+use belay_engine::image::ImageRef;
+use belay_render_rules::jobs;
 use serde_json::Value;
 
 use super::{Source, chart};

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use belay_engine::post_render::{
-    self, Apply, Decision, Followed, Live, LiveContainer, LiveObject, Owner, Role, Settings,
-    is_helm,
-};
+use belay_engine::annotations::is_helm;
 use belay_ownership::{Identity, Operation};
+use belay_render_rules::{
+    Apply, Decision, Followed, Live, LiveContainer, LiveObject, Owner, Role, Settings,
+};
 
 use super::{chart::ChartImage, record::ApplyMethod};
 
@@ -152,7 +152,7 @@ fn rendered(question: &Question<'_>, major: Major) -> Outcome {
         image: question.live.to_owned(),
         owners: question.owners.iter().map(Owner::from).collect(),
     };
-    let asked = post_render::Question {
+    let asked = belay_render_rules::Question {
         kind: "",
         namespace: "",
         name: "",
@@ -184,7 +184,7 @@ fn rendered(question: &Question<'_>, major: Major) -> Outcome {
         owners: vec![question.operator.to_owned()],
         ..Settings::default()
     };
-    match post_render::decide(&asked, &settings).decision {
+    match belay_render_rules::decide(&asked, &settings).decision {
         Decision::Fail { why } => Outcome::Refuses(why),
         Decision::Pass { .. } => plain(question, major),
         Decision::Preserve { .. } if method != Apply::Unknown => {

@@ -1,6 +1,6 @@
 //! Reads a record from Helm's release Secret.
 
-pub use belay_engine::post_render::record::{ApplyMethod, Record};
+pub use belay_render_rules::record::{ApplyMethod, Record};
 use k8s_openapi::api::core::v1::Secret;
 
 /// Decodes the record in a release Secret. The error is a clause that never quotes the content.

@@ -1,7 +1,7 @@
 //! Shows the owners of the fields that a path matches.
 
 use belay_api::{annotations::AnnotationKey, names::IMAGE_FIELD_MANAGER};
-use belay_engine::{annotations::is_gitops, post_render::is_helm};
+use belay_engine::annotations::{is_gitops, is_helm};
 use belay_ownership::{
     Answer, Element, Entry, Expectation, ExpectedOwner, Operation, Owner, Query, State, Via,
 };

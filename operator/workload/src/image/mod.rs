@@ -1,0 +1,46 @@
+//! Image references: repository, tag and digest.
+//!
+//! References are written into workloads as the user spelled them, and normalized only for
+//! comparison. `nginx:1.27` gets no host, but has the same repository as
+//! `docker.io/library/nginx:1.28`.
+
+mod reference;
+mod repository;
+
+pub use self::{
+    reference::{ImageRef, is_digest},
+    repository::{Repository, is_tag},
+};
+
+/// An invalid image reference, or an invalid part of one.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("read {text:?} as {what}: {problem}")]
+pub struct InvalidImage {
+    what: &'static str,
+    text: String,
+    problem: &'static str,
+}
+
+impl InvalidImage {
+    fn new(what: &'static str, text: &str, problem: &'static str) -> Self {
+        Self { what, text: belay_api::limits::clip(text, 100), problem }
+    }
+
+    /// The problem, without the offending text.
+    pub fn problem(&self) -> &'static str {
+        self.problem
+    }
+}
+
+/// Whether `value` is one line of printable text. Anything else is never written as an image, even
+/// if the live object has it.
+pub fn is_writable(value: &str) -> bool {
+    let printable = |character: char| {
+        !character.is_control()
+            && !matches!(
+                character,
+                '\u{85}' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}'
+            )
+    };
+    !value.is_empty() && value.trim() == value && value.chars().all(printable)
+}

@@ -1,0 +1,19 @@
+//! What the operator, the plugin and the post-renderer all read in a workload: its kind, its
+//! containers, their images and versions, and who wrote them. Every function here is pure.
+//!
+//! This crate is internal to Belay's programs. Its items may change in any version.
+
+mod containers;
+pub mod image;
+mod kind;
+mod managers;
+pub mod placement;
+mod spec;
+pub mod version;
+
+pub use self::{
+    containers::{ContainerName, LiveContainer, followed_containers, may_be_followed},
+    kind::{UnknownKind, WorkloadKind},
+    managers::{is_gitops, is_helm, is_kubectl},
+    spec::{PodSpec, Spec},
+};

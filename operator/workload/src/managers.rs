@@ -1,0 +1,42 @@
+//! Recognizes field managers by name.
+
+/// Whether a field manager is Helm. Programs that embed Helm use their own file name, and Helm
+/// before 3.7 used the name of Go's HTTP client.
+pub fn is_helm(manager: &str) -> bool {
+    matches!(manager, "helm" | "Go-http-client")
+        || ["terraform-provider-helm", "pulumi-resource-kubernetes"]
+            .iter()
+            .any(|name| manager.starts_with(name))
+}
+
+/// Whether a manager is a GitOps controller, which would revert Belay's image.
+pub fn is_gitops(manager: &str) -> bool {
+    // Older versions of Argo CD use plain `argocd`.
+    manager == "argocd"
+        || manager.starts_with("argocd-")
+        || matches!(manager, "kustomize-controller" | "helm-controller")
+}
+
+/// Whether a manager is a person's kubectl.
+pub fn is_kubectl(manager: &str) -> bool {
+    manager.starts_with("kubectl")
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    #[rstest]
+    #[case("argocd-controller", true)]
+    #[case("argocd-application-controller", true)]
+    #[case("argocd", true)]
+    #[case("argocdish", false)]
+    #[case("kustomize-controller", true)]
+    #[case("helm-controller", true)]
+    #[case("helm", false)]
+    fn gitops_controllers_are_known(#[case] manager: &str, #[case] expected: bool) {
+        assert_eq!(is_gitops(manager), expected);
+    }
+}

@@ -1,0 +1,96 @@
+//! One parser for the specs of all kinds of workload. It skips the fields that Belay never reads.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::{
+    api::{
+        apps::v1::{DeploymentStrategy, StatefulSetUpdateStrategy},
+        core::v1::{self as core, Affinity, LocalObjectReference, PodOS, Toleration},
+    },
+    apimachinery::pkg::apis::meta::v1::LabelSelector,
+};
+use serde::Deserialize;
+
+use crate::{ContainerName, LiveContainer, placement::Placement};
+
+/// The union of the specs of all kinds.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Spec {
+    pub replicas: Option<i32>,
+    pub selector: Option<LabelSelector>,
+    template: PodTemplate,
+    // Deployment
+    pub paused: bool,
+    pub progress_deadline_seconds: Option<i32>,
+    pub strategy: DeploymentStrategy,
+    // StatefulSet
+    pub min_ready_seconds: i32,
+    pub pod_management_policy: Option<String>,
+    pub update_strategy: StatefulSetUpdateStrategy,
+    // CronJob
+    job_template: Option<Box<JobTemplate>>,
+}
+
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+struct JobTemplate {
+    #[serde(default)]
+    spec: Spec,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+struct PodTemplate {
+    spec: Option<PodSpec>,
+}
+
+/// The containers of a pod, and what decides where it runs and how it pulls images.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PodSpec {
+    containers: Vec<Container>,
+    init_containers: Option<Vec<Container>>,
+    pub image_pull_secrets: Option<Vec<LocalObjectReference>>,
+    pub service_account_name: Option<String>,
+    pub termination_grace_period_seconds: Option<i64>,
+    node_name: Option<String>,
+    node_selector: Option<BTreeMap<String, String>>,
+    os: Option<PodOS>,
+    affinity: Option<Box<Affinity>>,
+    tolerations: Option<Vec<Toleration>>,
+}
+
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+struct Container {
+    name: String,
+    image: Option<String>,
+}
+
+impl Spec {
+    /// The spec of the pod template.
+    pub fn pod(&self) -> Option<&PodSpec> {
+        self.job_template.as_ref().map_or(self, |job| &job.spec).template.spec.as_ref()
+    }
+}
+
+impl PodSpec {
+    /// Init containers come first.
+    pub fn containers(&self) -> Vec<LiveContainer> {
+        let live = |is_init, container: &Container| LiveContainer {
+            name: ContainerName { is_init, name: container.name.clone() },
+            image: container.image.clone().unwrap_or_default(),
+        };
+        let init = self.init_containers.iter().flatten().map(|one| live(true, one));
+        init.chain(self.containers.iter().map(|one| live(false, one))).collect()
+    }
+
+    pub fn placement(&self) -> Placement {
+        Placement::from(&core::PodSpec {
+            node_name: self.node_name.clone(),
+            node_selector: self.node_selector.clone(),
+            os: self.os.clone(),
+            affinity: self.affinity.as_deref().cloned(),
+            tolerations: self.tolerations.clone(),
+            ..core::PodSpec::default()
+        })
+    }
+}

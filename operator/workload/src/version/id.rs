@@ -1,0 +1,175 @@
+//! The identity of a version.
+
+use std::{fmt, ops::Deref};
+
+use belay_api::{Signature, TargetName, names::release_name};
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::{Rank, TagPattern, Version};
+use crate::image::is_tag;
+
+/// The name of the revision in the Releases that Belay creates.
+pub const APPLICATION: &str = "application";
+
+const ALGORITHM: &str = "sha256:";
+/// As many digits of a digest as container tools show.
+const DIGITS: usize = 12;
+
+/// Names a version: `v1.2.0`, or `main@sha256:4f1c9a2b3d5e` for one digest of a fixed tag.
+///
+/// This text is stored in Releases, blocks, candidates and messages. The digest is shortened so that people
+/// can read and type it, so it does not prove what an image contains. Pinning and `min-age` compare the full
+/// digest instead.
+#[derive(Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct VersionId(String);
+
+impl VersionId {
+    /// One digest of a fixed tag. `None` unless `digest` is `sha256:` and at least twelve digits.
+    pub fn pinned(tag: &str, digest: &str) -> Option<Self> {
+        Some(Self(format!("{tag}@{ALGORITHM}{}", short_digits(tag, digest)?)))
+    }
+
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    /// The fixed tag and the digits of its digest. Git tags and image tags cannot contain a colon, so an
+    /// ordinary tag is never mistaken for a digest.
+    fn digest(&self) -> Option<(&str, &str)> {
+        let (tag, digest) = self.0.split_once('@')?;
+        if digest.len() != ALGORITHM.len() + DIGITS {
+            return None;
+        }
+        Some((tag, short_digits(tag, digest)?))
+    }
+
+    pub fn is_digest(&self) -> bool {
+        self.digest().is_some()
+    }
+
+    /// Whether `text`, which a user typed, names this digest. It needs at least the first seven digits, and
+    /// may have `sha256:`, the tag or an image's name before them.
+    pub fn is_called(&self, text: &str) -> bool {
+        let Some((tag, digits)) = self.digest() else { return false };
+        // The text may be copied from a notification, which has a full-width `＠` so that chat services do
+        // not read it as a mention.
+        let (name, digest) = text.rsplit_once(['@', '＠']).unwrap_or((tag, text));
+        let given = digest.strip_prefix(ALGORITHM).unwrap_or(digest);
+        (name.contains('/') || name.rsplit(':').next() == Some(tag))
+            && given.len() >= 7
+            && is_hex(given)
+            && (digits.starts_with(given) || given.starts_with(digits))
+    }
+
+    /// Its place in the order of versions. Digests have none.
+    pub fn rank(&self, pattern: &TagPattern, published: Option<Timestamp>) -> Rank {
+        if self.is_digest() {
+            return Rank { digest: Some(self.0.clone()), ..Rank::default() };
+        }
+        let version = pattern.version_of(&self.0).and_then(Version::find);
+        Rank { version, published, digest: None }
+    }
+
+    /// The name of its Release.
+    pub fn release_name(&self, target: &TargetName) -> String {
+        release_name(target, &Signature::of(target.as_str(), [(APPLICATION, self.as_str())]))
+    }
+}
+
+fn short_digits<'a>(tag: &str, digest: &'a str) -> Option<&'a str> {
+    let digits = digest.strip_prefix(ALGORITHM)?;
+    if is_tag(tag) && is_hex(digits) { digits.get(..DIGITS) } else { None }
+}
+
+fn is_hex(text: &str) -> bool {
+    text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
+}
+
+impl From<&str> for VersionId {
+    fn from(text: &str) -> Self {
+        Self(text.to_owned())
+    }
+}
+
+impl From<String> for VersionId {
+    fn from(text: String) -> Self {
+        Self(text)
+    }
+}
+
+impl Deref for VersionId {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        &self.0
+    }
+}
+
+/// Lets a version be compared with the text that a Release or a status stores, from either side.
+macro_rules! equals_text {
+    ($($text:ty),*) => {$(
+        impl PartialEq<$text> for VersionId {
+            fn eq(&self, text: &$text) -> bool {
+                self.0 == *text
+            }
+        }
+
+        impl PartialEq<VersionId> for $text {
+            fn eq(&self, version: &VersionId) -> bool {
+                *self == version.0
+            }
+        }
+    )*};
+}
+
+equals_text!(str, &str, String);
+
+impl fmt::Display for VersionId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&self.0)
+    }
+}
+
+impl fmt::Debug for VersionId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.0, f)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    const DIGEST: &str = "sha256:4f1c9a2b3d5e00000000000000000000000000000000000000000000000000ff";
+
+    #[rstest]
+    #[case("main@sha256:4f1c9a2b3d5e", true)]
+    #[case("1.27@sha256:123456789012", true)]
+    #[case("web@202601011200", false)]
+    #[case("v1.2.0", false)]
+    #[case::an_image_without_a_tag(&format!("nginx@{DIGEST}"), false)]
+    fn stored_text_keeps_its_spelling(#[case] text: &str, #[case] is_digest: bool) {
+        let id = VersionId::from(text);
+        assert_eq!((&*id.to_string(), id.is_digest()), (text, is_digest));
+        assert!(!is_digest || id.rank(&TagPattern::default(), None).version.is_none());
+    }
+
+    #[rstest]
+    #[case("main@sha256:4f1c9a2b3d5e", true)]
+    #[case("main＠sha256:4f1c9a2b3d5e", true)]
+    #[case("4f1c9a2", true)]
+    #[case(DIGEST, true)]
+    #[case(&format!("ghcr.io/acme/web@{DIGEST}"), true)]
+    #[case(&format!("web:main@{DIGEST}"), true)]
+    #[case("4f1c9a", false)]
+    #[case("main", false)]
+    #[case("dev@sha256:4f1c9a2b3d5e", false)]
+    #[case("sha256:4f1c9a2b3d5f", false)]
+    fn people_name_a_digest_in_several_ways(#[case] text: &str, #[case] expected: bool) {
+        assert_eq!(VersionId::pinned("main", DIGEST).unwrap().is_called(text), expected);
+    }
+}

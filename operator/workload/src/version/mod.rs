@@ -1,0 +1,56 @@
+//! Versions: matching release tags, parsing and ordering their versions, and deriving image tags.
+
+mod id;
+mod number;
+mod order;
+mod parse;
+mod pattern;
+mod range;
+pub mod suffix;
+mod template;
+
+pub use self::{
+    id::{APPLICATION, VersionId},
+    number::Kind,
+    order::Rank,
+    parse::{TagParts, Version},
+    pattern::TagPattern,
+    range::Range,
+    template::{Placeholder, TagTemplate, possible_tags},
+};
+
+/// An invalid pattern, template or range.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("read {text:?} as {what}: {problem}")]
+pub struct InvalidRule {
+    what: &'static str,
+    text: String,
+    problem: String,
+}
+
+impl InvalidRule {
+    fn new(what: &'static str, text: &str, problem: impl Into<String>) -> Self {
+        Self { what, text: belay_api::limits::clip(text, 100), problem: problem.into() }
+    }
+
+    /// The problem, without the offending text.
+    pub fn problem(&self) -> &str {
+        &self.problem
+    }
+}
+
+/// Length limit of a pattern, template or range.
+const MAX_RULE: usize = 200;
+
+/// Implements `Display` with the text that a rule was parsed from.
+macro_rules! text_rule {
+    ($name:ident) => {
+        impl std::fmt::Display for $name {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.pad(&self.text)
+            }
+        }
+    };
+}
+
+use text_rule;

@@ -1,0 +1,135 @@
+//! Orders releases.
+
+use std::cmp::Ordering;
+
+use jiff::Timestamp;
+
+use super::{TagPattern, Version, VersionId};
+
+/// A release's sort key.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Rank {
+    /// The version, if the tag has one.
+    pub version: Option<Version>,
+    /// The publication time, if known.
+    pub published: Option<Timestamp>,
+    /// Set for a digest of a fixed tag, which is neither above nor below anything.
+    pub digest: Option<String>,
+}
+
+impl Rank {
+    pub fn of(tag: &str, pattern: &TagPattern, published: Option<Timestamp>) -> Self {
+        VersionId::from(tag).rank(pattern, published)
+    }
+
+    /// Returns both versions, if they belong to the same product.
+    pub fn versions<'a>(&'a self, other: &'a Self) -> Option<(&'a Version, &'a Version)> {
+        let both = self.version.as_ref().zip(other.version.as_ref());
+        both.filter(|(own, other)| own.product() == other.product())
+    }
+
+    /// Compares by version, or else by publication time. Returns `None` if neither is possible.
+    pub fn compare(&self, other: &Self) -> Option<Ordering> {
+        match self.versions(other) {
+            Some((own, other)) => Some(own.cmp(other)),
+            None => Some(self.published?.cmp(&other.published?)),
+        }
+    }
+
+    /// Whether two tags with the same version numbers were published in the opposite order to how
+    /// they sort.
+    pub fn contradicts(&self, other: &Self) -> bool {
+        let times = self.published.zip(other.published);
+        self.versions(other).zip(times).is_some_and(|((own, other), (own_time, other_time))| {
+            own != other
+                && own.is_order_a_guess(other)
+                && own.cmp(other) == other_time.cmp(&own_time)
+        })
+    }
+
+    /// Whether this release is known to be above `other`.
+    pub fn is_above(&self, other: &Self) -> bool {
+        self.compare(other) == Some(Ordering::Greater)
+    }
+
+    /// Whether this release is known to be below `other`.
+    pub fn is_below(&self, other: &Self) -> bool {
+        self.compare(other) == Some(Ordering::Less)
+    }
+
+    /// Whether moving from `from` to this release is a downgrade. Moving from a version to
+    /// `latest`, a branch or a digest always counts as one, and so does leaving a digest of a fixed tag.
+    pub fn is_back_from(&self, from: &Self) -> bool {
+        if from.digest.is_some() {
+            return self.digest != from.digest;
+        }
+        self.is_below(from)
+            || from.version.is_some() && self.versions(from).is_none()
+            || self.compare(from).is_none() && from.published.is_some()
+    }
+
+    /// A total order for listing candidates, unlike [`Self::compare`]. The best sorts last, and
+    /// releases with a version sort above those without.
+    pub fn order(&self, other: &Self) -> Ordering {
+        self.version.cmp(&other.version).then_with(|| self.published.cmp(&other.published))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    fn rank(version: &str, published: Option<i64>) -> Rank {
+        Rank {
+            version: Version::find(version),
+            published: published.map(|second| Timestamp::from_second(second).unwrap()),
+            digest: None,
+        }
+    }
+
+    #[rstest]
+    #[case::numbers(rank("1.10.0", None), rank("1.9.0", None), Some(Ordering::Greater))]
+    #[case::prerelease(rank("2.0.0-rc.1", None), rank("2.0.0", None), Some(Ordering::Less))]
+    #[case::prerelease_numbers(
+        rank("2.0.0-rc.10", None),
+        rank("2.0.0-rc.9", None),
+        Some(Ordering::Greater)
+    )]
+    #[case::undotted_prerelease_numbers(
+        rank("2.0.0-rc10", None),
+        rank("2.0.0-rc9", None),
+        Some(Ordering::Greater)
+    )]
+    #[case::build_breaks_a_tie(
+        rank("1.0.0+b2", None),
+        rank("1.0.0+b1", None),
+        Some(Ordering::Greater)
+    )]
+    #[case::build_numbers(rank("1.0.0+10", None), rank("1.0.0+9", None), Some(Ordering::Greater))]
+    #[case::build_only_breaks_a_tie(
+        rank("1.0.0+b2", None),
+        rank("1.0.1+b1", None),
+        Some(Ordering::Less)
+    )]
+    #[case::short(rank("1.4", None), rank("1.4.0", None), Some(Ordering::Equal))]
+    #[case::version_before_time(
+        rank("1.4.1", Some(1)),
+        rank("1.4.0", Some(2)),
+        Some(Ordering::Greater)
+    )]
+    #[case::time(rank("b", Some(2)), rank("a", Some(1)), Some(Ordering::Greater))]
+    #[case::mixed(rank("1.0.0", Some(1)), rank("a", Some(2)), Some(Ordering::Less))]
+    #[case::products(rank("pr-123", None), rank("1.0.0", None), None)]
+    #[case::no_time(rank("1.0.0", Some(1)), rank("a", None), None)]
+    #[case::nothing(rank("a", None), rank("a", None), None)]
+    fn releases_are_compared(
+        #[case] one: Rank,
+        #[case] other: Rank,
+        #[case] expected: Option<Ordering>,
+    ) {
+        assert_eq!(one.compare(&other), expected);
+        assert_eq!(other.compare(&one), expected.map(Ordering::reverse));
+    }
+}

@@ -1,0 +1,313 @@
+//! `tag-template` derives the image tag from a release.
+
+use std::{collections::BTreeSet, str::FromStr};
+
+use super::{InvalidRule, MAX_RULE, TagParts, TagPattern, text_rule};
+use crate::image::is_tag;
+
+const WHAT: &str = "a tag template";
+/// Limit on the release tags that one image tag is traced back to.
+const MAX_POSSIBLE: usize = 4;
+/// The length of an abbreviated commit in Git and most build pipelines.
+const SHORT_COMMIT: usize = 7;
+
+/// A template for image tags, such as `{version}` or `{tag}-alpine`. `+` is not valid in an image
+/// tag and becomes `_`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TagTemplate {
+    text: String,
+    pieces: Vec<Piece>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Piece {
+    Text(String),
+    Placeholder(Placeholder),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Placeholder {
+    /// The version that the pattern found in the release's tag.
+    Version,
+    Tag,
+    /// The version up to its `+`.
+    Release,
+    /// The version with `-` instead of `+`.
+    Dashed,
+    /// The version without a build suffix such as `-r10` or `-lts`.
+    Base,
+    Commit,
+    ShortCommit,
+}
+
+impl Placeholder {
+    const ALL: [Self; 7] = [
+        Self::Version,
+        Self::Tag,
+        Self::Release,
+        Self::Dashed,
+        Self::Base,
+        Self::Commit,
+        Self::ShortCommit,
+    ];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Version => "{version}",
+            Self::Tag => "{tag}",
+            Self::Release => "{release}",
+            Self::Dashed => "{dashed}",
+            Self::Base => "{base}",
+            Self::Commit => "{commit}",
+            Self::ShortCommit => "{short-commit}",
+        }
+    }
+
+    /// Returns the replacement text, or `None` if it needs an unknown commit.
+    pub fn value(self, tag: &str, version: &str, commit: Option<&str>) -> Option<String> {
+        let release = version.split_once('+').map_or(version, |(release, _)| release);
+        let value = match self {
+            Self::Version => version,
+            Self::Tag => tag,
+            Self::Release => release,
+            Self::Dashed => return Some(version.replace('+', "-")),
+            Self::Base => TagParts::of(release)
+                .filter(|parts| parts.version().is_some_and(|version| version.is_final()))
+                .and_then(|parts| release.strip_suffix(parts.suffix))
+                .unwrap_or(release),
+            Self::Commit => commit?,
+            Self::ShortCommit => commit?.get(..SHORT_COMMIT)?,
+        };
+        Some(value.replace('+', "_"))
+    }
+
+    /// Restores the `+` that this placeholder may have replaced in `text`.
+    fn with_plus(self, text: &str) -> String {
+        let parts = if self == Self::Dashed { text.rsplit_once('-') } else { text.split_once('_') };
+        parts.map_or_else(|| text.to_owned(), |(release, build)| format!("{release}+{build}"))
+    }
+
+    fn is_commit(self) -> bool {
+        matches!(self, Self::Commit | Self::ShortCommit)
+    }
+}
+
+impl TagTemplate {
+    /// Renders a release's image tag. Returns `None` if the tag is invalid or needs an unknown
+    /// commit.
+    pub fn render(&self, tag: &str, version: &str, commit: Option<&str>) -> Option<String> {
+        let mut out = String::new();
+        for piece in &self.pieces {
+            match piece {
+                Piece::Text(text) => out.push_str(&text.replace('+', "_")),
+                Piece::Placeholder(one) => out.push_str(&one.value(tag, version, commit)?),
+            }
+            if out.len() > MAX_RULE {
+                return None;
+            }
+        }
+        is_tag(&out).then_some(out)
+    }
+
+    /// Whether the template uses `{commit}` or `{short-commit}`.
+    pub fn needs_commit(&self) -> bool {
+        self.pieces.iter().any(|piece| matches!(piece, Piece::Placeholder(one) if one.is_commit()))
+    }
+
+    /// Recovers the version from an image tag. This works only for a template with one placeholder.
+    pub fn version_in(&self, image_tag: &str, pattern: &TagPattern) -> Option<String> {
+        let (piece, middle) = self.middle(image_tag)?;
+        let middle = piece.with_plus(middle);
+        let version = match piece {
+            Placeholder::Tag => pattern.version_of(&middle)?.to_owned(),
+            _ => middle,
+        };
+        (!version.is_empty()).then_some(version)
+    }
+
+    /// Returns the template's only placeholder, and the part of `image_tag` that it matches.
+    fn middle<'t>(&self, image_tag: &'t str) -> Option<(Placeholder, &'t str)> {
+        let mut texts = (String::new(), String::new());
+        let mut found = None;
+        for piece in &self.pieces {
+            match (piece, found) {
+                (Piece::Text(text), None) => texts.0.push_str(text),
+                (Piece::Text(text), Some(_)) => texts.1.push_str(text),
+                (Piece::Placeholder(one), None) if !one.is_commit() => found = Some(*one),
+                (Piece::Placeholder(_), _) => return None,
+            }
+        }
+        let (before, after) = (texts.0.replace('+', "_"), texts.1.replace('+', "_"));
+        let middle = image_tag.strip_prefix(before.as_str())?.strip_suffix(after.as_str())?;
+        Some((found?, middle))
+    }
+}
+
+/// Returns up to four release tags that could have produced `image_tag`. With the defaults, `1.2.3`
+/// gives `1.2.3` and `v1.2.3`. The result is empty if the template cannot be reversed.
+pub fn possible_tags(
+    image_tag: &str,
+    pattern: &TagPattern,
+    template: &TagTemplate,
+) -> BTreeSet<String> {
+    let Some((piece, middle)) = template.middle(image_tag) else { return BTreeSet::new() };
+    let spellings = [middle.to_owned(), piece.with_plus(middle)];
+    let made_it = |tag: &String| {
+        let version = pattern.version_of(tag);
+        version.and_then(|version| template.render(tag, version, None)).as_deref()
+            == Some(image_tag)
+    };
+    let tags = spellings.into_iter().flat_map(|text| match piece {
+        Placeholder::Tag => vec![text],
+        _ => pattern.tags_of(&text),
+    });
+    let mut possible = BTreeSet::new();
+    for tag in tags.filter(made_it) {
+        if possible.len() < MAX_POSSIBLE {
+            possible.insert(tag);
+        }
+    }
+    possible
+}
+
+impl Default for TagTemplate {
+    fn default() -> Self {
+        Self {
+            text: "{version}".to_owned(),
+            pieces: vec![Piece::Placeholder(Placeholder::Version)],
+        }
+    }
+}
+
+impl FromStr for TagTemplate {
+    type Err = InvalidRule;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let invalid = |problem: &str| InvalidRule::new(WHAT, text, problem);
+        if text.len() > MAX_RULE {
+            return Err(invalid("it is longer than 200 characters"));
+        }
+        let mut pieces = Vec::new();
+        let mut rest = text;
+        while !rest.is_empty() {
+            let placeholder = Placeholder::ALL.into_iter().find(|one| rest.starts_with(one.name()));
+            let (piece, tail) = if let Some(one) = placeholder {
+                (Piece::Placeholder(one), &rest[one.name().len()..])
+            } else {
+                let end = rest.find('{').unwrap_or(rest.len());
+                let (literal, tail) = rest.split_at(end);
+                if literal.is_empty() {
+                    let names = Placeholder::ALL.map(Placeholder::name).join(", ");
+                    return Err(invalid(&format!("only {names} can appear in braces")));
+                }
+                (Piece::Text(literal.to_owned()), tail)
+            };
+            pieces.push(piece);
+            rest = tail;
+        }
+        let is_made_of_the_release = pieces.iter().any(|piece| !matches!(piece, Piece::Text(_)));
+        if !is_made_of_the_release {
+            return Err(invalid("it must contain a placeholder such as {version} or {tag}"));
+        }
+        let template = Self { text: text.to_owned(), pieces };
+        // If even the simplest release gives an invalid tag, the literal text is wrong.
+        if template.render("1", "1", Some(&"0".repeat(40))).is_none() {
+            return Err(invalid(
+                "an image tag is at most 128 letters, digits, '_', '.' and '-', and begins with \
+                 neither '.' nor '-'",
+            ));
+        }
+        Ok(template)
+    }
+}
+
+text_rule!(TagTemplate);
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use rstest::rstest;
+
+    use super::*;
+
+    #[rstest]
+    #[case("{version}", "v1.2.3", "1.2.3", Some("1.2.3"))]
+    #[case("v{version}", "v1.2.3", "1.2.3", Some("v1.2.3"))]
+    #[case("{tag}", "v1.2.3", "1.2.3", Some("v1.2.3"))]
+    #[case("{version}-alpine", "v1.2.3", "1.2.3", Some("1.2.3-alpine"))]
+    #[case("{version}", "v1.2.3+b4", "1.2.3+b4", Some("1.2.3_b4"))]
+    #[case("{version}+x", "v1", "1", Some("1_x"))]
+    #[case("{tag}", "web/v1.2.3", "1.2.3", None)]
+    #[case("{version}", "v?", "?", None)]
+    #[case("{version}", "-", "-", None)]
+    #[case("{version}{version}{version}", "", &"1".repeat(100), None)]
+    #[case("{base}", "v4.0.9.2-ls7", "4.0.9.2-ls7", Some("4.0.9.2"))]
+    #[case("{base}", "v2.0.0-rc.1+b4", "2.0.0-rc.1+b4", Some("2.0.0-rc.1"))]
+    #[case("{version}-{short-commit}", "v1.2.3", "1.2.3", Some("1.2.3-0a1b2c3"))]
+    #[case("sha-{commit}", "v1.2.3", "1.2.3", Some("sha-0a1b2c3d4e"))]
+    fn a_template_makes_an_image_tag(
+        #[case] template: &str,
+        #[case] tag: &str,
+        #[case] version: &str,
+        #[case] expected: Option<&str>,
+    ) {
+        let template: TagTemplate = template.parse().unwrap();
+        assert_eq!(template.render(tag, version, Some("0a1b2c3d4e")).as_deref(), expected);
+    }
+
+    #[rstest]
+    #[case("")]
+    #[case("latest")]
+    #[case("{Version}")]
+    #[case("{}")]
+    #[case("{version")]
+    #[case("{version} ")]
+    #[case("{version}/x")]
+    #[case("{version}:x")]
+    #[case("{version}@sha256")]
+    #[case(".{version}")]
+    #[case("-{version}")]
+    #[case("{{version}}")]
+    #[case("é{version}")]
+    #[case(&format!("{}{{version}}", "a".repeat(128)))]
+    fn anything_else_is_no_template(#[case] text: &str) {
+        text.parse::<TagTemplate>().unwrap_err();
+    }
+
+    #[rstest]
+    #[case("{version}", "1.2.3", Some("1.2.3"))]
+    #[case("{version}", "1.2.3_b4", Some("1.2.3+b4"))]
+    #[case("v{version}", "v1.2.3", Some("1.2.3"))]
+    #[case("v{version}", "1.2.3", None)]
+    #[case("{version}-alpine", "1.2.3-alpine", Some("1.2.3"))]
+    #[case("{version}-alpine", "1.2.3", None)]
+    #[case("{tag}", "v1.2.3", Some("1.2.3"))]
+    #[case("{version}-{tag}", "1.2.3-v1.2.3", None)]
+    #[case("sha-{short-commit}", "sha-1234567", None)]
+    #[case("{version}", "", None)]
+    fn a_template_is_read_backwards(
+        #[case] template: &str,
+        #[case] image_tag: &str,
+        #[case] expected: Option<&str>,
+    ) {
+        let template: TagTemplate = template.parse().unwrap();
+        let version = template.version_in(image_tag, &TagPattern::default());
+        assert_eq!(version.as_deref(), expected);
+    }
+
+    #[test]
+    fn the_default_is_the_documented_one() {
+        assert_eq!(TagTemplate::default(), "{version}".parse().unwrap());
+    }
+
+    proptest! {
+        #[test]
+        fn nothing_panics(template in "\\PC{0,6}(\\{version\\}|\\{tag\\})?\\PC{0,6}", tag in "\\PC{0,20}") {
+            if let Ok(template) = template.parse::<TagTemplate>() {
+                let rendered = template.render(&tag, &tag, Some(&tag));
+                prop_assert!(rendered.is_none_or(|rendered| is_tag(&rendered)));
+                drop(template.version_in(&tag, &TagPattern::default()));
+            }
+        }
+    }
+}

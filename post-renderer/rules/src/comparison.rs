@@ -1,0 +1,109 @@
+//! Compares a rendered object with the live one.
+
+use belay_ownership::{Element, Entry, FieldPath, Identity, Operation, Ownership, Schema};
+use k8s_openapi::ByteString;
+use serde_json::{Value, json};
+
+use super::{Settings, is_secret};
+
+/// A rendered object, the live object, and the live object's field ownership.
+#[derive(Debug)]
+pub struct Comparison {
+    /// The rendered object as Helm would apply it, for use in a dry run.
+    pub body: Value,
+    pub live: Value,
+    pub(crate) ownership: Ownership,
+    /// A Secret's `stringData`. `body` has it as `data`, because only `data` appears in
+    /// managedFields.
+    string_data: Value,
+    /// Whether undoing `belay`'s edits made `body` differ from Helm's stored manifest.
+    pub(crate) is_restored: bool,
+}
+
+impl Comparison {
+    /// Fails if the live object's managedFields cannot be decoded.
+    pub fn new(chart: &Value, live: Value) -> Result<Self, String> {
+        let ownership = ownership(&live)?;
+        let (mut body, string_data) = with_string_data_as_data(chart.clone());
+        for path in [
+            &["metadata", "namespace"][..],
+            &["metadata", "labels", "app.kubernetes.io/managed-by"],
+            &["metadata", "annotations", "meta.helm.sh/release-name"],
+            &["metadata", "annotations", "meta.helm.sh/release-namespace"],
+        ] {
+            if let Some(value) = FieldPath::of_fields(path.iter().copied()).value_in(&live) {
+                set(&mut body, path, value.clone());
+            }
+        }
+        Ok(Self { body, live, ownership, string_data, is_restored: false })
+    }
+
+    /// Returns the field manager for a dry run: the one that Helm applied the object with. The
+    /// parent program's name is used only if it has applied the object, since it may be just a
+    /// wrapper.
+    pub fn helm_manager(&self, settings: &Settings) -> &str {
+        let appliers = self.ownership.entries().filter(|one| one.operation() == Operation::Apply);
+        let helms = appliers.filter(|one| settings.is_helm(one.identity())).map(Entry::manager);
+        helms.max_by_key(|manager| *manager == settings.helm).unwrap_or("helm")
+    }
+
+    pub(crate) fn owners(&self, path: &FieldPath) -> Vec<Identity> {
+        let entries = self.ownership.entries().filter(|entry| entry.has(path));
+        entries.map(|entry| entry.identity().clone()).collect()
+    }
+
+    /// Whether a field is atomic, rather than a map whose entries have their own owners.
+    pub(crate) fn is_whole(&self, path: &FieldPath) -> bool {
+        let mut all = self.ownership.entries().flat_map(Entry::paths);
+        !all.any(|other| other != *path && other.elements().starts_with(path.elements()))
+    }
+
+    /// Returns the `stringData` key that a `data` field came from.
+    pub(crate) fn string_key<'p>(&self, path: &'p FieldPath) -> Option<&'p str> {
+        let [Element::Field(map), Element::Field(key)] = path.elements() else { return None };
+        (&**map == "data" && self.string_data.get(&**key).is_some()).then_some(key)
+    }
+}
+
+/// Moves a Secret's `stringData` into `data`, as the API server does. Also returns the original
+/// `stringData`.
+pub(crate) fn with_string_data_as_data(mut object: Value) -> (Value, Value) {
+    let has_it = object["kind"].as_str().is_some_and(is_secret);
+    let secret = object.as_object_mut().filter(|_| has_it);
+    let string_data = secret.and_then(|secret| secret.remove("stringData")).unwrap_or_default();
+    for (key, text) in string_data.as_object().into_iter().flatten() {
+        let bytes = ByteString(text.as_str().unwrap_or_default().into());
+        set(&mut object, &["data", key], json!(bytes));
+    }
+    (object, string_data)
+}
+
+pub(crate) fn ownership(object: &Value) -> Result<Ownership, String> {
+    let ownership = Ownership::from_value(&object["metadata"]["managedFields"])
+        .map_err(|error| error.to_string())?;
+    if let Some(entry) = ownership.undecodable().first() {
+        let (manager, problem) = (&entry.manager, &entry.problem);
+        return Err(format!("its managedFields: the entry of {manager:?}: {problem}"));
+    }
+    Ok(ownership.with_schema(Schema::Metadata))
+}
+
+/// Returns the leaves of an entry's field set.
+pub(crate) fn leaves(entry: Entry<'_>) -> Vec<FieldPath> {
+    let mut paths = entry.paths();
+    paths.reverse();
+    paths.dedup_by(|parent, child| child.elements().starts_with(parent.elements()));
+    paths.reverse();
+    paths
+}
+
+/// Sets a value, creating parent maps. Does nothing if a parent exists and is not a map.
+fn set(object: &mut Value, path: &[&str], value: Value) {
+    match path {
+        [] => *object = value,
+        [key, rest @ ..] if object.is_object() || object.is_null() => {
+            set(&mut object[*key], rest, value);
+        }
+        _ => {}
+    }
+}

@@ -1,0 +1,273 @@
+//! Gives hooks, Jobs and CronJobs the same image as their workload, so that a Helm release runs one version.
+//! They keep the chart's image where the workload's could do more harm, as when the workload runs a lower
+//! version.
+
+use std::cmp::Ordering;
+
+use belay_ownership::{Element, FieldPath};
+use belay_workload::version::Version;
+use serde_json::Value;
+
+use super::{
+    FetchError, FieldDecision, FieldVerdict,
+    field::kind_and_name,
+    history::{Change, Previous},
+    hooks::is_hook,
+    kept::{KeptImage, compare, is_pinned, leader},
+    memo::Memo,
+    reference,
+};
+
+/// The image of a container.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Image<'o> {
+    pub path: FieldPath,
+    /// `containers` or `initContainers`.
+    pub list: &'static str,
+    pub container: &'o str,
+    pub image: &'o str,
+}
+
+/// Whether an object takes its image from a workload.
+pub fn follows(object: &Value) -> bool {
+    is_hook(object) || object["apiVersion"] == "batch/v1"
+}
+
+/// Whether the decision needs the live object. A Job's template is immutable, and Helm recreates
+/// only hooks.
+pub fn is_immutable(object: &Value) -> bool {
+    object["kind"] == "Job" && !is_hook(object)
+}
+
+/// Returns the images in an object of a built-in kind.
+pub fn images(object: &Value) -> Vec<Image<'_>> {
+    let pod = match (object["apiVersion"].as_str(), object["kind"].as_str()) {
+        (Some("v1"), Some("Pod")) => "spec",
+        (Some("batch/v1"), Some("CronJob")) => "spec.jobTemplate.spec.template.spec",
+        (Some("batch/v1" | "apps/v1"), _) => "spec.template.spec",
+        _ => return Vec::new(),
+    };
+    let mut images = Vec::new();
+    for list in ["containers", "initContainers"] {
+        let path = FieldPath::of_fields(pod.split('.').chain([list]));
+        let containers = path.value_in(object).and_then(Value::as_array);
+        images.extend(containers.into_iter().flatten().filter_map(|one| {
+            let (container, image) = (one["name"].as_str()?, one["image"].as_str()?);
+            let item = path.clone().join(Element::item("name", container));
+            Some(Image { path: item.join(Element::field("image")), list, container, image })
+        }));
+    }
+    images
+}
+
+/// A hook, a Job or a CronJob in the manifest.
+#[derive(Debug, Clone, Copy)]
+pub struct Follower<'a> {
+    pub object: &'a Value,
+    pub namespace: &'a str,
+    /// The object in the deployed revision, and then in a failed one after it.
+    pub revisions: &'a [Previous<'a>],
+    pub kept: &'a [KeptImage],
+}
+
+impl Follower<'_> {
+    /// Whether the object needs a decision. It does if the chart gives it the same image as a workload whose
+    /// live image is kept, or if it is a Job that may already exist with another image than the chart's.
+    pub fn matters(self) -> bool {
+        images(self.object).iter().any(|Image { path, image, .. }| {
+            leader(image, self.namespace, self.kept).is_some()
+                || is_immutable(self.object)
+                    && (self.revisions.is_empty()
+                        || self.revisions.iter().any(|it| it.stored(path) != *image))
+        })
+    }
+
+    /// Images are never stripped here, since Helm is their only owner. `live` is the live object if
+    /// it [is immutable](is_immutable).
+    pub fn decide(self, live: Result<Option<&Value>, &FetchError>) -> Vec<FieldVerdict> {
+        let (kind, name) = kind_and_name(self.object);
+        let verdict = |Image { path, container, image, .. }| {
+            let has_own_verdict = self.kept.iter().any(|it| {
+                [&it.kind, &it.namespace, &it.name, &it.container]
+                    == [kind, self.namespace, name, container]
+            });
+            let leader = leader(image, self.namespace, self.kept).filter(|_| !has_own_verdict);
+            let row = match live {
+                Ok(job) => job
+                    .and_then(|job| self.existing(&path, image, path.value_in(job)?.as_str()?))
+                    .or_else(|| Some(self.following(&path, image, leader?)))?,
+                Err(FetchError::Forbidden(why)) => {
+                    let warning = format!("may not run {}: {why}", leader?.live);
+                    (FieldDecision::Pass, None, format!("warning: it {warning}"), Some(warning))
+                }
+                Err(FetchError::Failed(why)) => {
+                    (FieldDecision::Fail, None, format!("the Job could not be read: {why}"), None)
+                }
+            };
+            let (decision, value, reason, warning) = row;
+            let is_edited = value.is_some_and(|value| value != image) && !is_hook(self.object);
+            Some(FieldVerdict {
+                container: Some(container.to_owned()),
+                memo: is_edited.then(|| Memo::of(self.object, &path, &image.into())),
+                warning,
+                ..FieldVerdict::new(decision, path, (image.into(), value.into()), reason)
+            })
+        };
+        images(self.object).into_iter().filter_map(verdict).collect()
+    }
+
+    /// Keeps the image of an existing Job, because a Job's template is immutable. If the chart has changed
+    /// the image, it is not kept. Then either Helm fails, as it would without `belay`, or a hook deletes the
+    /// Job, which must not be recreated with its old image.
+    fn existing<'j>(self, path: &FieldPath, image: &str, own: &'j str) -> Option<Row<'j>> {
+        let follows = leader(image, self.namespace, self.kept).is_some();
+        let gave_it =
+            |it: &Previous<'_>| it.stored(path) == own && it.change_of(path, image) == Change::No;
+        let change = self.revisions.first().map(|it| it.change_of(path, image));
+        let is_unchanged = self.revisions.iter().any(gave_it);
+        let stays = if own == image {
+            follows
+        } else {
+            is_unchanged || change.as_ref().is_none_or(|change| follows && *change != Change::Yes)
+        };
+        let is_in_doubt = own != image && !is_unchanged && change != Some(Change::No);
+        let warning = (is_in_doubt || compare(own, image) == Some(Ordering::Less)).then(|| {
+            format!(
+                "stays {own} although the chart says {image}, because a Job cannot change; to run it \
+                 again, delete the Job and upgrade"
+            )
+        });
+        let reason = "the Job exists, and its template cannot change".to_owned();
+        stays.then_some((FieldDecision::Preserve, Some(own), reason, warning))
+    }
+
+    fn following<'k>(self, path: &FieldPath, image: &str, leader: &'k KeptImage) -> Row<'k> {
+        let (live, workload) = (&leader.live, leader.workload());
+        let change = self.revisions.first().map(|it| it.change_of(path, image));
+        let change = change.as_ref().unwrap_or(&leader.change);
+        let pass = |reason: String| (FieldDecision::Pass, None, reason, None);
+        let is_same = is_pinned(image, live) || image == live;
+        match compare(image, live) {
+            // A CronJob resolves its tag again for each run, whereas a digest would stay until the next Helm
+            // upgrade.
+            _ if is_pinned(image, live)
+                && self.object["kind"] == "CronJob"
+                && !is_hook(self.object) =>
+            {
+                return pass("a CronJob outside a group keeps its bare tag".to_owned());
+            }
+            Some(Ordering::Greater) => return pass(format!("{workload} runs the lower {live}")),
+            None if !is_same && *change == Change::Yes => {
+                return pass(format!("the chart changed it, and {workload} may run an older one"));
+            }
+            _ => {}
+        }
+        if let Some(other) = self.kept.iter().find(|it| it.chart == image && it.live != *live) {
+            let other = format!("{} runs {}", other.workload(), other.live);
+            let (reason, warning) =
+                (format!("as {workload}; warning: {other}"), format!("gets {live}, but {other}"));
+            return (FieldDecision::Preserve, Some(live), reason, Some(warning));
+        }
+        let warning = (!is_same && *change != Change::No).then(|| {
+            format!(
+                "gets {live} instead of the chart's {image}; each upgrade gives it the image that \
+                 {workload} runs"
+            )
+        });
+        (FieldDecision::Preserve, Some(live), format!("as {workload}"), warning)
+    }
+}
+
+/// A decision, the image to write, the reason and a warning.
+type Row<'i> = (FieldDecision, Option<&'i str>, String, Option<String>);
+
+/// Whether a hook that bypasses the post-renderer runs a different version than its workload. If
+/// the release record does not show the workload's rendered image, any version in the same
+/// repository counts.
+pub fn is_skewed(hook: &str, chart: Option<&str>, live: &str) -> bool {
+    let is_a_version = || {
+        reference(hook).zip(reference(live)).is_some_and(|(hook, live)| {
+            hook.repository() == live.repository()
+                && hook.tag().is_none_or(|tag| {
+                    tag == "latest"
+                        || live.tag() == Some(tag)
+                        || Version::parse(tag.split('_').next().unwrap_or(tag)).is_some()
+                })
+        })
+    };
+    hook != live && chart.map_or_else(is_a_version, |chart| chart == hook)
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+    use serde_json::json;
+
+    use super::*;
+    use crate::history::History;
+
+    const PINNED: &str =
+        "main@sha256:7777777777777777777777777777777777777777777777777777777777777777";
+
+    fn object(kind: &str, tag: &str) -> Value {
+        let containers = json!([{ "name": "run", "image": format!("till:{tag}") }]);
+        let mut spec = json!({ "template": { "spec": { "containers": containers } } });
+        let mut metadata = json!({ "name": "tidy" });
+        match kind {
+            "CronJob" => spec = json!({ "jobTemplate": { "spec": spec } }),
+            "hook" => metadata["annotations"] = json!({ "helm.sh/hook": "pre-upgrade" }),
+            _ => {}
+        }
+        let kind = if kind == "hook" { "Job" } else { kind };
+        json!({ "apiVersion": "batch/v1", "kind": kind, "metadata": metadata, "spec": spec })
+    }
+
+    #[test]
+    fn a_hook_that_lacks_the_digest_of_a_fixed_tag_is_skewed() {
+        assert!(is_skewed("till:main", None, &format!("till:{PINNED}")));
+    }
+
+    /// `chart` holds the tag in the deployed revision, and now. `own` is the tag that the object got in
+    /// that revision, and `runs` that of a kept workload. `expected` holds the tag and whether it warns.
+    #[rstest]
+    #[case::follows("hook", ["4.0.0", "4.0.0"], None, Some("4.3.0"), ("4.3.0", false))]
+    #[case::a_lowered_chart("hook", ["4.1.0", "4.0.0"], None, Some("4.3.0"), ("4.3.0", true))]
+    #[case::never_lower("Job", ["4.0.0", "5.0.0"], None, Some("4.3.0"), ("5.0.0", false))]
+    #[case::never_lower_later("hook", ["5.0.0", "5.0.0"], None, Some("4.3.0"), ("5.0.0", false))]
+    #[case::a_new_commit("Job", ["9be01fa", "e1d07c3"], None, Some("c3d1e07"), ("e1d07c3", false))]
+    #[case::the_same_commit("hook", ["9be01fa", "9be01fa"], None, Some("c3d1e07"), ("c3d1e07", false))]
+    #[case::a_hook_is_pinned("hook", ["main", "main"], None, Some(PINNED), (PINNED, false))]
+    #[case::a_cron_job_is_not("CronJob", ["main", "main"], Some(PINNED), Some(PINNED), ("main", false))]
+    #[case::a_cron_job_follows("CronJob", ["4.0.0", "4.0.0"], Some("4.2.0"), Some("4.3.0"), ("4.3.0", false))]
+    #[case::immutable("Job", ["4.0.0", "4.0.0"], Some("4.2.0"), Some("4.3.0"), ("4.2.0", false))]
+    #[case::its_workload_is_gone("Job", ["4.0.0", "4.0.0"], Some("4.2.0"), None, ("4.2.0", false))]
+    #[case::left_behind("Job", ["5.0.0", "5.0.0"], Some("4.2.0"), Some("5.0.0"), ("4.2.0", true))]
+    #[case::a_hook_may_delete_it("Job", ["4.0.0", "5.0.0"], Some("4.2.0"), Some("4.3.0"), ("5.0.0", false))]
+    fn a_job_is_never_worse_off_than_with_the_charts_image(
+        #[case] kind: &str,
+        #[case] chart: [&str; 2],
+        #[case] own: Option<&str>,
+        #[case] runs: Option<&str>,
+        #[case] expected: (&str, bool),
+    ) {
+        let [before, now] = chart.map(|tag| format!("till:{tag}"));
+        let change = if before == now { Change::No } else { Change::Yes };
+        let (rendered, stored) = (object(kind, chart[1]), own.map(|tag| object(kind, tag)));
+        let memo = Memo::of(&rendered, &images(&rendered)[0].path, &before.into());
+        let record = json!({ "name": "till", "version": 6, "manifest": memo.comment() });
+        let records = [serde_json::from_value(record).unwrap()];
+        let history = History::new("shop", records, |_| Vec::from_iter(stored.clone()));
+        let kept = Vec::from_iter(runs.map(|tag| KeptImage {
+            chart: now.clone(),
+            live: format!("till:{tag}"),
+            change,
+            ..KeptImage::default()
+        }));
+        let revisions = &history.each(&rendered).collect::<Vec<_>>();
+        let follower = Follower { object: &rendered, namespace: "shop", revisions, kept: &kept };
+        assert!(follower.matters());
+        let verdicts = follower.decide(Ok(stored.as_ref().filter(|it| is_immutable(it))));
+        let image = verdicts[0].live.as_str().unwrap_or(&now);
+        assert_eq!((&image["till:".len()..], verdicts[0].warning.is_some()), expected);
+    }
+}

@@ -1,0 +1,199 @@
+//! The comment in which `belay` records the chart's value for a field that it edits.
+//!
+//! Helm stores comments in its release record, keeps them through a rollback, and never sends them
+//! to the cluster. **The comment is a stored format:** all later versions must be able to read it.
+
+use std::fmt::Write as _;
+
+use belay_ownership::{FieldPath, Query, Segment};
+use data_encoding::HEXLOWER;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
+
+use super::{field::kind_and_name, is_secret};
+
+/// The comment's prefix, in all versions of the format.
+pub const MARK: &str = "# belay-chart-value:";
+
+const VERSION: &str = "v1";
+
+/// A value whose JSON is longer than this is stored as a digest.
+const MAX_VALUE: usize = 120;
+
+/// The value that the chart rendered for one field.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Memo {
+    /// `KIND/NAME`, needed because a List holds several objects in one document.
+    object: String,
+    path: String,
+    #[serde(flatten)]
+    chart: Stored,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    always: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Stored {
+    /// Null if the chart does not render the field.
+    Value(Value),
+    Sha256(String),
+    /// The live value was kept although the chart may have changed the field.
+    Unknown(bool),
+}
+
+impl Memo {
+    pub fn new(kind: &str, name: &str, path: &FieldPath, chart: &Value) -> Self {
+        let (object, path) = (format!("{kind}/{name}"), path.to_string());
+        let chart = if is_secret(kind) || chart.to_string().len() > MAX_VALUE {
+            Stored::Sha256(digest(&object, &path, chart))
+        } else {
+            Stored::Value(chart.clone())
+        };
+        Self { object, path, chart, always: false }
+    }
+
+    /// The comment by which `belay` recognises its own revision, even if it edited nothing. It has the
+    /// form of the others, so that earlier versions read it too.
+    pub fn signature() -> Self {
+        let chart = Stored::Value("as stored, unless another comment names it".into());
+        Self { object: "*".to_owned(), path: "*".to_owned(), chart, always: false }
+    }
+
+    pub(crate) fn of(object: &Value, path: &FieldPath, chart: &Value) -> Self {
+        let (kind, name) = kind_and_name(object);
+        Self::new(kind, name, path, chart)
+    }
+
+    /// Records that the value which Helm delivered last is unknown.
+    pub(crate) fn unknown(self) -> Self {
+        Self { chart: Stored::Unknown(true), ..self }
+    }
+
+    pub(crate) fn is_unknown(&self) -> bool {
+        matches!(self.chart, Stored::Unknown(_))
+    }
+
+    /// Whether `--keep-field` named the field.
+    pub fn is_always_kept(&self) -> bool {
+        self.always
+    }
+
+    pub(crate) fn always(self, always: bool) -> Self {
+        Self { always, ..self }
+    }
+
+    /// Whether the chart rendered this value.
+    pub fn is(&self, value: &Value) -> bool {
+        match &self.chart {
+            Stored::Value(stored) => stored == value,
+            Stored::Sha256(stored) => *stored == digest(&self.object, &self.path, value),
+            Stored::Unknown(_) => false,
+        }
+    }
+
+    /// Returns the value, or what to show in its place as the error.
+    pub(crate) fn value(&self) -> Result<&Value, String> {
+        match &self.chart {
+            Stored::Value(value) => Ok(value),
+            Stored::Sha256(digest) => Err(format!("sha256:{digest}")),
+            Stored::Unknown(_) => Err("(unknown)".to_owned()),
+        }
+    }
+
+    /// Returns the field's path, if the memo is about this object.
+    pub(crate) fn path_in(&self, kind: &str, name: &str) -> Option<FieldPath> {
+        let query: Query = self.path.parse().ok()?;
+        let elements = query.segments().iter().map(|segment| match segment {
+            Segment::One(element) => Some(element.clone()),
+            Segment::All => None,
+        });
+        let elements = elements.collect::<Option<_>>()?;
+        (self.object == format!("{kind}/{name}")).then(|| FieldPath::new(elements))
+    }
+
+    /// Formats the comment, without a line break. It is ASCII, because YAML parsers disagree about
+    /// Unicode line breaks.
+    pub fn comment(&self) -> String {
+        let mut json = String::new();
+        for unit in json!(self).to_string().encode_utf16() {
+            let _ = match u8::try_from(unit) {
+                Ok(byte @ b' '..=b'~') => json.write_char(byte.into()),
+                _ => write!(json, "\\u{unit:04x}"),
+            };
+        }
+        format!("{MARK} {VERSION} {} {json}", checksum(&json))
+    }
+
+    /// Parses the text after [`MARK`]. Returns `None` if it was edited or a newer version wrote it.
+    pub(crate) fn parse(rest: &str) -> Option<Self> {
+        let (sum, json) = rest.trim().strip_prefix(VERSION)?.strip_prefix(' ')?.split_once(' ')?;
+        serde_json::from_str(json).ok().filter(|_| sum == checksum(json))
+    }
+}
+
+/// Also hashes the object and path, so that equal passwords have different digests.
+fn digest(object: &str, path: &str, value: &Value) -> String {
+    let mut all = json!([object, path, value]);
+    all.sort_all_objects();
+    HEXLOWER.encode(&Sha256::digest(all.to_string()))
+}
+
+fn checksum(json: &str) -> String {
+    HEXLOWER.encode(&Sha256::digest(json)[..4])
+}
+
+#[cfg(test)]
+mod tests {
+    use belay_ownership::Element;
+    use rstest::rstest;
+
+    use super::*;
+
+    fn read(line: &str) -> Option<Memo> {
+        Memo::parse(line.strip_prefix(MARK)?)
+    }
+
+    /// The checksums were computed with `sha256sum`.
+    #[rstest]
+    #[case("Deployment", json!(2), r#"v1 8bd14a13 {"object":"Deployment/web","path":".spec.size","value":2}"#)]
+    #[case("Secret", json!({ "b": 1, "a": "" }), r#"v1 18e5dcdd {"object":"Secret/web","path":".spec.size","sha256":"07ce6409806b58498612935d3f83189b1ed596feb2892d94fdd3ea5a11f9306f"}"#)]
+    fn the_stored_format_is_fixed(#[case] kind: &str, #[case] value: Value, #[case] line: &str) {
+        let memo = Memo::new(kind, "web", &FieldPath::of_fields(["spec", "size"]), &value);
+        assert_eq!(memo.comment(), format!("# belay-chart-value: {line}"));
+        assert!(Memo::parse(line).unwrap().is(&value));
+    }
+
+    #[test]
+    fn the_signature_is_fixed() {
+        let json =
+            r#"{"object":"*","path":"*","value":"as stored, unless another comment names it"}"#;
+        assert_eq!(Memo::parse(&format!("v1 42e313bd {json}")), Some(Memo::signature()));
+    }
+
+    #[rstest]
+    fn a_comment_is_one_short_line_that_knows_its_value_again(
+        #[values("ConfigMap", "Secret")] kind: &str,
+        #[values(Value::Null, json!("hunter2\n---\r\u{2028}é😀"), json!(["x".repeat(5000)]))]
+        value: Value,
+    ) {
+        let path = FieldPath::of_fields(["a.b'\n"]).join(Element::item("port", 80));
+        let line = Memo::new(kind, "web", &path, &value).comment();
+        assert!(line.len() < 250 && line.bytes().all(|byte| matches!(byte, b' '..=b'~')), "{line}");
+        assert!(kind != "Secret" || !line.contains("hunter2"), "{line}");
+        let memo = read(&line).unwrap();
+        assert!(memo.is(&value) && !memo.is(&json!("other")));
+        assert_eq!((memo.path_in(kind, "web"), memo.path_in(kind, "api")), (Some(path), None));
+    }
+
+    #[rstest]
+    #[case::edited(":2}", ":3}")]
+    #[case::cut_short(":2}", ":2")]
+    #[case::newer(" v1 ", " v2 ")]
+    #[case::much_newer(" v1 ", " v10 ")]
+    fn a_changed_comment_is_not_trusted(#[case] from: &str, #[case] to: &str) {
+        let line = Memo::new("A", "b", &FieldPath::of_fields(["c"]), &json!(2)).comment();
+        assert_eq!(read(&line.replace(from, to)), None);
+    }
+}

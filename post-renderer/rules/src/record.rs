@@ -1,0 +1,281 @@
+//! Parses the record of one revision of a Helm release.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::ByteString;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::Apply;
+
+/// How a template calls the `belay-image` library chart.
+const BELAY_IMAGE: &str = "\"belay-image.image\"";
+
+/// How Helm applied a revision.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ApplyMethod {
+    ClientSide,
+    ServerSide,
+    /// The record does not say, because Helm 3 wrote or rewrote it. Helm 4 treats this as
+    /// client-side.
+    Unspecified,
+}
+
+/// One revision of a Helm release. Its manifest and values may be secret and must not be printed.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(from = "Raw")]
+pub struct Record {
+    pub name: String,
+    pub namespace: String,
+    /// Counted from 1.
+    pub revision: u64,
+    /// Helm's status, such as `deployed`, `superseded`, `failed` or `pending-upgrade`.
+    pub status: String,
+    pub method: ApplyMethod,
+    /// How Helm 4 will apply the next revision by default.
+    pub apply: Apply,
+    /// The chart's name.
+    pub chart: String,
+    /// The chart's version.
+    pub version: String,
+    /// The manifest that was applied, after any post-renderer.
+    pub manifest: String,
+    /// The manifests of the hooks, except those that get their image from `belay-image`.
+    pub hooks: Vec<String>,
+    /// The manifests of all hooks that run before or after an upgrade.
+    pub upgrade_hooks: Vec<String>,
+    /// How many bytes it takes in its Secret or ConfigMap, or 0 if the reader did not say.
+    pub stored_size: usize,
+    /// All text that the manifests are rendered from: templates, values and versions.
+    sources: Vec<String>,
+    /// The user-supplied values whose key ends in `image`, `tag`, `digest` or `version`.
+    overrides: Vec<String>,
+    /// The index in `sources` of each template, by `CHART/TEMPLATE`.
+    templates: BTreeMap<String, usize>,
+}
+
+impl Record {
+    /// Whether the chart's templates, values or versions contain this text as a whole word.
+    pub fn mentions(&self, word: &str) -> bool {
+        self.sources.iter().any(|source| has_word(source, word))
+    }
+
+    /// Whether the chart probably rendered this image's tag or digest. A default does not count if the
+    /// user's values may override it.
+    pub(crate) fn suggests(&self, image: &str) -> bool {
+        let sources = if self.overrides.is_empty() { &self.sources } else { &self.overrides };
+        let word = image.rsplit(':').next().unwrap_or(image);
+        sources.iter().any(|source| has_word(source, word))
+    }
+
+    /// Whether a template looks up a live workload's containers. A record omits the templates of
+    /// dependencies, so `belay-image` is detected by the call to it.
+    pub fn looks_up(&self) -> bool {
+        self.sources.iter().any(|source| {
+            let mut arguments = source.split("lookup").skip(1).map(str::trim_start);
+            let reads_containers = [".containers", ".initContainers", "ontainers\""]
+                .iter()
+                .any(|path| source.contains(path));
+            source.contains(BELAY_IMAGE)
+                || reads_containers && arguments.any(|rest| rest.starts_with("\"apps/v1\""))
+        })
+    }
+
+    /// The chart as `helm list` shows it, such as `web-2.4.0`.
+    pub fn chart_name(&self) -> String {
+        format!("{}-{}", self.chart, self.version)
+    }
+
+    /// The text of a template, unless it belongs to a dependency.
+    pub(crate) fn template(&self, path: &str) -> Option<&str> {
+        self.sources.get(*self.templates.get(path)?).map(String::as_str)
+    }
+}
+
+/// Decodes base64 to text.
+pub(crate) fn decoded(base64: &str) -> Option<String> {
+    String::from_utf8(ByteString::deserialize(Value::from(base64)).ok()?.0).ok()
+}
+
+#[derive(Deserialize)]
+struct Raw {
+    name: String,
+    #[serde(default)]
+    namespace: String,
+    #[serde(default)]
+    version: u64,
+    #[serde(default)]
+    info: Info,
+    #[serde(default)]
+    chart: Chart,
+    #[serde(default)]
+    config: Value,
+    manifest: Option<String>,
+    apply_method: Option<String>,
+    hooks: Option<Vec<Hook>>,
+}
+
+#[derive(Deserialize, Default)]
+#[serde(default)]
+struct Hook {
+    /// `CHART/TEMPLATE`.
+    path: String,
+    manifest: String,
+    events: Option<Vec<String>>,
+}
+
+#[derive(Deserialize, Default)]
+#[serde(default)]
+struct Info {
+    status: String,
+}
+
+#[derive(Deserialize, Default)]
+#[serde(default)]
+struct Chart {
+    metadata: Option<Metadata>,
+    templates: Option<Vec<Template>>,
+    values: Value,
+}
+
+#[derive(Deserialize, Default)]
+#[serde(default, rename_all = "camelCase")]
+struct Metadata {
+    name: String,
+    version: String,
+    app_version: String,
+}
+
+#[derive(Deserialize, Default)]
+#[serde(default)]
+struct Template {
+    name: String,
+    data: Option<ByteString>,
+}
+
+impl From<Raw> for Record {
+    fn from(raw: Raw) -> Self {
+        let metadata = raw.chart.metadata.unwrap_or_default();
+        let mut sources = vec![metadata.app_version, metadata.version.clone()];
+        let mut hooks = raw.hooks.unwrap_or_default();
+        let upgrade_hooks = hooks
+            .iter()
+            .filter(|hook| hook.events.iter().flatten().any(|event| event.ends_with("-upgrade")))
+            .map(|hook| hook.manifest.clone())
+            .collect();
+        let mut templates = BTreeMap::new();
+        for template in raw.chart.templates.unwrap_or_default() {
+            let bytes = template.data.unwrap_or_default().0;
+            let source = String::from_utf8_lossy(&bytes).into_owned();
+            let path = format!("{}/{}", metadata.name, template.name);
+            if source.contains(BELAY_IMAGE) {
+                hooks.retain(|hook| hook.path != path);
+            }
+            templates.insert(path, sources.len());
+            sources.push(source);
+        }
+        let mut overrides = Vec::new();
+        scalars("", &raw.chart.values, &mut |_, text| sources.push(text));
+        scalars("", &raw.config, &mut |key, text| {
+            let key = key.to_lowercase();
+            if ["image", "tag", "digest", "version"].iter().any(|word| key.ends_with(word)) {
+                overrides.push(text.clone());
+            }
+            sources.push(text);
+        });
+        Self {
+            name: raw.name,
+            namespace: raw.namespace,
+            revision: raw.version,
+            status: raw.info.status,
+            method: match raw.apply_method.as_deref() {
+                Some("ssa") => ApplyMethod::ServerSide,
+                Some("csa") => ApplyMethod::ClientSide,
+                _ => ApplyMethod::Unspecified,
+            },
+            apply: match raw.apply_method.as_deref() {
+                Some("ssa") => Apply::ServerSide,
+                None | Some("" | "csa") => Apply::ClientSide,
+                Some(_) => Apply::Unknown,
+            },
+            chart: metadata.name,
+            version: metadata.version,
+            manifest: raw.manifest.unwrap_or_default(),
+            hooks: hooks.into_iter().map(|hook| hook.manifest).collect(),
+            upgrade_hooks,
+            stored_size: 0,
+            sources,
+            overrides,
+            templates,
+        }
+    }
+}
+
+/// Visits the strings and numbers in a value, each with its key. serde_json's depth limit bounds the
+/// recursion.
+fn scalars(key: &str, value: &Value, visit: &mut impl FnMut(&str, String)) {
+    match value {
+        Value::String(text) => visit(key, text.clone()),
+        Value::Number(number) => visit(key, number.to_string()),
+        Value::Array(items) => items.iter().for_each(|item| scalars(key, item, visit)),
+        Value::Object(fields) => fields.iter().for_each(|(key, field)| scalars(key, field, visit)),
+        Value::Null | Value::Bool(_) => {}
+    }
+}
+
+/// Whether `text` contains `word` with no version characters directly before or after it.
+fn has_word(text: &str, word: &str) -> bool {
+    let is_part = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-' | '+');
+    !word.is_empty()
+        && text.match_indices(word).any(|(at, _)| {
+            let before = text[..at].chars().next_back();
+            let after = text[at + word.len()..].chars().next();
+            !before.is_some_and(is_part) && !after.is_some_and(is_part)
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+    use serde_json::json;
+
+    use super::*;
+
+    fn record(method: &Value) -> Value {
+        json!({
+            "name": "web", "namespace": "shop", "version": 7, "info": { "status": "deployed" },
+            "chart": {
+                "metadata": { "name": "web", "version": "2.4.0", "appVersion": "1.9.2" },
+                "templates": [{ "name": "t", "data": ByteString(b"image: {{ .x }}:3.1.4\n".to_vec()) }],
+                "values": { "image": { "tag": "1.0.0" }, "number": 12 },
+            },
+            "config": { "image": { "tag": "1.1.0" }, "password": "hunter2" },
+            "manifest": "---\nkind: Deployment\n", "apply_method": method,
+        })
+    }
+
+    #[rstest]
+    #[case(json!("ssa"), (ApplyMethod::ServerSide, Apply::ServerSide))]
+    #[case(json!("csa"), (ApplyMethod::ClientSide, Apply::ClientSide))]
+    #[case(json!(null), (ApplyMethod::Unspecified, Apply::ClientSide))]
+    #[case(json!("later"), (ApplyMethod::Unspecified, Apply::Unknown))]
+    fn a_record_is_read(#[case] method: Value, #[case] expected: (ApplyMethod, Apply)) {
+        let read = Record::deserialize(record(&method)).unwrap();
+        assert_eq!((read.revision, (read.method, read.apply)), (7, expected));
+        assert_eq!((read.status.as_str(), read.chart_name().as_str()), ("deployed", "web-2.4.0"));
+    }
+
+    #[rstest]
+    #[case("1.0.0", true)]
+    #[case("1.1.0", true)]
+    #[case("1.9.2", true)]
+    #[case("3.1.4", true)]
+    #[case("12", true)]
+    #[case("1.1", false)]
+    #[case("1.0.0-rc.1", false)]
+    #[case("9.9.9", false)]
+    #[case("", false)]
+    fn the_chart_mentions_whole_words(#[case] word: &str, #[case] expected: bool) {
+        assert_eq!(Record::deserialize(record(&json!("ssa"))).unwrap().mentions(word), expected);
+    }
+}

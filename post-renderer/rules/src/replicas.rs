@@ -1,0 +1,335 @@
+//! The rule for the replicas of a workload that an autoscaler targets.
+//!
+//! The rule looks for the autoscaler itself, not the field's owner: scaling to 0 erases the owner,
+//! and later scaling does not restore it. The live count wins, unless the chart says 0 or starts a
+//! workload that it had stopped. An HPA does neither. An autoscaler that the upgrade deletes does not
+//! count.
+
+use belay_api::shell::quote;
+use belay_ownership::{FieldPath, Identity};
+use serde_json::{Value, json};
+
+use super::{
+    Apply, FetchError, FieldDecision, FieldVerdict, Settings,
+    history::{CurrentField, History, Previous, UnknownPrevious},
+    memo::Memo,
+    owners::is_controller,
+    way_back::survives,
+};
+
+/// The API version, kind and resource of each autoscaler. ScaledObjects are listed because a paused
+/// one has no HPA.
+pub const AUTOSCALERS: [(&str, &str, &str); 2] = [
+    ("autoscaling/v2", "HorizontalPodAutoscaler", "horizontalpodautoscalers"),
+    ("keda.sh/v1alpha1", "ScaledObject", "scaledobjects"),
+];
+
+pub fn path() -> FieldPath {
+    FieldPath::of_fields(["spec", "replicas"])
+}
+
+/// The autoscalers that target a workload.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Autoscaler {
+    /// For example `HorizontalPodAutoscaler web`.
+    pub names: String,
+    /// KEDA also scales up from 0, so a chart may render 0 for a running workload.
+    pub is_keda: bool,
+}
+
+pub type Search = Result<Option<Autoscaler>, FetchError>;
+
+/// A workload's rendered and live replica counts.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Replicas {
+    /// Null if the chart does not render the field.
+    pub chart: Value,
+    pub live: i64,
+    pub owners: Vec<Identity>,
+}
+
+impl Replicas {
+    /// Whether the counts differ. A missing count defaults to 1.
+    pub fn differ(&self) -> bool {
+        if self.chart.is_null() { self.live != 1 } else { self.chart != self.live }
+    }
+
+    /// Whether Helm would leave the count alone, because neither this manifest nor the deployed one
+    /// sets it. Adding it would then do harm: the first upgrade without `belay` would delete it.
+    pub fn is_untouched(
+        &self,
+        settings: &Settings,
+        deployed_has_none: impl FnOnce() -> bool,
+    ) -> bool {
+        self.chart.is_null() && !settings.force && !self.is_helms(settings) && deployed_has_none()
+    }
+
+    /// Whether the decision depends on what the chart rendered last time.
+    fn may_start_or_stop(&self) -> bool {
+        self.chart == 0 || self.live == 0
+    }
+
+    /// Whether the chart's count wins over the live one, because the chart stops or starts the workload. It
+    /// stops the workload if it says 0, unless KEDA has started the workload since the chart first said so.
+    /// It starts a stopped workload if its count has changed from 0.
+    ///
+    /// `previous` begins with the deployed revision. A failed revision after that counts too, since Helm may
+    /// have applied it.
+    fn starts_or_stops(
+        &self,
+        autoscaler: &Autoscaler,
+        previous: &Result<Vec<Previous<'_>>, UnknownPrevious>,
+        settings: &Settings,
+    ) -> Result<bool, UnknownPrevious> {
+        let field = CurrentField { path: &path(), chart: &self.chart, owners: &self.owners };
+        let stops = self.chart == 0;
+        let is_by_hand = !self.owners.is_empty()
+            && self.owners.iter().all(|owner| !is_controller(owner.manager()));
+        if stops && (!autoscaler.is_keda || is_by_hand) {
+            return Ok(true);
+        }
+        let deployed = previous.iter().flatten().next();
+        // If Helm alone owns the live count and the deployed revision does not have it, it comes from a
+        // revision whose record was not read.
+        let is_helms_alone =
+            !self.owners.is_empty() && self.owners.iter().all(|owner| settings.is_helm(owner));
+        if is_helms_alone && deployed.is_none_or(|it| *it.stored(field.path) != self.live) {
+            return Ok(true);
+        }
+        let undelivered = || deployed?.delivered(field.path).err();
+        let mut unknown = previous.as_ref().err().cloned().or_else(undelivered);
+        for revision in previous.iter().flatten() {
+            match revision.rendered(field, settings) {
+                Ok(memo) if memo.is(&0.into()) != stops => return Ok(true),
+                Ok(_) => {}
+                Err(why) => unknown = unknown.or(Some(why)),
+            }
+        }
+        unknown.map_or(Ok(false), Err)
+    }
+
+    fn is_helms(&self, settings: &Settings) -> bool {
+        self.owners.iter().any(|owner| settings.is_helm(owner))
+    }
+}
+
+/// Whether an HPA or KEDA set the replicas and no autoscaler remains. The chart's count then
+/// applies again, even if `--keep-owner` selects that owner.
+pub fn is_left_over(owners: &[Identity], autoscaler: &Search) -> bool {
+    let scaled = |owner: &Identity| {
+        matches!(owner.manager(), "kube-controller-manager" | "keda-operator" | "keda")
+    };
+    *autoscaler == Ok(None) && owners.iter().any(scaled)
+}
+
+/// Finds the autoscalers that target an `apps` workload, among the objects of one namespace.
+pub fn autoscaler<'o>(
+    objects: impl IntoIterator<Item = &'o Value>,
+    kind: &str,
+    name: &str,
+) -> Option<Autoscaler> {
+    fn group(api_version: &str) -> &str {
+        api_version.split('/').next().unwrap_or_default()
+    }
+    let named = |object: &Value| {
+        let own = (group(object["apiVersion"].as_str()?), object["kind"].as_str()?);
+        let target = &object["spec"]["scaleTargetRef"];
+        let value = |key: &str| target[key].as_str().filter(|text| !text.is_empty());
+        let is_it = AUTOSCALERS.iter().any(|(version, kind, _)| own == (group(version), kind))
+            && value("apiVersion").is_none_or(|version| group(version) == "apps")
+            && value("kind").unwrap_or("Deployment") == kind
+            && value("name") == Some(name);
+        let own_name = object["metadata"]["name"].as_str().unwrap_or("(no name)");
+        let is_keda = [object, &object["metadata"]["ownerReferences"][0]]
+            .iter()
+            .any(|it| it["kind"] == "ScaledObject");
+        is_it.then(|| Autoscaler { names: format!("{} {own_name}", own.1), is_keda })
+    };
+    objects.into_iter().filter_map(named).reduce(|one, other| Autoscaler {
+        names: format!("{} and {}", one.names, other.names),
+        is_keda: one.is_keda || other.is_keda,
+    })
+}
+
+/// Whether the upgrade deletes a live autoscaler, or replaces it with one in `rendered`. An HPA that a
+/// ScaledObject owns is judged by that ScaledObject. `history` is called only if the autoscaler may belong
+/// to a Helm release.
+pub fn is_outgoing<'h>(
+    live: &Value,
+    rendered: &[&Value],
+    history: impl FnOnce() -> Option<&'h History>,
+    settings: &Settings,
+) -> bool {
+    let (metadata, owner) = (&live["metadata"], &live["metadata"]["ownerReferences"][0]);
+    let is_owned = owner["kind"] == "ScaledObject";
+    let (of, name) = if is_owned { (owner, &owner["name"]) } else { (live, &metadata["name"]) };
+    if rendered.iter().any(|it| it["kind"] == of["kind"] && it["metadata"]["name"] == *name) {
+        return true;
+    }
+    let release = metadata["annotations"]["meta.helm.sh/release-name"].as_str();
+    if survives(live) || release.is_none() && !is_owned {
+        return false;
+    }
+    let metadata = json!({ "name": name, "namespace": metadata["namespace"] });
+    let object =
+        json!({ "apiVersion": of["apiVersion"], "kind": of["kind"], "metadata": metadata });
+    match history() {
+        Some(history) => history.current().any(|it| history.is_same(it.object(), &object)),
+        None => release.is_some() && release == settings.release.as_deref(),
+    }
+}
+
+/// Combines two searches. An autoscaler found by either counts. The result is "none" only if both
+/// succeeded.
+pub fn either(one: Search, other: Search) -> Search {
+    match (one, other) {
+        (Ok(Some(found)), _) | (_, Ok(Some(found))) => Ok(Some(found)),
+        (Err(FetchError::Forbidden(one)), Err(FetchError::Forbidden(other))) => {
+            Err(FetchError::Forbidden(format!("{one}; {other}")))
+        }
+        (_, Err(why @ FetchError::Failed(_))) | (Err(why), _) | (Ok(None), Err(why)) => Err(why),
+        (Ok(None), Ok(None)) => Ok(None),
+    }
+}
+
+/// Advice on starting a workload that has 0 replicas, because its autoscaler may never do so.
+pub(crate) fn how_to_start(
+    (kind, namespace, name): (&str, &str, &str),
+    chart: &Value,
+    settings: &Settings,
+) -> String {
+    let (workload, count) =
+        (format!("{}/{name}", kind.to_lowercase()), chart.as_i64().unwrap_or(1));
+    format!(
+        "to start it, run `kubectl scale {} -n {}{} --replicas={count}`",
+        quote(&workload),
+        quote(namespace),
+        settings.cluster_flags
+    )
+}
+
+/// Decides replicas that [differ](Replicas::differ). Returns `None` if the chart merely changes a
+/// count that Helm set.
+pub fn decide<'h>(
+    (kind, namespace, name): (&str, &str, &str),
+    replicas: &Replicas,
+    autoscaler: &Search,
+    previous: impl Fn() -> Result<Vec<Previous<'h>>, UnknownPrevious>,
+    settings: &Settings,
+) -> Option<FieldVerdict> {
+    let live = replicas.live;
+    let chart_decides = match autoscaler {
+        Ok(Some(found)) if replicas.may_start_or_stop() => {
+            replicas.starts_or_stops(found, &previous(), settings)
+        }
+        _ => Ok(false),
+    };
+    let deployed = || previous().ok()?.first().copied();
+    let sets_none = replicas.chart.is_null() && !settings.force;
+    // If Helm owns the field, stripping it would reset the count to 1.
+    let keep = if replicas.is_helms(settings) { FieldDecision::Preserve } else { settings.keep() };
+    let mut warning = None;
+    let (decision, reason) = match autoscaler {
+        // A client-side patch does not touch a field that neither manifest has.
+        Ok(Some(found))
+            if chart_decides == Ok(true)
+                && sets_none
+                && settings.apply == Apply::ClientSide
+                && deployed().is_some_and(|it| it.stored(&path()).is_null()) =>
+        {
+            let start = how_to_start((kind, namespace, name), &replicas.chart, settings);
+            warning =
+                Some(format!("stays at 0 from a failed revision, as the chart sets none; {start}"));
+            (FieldDecision::Pass, format!("a failed revision stopped it, despite {}", found.names))
+        }
+        Ok(Some(found)) if chart_decides == Ok(true) => {
+            let verb = if live == 0 { "starts" } else { "stops" };
+            (FieldDecision::Pass, format!("the chart {verb} it, despite {}", found.names))
+        }
+        Ok(Some(found)) => (keep, found.names.clone()),
+        // Helm would delete the count that `belay` added, which plain Helm would have left alone.
+        Ok(None)
+            if sets_none
+                && deployed().is_some_and(|it| {
+                    it.memos().get(&path()).is_some_and(|it| it.is(&Value::Null))
+                }) =>
+        {
+            (keep, "the chart sets none".to_owned())
+        }
+        Ok(None) if is_left_over(&replicas.owners, autoscaler) => (
+            FieldDecision::Pass,
+            format!(
+                "the autoscaler that set {live} is gone; if Helm reports a conflict, add \
+                 --force-conflicts once"
+            ),
+        ),
+        Ok(None) if replicas.is_helms(settings) => return None,
+        Ok(None) => (FieldDecision::Pass, format!("{live} live, but no autoscaler targets it")),
+        Err(FetchError::Forbidden(why)) => {
+            let unlisted = format!("its autoscalers could not be listed: {why}");
+            warning = Some(format!("gets the chart's count instead of {live}, because {unlisted}"));
+            (FieldDecision::Pass, format!("warning: {live} live, and {unlisted}"))
+        }
+        Err(FetchError::Failed(why)) => {
+            (FieldDecision::Fail, format!("its autoscalers could not be listed: {why}"))
+        }
+    };
+    let mut memo = Memo::new(kind, name, &path(), &replicas.chart);
+    if let Err(why) = chart_decides {
+        memo = memo.unknown();
+        // A count that stays at 0 has a warning of its own.
+        warning = (live != 0).then(|| {
+            format!(
+                "keeps its live value, because the chart's earlier one is unknown: {why}. To stop \
+                 the workload, scale it to 0 with kubectl"
+            )
+        });
+    }
+    Some(FieldVerdict {
+        memo: decision.keeps().then_some(memo),
+        warning,
+        ..FieldVerdict::new(decision, path(), (replicas.chart.clone(), live.into()), reason)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    #[rstest]
+    #[case::kedas_defaults("keda.sh/v1alpha1", json!({ "name": "web" }), true)]
+    #[case::another_name("keda.sh/v1alpha1", json!({ "name": "api" }), false)]
+    #[case::another_kind("keda.sh/v1alpha1", json!({ "name": "web", "kind": "StatefulSet" }), false)]
+    #[case::another_group("keda.sh/v1alpha1", json!({ "name": "web", "apiVersion": "a.example/v1" }), false)]
+    #[case::no_target("keda.sh/v1alpha1", json!("web"), false)]
+    #[case::no_autoscaler("a.example/v1", json!({ "name": "web" }), false)]
+    fn the_target_must_be_this_workload(
+        #[case] version: &str,
+        #[case] target: Value,
+        #[case] expected: bool,
+    ) {
+        let spec = json!({ "scaleTargetRef": target });
+        let object = json!({ "apiVersion": version, "kind": "ScaledObject", "spec": spec });
+        assert_eq!(autoscaler([&object], "Deployment", "web").is_some(), expected);
+    }
+
+    #[rstest]
+    #[case::its_owner_goes("idle", false, true)]
+    #[case::its_owner_is_replaced("new", true, true)]
+    #[case::its_owner_is_not_the_charts("new", false, false)]
+    fn kedas_hpa_goes_with_its_scaled_object(
+        #[case] owner: &str,
+        #[case] is_rendered: bool,
+        #[case] expected: bool,
+    ) {
+        let scaled = |name| json!({ "apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject", "name": name, "metadata": { "name": name } });
+        let record = serde_json::from_value(json!({ "name": "web" })).unwrap();
+        let history = History::new("shop", [record], |_| vec![scaled("idle")]);
+        let owner = scaled(owner);
+        let hpa = json!({ "metadata": { "namespace": "shop", "ownerReferences": [owner] } });
+        let rendered = Vec::from_iter(is_rendered.then_some(&owner));
+        assert_eq!(is_outgoing(&hpa, &rendered, || Some(&history), &Settings::default()), expected);
+    }
+}

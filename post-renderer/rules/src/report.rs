@@ -1,0 +1,78 @@
+//! Decisions about an image, and their lines in the report.
+
+use super::Question;
+
+/// What to do with one container's image.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Decision {
+    /// Write the live image into the manifest.
+    Preserve { image: String },
+    /// Remove the image from the manifest.
+    Strip {
+        /// The live image, which is written if the field cannot be removed cleanly.
+        image: String,
+    },
+    /// Leave the manifest unchanged.
+    Pass { warning: Option<String> },
+    /// Fail the run.
+    Fail { why: String },
+}
+
+impl Decision {
+    pub const PASS: Self = Self::Pass { warning: None };
+
+    /// The live image, if it is kept.
+    pub fn image(&self) -> Option<&str> {
+        match self {
+            Self::Preserve { image } | Self::Strip { image } => Some(image),
+            Self::Pass { .. } | Self::Fail { .. } => None,
+        }
+    }
+
+    pub fn word(&self) -> &'static str {
+        match self {
+            Self::Preserve { .. } => "preserve",
+            Self::Strip { .. } => "strip",
+            Self::Pass { .. } => "pass",
+            Self::Fail { .. } => "fail",
+        }
+    }
+}
+
+/// A decision with its messages.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Verdict {
+    pub decision: Decision,
+    /// The container's line in the report, such as `preserve Deployment shop/web app
+    /// ghcr.io/acme/web:1.0.0 -> ghcr.io/acme/web:1.4.2 (belay-operator, Apply)`.
+    pub sentence: String,
+    /// Warnings about an image that is kept.
+    pub notes: Vec<String>,
+}
+
+impl Verdict {
+    pub(crate) fn new(question: &Question<'_>, decision: Decision, reason: &str) -> Self {
+        let Question { kind, namespace, name, container, .. } = question;
+        let chart = question.chart_image.map_or("(no image)", str::trim);
+        let arrow = decision.image().map(|image| format!(" -> {image}")).unwrap_or_default();
+        let word = decision.word();
+        // The namespace may be unknown in an offline run.
+        let slash = if namespace.is_empty() { "" } else { "/" };
+        let warning = match &decision {
+            Decision::Pass { warning: Some(warning) } if warning != reason => {
+                format!("; warning: {warning}")
+            }
+            _ => String::new(),
+        };
+        let sentence = format!(
+            "{word} {kind} {namespace}{slash}{name} {container} {chart}{arrow} ({reason}{warning})"
+        );
+        Self { decision, sentence: one_line(&sentence), notes: Vec::new() }
+    }
+}
+
+/// Replaces control characters, so that external text cannot add a line or move the terminal's
+/// cursor.
+pub fn one_line(words: &str) -> String {
+    words.replace(char::is_control, "\u{fffd}")
+}
