@@ -2,14 +2,11 @@
 
 pub mod crashes;
 pub mod folders;
-pub mod guard;
 pub mod guide;
-pub mod helms;
 pub mod keda;
 pub mod operator;
-pub mod programs;
 pub mod random;
 pub mod rollouts;
 pub mod scripted_registry;
-pub mod states;
-pub mod terminal;
+
+pub use belay_testkit::{guard, helms, programs, states, terminal};

@@ -158,6 +158,14 @@ pub struct Run {
     )]
     pub revert_window: Duration,
 
+    /// For the demo only: how long a pod must keep failing before its rollout fails early
+    #[arg(long, hide = true, value_parser = values::duration, env = "BELAY_DEMO_FAIL_AFTER")]
+    pub demo_fail_after: Option<Duration>,
+
+    /// For the demo only: the first delay before a reverted image is applied again
+    #[arg(long, hide = true, value_parser = values::duration, env = "BELAY_DEMO_REPAIR_AFTER")]
+    pub demo_repair_after: Option<Duration>,
+
     /// Maximum number of rollouts in progress
     #[arg(
         long,

@@ -108,6 +108,13 @@ impl Config {
         if scope == Scope::Cluster || !run.registry_credentials_for.is_empty() {
             allow = allow.with_credentials_for(run.registry_credentials_for.clone());
         }
+        let defaults = Windows::default();
+        let windows = Windows {
+            fast_failure: run.demo_fail_after.unwrap_or(defaults.fast_failure),
+            reassert: run.demo_repair_after.unwrap_or(defaults.reassert),
+            source: lasting_failure(run.poll_interval),
+            ..defaults
+        };
         let engine = Settings {
             prefix: run.annotation_prefix.clone(),
             instance: format!("{}/{}", run.namespace, run.lease_name),
@@ -115,7 +122,7 @@ impl Config {
             migrate_from: run.migrate_from_field_manager.clone(),
             scaled_objects: true,
             pause_marks: run.migrate_pause_mark.clone(),
-            windows: Windows { source: lasting_failure(run.poll_interval), ..Windows::default() },
+            windows,
             image_check_skip: run.allow_image_check_skip,
             migrations: run.migrations,
             kinds: run.kinds.iter().copied().collect(),

@@ -13,8 +13,6 @@ use tokio::sync::OnceCell;
 use super::{Kind, Log};
 use crate::rollouts::objects::version;
 
-/// The annotation that pauses scale-in.
-pub const SCALE_IN: &str = "autoscaling.keda.sh/paused-scale-in";
 /// The annotation that pauses all scaling.
 pub const FULL: &str = "autoscaling.keda.sh/paused";
 /// The field manager of the operator's pauses.

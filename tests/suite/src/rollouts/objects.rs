@@ -1,14 +1,8 @@
 //! Reads the fields of Deployments and pods that scenarios wait for.
 
-use anyhow::{Context as _, Result};
+pub use belay_testkit::states::version;
 use k8s_openapi::api::{apps::v1::Deployment, core::v1::Pod};
 use kube::ResourceExt as _;
-
-/// Parses a resourceVersion as a number, so that it can be ordered.
-pub fn version(text: Option<&str>) -> Result<u64> {
-    let text = text.unwrap_or_default();
-    text.parse().with_context(|| format!("the resourceVersion {text:?} is no number"))
-}
 
 pub fn image_of(deployment: &Deployment) -> Option<String> {
     let pod = deployment.spec.as_ref()?.template.spec.as_ref()?;

@@ -55,6 +55,7 @@ use crate::{
         identity::{Access, Credential},
     },
     process::{Process, free_port, write_private},
+    programs::beside_test,
     tool::Tool,
     wait,
 };
@@ -171,7 +172,7 @@ impl Running {
         let host = host.map_err(failed)?;
         let program = match program {
             Some(program) => program.to_owned(),
-            None => beside_this_test(&host.program).map_err(failed)?,
+            None => beside_test(&host.program).map_err(|error| failed(format!("{error:#}")))?,
         };
         let mut command = Command::new(program);
         command.args(&host.args).env_clear().env("HOSTNAME", name).envs(&host.env);
@@ -372,21 +373,4 @@ fn selector(release: &str) -> String {
     let (key, value) = LABEL;
     let component = "app.kubernetes.io/component=operator";
     format!("{key}={value},app.kubernetes.io/instance={release},{component}")
-}
-
-/// A program of the workspace, built beside the executable that runs.
-///
-/// Cargo only tells a test about its own package's programs, so this searches. Test executables are
-/// one folder below the programs.
-fn beside_this_test(name: &str) -> Result<PathBuf, String> {
-    let this = std::env::current_exe().map_err(|error| format!("find this test: {error}"))?;
-    let file = format!("{name}{}", std::env::consts::EXE_SUFFIX);
-    let folders = this.ancestors().skip(1).take(2);
-    let candidates: Vec<_> = folders.map(|folder| folder.join(&file)).collect();
-    candidates.iter().find(|path| path.is_file()).cloned().ok_or_else(|| {
-        format!(
-            "there is no {}: run the tests with `cargo xtask test`, which builds it",
-            candidates.last().unwrap_or(&this).display()
-        )
-    })
 }

@@ -3,8 +3,11 @@
 use anyhow::{Context as _, Result, ensure};
 use belay_api::{Release, ReleaseTarget, conditions::find};
 use belay_engine::version::VersionId;
-use belay_suite::helms::{self, Major, suite};
-use belay_testkit::{github::NewRelease, tool::Finished};
+use belay_testkit::{
+    github::NewRelease,
+    helms::{self, Major, suite},
+    tool::Finished,
+};
 use k8s_openapi::api::{
     apps::v1::Deployment,
     core::v1::{Container, Pod},

@@ -11,10 +11,11 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 use belay_components::{Binary, Components};
-use belay_suite::{programs::beside_test, terminal::Pair};
 use belay_testkit::{
     Cluster,
     cluster::{Options, attach::Place},
+    programs::beside_test,
+    terminal::Pair,
     wait,
 };
 use k8s_openapi::api::{apps::v1::Deployment, core::v1::Namespace};

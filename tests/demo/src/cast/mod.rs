@@ -14,7 +14,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail, ensure};
-use belay_suite::helms::suite;
+use belay_testkit::helms::suite;
 use serde_json::{Value, json};
 
 use self::mask::{mask_ports, masked};

@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use belay_suite::{
+use belay_testkit::{
     helms::{OPERATOR, suite},
     programs::beside_test,
 };

@@ -4,11 +4,11 @@ use std::pin::Pin;
 
 use anyhow::{Context as _, Result, ensure};
 use belay_ownership::{Operation, Ownership};
-use belay_suite::{
+use belay_testkit::{
     guard,
     helms::{Major, OPERATOR},
     keda::{Change, Kind, Log, SCALE_IN},
-    rollouts::objects::version,
+    states::version,
 };
 use serde_json::Value;
 
@@ -131,7 +131,7 @@ async fn three_alone(stage: &Stage) -> Result<String> {
     web.wait_for_reason("ReassertBackoff").await?;
     stage.kubectl("release why web").await?;
     tell::say(
-        "Belay says who did it, and will apply 1.1.0 again after a minute: three times a day at most. (Within an hour \
+        "Belay says who did it, and will apply 1.1.0 again after a delay: three times a day at most. (Within an hour \
          after a success it would take the return for somebody's rollback, and obey; revertWindow=0s turns that off \
          here.) Meanwhile, two other things.",
     );
@@ -140,14 +140,14 @@ async fn three_alone(stage: &Stage) -> Result<String> {
 
 async fn three_kept(stage: &Stage) -> Result<String> {
     let web = stage.web();
-    tell::say("The minute since Helm 3 has put 1.0.0 back passes.");
+    tell::say("Back to the service where Helm 3 has put 1.0.0 back.");
     web.healthy("1.1.0").await?;
     web.wait_for_reason("Ready").await?;
     tell::fact("Belay has applied v1.1.0 again");
     tell::say("Without belay the next upgrade would do the same once more:");
     stage.kubectl("release doctor").await?;
     let _ = kept(web, "three").await?;
-    Ok("repaired after a minute; then kept, the rest upgraded".to_owned())
+    Ok("repaired after a delay; then kept, the rest upgraded".to_owned())
 }
 
 async fn kept(service: Service<'_>, motd: &str) -> Result<String> {

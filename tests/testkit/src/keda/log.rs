@@ -6,13 +6,12 @@ use std::{
 };
 
 use anyhow::{Result, ensure};
-use belay_testkit::wait;
 use kube::{
     Api, Client,
     api::{ApiResource, GroupVersionKind, WatchParams},
 };
 
-use crate::states;
+use crate::{states, wait};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {

@@ -2,8 +2,9 @@
 
 use anyhow::{Result, ensure};
 use belay_components::Binary;
-use belay_testkit::{Cluster, operator::chart, wait};
 use serde_json::json;
+
+use crate::{Cluster, operator::chart, wait};
 
 /// The prefix of every message of the guard.
 pub const MESSAGE: &str = "Belay updates the image of container";

@@ -16,6 +16,7 @@ use std::{path::PathBuf, process::ExitCode, time::Instant};
 
 use anyhow::{Context as _, Result, bail};
 use belay_components::{Component, ComponentError, Components, KUBERNETES_VARIABLE};
+use clap::Parser;
 
 use self::{
     acts::ACTS,
@@ -24,37 +25,37 @@ use self::{
     tell::Summary,
 };
 
-/// How the demo is run.
-#[derive(Debug, Clone, Default, clap::Args)]
-pub struct Options {
+/// Shows what Belay is for, on real components.
+#[derive(Debug, Clone, Default, Parser)]
+struct Options {
     /// Adds KEDA, whose autoscaling Belay pauses around each rollout. Go builds KEDA the first time.
     #[arg(long)]
-    pub keda: bool,
+    keda: bool,
     /// Adds Argo Rollouts, whose analysis of a metric rolls a release back. Go builds it the first time.
     #[arg(long, conflicts_with_all = ["kubeconfig", "record"])]
-    pub rollouts: bool,
+    rollouts: bool,
     /// The version of Kubernetes to start.
     #[arg(long, value_name = "VERSION", env = KUBERNETES_VARIABLE)]
-    pub kubernetes: Option<String>,
+    kubernetes: Option<String>,
     /// Keeps everything running at the end until Ctrl-C, and prints how to connect.
     #[arg(long)]
-    pub keep: bool,
+    keep: bool,
     /// Polls GitHub every second instead of every two.
     #[arg(long)]
-    pub fast: bool,
+    fast: bool,
     /// Runs on the cluster of this file's current context, and deletes what it created at the end. The nodes
     /// must be scripted, as in `cargo xtask cluster up`.
     #[arg(long, value_name = "FILE")]
-    pub kubeconfig: Option<PathBuf>,
+    kubeconfig: Option<PathBuf>,
     /// Skips the confirmation before creating objects in that cluster.
     #[arg(long, requires = "kubeconfig")]
-    pub yes: bool,
+    yes: bool,
     /// Records the output of --fast in docs/demo.cast, and its excerpt in docs/demo.md.
     #[arg(long, conflicts_with_all = ["keda", "keep", "kubeconfig"])]
-    pub record: bool,
+    record: bool,
     /// Only compares the output with the recording.
     #[arg(long, requires = "record")]
-    pub check: bool,
+    check: bool,
 }
 
 impl Options {
@@ -63,8 +64,19 @@ impl Options {
     }
 }
 
+#[tokio::main]
+async fn main() -> ExitCode {
+    match run(Options::parse()).await {
+        Ok(code) => code,
+        Err(error) => {
+            eprintln!("error: {error:#}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
 /// Runs all acts in order. Stops at the first failed step or false claim.
-pub async fn run(options: Options) -> Result<ExitCode> {
+async fn run(options: Options) -> Result<ExitCode> {
     if options.record {
         cast::record(options.check)?;
         return Ok(ExitCode::SUCCESS);

@@ -4,6 +4,8 @@
 //! becomes Ready, KEDA creates its HPA, and pausing works. With
 //! [`ExternalMetrics`](crate::metrics::ExternalMetrics), HPAs also scale.
 
+mod log;
+
 use std::{
     fs,
     path::PathBuf,
@@ -22,12 +24,16 @@ use kube::{
 };
 use serde_json::json;
 
+pub use self::log::{Change, Kind, Log};
 use crate::{
     TestbedError,
     cluster::{Cluster, FIELD_MANAGER, chain},
     process::{Process, Run, free_port},
     wait,
 };
+
+/// The annotation that pauses scale-in.
+pub const SCALE_IN: &str = "autoscaling.keda.sh/paused-scale-in";
 
 /// A KEDA operator. Dropping it stops it.
 #[derive(Debug)]

@@ -7,11 +7,10 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
-use belay_testkit::{Cluster, tool::Tool};
 use serde::Deserialize;
 use tokio::sync::OnceCell;
 
-use crate::programs::beside_test;
+use crate::{Cluster, programs::beside_test, tool::Tool};
 
 /// The name of the release and of its workload in every test.
 pub const WEB: &str = "web";
@@ -43,7 +42,7 @@ pub fn belay() -> Result<PathBuf> {
 
 /// A folder of this repository's test suite.
 pub fn suite(folder: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)
+    Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("suite").join(folder)
 }
 
 /// Where each Helm looks for its post-renderer.

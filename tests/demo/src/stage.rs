@@ -4,17 +4,15 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use belay_components::{Binary, Components};
-use belay_suite::{
-    helms::{self, Major, WEB, suite},
-    programs::beside_test,
-};
 use belay_testkit::{
     Cluster, argo,
     cluster::Options as ClusterOptions,
     github::{GitHub, LimitSettings, Rights, command::URL_VARIABLE},
+    helms::{self, Major, WEB, suite},
     keda::Keda,
     operator::{HostedOperator, Installation},
     process::Process,
+    programs::beside_test,
     registry::Registry,
     standing, wait,
 };
@@ -92,12 +90,18 @@ impl Stage {
              machine, with the command, the environment and the ServiceAccount of the chart. Only the \
              values below differ from the defaults.",
         );
+        tell::say(
+            "Two waits are shortened for the demo. A crashing pod fails its release after 5 seconds \
+             instead of 30, and a reverted image is repaired after 10 seconds instead of 60.",
+        );
         let poll = if options.fast { "1s" } else { "2s" };
         let mut values = json!({
             "github": { "url": github.base_url(), "tokenSecret": { "name": "github" } },
             // By default, Helm's revert within an hour of a success would count as a manual rollback.
             "revertWindow": "0s",
             "pollInterval": poll,
+            // Two other acts fill the time until the repair, and `why` must run before it.
+            "env": { "BELAY_DEMO_FAIL_AFTER": "5s", "BELAY_DEMO_REPAIR_AFTER": "10s" },
             "allowHosts": [format!("http://{}", registry.host())],
         });
         let rollouts = if options.rollouts {

@@ -11,7 +11,11 @@ use kube::{
 };
 use serde_json::Value;
 
-use crate::rollouts::objects::version;
+/// Parses a resourceVersion as a number, so that it can be ordered.
+pub fn version(text: Option<&str>) -> Result<u64> {
+    let text = text.unwrap_or_default();
+    text.parse().with_context(|| format!("the resourceVersion {text:?} is no number"))
+}
 
 /// A state of an object, whose kind is one of `K`.
 #[derive(Debug, Clone)]
@@ -27,7 +31,7 @@ pub struct State<K> {
 
 /// Returns a future that calls `see` with every state from now on. It ends only on an error, which
 /// it returns in words.
-pub(crate) async fn follow<K: Copy + Debug>(
+pub async fn follow<K: Copy + Debug>(
     api: Api<DynamicObject>,
     kind: K,
     params: WatchParams,
