@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-use kube::CustomResourceExt;
+use kube::{CustomResourceExt, core::ObjectMeta};
 
 use crate::{
     annotations::{AnnotationKey, AnnotationPrefix},
@@ -31,10 +31,25 @@ pub fn all(prefix: &AnnotationPrefix) -> Vec<CustomResourceDefinition> {
     crds
 }
 
+/// Returns the names of [`all`] CRDs, without building their schemas.
+pub fn names() -> [&'static str; 4] {
+    [
+        Release::crd_name(),
+        Rollback::crd_name(),
+        AutomatedRollbackPolicy::crd_name(),
+        ReleaseTarget::crd_name(),
+    ]
+}
+
 /// Returns the schema version of a CRD from the API server. `None` means missing or invalid, and
 /// counts as older.
 pub fn schema_version(crd: &CustomResourceDefinition, prefix: &AnnotationPrefix) -> Option<u32> {
-    let annotations = crd.metadata.annotations.as_ref()?;
+    schema_version_in(&crd.metadata, prefix)
+}
+
+/// Like [`schema_version`], for a caller who has read only the CRD's metadata.
+pub fn schema_version_in(metadata: &ObjectMeta, prefix: &AnnotationPrefix) -> Option<u32> {
+    let annotations = metadata.annotations.as_ref()?;
     annotations.get(&prefix.key(AnnotationKey::Schema))?.parse().ok()
 }
 

@@ -19,12 +19,12 @@ use belay_adapters::{
 };
 use belay_api::{AutomatedRollbackPolicy, ReleaseTarget, Rollback};
 use belay_connect::error_chain;
-use belay_engine::workload::WorkloadKind;
-use belay_engine::{analysis::activation_label, plan::plan, settings::Settings};
+use belay_engine::{
+    analysis::activation_label, plan::plan, settings::Settings, slim::Node, workload::WorkloadKind,
+};
 use k8s_openapi::api::{
     apps::v1::{Deployment, StatefulSet},
     batch::v1::CronJob,
-    core::v1::Node,
 };
 use kube::Api;
 use tokio::{

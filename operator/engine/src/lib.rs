@@ -30,6 +30,6 @@ mod text;
 mod time;
 pub mod workload;
 
-pub use belay_workload::{image, placement, version};
+pub use belay_workload::{image, placement, slim, version};
 /// The timestamp type that `k8s-openapi` uses.
 pub use jiff::Timestamp;

@@ -8,6 +8,7 @@ pub mod image;
 mod kind;
 mod managers;
 pub mod placement;
+pub mod slim;
 mod spec;
 pub mod version;
 

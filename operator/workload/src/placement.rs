@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::{
-    Node, NodeSelectorRequirement, NodeSelectorTerm, PodSpec, Taint, Toleration,
-};
+use k8s_openapi::api::core::v1::{NodeSelectorRequirement, NodeSelectorTerm, Taint, Toleration};
+
+use crate::{PodSpec, slim::Node};
 
 /// The parts of a node that affect scheduling.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -18,14 +18,14 @@ pub struct NodeFacts {
 
 impl From<Node> for NodeFacts {
     fn from(node: Node) -> Self {
-        let mut taints = node.spec.and_then(|spec| spec.taints).unwrap_or_default();
+        let mut taints = node.spec.taints.unwrap_or_default();
         // A node that is cordoned or not ready may come back before the rollout ends.
         taints.retain(|taint| {
             let condition = taint.key.strip_prefix("node.kubernetes.io/");
             taint.effect != "PreferNoSchedule"
                 && !matches!(condition, Some("not-ready" | "unreachable" | "unschedulable"))
         });
-        let info = node.status.and_then(|status| status.node_info);
+        let info = node.status.node_info;
         Self {
             platform: info
                 .map(|info| (info.operating_system, info.architecture))

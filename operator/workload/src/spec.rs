@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::{
     api::{
         apps::v1::{DeploymentStrategy, StatefulSetUpdateStrategy},
-        core::v1::{self as core, Affinity, LocalObjectReference, PodOS, Toleration},
+        core::v1::{LocalObjectReference, NodeSelector, PodOS, Toleration},
     },
     apimachinery::pkg::apis::meta::v1::LabelSelector,
 };
@@ -52,17 +52,29 @@ pub struct PodSpec {
     pub image_pull_secrets: Option<Vec<LocalObjectReference>>,
     pub service_account_name: Option<String>,
     pub termination_grace_period_seconds: Option<i64>,
-    node_name: Option<String>,
-    node_selector: Option<BTreeMap<String, String>>,
-    os: Option<PodOS>,
-    affinity: Option<Box<Affinity>>,
-    tolerations: Option<Vec<Toleration>>,
+    pub(crate) node_name: Option<String>,
+    pub(crate) node_selector: Option<BTreeMap<String, String>>,
+    pub(crate) os: Option<PodOS>,
+    pub(crate) affinity: Option<Affinity>,
+    pub(crate) tolerations: Option<Vec<Toleration>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 struct Container {
     name: String,
     image: Option<String>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct Affinity {
+    pub(crate) node_affinity: Option<NodeAffinity>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct NodeAffinity {
+    pub(crate) required_during_scheduling_ignored_during_execution: Option<NodeSelector>,
 }
 
 impl Spec {
@@ -84,13 +96,6 @@ impl PodSpec {
     }
 
     pub fn placement(&self) -> Placement {
-        Placement::from(&core::PodSpec {
-            node_name: self.node_name.clone(),
-            node_selector: self.node_selector.clone(),
-            os: self.os.clone(),
-            affinity: self.affinity.as_deref().cloned(),
-            tolerations: self.tolerations.clone(),
-            ..core::PodSpec::default()
-        })
+        Placement::from(self)
     }
 }

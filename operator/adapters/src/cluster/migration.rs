@@ -2,8 +2,11 @@
 
 use belay_api::AnnotationPrefix;
 use belay_connect::error_chain;
-use belay_engine::migration::{EarlierPod, Found, JOB_LABEL, Job, JobState, Query, Template};
-use k8s_openapi::api::{batch::v1 as batch, core::v1::Pod, events::v1::Event};
+use belay_engine::{
+    migration::{EarlierPod, Found, JOB_LABEL, Job, JobState, Query, Template},
+    slim::{self, Pod},
+};
+use k8s_openapi::api::events::v1::Event;
 use kube::{
     Client,
     api::ListParams,
@@ -39,9 +42,9 @@ struct Reader<'a> {
 impl Reader<'_> {
     async fn read(&self, query: &Query) -> Result<Found, WriteError> {
         let Self { sender, namespace, prefix } = self;
-        let Some(object) = sender.get_opt::<batch::Job>(namespace, &query.job).await? else {
+        let Some(object) = sender.get_opt::<slim::Job>(namespace, &query.job).await? else {
             let Some(name) = &query.template else { return Ok(Found::default()) };
-            let template = sender.get_opt::<batch::CronJob>(namespace, name).await?;
+            let template = sender.get_opt::<slim::CronJob>(namespace, name).await?;
             let template = template.map(|template| Template::of(&template, prefix));
             return Ok(Found { job: None, template, earlier: self.earlier_pod(&query.job).await? });
         };
@@ -57,14 +60,13 @@ impl Reader<'_> {
         Ok(Found { job: Some(job), template: None, earlier })
     }
 
-    async fn with_details(&self, object: &batch::Job, uid: &str) -> Result<Job, WriteError> {
+    async fn with_details(&self, object: &slim::Job, uid: &str) -> Result<Job, WriteError> {
         let selector = format!("batch.kubernetes.io/controller-uid={uid}");
         let params = ListParams::default().labels(&selector).limit(MAX_PODS);
         let request = path::<Pod>(self.namespace).list(&params);
         let pods: ObjectList<Pod> = self.sender.send("list a Job's pods", request).await?;
         let job = Job::with_pods(object, &pods.items, self.prefix);
-        let is_active = object.status.as_ref().and_then(|status| status.active) > Some(0);
-        if is_active {
+        if object.status.active > 0 {
             return Ok(job);
         }
         let params = ListParams::default().fields(&format!("regarding.uid={uid}"));

@@ -8,6 +8,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::{
     Client, Resource as _,
     api::{GetParams, Request},
+    core::PartialObjectMeta,
 };
 
 use super::{
@@ -49,14 +50,13 @@ fn version(found: Option<u32>) -> String {
 /// The first [`SchemaProblem`].
 pub async fn check_crds(client: &Client, prefix: &AnnotationPrefix) -> Result<(), SchemaProblem> {
     let sender = Sender::new(client.clone(), Clock::system(), REQUEST_TIMEOUT);
-    for wanted in crd::all(prefix) {
-        let name = wanted.metadata.name.unwrap_or_default();
+    for name in crd::names().map(str::to_owned) {
         let request = Request::new(CustomResourceDefinition::url_path(&(), None));
-        let request = request.get(&name, &GetParams::default());
+        let request = request.get_metadata(&name, &GetParams::default());
         let attempt = format!("read CustomResourceDefinition {name}");
-        match sender.send_opt::<CustomResourceDefinition>(&attempt, request).await {
+        match sender.send_opt::<PartialObjectMeta>(&attempt, request).await {
             Ok(Some(crd)) => {
-                let found = crd::schema_version(&crd, prefix);
+                let found = crd::schema_version_in(&crd.metadata, prefix);
                 if found.is_none_or(|found| found < SCHEMA_VERSION) {
                     return Err(SchemaProblem::Older { name, found });
                 }

@@ -114,7 +114,10 @@ impl Sender {
         let (head, body) = answer.into_parts();
         let body = body.collect().await.map_err(lost)?.to_bytes();
         if head.status.is_success() {
-            return serde_json::from_slice(&body)
+            // kube parses text too, so both share one compiled parser for each type.
+            return str::from_utf8(&body)
+                .map_err(serde::de::Error::custom)
+                .and_then(serde_json::from_str)
                 .map_err(|error| WriteError::new(attempt, Class::Bug, Cause::Unreadable(error)));
         }
         let now = retry_after::date(&head.headers).unwrap_or_else(|| self.clock.now());

@@ -28,9 +28,9 @@ use belay_engine::{
     analysis::Run,
     observed::ClaimFacts,
     placement::{NodeFacts, Placement},
+    slim::Node,
     workload::{WorkloadKind, WorkloadObject},
 };
-use k8s_openapi::api::core::v1::Node;
 use tokio::time::Instant;
 
 use self::{

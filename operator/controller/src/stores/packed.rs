@@ -42,7 +42,7 @@ impl Packed {
         match self {
             Self::Compressed(bytes, dictionary) => {
                 let json = decompress_size_prepended_with_dict(bytes, dictionary).ok()?;
-                serde_json::from_slice(&json).ok().map(Arc::new)
+                serde_json::from_str(str::from_utf8(&json).ok()?).ok().map(Arc::new)
             }
             Self::Whole(release) => Some(release.clone()),
         }

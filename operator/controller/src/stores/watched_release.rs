@@ -1,4 +1,4 @@
-//! A Release as the watch reads it. Its managedFields are skipped: parsing them costs more than all the rest.
+//! A Release as the watch reads it, without its managedFields.
 
 use std::sync::Arc;
 
@@ -6,9 +6,9 @@ use belay_api::{
     Release,
     release::{ReleaseConfig, ReleaseFields, ReleaseStatus},
 };
-use belay_engine::group::Group;
+use belay_engine::{group::Group, slim::without_managed_fields};
 use kube::api::ObjectMeta;
-use serde::{Deserialize, Deserializer, de::IgnoredAny};
+use serde::Deserialize;
 
 use super::{Cached, Stores};
 use crate::key::{Key, NamespacedName, TargetId};
@@ -20,17 +20,6 @@ pub(crate) struct WatchedRelease {
     metadata: ObjectMeta,
     config: ReleaseConfig,
     status: Option<ReleaseStatus>,
-}
-
-fn without_managed_fields<'de, D: Deserializer<'de>>(from: D) -> Result<ObjectMeta, D::Error> {
-    #[derive(Deserialize)]
-    struct Metadata {
-        #[serde(rename = "managedFields", default)]
-        _skipped: IgnoredAny,
-        #[serde(flatten)]
-        rest: ObjectMeta,
-    }
-    Ok(Metadata::deserialize(from)?.rest)
 }
 
 impl Cached for WatchedRelease {

@@ -1,12 +1,15 @@
 //! Extracts the facts from a Pod.
 
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{
-    ContainerStateTerminated, ContainerStatus, Pod, PodCondition, PodSpec, Volume,
-};
+use k8s_openapi::api::core::v1::{ContainerStateTerminated, PodCondition};
 
 use super::{ContainerFacts, Exit, PodFacts};
-use crate::{annotations::ContainerName, image::is_digest, text::one_line};
+use crate::{
+    annotations::ContainerName,
+    image::is_digest,
+    slim::{ContainerStatus, Pod, PodSpec, Volume},
+    text::one_line,
+};
 
 /// The longest message that is kept, because other programs write these messages.
 const MAX_MESSAGE: usize = 1024;

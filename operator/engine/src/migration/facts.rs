@@ -3,17 +3,16 @@
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use jiff::Timestamp;
-use k8s_openapi::{
-    api::{batch::v1 as batch, core::v1::Pod, events::v1::Event},
-    apimachinery::pkg::apis::meta::v1::ObjectMeta,
-};
+use k8s_openapi::{api::events::v1::Event, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 use serde::{Deserialize, Serialize};
 
 use super::{JOB_INFIX, trouble};
 use crate::{
-    annotations::{ContainerName, LiveContainer, annotation},
+    annotations::{LiveContainer, annotation},
     observed::Fact,
+    slim::{self, Pod},
     text,
+    workload::PodSpec,
 };
 
 /// The label in which the Job controller names a pod's Job. It stays on the pod after the Job is deleted.
@@ -130,25 +129,15 @@ impl EarlierPod {
 }
 
 impl Template {
-    pub fn of(cron_job: &batch::CronJob, prefix: &AnnotationPrefix) -> Self {
-        let spec = cron_job.spec.as_ref();
-        let pod = spec.and_then(|spec| spec.job_template.spec.as_ref()?.template.spec.as_ref());
-        let init = pod.into_iter().flat_map(|pod| pod.init_containers.iter().flatten());
-        let ordinary = pod.into_iter().flat_map(|pod| &pod.containers);
-        let containers = init.map(|one| (true, one)).chain(ordinary.map(|one| (false, one)));
-        let of_job = spec.and_then(|spec| spec.job_template.metadata.as_ref());
+    pub fn of(cron_job: &slim::CronJob, prefix: &AnnotationPrefix) -> Self {
+        let job = &cron_job.spec.job_template;
         Self {
             name: cron_job.metadata.name.clone().unwrap_or_default(),
             resource_version: cron_job.metadata.resource_version.clone().unwrap_or_default(),
-            is_suspended: spec.and_then(|spec| spec.suspend) == Some(true),
-            containers: containers
-                .map(|(is_init, one)| LiveContainer {
-                    name: ContainerName { is_init, name: one.name.clone() },
-                    image: one.image.clone().unwrap_or_default(),
-                })
-                .collect(),
+            is_suspended: cron_job.spec.suspend,
+            containers: job.spec.pod().map(PodSpec::containers).unwrap_or_default(),
             named: named(&cron_job.metadata, prefix)
-                .or_else(|| named(of_job?, prefix))
+                .or_else(|| named(&job.metadata, prefix))
                 .map(str::to_owned),
         }
     }
@@ -160,21 +149,20 @@ fn named<'m>(metadata: &'m ObjectMeta, prefix: &AnnotationPrefix) -> Option<&'m 
 
 impl Job {
     /// Reads the Job alone. `with_pods` and `with_events` add what its pods and events show.
-    pub fn of(job: &batch::Job) -> Self {
-        let conditions = job.status.as_ref().and_then(|status| status.conditions.as_deref());
+    pub fn of(job: &slim::Job) -> Self {
+        let conditions = job.status.conditions.as_deref();
         let holds = |kind: &str| {
             conditions?
                 .iter()
                 .find(|condition| condition.type_ == kind && condition.status == "True")
         };
-        let is_suspended = job.spec.as_ref().and_then(|spec| spec.suspend) == Some(true);
         let queue = job.metadata.labels.as_ref().and_then(|labels| labels.get(QUEUE_LABEL));
         let state = if holds("Complete").is_some() {
             JobState::Succeeded
         } else if let Some(failed) = holds("Failed") {
             let reason = text::one_line(failed.reason.as_deref().unwrap_or_default(), 100);
             JobState::Failed(reason.unwrap_or_else(|| "Failed".to_owned()))
-        } else if !is_suspended {
+        } else if !job.spec.suspend {
             JobState::Running
         } else if let Some(queue) = queue.filter(|queue| !queue.is_empty()) {
             JobState::Queued(queue.clone())
@@ -196,7 +184,7 @@ impl Job {
     }
 
     /// The Job's annotation `container` tells the migration's own containers from sidecars.
-    pub fn with_pods(job: &batch::Job, pods: &[Pod], prefix: &AnnotationPrefix) -> Self {
+    pub fn with_pods(job: &slim::Job, pods: &[Pod], prefix: &AnnotationPrefix) -> Self {
         let exists = pods.iter().any(|pod| pod.metadata.deletion_timestamp.is_none());
         Self {
             pod: if exists { PodState::Exists } else { PodState::Missing },

@@ -2,10 +2,11 @@
 
 use std::cmp::Reverse;
 
-use k8s_openapi::api::{core::v1::Pod, events::v1::Event};
+use k8s_openapi::api::events::v1::Event;
 
 use crate::{
     judge::{ContainerFacts, PodFacts},
+    slim::Pod,
     text,
     workload::may_be_followed,
 };

@@ -10,9 +10,9 @@ use belay_api::{
 use belay_engine::{
     judge::PodFacts,
     reverted::reverted,
+    slim::Pod,
     version::{Rank, TagPattern},
 };
-use k8s_openapi::api::{apps::v1::ReplicaSet, core::v1::Pod};
 use kube::ResourceExt as _;
 
 use super::{
@@ -21,7 +21,7 @@ use super::{
     pods::PodLine,
     summary::{Cause, Summary},
 };
-use crate::read::Snapshot;
+use crate::read::{Snapshot, slim::ReplicaSet};
 
 /// A newer release that needs attention.
 #[derive(Debug, Clone)]

@@ -1,8 +1,7 @@
 //! Summarizes a pod's status and problems. A problem shows at once, not only after a deadline.
 
-use belay_engine::judge::PodFacts;
+use belay_engine::{judge::PodFacts, slim::Pod};
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::Pod;
 
 use crate::print::Icon;
 

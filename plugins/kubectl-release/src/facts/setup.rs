@@ -3,11 +3,13 @@
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote, target::TargetStatus};
 use belay_engine::image::ImageRef;
-use k8s_openapi::api::{apps::v1::Deployment, core::v1::Container};
 use kube::{ResourceExt as _, api::DynamicObject};
 
 use super::live::workload;
-use crate::read::Snapshot;
+use crate::read::{
+    Snapshot,
+    slim::{Container, Deployment},
+};
 
 /// The operator's image in `charts/belay`.
 const DEFAULT_REPOSITORY: &str = "localhost/belay-operator";
@@ -27,7 +29,7 @@ pub struct Installed<'d>(pub &'d Deployment);
 
 impl<'d> Installed<'d> {
     fn container(self) -> Option<&'d Container> {
-        self.0.spec.as_ref()?.template.spec.as_ref()?.containers.first()
+        self.0.spec.template.spec.containers.first()
     }
 
     /// The values of a repeatable option, such as `allow-host`.
@@ -112,8 +114,8 @@ fn pull_secrets(
     let workload = workload(object);
     let secrets = workload.spec.pod().and_then(|pod| pod.image_pull_secrets.as_ref());
     let secrets: Vec<_> = secrets.into_iter().flatten().map(|one| &*one.name).collect();
-    let account = operator
-        .and_then(|it| it.0.spec.as_ref()?.template.spec.as_ref()?.service_account_name.as_deref());
+    let account =
+        operator.and_then(|operator| operator.0.spec.template.spec.service_account_name.as_deref());
     let role = format!("{home}:{name}:pull-secrets");
     let binding = format!(
         "kubectl create rolebinding belay-pull-secrets -n {} --clusterrole={role} --serviceaccount={home}:{}",

@@ -1,8 +1,9 @@
 //! Detects version skew between the plugin and the operator.
 
 use belay_engine::image::ImageRef;
-use k8s_openapi::api::apps::v1::Deployment;
 use kube::ResourceExt as _;
+
+use crate::read::slim::Deployment;
 
 /// The version label that the chart sets.
 const VERSION: &str = "app.kubernetes.io/version";
@@ -39,8 +40,7 @@ fn minor(version: &str) -> Option<(u64, u64)> {
 /// Returns an operator's version without a leading `v`. The image tag is preferred to the chart's
 /// label, because it is what runs.
 pub fn of_operator(deployment: &Deployment) -> Option<String> {
-    let pod = deployment.spec.as_ref().and_then(|spec| spec.template.spec.as_ref());
-    let containers = pod.map(|pod| pod.containers.as_slice()).unwrap_or_default();
+    let containers = &deployment.spec.template.spec.containers;
     let container = containers.iter().find(|one| one.name == CONTAINER).or(containers.first());
     let tag = container
         .and_then(|container| container.image.as_deref()?.parse::<ImageRef>().ok())

@@ -101,7 +101,8 @@ impl Cluster {
         Api::namespaced(self.client.clone(), namespace)
     }
 
-    /// Returns the API of a kind, in one namespace or in all.
+    /// Returns the API of a kind, in one namespace or in all. Every watch uses it, because kube
+    /// compiles its watcher and two parsers anew for each type.
     pub fn api(&self, kind: &ApiResource, namespace: Option<&str>) -> Api<DynamicObject> {
         let client = self.client.clone();
         match namespace {

@@ -3,15 +3,9 @@
 use std::cmp::Reverse;
 
 use belay_api::{Release, ReleaseTarget, Rollback, target::Workload};
-use belay_engine::workload::WorkloadKind;
+use belay_engine::{slim::Pod, workload::WorkloadKind};
 use futures::{future::join_all, join};
-use k8s_openapi::{
-    api::{
-        apps::v1::{Deployment, ReplicaSet},
-        core::v1::{Pod, Secret},
-    },
-    apimachinery::pkg::apis::meta::v1::LabelSelector,
-};
+use k8s_openapi::{api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::LabelSelector};
 use kube::{
     Api, Resource, ResourceExt as _,
     api::{ApiResource, DynamicObject, GroupVersionKind, ListParams},
@@ -22,6 +16,7 @@ use serde::de::DeserializeOwned;
 use super::{
     api::{kind_of, typed, workload_resource},
     fact::{Fact, Why},
+    slim::{Deployment, ReplicaSet},
     snapshot::{Object, Parts, Snapshot},
 };
 use crate::{

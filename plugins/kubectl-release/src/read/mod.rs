@@ -8,6 +8,7 @@ pub mod fleet;
 pub mod group;
 pub mod helm_release;
 pub mod lease;
+pub mod slim;
 pub mod snapshot;
 mod surroundings;
 pub mod unsupported;

@@ -4,11 +4,8 @@ use belay_api::{
     AnnotationPrefix, AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback,
     annotations::DEFAULT_PREFIX, target::TargetStatus,
 };
-use belay_engine::plan::is_from_pipeline;
-use k8s_openapi::api::{
-    apps::v1::{Deployment, ReplicaSet},
-    core::v1::{Pod, Secret},
-};
+use belay_engine::{plan::is_from_pipeline, slim::Pod};
+use k8s_openapi::api::core::v1::Secret;
 use kube::api::{ApiResource, DynamicObject};
 use serde_json::Value;
 
@@ -16,6 +13,7 @@ use super::{
     fact::{Fact, Why},
     group::Group,
     lease::{Operators, Outage},
+    slim::{Deployment, ReplicaSet},
     surroundings::MigrationJob,
 };
 use crate::{

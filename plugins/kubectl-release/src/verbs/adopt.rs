@@ -3,7 +3,7 @@
 use belay_api::{ReleaseTarget, annotations::AnnotationKey};
 use belay_engine::annotations::{is_gitops, is_helm};
 use clap::Args;
-use kube::runtime::wait::await_condition;
+use kube::{api::DynamicObject, runtime::wait::await_condition};
 
 use super::change::{OPERATOR_TIMEOUT, Target, confirm_plan, print_result};
 use crate::{
@@ -17,7 +17,7 @@ use crate::{
         summary::Summary,
     },
     print::Line,
-    read::Parts,
+    read::{Object, Parts, api::kind_of},
 };
 
 /// The manager name in the annotation if the image has no owner.
@@ -125,9 +125,10 @@ pub(super) fn adoption(target: &Target) -> Result<Option<Adoption>, Error> {
 async fn await_operator(target: &Target) -> Result<(), Error> {
     let stall = |record: Option<&ReleaseTarget>| Summary::of(record?.status.as_ref()).stalled;
     let Some(before) = stall(target.snapshot.target()) else { return Ok(()) };
-    let api = target.cluster.namespaced(&target.snapshot.namespace);
-    let goes_on = await_condition(api, &target.snapshot.name, |record: Option<&ReleaseTarget>| {
-        stall(record).is_none()
+    let api = target.cluster.api(&kind_of::<ReleaseTarget>(), Some(&target.snapshot.namespace));
+    let goes_on = await_condition(api, &target.snapshot.name, |record: Option<&DynamicObject>| {
+        let Some(record) = record else { return true };
+        Object::read(record.clone()).is_ok_and(|record| stall(Some(&record.value)).is_none())
     });
     let error = match tokio::time::timeout(OPERATOR_TIMEOUT, goes_on).await {
         Ok(Ok(_)) => return Ok(()),

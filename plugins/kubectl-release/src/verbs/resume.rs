@@ -13,6 +13,7 @@ use clap::Args;
 use futures::TryStreamExt as _;
 use kube::{
     ResourceExt,
+    api::ObjectMeta,
     runtime::{WatchStreamExt as _, watcher},
 };
 
@@ -27,7 +28,7 @@ use crate::{
     error::Class,
     facts::{chain::is_same, summary::Summary},
     print::Line,
-    read::Parts,
+    read::{Parts, api::kind_of},
 };
 
 #[derive(Debug, Clone, Args)]
@@ -191,12 +192,13 @@ async fn reset_allow(
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
     let key = target.prefix.key(AnnotationKey::Blocked);
-    let uses = |release: &Release| {
-        let text = release.metadata.annotations.as_ref().and_then(|all| all.get(&key));
+    let uses = |release: &ObjectMeta| {
+        let text = release.annotations.as_ref().and_then(|all| all.get(&key));
         text.and_then(|text| Block::parse(text).ok()?.allowed).is_some_and(|used| used.value == tag)
     };
     let releases = target.snapshot.releases.values();
-    let used: Vec<_> = releases.filter(|one| uses(one)).map(ResourceExt::name_any).collect();
+    let used: Vec<_> =
+        releases.filter(|release| uses(&release.metadata)).map(ResourceExt::name_any).collect();
     if used.is_empty() || dry_run != DryRun::None {
         return Ok(());
     }
@@ -204,13 +206,13 @@ async fn reset_allow(
         "{tag} was allowed and used up before; asking the operator to forget that"
     ))?;
     target.annotate(&[(AnnotationKey::Allow, None)], dry_run).await?;
-    let api = target.cluster.namespaced::<Release>(&target.snapshot.namespace);
+    let api = target.cluster.api(&kind_of::<Release>(), Some(&target.snapshot.namespace));
     let forgotten = async {
         for name in &used {
             let config = watcher::Config::default().fields(&format!("metadata.name={name}"));
             let mut changes = pin!(watcher(api.clone(), config).applied_objects());
             while let Some(release) = changes.try_next().await? {
-                if !uses(&release) {
+                if !uses(&release.metadata) {
                     break;
                 }
             }

@@ -1,7 +1,6 @@
 //! `version`: shows the versions of the plugin, the operator and Kubernetes, and warns about skew.
 
 use clap::Args;
-use k8s_openapi::api::apps::v1::Deployment;
 use kube::ResourceExt as _;
 use serde_json::json;
 
@@ -10,7 +9,7 @@ use crate::{
     cli::output::OutputArgs,
     facts::version::{Skew, of_operator, skew},
     print::object,
-    read::Fact,
+    read::{Fact, slim::Deployment},
 };
 
 pub const PLUGIN: &str = env!("CARGO_PKG_VERSION");

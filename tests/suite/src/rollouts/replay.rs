@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use anyhow::{Context as _, Result, ensure};
 use belay_engine::{
     judge::{Facts, PodFacts},
+    slim,
     workload::{WorkloadKind, WorkloadObject},
 };
 use jiff::{SignedDuration, Timestamp};
@@ -118,7 +119,10 @@ pub fn rollouts(recording: &Recording) -> Result<Vec<Rollout>> {
             What::Did(_) => {}
             What::Deployment(change) => picture.deployments.see(change)?,
             What::ReplicaSet(change) => picture.sets.see(change)?,
-            What::Pod(change) => picture.pods.see(change)?,
+            What::Pod(change) => {
+                picture.pods.see(change)?;
+                picture.slim_pods.see(change)?;
+            }
         }
         let Some(rollout) = rollouts.last_mut() else { continue };
         let Some(mut sample) = picture.sample(moment, &rollout.applied, &mut needed) else {
@@ -177,6 +181,8 @@ struct Picture {
     deployments: Objects<Deployment>,
     sets: Objects<ReplicaSet>,
     pods: Objects<Pod>,
+    /// The same pods, as the operator parses them.
+    slim_pods: Objects<slim::Pod>,
 }
 
 impl Picture {
@@ -216,9 +222,10 @@ impl Picture {
                 .is_some_and(|since| min_ready.is_zero() || moment.at >= since + min_ready);
             truth.available += i32::from(is_available);
         }
+        let pods = self.slim_pods.all().zip(self.pods.all());
         let facts = Facts {
             images_are_stored: image_of(deployment).as_ref() == Some(&applied.image),
-            pods: Some(self.pods.all().map(|pod| PodFacts::of(pod, is_new(pod))).collect()),
+            pods: Some(pods.map(|(slim, pod)| PodFacts::of(slim, is_new(pod))).collect()),
             ..WorkloadObject::from_parts(
                 WorkloadKind::Deployment,
                 deployment.metadata.clone(),

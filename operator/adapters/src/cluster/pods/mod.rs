@@ -11,9 +11,9 @@ use std::sync::Arc;
 use belay_engine::{
     judge::PodFacts,
     observed::{Fact, WorkloadFacts},
+    slim::{Pod, ReplicaSet},
     workload::{WorkloadKind, WorkloadObject},
 };
-use k8s_openapi::api::{apps::v1::ReplicaSet, core::v1::Pod};
 use kube::{Api, Client, core::Selector};
 use tokio::task::JoinHandle;
 

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_engine::{annotations::ContainerName, observed::WorkloadFacts};
-use k8s_openapi::api::{apps::v1::ReplicaSet, core::v1::Container};
+use belay_engine::{annotations::ContainerName, observed::WorkloadFacts, slim::ReplicaSet};
 
 /// The annotation in which the Deployment controller numbers its ReplicaSets.
 const REVISION: &str = "deployment.kubernetes.io/revision";
@@ -25,16 +24,11 @@ impl SetFacts {
             return None;
         }
         let revision = metadata.annotations.as_ref().and_then(|all| all.get(REVISION));
-        let pod = set.spec.as_ref()?.template.as_ref()?.spec.as_ref()?;
-        let image = |is_init: bool, container: &Container| {
-            let name = ContainerName { is_init, name: container.name.clone() };
-            (name, container.image.clone().unwrap_or_default())
-        };
-        let init = pod.init_containers.iter().flatten().map(|it| image(true, it));
+        let containers = set.spec.pod()?.containers().into_iter();
         Some(Self {
             uid: metadata.uid.clone()?,
             revision: revision.and_then(|text| text.parse().ok()).unwrap_or_default(),
-            images: init.chain(pod.containers.iter().map(|it| image(false, it))).collect(),
+            images: containers.map(|container| (container.name, container.image)).collect(),
         })
     }
 }

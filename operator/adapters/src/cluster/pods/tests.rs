@@ -11,8 +11,8 @@ use std::{
 use belay_engine::{
     judge::PodFacts,
     observed::{Fact, WorkloadFacts},
+    slim::{Pod, ReplicaSet},
 };
-use k8s_openapi::api::{apps::v1::ReplicaSet, core::v1::Pod};
 use kube::Api;
 use rstest::rstest;
 use serde_json::{Value, json};

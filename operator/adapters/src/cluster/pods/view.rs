@@ -9,10 +9,10 @@ use std::{
 use belay_engine::{
     judge::{KindFacts, PodFacts},
     observed::{Fact, WorkloadFacts},
+    slim::{Pod, ReplicaSet},
     workload::REVISION_LABEL,
 };
 use jiff::Timestamp;
-use k8s_openapi::api::{apps::v1::ReplicaSet, core::v1::Pod};
 
 use super::sets::{self, SetFacts};
 use crate::clock::Clock;

@@ -1,8 +1,11 @@
 //! Creates and starts the Job of a migration.
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey};
-use belay_engine::{annotations::LiveContainer, migration::JobWrite};
-use k8s_openapi::api::batch::v1::{CronJob, Job};
+use belay_engine::{
+    annotations::LiveContainer,
+    migration::JobWrite,
+    slim::{CronJob, Job},
+};
 use kube::{Resource as _, api::GetParams};
 use serde_json::{Value, json};
 

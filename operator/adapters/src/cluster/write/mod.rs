@@ -21,9 +21,9 @@ use belay_engine::{
     observed::{Refusal, WorkloadFacts},
     plan::{RecordKind, Step},
     settings::Settings,
+    slim::Pod,
     workload::WorkloadObject,
 };
-use k8s_openapi::api::core::v1::Pod;
 use kube::Client;
 
 use super::{AnalysisRun, PauseKeys, ScaledObject, WriteError, send::Sender};

@@ -8,7 +8,6 @@ use belay_api::{
 use belay_engine::annotations::target_name;
 use futures::{StreamExt as _, stream};
 use jiff::Timestamp;
-use k8s_openapi::api::apps::v1::Deployment;
 use kube::{ResourceExt as _, api::ListParams};
 
 use super::args::DoctorArgs;
@@ -23,6 +22,7 @@ use crate::{
     read::{
         Parts,
         api::{kind_of, typed},
+        slim::Deployment,
         unsupported::Unsupported,
     },
 };

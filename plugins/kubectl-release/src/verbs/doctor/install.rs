@@ -2,15 +2,12 @@
 
 use belay_api::{
     AnnotationPrefix, AutomatedRollbackPolicy, GROUP, Release, ReleaseTarget, Rollback, VERSION,
-    crd::{SCHEMA_VERSION, schema_version},
+    crd::{SCHEMA_VERSION, schema_version_in},
 };
 use futures::future::join_all;
 use k8s_openapi::{
-    api::{
-        apps::v1::Deployment,
-        authorization::v1::{
-            ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec,
-        },
+    api::authorization::v1::{
+        ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec,
     },
     apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition,
 };
@@ -28,6 +25,7 @@ use crate::{
     read::{
         Fact, Why,
         api::{kind_of, resource},
+        slim::Deployment,
     },
     verbs::version::PLUGIN,
 };
@@ -109,7 +107,7 @@ async fn schema(cluster: &Cluster, prefix: &AnnotationPrefix) -> Option<Finding>
     let reads = kinds().map(|kind| async move {
         let name = resource(&kind);
         let attempt = format!("get customresourcedefinitions.apiextensions.k8s.io \"{name}\"");
-        let found = cluster.within(&attempt, api.get(&name)).await;
+        let found = cluster.within(&attempt, api.get_metadata(&name)).await;
         (name, found)
     });
     let mut older = Vec::new();
@@ -117,7 +115,9 @@ async fn schema(cluster: &Cluster, prefix: &AnnotationPrefix) -> Option<Finding>
     for (name, found) in join_all(reads).await {
         match found {
             Ok(crd) => {
-                if schema_version(&crd, prefix).is_none_or(|found| found < SCHEMA_VERSION) {
+                if schema_version_in(&crd.metadata, prefix)
+                    .is_none_or(|found| found < SCHEMA_VERSION)
+                {
                     older.push(name);
                 }
             }
@@ -163,8 +163,8 @@ fn operator(operators: &Fact<Vec<Deployment>>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for one in all {
         let (space, name) = (one.namespace().unwrap_or_default(), one.name_any());
-        let wanted = one.spec.as_ref().and_then(|spec| spec.replicas).unwrap_or(1);
-        let ready = one.status.as_ref().and_then(|status| status.ready_replicas).unwrap_or(0);
+        let wanted = one.spec.replicas.unwrap_or(1);
+        let ready = one.status.ready_replicas;
         let level = if ready > 0 { Level::Ok } else { Level::Error };
         let message = format!("operator {space}/{name} {ready}/{wanted} ready");
         let finding = Finding::new(Check::Operator, level, "", message);

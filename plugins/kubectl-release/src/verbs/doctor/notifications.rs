@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use http::Uri;
-use k8s_openapi::api::{apps::v1::Deployment, core::v1::Secret};
+use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
 
 use crate::{
@@ -13,6 +13,7 @@ use crate::{
         doctor::{Check, Finding, Level},
         setup::Installed,
     },
+    read::slim::Deployment,
 };
 
 pub(super) async fn findings(cluster: &Cluster, operator: &Deployment) -> Vec<Finding> {

@@ -4,7 +4,6 @@
 use std::{ffi::OsString, fs, process::Command};
 
 use belay_api::Release;
-use k8s_openapi::api::apps::v1::ReplicaSet;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 use similar::{ChangeTag, TextDiff};
@@ -15,7 +14,7 @@ use crate::{
     error::Class,
     facts::history::Entry,
     print::{Line, Paint, object},
-    read::Snapshot,
+    read::{Snapshot, slim::ReplicaSet},
 };
 
 /// The label that the Deployment controller adds to each template.
@@ -97,19 +96,24 @@ fn template(release: &Release, sets: &[ReplicaSet]) -> Option<Value> {
         return None;
     }
     let has_images = |set: &&ReplicaSet| {
-        let pod = set.spec.as_ref().and_then(|spec| spec.template.as_ref()?.spec.as_ref());
-        let Some(pod) = pod else { return false };
+        let pod = &set.spec.template["spec"];
         images.iter().all(|image| {
-            let (containers, name) = match image.container.strip_prefix("init:") {
-                Some(name) => (pod.init_containers.as_deref().unwrap_or_default(), name),
-                None => (pod.containers.as_slice(), image.container.as_str()),
+            let (list, name) = match image.container.strip_prefix("init:") {
+                Some(name) => ("initContainers", name),
+                None => ("containers", image.container.as_str()),
             };
             let wanted = image.stored.as_ref().unwrap_or(&image.asked);
-            containers.iter().any(|one| one.name == name && one.image.as_ref() == Some(wanted))
+            let mut containers = pod[list].as_array().into_iter().flatten();
+            containers.any(|container| container["name"] == name && container["image"] == *wanted)
         })
     };
-    let set = sets.iter().find(has_images)?;
-    let mut template = serde_json::to_value(set.spec.as_ref()?.template.as_ref()?).ok()?;
+    let mut template = sets.iter().find(has_images)?.spec.template.clone();
+    // The order of `kubectl get -o yaml`.
+    template.sort_all_objects();
+    if let Some(metadata) = template.get_mut("metadata").and_then(Value::as_object_mut) {
+        // Older API servers send `creationTimestamp: null`.
+        metadata.retain(|_, value| !value.is_null());
+    }
     if let Some(labels) = template.pointer_mut("/metadata/labels").and_then(Value::as_object_mut) {
         labels.shift_remove(HASH);
     }

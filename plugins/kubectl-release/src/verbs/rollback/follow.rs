@@ -13,7 +13,12 @@ use futures::TryStreamExt as _;
 use kube::runtime::{WatchStreamExt as _, watcher};
 
 use super::super::change::Subject;
-use crate::{Error, Exit, Session, error::Class, facts::explanation::explain};
+use crate::{
+    Error, Exit, Session,
+    error::Class,
+    facts::explanation::explain,
+    read::{Object, api::kind_of},
+};
 
 /// Watches the Rollback until it finishes or the timeout expires.
 pub(super) async fn follow(
@@ -33,7 +38,7 @@ pub(super) async fn follow(
 }
 
 async fn watch(target: Subject<'_>, name: &str, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let api = target.cluster.namespaced::<Rollback>(&target.snapshot.namespace);
+    let api = target.cluster.api(&kind_of::<Rollback>(), Some(&target.snapshot.namespace));
     let mut changes = pin!(watcher::watch_object(api, name).default_backoff());
     let mut last = String::new();
     let mut was_there = false;
@@ -59,7 +64,7 @@ async fn watch(target: Subject<'_>, name: &str, session: &mut Session<'_>) -> Re
             continue;
         };
         was_there = true;
-        let status = rollback.status.unwrap_or_default();
+        let status = Object::<Rollback>::read(rollback)?.value.status.unwrap_or_default();
         let line = line(&status);
         if line != last {
             let time = session.out.now();

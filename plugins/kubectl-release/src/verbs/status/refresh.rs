@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::{FutureExt as _, StreamExt as _, stream::BoxStream};
 use kube::{
     Api,
+    api::DynamicObject,
     runtime::{WatchStreamExt as _, watcher},
 };
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep_until};
@@ -126,10 +127,10 @@ impl Refresh {
 }
 
 /// Returns a signal for every event or error of a watch.
-pub(super) fn changes<K>(api: Api<K>, config: watcher::Config) -> BoxStream<'static, Signal>
-where
-    K: kube::Resource + Clone + std::fmt::Debug + Send + 'static + serde::de::DeserializeOwned,
-{
+pub(super) fn changes(
+    api: Api<DynamicObject>,
+    config: watcher::Config,
+) -> BoxStream<'static, Signal> {
     watcher(api, config)
         .default_backoff()
         .map(|event| match event {

@@ -1,7 +1,7 @@
 //! The tree of a workload, its revisions and their pods, shown during a rollout or a problem.
 
+use belay_engine::slim::Pod;
 use jiff::Timestamp;
-use k8s_openapi::api::{apps::v1::ReplicaSet, core::v1::Pod};
 use kube::ResourceExt;
 
 use super::view::{Options, TargetView};
@@ -11,7 +11,7 @@ use crate::{
         pods::PodLine,
     },
     print::{Icon, Line, Table},
-    read::collect::revision,
+    read::{collect::revision, slim::ReplicaSet},
 };
 
 struct Row {
@@ -90,10 +90,7 @@ fn shown<'s>(view: &TargetView<'s>, options: &Options) -> Vec<&'s ReplicaSet> {
 
 /// Returns the current, desired and ready replica counts.
 fn replicas(set: &ReplicaSet) -> (i32, i32, i32) {
-    let status = set.status.as_ref();
-    let wanted = set.spec.as_ref().and_then(|spec| spec.replicas).unwrap_or(1);
-    let all = status.map_or(0, |status| status.replicas);
-    (all, wanted, status.and_then(|status| status.ready_replicas).unwrap_or_default())
+    (set.status.replicas, set.spec.replicas.unwrap_or(1), set.status.ready_replicas)
 }
 
 fn set_row(set: &ReplicaSet, is_new: bool, is_last: bool) -> Row {

@@ -230,7 +230,7 @@ fn signals(
         }
         if let Ok(selector) = selector_of(workload) {
             let config = watcher::Config::default().labels(&selector.to_string());
-            all.push(changes(cluster.namespaced::<Pod>(namespace), config));
+            all.push(changes(cluster.api(&kind_of::<Pod>(), Some(namespace)), config));
         }
     }
     futures::stream::select_all(all).boxed()

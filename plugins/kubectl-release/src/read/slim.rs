@@ -1,0 +1,72 @@
+//! The fields that only the plugin reads of built-in kinds. [`belay_engine::slim`] has the reason.
+
+use belay_engine::slim::without_managed_fields;
+use k8s_openapi::api::apps::v1 as apps;
+use kube::{Resource, api::ObjectMeta};
+use serde::Deserialize;
+use serde_json::Value;
+
+/// Its template stays JSON, because `history` compares all of it.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize, Resource)]
+#[resource(inherit = apps::ReplicaSet)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ReplicaSet {
+    #[serde(deserialize_with = "without_managed_fields")]
+    pub metadata: ObjectMeta,
+    pub spec: Spec<Value>,
+    pub status: Status,
+}
+
+/// The operator's Deployment.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize, Resource)]
+#[resource(inherit = apps::Deployment)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Deployment {
+    #[serde(deserialize_with = "without_managed_fields")]
+    pub metadata: ObjectMeta,
+    pub spec: Spec<Template>,
+    pub status: Status,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Spec<T: Default> {
+    pub replicas: Option<i32>,
+    pub template: T,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Status {
+    pub replicas: i32,
+    pub ready_replicas: i32,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Template {
+    pub spec: PodSpec,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct PodSpec {
+    pub containers: Vec<Container>,
+    pub service_account_name: Option<String>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Container {
+    pub name: String,
+    pub image: Option<String>,
+    pub args: Option<Vec<String>>,
+    pub env: Option<Vec<Variable>>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Variable {
+    pub name: String,
+    pub value: Option<String>,
+}
