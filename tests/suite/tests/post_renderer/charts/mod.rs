@@ -395,6 +395,9 @@ fn plugins() -> Result<TempDir> {
     Ok(folder)
 }
 
+/// The number of folders in `charts/idioms`, so that none is lost unnoticed.
+const CHARTS: usize = 39;
+
 fn charts() -> Result<Vec<PathBuf>> {
     let mut charts = Vec::new();
     for entry in fs::read_dir(helms::suite("charts/idioms"))? {
@@ -415,7 +418,7 @@ async fn every_chart_keeps_all_but_the_owned_image(
     let cluster = Cluster::shared().await?;
     let plugins = Arc::new(plugins()?);
     let charts = charts()?;
-    ensure!(charts.len() >= 22, "only {} charts", charts.len());
+    ensure!(charts.len() == CHARTS, "found {} charts, but CHARTS is {CHARTS}", charts.len());
     let turns = Arc::new(Semaphore::new(CONCURRENCY));
     let mut runs = JoinSet::new();
     for chart in charts {
