@@ -26,6 +26,10 @@ pub enum ComponentError {
         /// The end of its output.
         tail: String,
     },
+    #[error(
+        "could not get {package} from conda-forge, for the reason above: try again, put micromamba, mamba, conda or pixi on PATH, pass `--kubernetes source` to build with Go, or set BELAY_COMPONENTS to a folder of ready binaries"
+    )]
+    Fetch { package: &'static str },
     /// An install or a build succeeded, but a program is missing.
     #[error(
         "what was installed for {component} lacks {program}: clear the package manager's cache and try again, or set BELAY_COMPONENTS to a folder of ready binaries"

@@ -1,7 +1,7 @@
 //! Provides the real servers and tools that tests run against, once per machine.
 //!
-//! If a conda package manager is on `PATH`, it installs them prebuilt. Otherwise Go builds them
-//! from the modules pinned in the folders beside this crate's `src`. They are stored in
+//! They come prebuilt, through a conda package manager on `PATH` or else `tests/fetch`. Go builds
+//! the rest from the modules pinned in the folders beside this crate's `src`. They are stored in
 //! `$BELAY_CACHE` (by default `$XDG_CACHE_HOME/belay` or `~/.cache/belay`), in one folder per
 //! version or pin, so nothing is fetched twice and a changed pin never gets a stale binary.
 //!
@@ -15,6 +15,7 @@ mod build;
 mod cache;
 mod entry;
 mod error;
+mod fetch;
 mod npm;
 mod pin;
 mod prebuilt;
@@ -23,6 +24,7 @@ mod recipe;
 pub use crate::{
     cache::Cache,
     error::ComponentError,
+    fetch::fetcher,
     prebuilt::DEFAULT_KUBERNETES,
     recipe::{Binary, Component, GO_TOOLCHAIN},
 };
@@ -32,7 +34,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::prebuilt::Package;
+use crate::prebuilt::{Installer, Package};
 
 /// The variable that picks the version of Kubernetes.
 pub const KUBERNETES_VARIABLE: &str = "BELAY_KUBERNETES";
@@ -53,7 +55,7 @@ pub struct Components {
     /// The version of the prebuilt Kubernetes. `None` builds everything from source.
     prebuilt: Option<String>,
     allowed: Option<String>,
-    manager: Option<PathBuf>,
+    installer: Option<Installer>,
     go: PathBuf,
     npm: PathBuf,
 }
@@ -74,7 +76,7 @@ impl Components {
             kubebuilder: folder("KUBEBUILDER_ASSETS"),
             prebuilt: None,
             allowed: env::var(ALLOWED_VARIABLE).ok(),
-            manager: prebuilt::MANAGERS.into_iter().find_map(on_path),
+            installer: Installer::find(),
             go: PathBuf::from("go"),
             npm: PathBuf::from("npm"),
         };
@@ -88,8 +90,8 @@ impl Components {
             let mut packages = Component::CLUSTER
                 .into_iter()
                 .filter_map(|one| Package::of(one, DEFAULT_KUBERNETES));
-            let is_available =
-                self.manager.is_some() || packages.all(|one| one.entry(&self.cache).is_complete());
+            let is_available = self.installer.is_some()
+                || packages.all(|one| one.entry(&self.cache).is_complete());
             return Ok(is_available.then(|| DEFAULT_KUBERNETES.to_owned()));
         }
         let wanted = wanted.trim_start_matches('v');
@@ -158,7 +160,7 @@ impl Components {
     }
 
     fn manager_would_help(&self, missing: &[Component]) -> bool {
-        self.manager.is_none()
+        self.installer.is_none()
             && missing.iter().any(|one| Package::of(*one, DEFAULT_KUBERNETES).is_some())
     }
 
@@ -258,7 +260,7 @@ impl Components {
             return Err(ComponentError::NotInGroup(component.name()));
         }
         match self.package(component) {
-            Some(package) => package.ensure(self.manager.as_deref(), &self.cache),
+            Some(package) => package.ensure(self.installer.as_ref(), &self.cache),
             None => build::ensure(&self.go, &self.pins, &self.cache, component),
         }
     }
@@ -289,7 +291,7 @@ mod tests {
             kubebuilder: kubebuilder.map(Path::to_owned),
             prebuilt: None,
             allowed: None,
-            manager: None,
+            installer: None,
             // Any attempt to build fails with this name in its error.
             go: PathBuf::from("no-such-go"),
             npm: PathBuf::from("no-such-npm"),
@@ -308,7 +310,7 @@ mod tests {
     fn a_version_picks_a_package_or_the_source() {
         let bare = components(None, None);
         assert_eq!(bare.choose("").unwrap(), None);
-        let own = Components { manager: Some("conda".into()), ..bare };
+        let own = Components { installer: Some(Installer::Manager("conda".into())), ..bare };
         for (wanted, expected) in [
             ("", Some("1.34.3")),
             ("1.31", Some("1.31.4")),
@@ -328,8 +330,11 @@ mod tests {
     fn a_missing_installer_is_named_before_anything_is_built() {
         let bare = components(None, None);
         assert!(matches!(bare.to_build(&Component::CLUSTER), Err(ComponentError::NoInstaller)));
-        let own =
-            Components { manager: Some("conda".into()), prebuilt: Some("1.34.3".into()), ..bare };
+        let own = Components {
+            installer: Some(Installer::Manager("conda".into())),
+            prebuilt: Some("1.34.3".into()),
+            ..bare
+        };
         assert_eq!(own.to_build(&Component::CLUSTER).unwrap(), []);
         let error = own.to_build(&Component::ALL).unwrap_err().to_string();
         assert!(error.starts_with("go is not on PATH, and keda"), "{error}");

@@ -1,22 +1,32 @@
-//! Prebuilt programs from conda-forge, installed by exact version with the user's package manager.
+//! Prebuilt programs from conda-forge, installed by exact version.
 
 #[cfg(unix)]
 use std::os::unix::fs::symlink;
 #[cfg(windows)]
 use std::os::windows::fs::symlink_file as symlink;
 use std::{
-    env::consts::{ARCH, OS},
+    env::{
+        self,
+        consts::{ARCH, OS},
+    },
     path::{Path, PathBuf},
     process::{Command, Stdio},
 };
 
-use crate::{Cache, Component, ComponentError, build::tail, entry::Entry};
+use crate::{
+    Cache, Component, ComponentError,
+    build::tail,
+    cache::create_dir,
+    entry::Entry,
+    fetch::{self, Archive},
+    on_path,
+};
 
-/// Only the name. The user's configuration supplies the URL.
-const CHANNEL: &str = "conda-forge";
+/// Only the name. The installer supplies the URL.
+pub(crate) const CHANNEL: &str = "conda-forge";
 
 /// The package managers, in the order they are looked for.
-pub(crate) const MANAGERS: [&str; 4] = ["micromamba", "mamba", "conda", "pixi"];
+const MANAGERS: [&str; 4] = ["micromamba", "mamba", "conda", "pixi"];
 
 /// The Kubernetes version that tests use by default.
 pub const DEFAULT_KUBERNETES: &str = "1.34.3";
@@ -26,6 +36,25 @@ pub(crate) const KUBERNETES: [&str; 4] = ["1.31.4", "1.32.3", "1.33.4", DEFAULT_
 
 /// Room for the largest package, packed and unpacked.
 const ROOM: u64 = 2 << 30;
+
+/// What gets packages from the channel.
+#[derive(Debug, Clone)]
+pub(crate) enum Installer {
+    /// The user's package manager, which knows their mirrors and every version.
+    Manager(PathBuf),
+    /// `tests/fetch`, which this cargo builds. It gets only pinned packages.
+    Fetcher { cargo: PathBuf },
+}
+
+impl Installer {
+    pub(crate) fn find() -> Option<Self> {
+        if let Some(manager) = MANAGERS.into_iter().find_map(on_path) {
+            return Some(Self::Manager(manager));
+        }
+        let cargo = env::var_os("CARGO").map(PathBuf::from).or_else(|| on_path("cargo"))?;
+        fetch::IS_SUPPORTED.then_some(Self::Fetcher { cargo })
+    }
+}
 
 /// The packages of one component.
 pub(crate) struct Package<'v> {
@@ -84,21 +113,35 @@ impl<'v> Package<'v> {
     /// Returns the component's folder, and installs it first if the cache lacks it.
     pub(crate) fn ensure(
         &self,
-        manager: Option<&Path>,
+        installer: Option<&Installer>,
         cache: &Cache,
     ) -> Result<PathBuf, ComponentError> {
         self.entry(cache).fill(|scratch| {
-            let manager = manager
-                .ok_or_else(|| ComponentError::NoManager { wanted: self.specs().join(" ") })?;
             cache.require(ROOM)?;
             // The programs do not embed the prefix, so the environment can be moved.
-            let prefix = self.install(manager, cache, scratch)?;
+            let prefix = match (installer, self.archives()) {
+                (Some(Installer::Manager(manager)), _) => self.install(manager, cache, scratch)?,
+                (Some(Installer::Fetcher { cargo }), Some(archives)) => {
+                    let prefix = scratch.join("prefix");
+                    create_dir(&prefix)?;
+                    for archive in archives {
+                        archive.fetch(cargo, &prefix)?;
+                    }
+                    prefix
+                }
+                _ => return Err(ComponentError::NoManager { wanted: self.specs().join(" ") }),
+            };
             if let (Some(program), [binary]) = (self.program, self.component.binaries()) {
                 let link = prefix.join("bin").join(binary.file_name());
                 symlink(program, &link).map_err(ComponentError::cache("create", &link))?;
             }
             Ok(prefix)
         })
+    }
+
+    /// `None` unless all of them are pinned.
+    fn archives(&self) -> Option<Vec<Archive>> {
+        self.names.iter().map(|name| Archive::pinned(name, self.version)).collect()
     }
 
     fn specs(&self) -> Vec<String> {
@@ -161,7 +204,46 @@ mod tests {
         let bin = tempfile::tempdir().unwrap();
         let manager = bin.path().join(manager);
         symlink(crate::pins().join("testdata/package-manager"), &manager).unwrap();
-        Package::of(Component::Helm3, "").unwrap().ensure(Some(&manager), &Cache::at(cache))
+        let installer = Installer::Manager(manager);
+        Package::of(Component::Helm3, "").unwrap().ensure(Some(&installer), &Cache::at(cache))
+    }
+
+    /// Installs a component with a fake cargo, whose name selects its behaviour.
+    fn fetch(cargo: &str, component: Component, cache: &Path) -> Result<PathBuf, ComponentError> {
+        let bin = tempfile::tempdir().unwrap();
+        let cargo = bin.path().join(cargo);
+        symlink(crate::pins().join("testdata/cargo"), &cargo).unwrap();
+        let installer = Installer::Fetcher { cargo };
+        Package::of(component, "1.31.4").unwrap().ensure(Some(&installer), &Cache::at(cache))
+    }
+
+    #[test]
+    fn the_default_versions_are_pinned() {
+        for component in Component::CLUSTER.into_iter().chain([Component::Yq]) {
+            let package = Package::of(component, DEFAULT_KUBERNETES).unwrap();
+            assert!(package.archives().is_some(), "packages.sha256 lacks {:?}", package.specs());
+        }
+    }
+
+    #[test]
+    fn a_failed_download_names_the_other_ways_and_leaves_nothing() {
+        let cache = tempfile::tempdir().unwrap();
+        let error = fetch("fails", Component::Helm3, cache.path()).unwrap_err().to_string();
+        for words in ["kubernetes-helm-3", "micromamba", "--kubernetes source", "BELAY_COMPONENTS"]
+        {
+            assert!(error.contains(words), "{error}");
+        }
+        assert_eq!(fs::read_dir(cache.path().join("components/helm3")).unwrap().count(), 0);
+        assert!(
+            fetch("works", Component::Helm3, cache.path()).unwrap().join("bin/helm3").is_file()
+        );
+    }
+
+    #[test]
+    fn a_version_without_a_pin_needs_a_package_manager() {
+        let cache = tempfile::tempdir().unwrap();
+        let error = fetch("works", Component::Kubernetes, cache.path()).unwrap_err();
+        assert!(matches!(error, ComponentError::NoManager { .. }), "{error}");
     }
 
     #[test]

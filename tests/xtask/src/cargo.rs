@@ -21,6 +21,11 @@ fn needs(program: &str) -> &'static [&'static str] {
     }
 }
 
+/// The cargo that started xtask.
+pub(crate) fn path() -> PathBuf {
+    std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()).into()
+}
+
 /// Cargo in this work tree.
 #[derive(Debug)]
 pub(crate) struct Cargo {
@@ -102,7 +107,7 @@ impl Cargo {
     }
 
     pub(crate) fn command(&self) -> Command {
-        let mut command = self.child(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+        let mut command = self.child(path());
         command.stdin(Stdio::null());
         command
     }

@@ -3,13 +3,17 @@
 use std::process::ExitCode;
 
 use anyhow::{Context as _, Result, ensure};
-use belay_components::Binary;
+use belay_components::{Binary, fetcher};
 use xtask::checks;
 
-use crate::{cargo::Cargo, generate};
+use crate::{
+    cargo::{self, Cargo},
+    generate,
+};
 
 pub(crate) fn run(cargo: &Cargo) -> Result<ExitCode> {
     cargo.ok(&["fmt", "--all", "--check"])?;
+    cargo.ok(&["fmt", "--manifest-path=tests/fetch/Cargo.toml", "--check"])?;
     let findings = checks::run_all(cargo.root()).context("run the static checks")?;
     for finding in &findings {
         eprintln!("{finding}");
@@ -26,6 +30,10 @@ pub(crate) fn run(cargo: &Cargo) -> Result<ExitCode> {
     for targets in ["--all-targets", "--test=*"] {
         cargo.ok(&["clippy", "--workspace", targets, "--locked", "--", "-D", "warnings"])?;
     }
+    let mut clippy = fetcher(&cargo::path(), "clippy");
+    let status =
+        clippy.args(["--all-targets", "--", "-D", "warnings"]).status().context("start cargo")?;
+    ensure!(status.success(), "`cargo clippy` failed for tests/fetch ({status})");
     generate::run(cargo, true)?;
     println!("static checks passed");
     Ok(ExitCode::SUCCESS)

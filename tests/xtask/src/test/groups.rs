@@ -16,6 +16,8 @@ pub(crate) enum Group {
     Packages,
     /// `cargo xtask cross`. Needs a package manager for conda-forge.
     Cross,
+    /// The download of servers without a package manager, against a mock channel. Compiles rattler.
+    Fetch,
     /// Each main feature once, on one control plane and under both Helms.
     Smoke,
     /// The post-renderer under both Helms; the rest of the guide.
@@ -69,7 +71,7 @@ impl Group {
     /// The programs that its tests start. Cargo builds only those of a test's own package.
     pub(super) fn programs(self) -> &'static [&'static str] {
         match self {
-            Self::Units | Self::Cross | Self::Openapi => &[],
+            Self::Units | Self::Cross | Self::Fetch | Self::Openapi => &[],
             Self::Packages => &["belay", "belay-operator", "kubectl-release", "dist"],
             Self::Demo | Self::Testbed => {
                 &["belay", "belay-operator", "kubectl-release", "demo", "testbed"]
@@ -88,7 +90,7 @@ impl Group {
             Component::Krew => self == Self::Krew,
             _ => {
                 Component::CLUSTER.contains(&component)
-                    && !matches!(self, Self::Units | Self::Openapi | Self::Cross)
+                    && !matches!(self, Self::Units | Self::Openapi | Self::Cross | Self::Fetch)
             }
         }
     }

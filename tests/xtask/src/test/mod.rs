@@ -9,7 +9,7 @@ mod report;
 use std::{collections::BTreeMap, fs, path::Path, process::ExitCode, sync::Mutex, thread};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
-use belay_components::Component;
+use belay_components::{Component, fetcher};
 use clap::ValueEnum as _;
 use xtask::floors::{self, Floors};
 
@@ -19,7 +19,7 @@ use self::{
     job::{Finished, Job},
 };
 use crate::{
-    cargo::{Cargo, Profile},
+    cargo::{self, Cargo, Profile},
     cross,
 };
 
@@ -107,6 +107,7 @@ fn jobs(cargo: &Cargo, binaries: &[TestBinary], selection: &Selection) -> Result
         let mut doc = cargo.command();
         doc.args(["test", "--workspace", "--locked", "--doc"]);
         jobs.push(Job::program(Group::Units, "documentation examples", doc));
+        jobs.push(Job::program(Group::Fetch, "tests/fetch", fetcher(&cargo::path(), "test")));
         if selection.groups().contains(&Group::Cross) {
             jobs.extend(
                 cross::checks(cargo)?
