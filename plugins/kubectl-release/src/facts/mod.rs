@@ -3,6 +3,7 @@
 
 pub mod age;
 pub mod automation;
+pub mod autoscaler;
 pub mod chain;
 pub mod doctor;
 pub mod explanation;

@@ -52,14 +52,16 @@ impl Cluster {
             let reads = async {
                 join!(
                     self.job_of(&snapshot),
+                    self.autoscaler_at_maximum(&snapshot),
                     self.left_behind(namespace, &prefix),
                     self.is_frozen(namespace, &prefix)
                 )
             };
-            let (job, mut pairs, is_frozen) = Box::pin(reads).await;
+            let (job, at_maximum, mut pairs, is_frozen) = Box::pin(reads).await;
             pairs.retain(|pair| pair.concerns(name));
             pairs.truncate(MAX_LEFT_BEHIND);
             (snapshot.job, snapshot.left_behind) = (job, pairs);
+            snapshot.at_maximum = at_maximum;
             snapshot.is_frozen = is_frozen == Some(true);
         }
         snapshot

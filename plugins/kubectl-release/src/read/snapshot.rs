@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     error::{Class, Error},
-    facts::left_behind::LeftBehind,
+    facts::{autoscaler::AtMaximum, left_behind::LeftBehind},
 };
 
 /// An object in both typed and raw form.
@@ -52,7 +52,7 @@ pub struct Parts {
     pub group: bool,
     /// The same, each with its Releases. A plan for a rollback needs them.
     pub members: bool,
-    /// The migration's Job, the workloads that it has left behind, and the namespace's hold.
+    /// The migration's Job, the autoscaler, the workloads left behind, and the namespace's hold.
     pub surroundings: bool,
     /// Whether its operator runs.
     pub lease: bool,
@@ -92,6 +92,8 @@ pub struct Snapshot {
     pub members: Vec<Self>,
     /// The migration's Job that the status names, if that exists.
     pub job: Option<MigrationJob>,
+    /// Its autoscaler, if that is known to want more replicas than it may have.
+    pub at_maximum: Option<AtMaximum>,
     /// The pairs of workloads that its own is one of.
     pub left_behind: Vec<LeftBehind>,
     /// An error for each listed object that this version cannot parse.

@@ -1,10 +1,11 @@
-//! Reads what is around a target and only adds advice: its migration's Job, and its namespace's hold
-//! and other workloads. What the user may not read is left out.
+//! Reads what is around a target and only adds advice: its migration's Job, its autoscaler, and its
+//! namespace's hold and other workloads. What the user may not read is left out.
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey};
 use belay_engine::{migration::JOB_LABEL, stored::job_in, workload::WorkloadKind};
 use futures::{future::join_all, join};
 use k8s_openapi::api::{
+    autoscaling::v2::HorizontalPodAutoscaler,
     batch::v1::Job,
     core::v1::{Namespace, Pod},
 };
@@ -16,7 +17,10 @@ use super::{
 };
 use crate::{
     Cluster,
-    facts::left_behind::{LeftBehind, Neighbour, differ, find},
+    facts::{
+        autoscaler::AtMaximum,
+        left_behind::{LeftBehind, Neighbour, differ, find},
+    },
 };
 
 /// The Job of a migration.
@@ -44,6 +48,13 @@ impl Cluster {
             name: name.to_owned(),
             has_pod,
         })
+    }
+
+    pub(super) async fn autoscaler_at_maximum(&self, snapshot: &Snapshot) -> Option<AtMaximum> {
+        let workload = snapshot.status()?.workload.as_ref()?;
+        let kind = kind_of::<HorizontalPodAutoscaler>();
+        let all = self.list(&kind, Some(&snapshot.namespace), &ListParams::default()).await.ok()?;
+        all.iter().find_map(|autoscaler| AtMaximum::of(autoscaler, &workload.kind, &workload.name))
     }
 
     /// Whether the namespace has the annotation `hold`. `None` if it cannot be read.

@@ -171,7 +171,7 @@ impl Scene {
         self.put::<Rollback>(name, json!({"spec": spec}), status).await
     }
 
-    async fn put<K: Resource<DynamicType = ()>>(
+    pub(crate) async fn put<K: Resource<DynamicType = ()>>(
         &self,
         name: &str,
         mut body: Value,

@@ -1,6 +1,8 @@
 //! `status NAME`: what it prints for real objects.
 
 use anyhow::Result;
+use belay_testkit::{Cluster, cluster::Options};
+use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
 use kubectl_release::Exit;
 use serde_json::json;
 
@@ -62,6 +64,34 @@ async fn a_healthy_target_is_five_lines_and_its_last_change() -> Result<()> {
     healthy(&scene).await?;
     let answer = scene.shell()?.run("status web").await?.answer()?;
     insta::assert_snapshot!(shown(&answer, &scene.namespace));
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_autoscaler_is_shown_while_it_wants_more_than_its_maximum() -> Result<()> {
+    // A controller would overwrite the autoscalers' status.
+    let cluster = &*Box::leak(Box::new(Cluster::start(Options::server_alone()).await?));
+    cluster.apply_crds(&belay_api::crd::all(&belay_api::AnnotationPrefix::default())).await?;
+    for (kind, name, desired, limited, reason, is_shown) in [
+        ("Deployment", "web", 6, "True", "TooManyReplicas", true),
+        ("Deployment", "web", 6, "False", "DesiredWithinRange", false),
+        ("Deployment", "web", 0, "True", "TooManyReplicas", false),
+        ("Deployment", "api", 6, "True", "TooManyReplicas", false),
+        ("StatefulSet", "web", 6, "True", "TooManyReplicas", false),
+    ] {
+        let namespace = cluster.namespace("maximum").await?;
+        let scene = Scene { cluster, client: cluster.admin()?, namespace };
+        scene.target("web", json!({})).await?;
+        let scaled = json!({"apiVersion": "apps/v1", "kind": kind, "name": name});
+        let body = json!({"spec": {"scaleTargetRef": scaled, "maxReplicas": 6}});
+        let conditions = [condition("ScalingLimited", limited, reason, "", 1)?];
+        let status = json!({"desiredReplicas": desired, "conditions": conditions});
+        scene.put::<HorizontalPodAutoscaler>("lag", body, status).await?;
+        let answer = scene.shell()?.run("status web").await?.stdout;
+        let line =
+            "Autoscaler:  hpa/lag                        at its maximum of 6, and wants more";
+        assert_eq!(answer.contains(line), is_shown, "{kind} {name} {desired} {reason}:\n{answer}");
+    }
     Ok(())
 }
 

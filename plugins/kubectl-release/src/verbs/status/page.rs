@@ -4,13 +4,14 @@ use super::{
     helm, tree,
     view::{Options, TargetView},
 };
-use crate::print::Line;
+use crate::print::{Line, Paint};
 
 impl TargetView<'_> {
     pub fn lines(&self, options: &Options) -> Vec<Line> {
         let mut lines = options.outages(&self.snapshot.lease);
         lines.extend([self.header(options), self.target(options)]);
         lines.extend(self.images(options));
+        lines.extend(self.autoscaler(options));
         lines.extend(self.pause(options));
         let is_at_rest = !self.summary.is_bad() && self.summary.progressing.is_none();
         if is_at_rest {
@@ -28,5 +29,12 @@ impl TargetView<'_> {
             lines.extend(tree);
         }
         lines
+    }
+
+    fn autoscaler(&self, options: &Options) -> Option<Line> {
+        let autoscaler = self.snapshot.at_maximum.as_ref()?;
+        let name = format!("hpa/{}", autoscaler.name);
+        let state = format!("at its maximum of {}, and wants more", autoscaler.replicas);
+        Some(options.line("Autoscaler", name.into(), Line::new().with(Paint::Warn, state)))
     }
 }
