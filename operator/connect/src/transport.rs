@@ -28,6 +28,10 @@ use crate::{
 /// Keep-alive interval for detecting dead connections.
 const KEEP_ALIVE: Duration = Duration::from_secs(30);
 
+/// How long an unused HTTP/1 connection is kept. It has no pings, and a load balancer that has lost
+/// its server still answers TCP's keep-alives, so each dead one would cost a request its timeout.
+const MAX_IDLE: Duration = Duration::from_secs(10);
+
 /// Sends requests whose URI is only a path. Does not follow redirects.
 pub type Transport =
     BoxCloneService<Request<Body>, http::Response<hyper::body::Incoming>, BoxError>;
@@ -69,10 +73,12 @@ pub fn transport(config: &Config, options: TransportOptions<'_>) -> Result<Trans
     connector.set_write_timeout(config.write_timeout);
     // Otherwise a connection's idle time would count towards the next response's timeout.
     connector.set_reset_reader_on_write(true);
-    let hyper: HyperClient<_, Body> = HyperClient::builder(TokioExecutor::new())
-        .timer(TokioTimer::new())
-        .http2_keep_alive_interval(KEEP_ALIVE)
-        .build(connector);
+    let mut builder = HyperClient::builder(TokioExecutor::new());
+    builder.timer(TokioTimer::new()).http2_keep_alive_interval(KEEP_ALIVE);
+    if !multiplex {
+        builder.pool_timer(TokioTimer::new()).pool_idle_timeout(MAX_IDLE);
+    }
+    let hyper: HyperClient<_, Body> = builder.build(connector);
     config.headers.push((header::USER_AGENT, HeaderValue::from_str(agent)?));
     let service =
         ServiceBuilder::new()

@@ -7,7 +7,7 @@ use std::{
 
 use belay_adapters::{
     argocd::ArgoCd,
-    cluster::{Events, Leadership, LeaseObserver, PauseKeys, Scalers, ServerClock, Writer},
+    cluster::{Events, Leadership, LeaseObserver, PauseKeys, Reader, Scalers, ServerClock, Writer},
     forge::Poller,
     notify::Notifier,
 };
@@ -42,6 +42,7 @@ pub(crate) struct Operator {
     pub(crate) poller: Arc<Poller>,
     pub(crate) tags: Arc<TagLists>,
     pub(crate) images: Arc<Images>,
+    pub(crate) reader: Reader,
     pub(crate) writer: Writer,
     pub(crate) scalers: Scalers,
     pub(crate) pause: PauseKeys,

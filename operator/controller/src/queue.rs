@@ -1,19 +1,28 @@
 //! The work queue. Each key has at most one reconcile at a time.
 
 use std::{
-    collections::{BTreeMap, HashMap, HashSet},
+    collections::{BTreeMap, HashMap},
     panic::AssertUnwindSafe,
+    sync::{Mutex, PoisonError},
     time::Duration,
 };
 
 use futures::{FutureExt as _, StreamExt as _, stream};
 use kube::runtime::scheduler::{ScheduleRequest, scheduler};
-use tokio::{sync::mpsc, task::JoinSet, time::Instant};
+use tokio::{
+    sync::mpsc,
+    task::JoinSet,
+    time::{Instant, MissedTickBehavior},
+};
 
 use crate::key::Key;
 
 /// Longer delays are cut to this, because timers stop while a machine sleeps.
 const MAX_REQUEUE: Duration = Duration::from_mins(15);
+const PULSE_INTERVAL: Duration = Duration::from_secs(10);
+/// Longer than the timeouts of all requests of one reconcile together, because a restart does not
+/// help against an API server that is down.
+const HUNG_AFTER: Duration = Duration::from_mins(5);
 
 /// Among the keys that are due, a variant that is listed earlier is reconciled first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,8 +56,8 @@ impl Line {
         self.order.insert(*place, key);
     }
 
-    fn take_first(&mut self, busy: &HashSet<Key>) -> Option<Key> {
-        let key = self.order.values().find(|key| !busy.contains(key))?;
+    fn take_first(&mut self, busy: &HashMap<Key, Instant>) -> Option<Key> {
+        let key = self.order.values().find(|key| !busy.contains_key(key))?;
         self.order.remove(&self.places.remove(key)?)
     }
 }
@@ -76,11 +85,39 @@ impl Queue {
     }
 }
 
+/// The work loop's sign of life: the start and key of its oldest reconcile, or else the time of its
+/// last turn. It is empty until the loop starts.
+#[derive(Default)]
+pub(crate) struct Pulse(Mutex<Option<(Instant, Option<Key>)>>);
+
+impl Pulse {
+    fn beat(&self, busy: &HashMap<Key, Instant>) {
+        let oldest = busy.iter().map(|(key, started)| (*started, Some(key.clone()))).min();
+        let sign = oldest.unwrap_or((Instant::now(), None));
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(sign);
+    }
+
+    /// The error says what hangs.
+    pub(crate) fn check(&self) -> Result<(), String> {
+        let sign = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let Some((since, key)) = sign else { return Ok(()) };
+        if since.elapsed() < HUNG_AFTER {
+            return Ok(());
+        }
+        let what = match key {
+            Some(key) => format!("the reconcile of {key}"),
+            None => "the work loop".to_owned(),
+        };
+        Err(format!("{what} has hung for {} s; restart the operator", since.elapsed().as_secs()))
+    }
+}
+
 /// Reconciles the queued keys, at most `concurrency` at a time, until `stop`. Then waits for the
 /// reconciles that have started.
 pub(crate) async fn run<F, P>(
     requests: Requests,
     concurrency: usize,
+    pulse: &Pulse,
     stop: impl Future<Output = ()>,
     priority: impl Fn(&Key) -> Priority,
     reconcile: F,
@@ -94,13 +131,15 @@ pub(crate) async fn run<F, P>(
     let mut due = std::pin::pin!(scheduler(requests));
     let mut stop = std::pin::pin!(stop);
     let mut running: JoinSet<Key> = JoinSet::new();
-    let mut busy: HashSet<Key> = HashSet::new();
+    let mut busy: HashMap<Key, Instant> = HashMap::new();
+    let mut beats = tokio::time::interval(PULSE_INTERVAL);
+    beats.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut line = Line::default();
     loop {
         while busy.len() < concurrency.max(1)
             && let Some(key) = line.take_first(&busy)
         {
-            busy.insert(key.clone());
+            busy.insert(key.clone(), Instant::now());
             let work = reconcile(key.clone());
             running.spawn(async move {
                 // One bad object must not stop the others; the panic itself is on stderr.
@@ -113,6 +152,7 @@ pub(crate) async fn run<F, P>(
         tokio::select! {
             biased;
             () = &mut stop => break,
+            _ = beats.tick() => pulse.beat(&busy),
             Some(ended) = running.join_next(), if !running.is_empty() => {
                 if let Ok(key) = ended {
                     busy.remove(&key);
@@ -130,9 +170,12 @@ pub(crate) async fn run<F, P>(
 
 #[cfg(test)]
 mod tests {
-    use std::sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
+    use std::{
+        collections::HashSet,
+        sync::{
+            Arc,
+            atomic::{AtomicUsize, Ordering},
+        },
     };
 
     use tokio::sync::{Semaphore, oneshot};
@@ -164,6 +207,7 @@ mod tests {
             run(
                 requests,
                 concurrency,
+                &Pulse::default(),
                 stop,
                 |_| Priority::Routine,
                 |key: Key| {
@@ -247,7 +291,7 @@ mod tests {
         ] {
             line.join(key(name), priority);
         }
-        let order: Vec<_> = std::iter::from_fn(|| line.take_first(&HashSet::new())).collect();
+        let order: Vec<_> = std::iter::from_fn(|| line.take_first(&HashMap::new())).collect();
         assert_eq!(order, ["d", "c", "a", "b"].map(key));
     }
 

@@ -10,8 +10,8 @@ use anyhow::{Context as _, anyhow};
 use belay_adapters::{
     argocd::ArgoCd,
     cluster::{
-        AnalysisRun, Election, Events, Leadership, LeaseObserver, LeaseSettings, PauseKeys, Role,
-        ScaledObject, Scalers, ServerClock, Writer, WriterSettings, check_crds,
+        AnalysisRun, Election, Events, Leadership, LeaseObserver, LeaseSettings, PauseKeys, Reader,
+        Role, ScaledObject, Scalers, ServerClock, Writer, WriterSettings, check_crds,
     },
     forge::{Forge, Poller, PollerSettings},
     notify::{self, Notifier},
@@ -102,12 +102,17 @@ struct Shared {
     operator: Mutex<Option<Arc<Operator>>>,
     /// Why it is not ready; `None` once it is.
     unready: Mutex<Option<String>>,
+    pulse: queue::Pulse,
 }
 
 impl Default for Handle {
     fn default() -> Self {
         let unready = Mutex::new(Some("starting".to_owned()));
-        Self(Arc::new(Shared { operator: Mutex::new(None), unready }))
+        Self(Arc::new(Shared {
+            operator: Mutex::new(None),
+            unready,
+            pulse: queue::Pulse::default(),
+        }))
     }
 }
 
@@ -140,7 +145,7 @@ impl Debug for Handle {
 
 impl Inspect for Handle {
     fn alive(&self) -> Result<(), String> {
-        Ok(())
+        self.0.pulse.check()
     }
 
     fn ready(&self) -> Result<(), String> {
@@ -281,6 +286,7 @@ async fn follow(
         events,
         leases: LeaseObserver::new(client.clone()).at_least(options.absence),
         lead,
+        reader: Reader::new(client.clone(), clock.clock()),
         scalers: Scalers::new(client.clone(), clock.clock(), PauseKeys::of(&settings)),
         pause: PauseKeys::of(&settings),
         settings,
@@ -333,7 +339,7 @@ async fn follow(
             _ = started.recv() => {}
         }
         let priority = |key: &Key| operator.stores.queue_priority(key);
-        queue::run(requests, options.concurrency, stop, priority, |key| {
+        queue::run(requests, options.concurrency, &handle.0.pulse, stop, priority, |key| {
             operator.clone().reconcile(key)
         })
         .await;
@@ -408,5 +414,61 @@ async fn sweep(stores: Arc<Stores>, queue: queue::Queue) {
     loop {
         sweeps.tick().await;
         stores.keys_with_claims().iter().for_each(|key| queue.enqueue(key));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+
+    use tokio::{
+        io::{AsyncReadExt as _, AsyncWriteExt as _},
+        net::{TcpListener, TcpStream},
+        time,
+    };
+
+    use super::*;
+    use crate::admin::{Bounds, serve_health};
+
+    /// Runs `work` for six minutes of virtual time, and then asks for `/healthz`.
+    async fn health_after(work: impl Future<Output = ()>, handle: &Handle) -> String {
+        time::pause();
+        time::timeout(Duration::from_mins(6), work).await.unwrap_err();
+        time::resume();
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let mut answer = String::new();
+        let ask = async {
+            client.write_all(b"GET /healthz HTTP/1.1\r\nhost: test\r\n\r\n").await.unwrap();
+            client.read_to_string(&mut answer).await.unwrap();
+        };
+        let metrics = Arc::new(Metrics::new());
+        serve_health(listener, Arc::new(handle.clone()), metrics, Bounds::default(), ask).await;
+        format!("{} {}", answer.split(' ').nth(1).unwrap(), answer.lines().last().unwrap())
+    }
+
+    #[tokio::test]
+    async fn the_operator_is_alive_unless_its_work_hangs() {
+        let handle = Handle::default();
+        assert_eq!(health_after(pending(), &handle).await, "200 ok", "a standby has no loop");
+        let (queue, requests) = queue::channel();
+        let permits = Arc::new(Semaphore::new(0));
+        let reconcile = |_| {
+            let permits = permits.clone();
+            async move { permits.acquire().await.unwrap().forget() }
+        };
+        let priority = |_: &Key| queue::Priority::Routine;
+        let mut work =
+            Box::pin(queue::run(requests, 2, &handle.0.pulse, pending(), priority, reconcile));
+        assert_eq!(health_after(&mut work, &handle).await, "200 ok", "it is idle");
+
+        queue.enqueue(&Key::Target(TargetId::new("shop", "web")));
+        let health = health_after(&mut work, &handle).await;
+        assert!(health.starts_with("503 the reconcile of target shop/web has hung"), "{health}");
+        permits.add_permits(1);
+        assert_eq!(health_after(&mut work, &handle).await, "200 ok");
+
+        let health = health_after(pending(), &handle).await;
+        assert!(health.starts_with("503 the work loop has hung"), "{health}");
     }
 }

@@ -12,9 +12,9 @@ use crate::retry_after;
 
 const USER_AGENT: &str = concat!("belay-operator/", env!("CARGO_PKG_VERSION"));
 
-/// Used if the configuration sets no read timeout. It must outlast a quiet watch, which the server
-/// ends after 290 s and kube abandons after 295 s.
-const READ_TIMEOUT: Duration = Duration::from_mins(5);
+/// Used if the configuration sets no read timeout. It outlasts a quiet watch, and the API server
+/// gives up on any other request after this time too.
+const READ_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Builds the operator's Kubernetes client. Must be called inside a Tokio runtime.
 ///

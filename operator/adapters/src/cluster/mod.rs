@@ -3,6 +3,7 @@
 //! - [`client()`] builds the client, and [`ServerClock`] tracks the server's time.
 //! - [`Writer`] carries out one [`Step`](belay_engine::plan::Step) and writes the ReleaseTarget.
 //!   The [`Class`] of a [`WriteError`] says whether to retry.
+//! - [`Reader`] reads workloads, Releases and Rollbacks past the caches.
 //! - [`Scalers`] reads a ScaledObject and its HPA, and [`PauseKeys`] tells who owns its pause.
 //! - [`PodWatch`] watches the pods of one workload during a rollout.
 //! - [`keyring`] reads pull secrets, and [`check_crds`] checks the version of the CRDs.
@@ -26,6 +27,7 @@ mod lists;
 mod migration;
 mod pace;
 mod pods;
+mod read;
 mod scaler;
 mod schema;
 mod secrets;
@@ -43,6 +45,7 @@ pub use self::{
     lease::{Election, LEASE_RETRY, Leadership, LeaseObserver, LeaseSettings, LeaseState, Role},
     migration::read_migration,
     pods::{NoSelector, PodWatch, PodsOf},
+    read::Reader,
     scaler::{Found, PauseKeys, ScaledObject, Scalers},
     schema::{SchemaProblem, check_crds},
     secrets::{SecretsError, keyring},

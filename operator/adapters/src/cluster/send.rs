@@ -6,15 +6,16 @@
 use std::{fmt, time::Duration};
 
 use belay_api::limits;
+use belay_engine::workload::WorkloadKind;
 use http::{Request, Uri};
 use http_body_util::BodyExt as _;
 use jiff::Timestamp;
 use k8s_openapi::NamespaceResourceScope as Scope;
 use kube::{
     Client, Resource,
-    api::GetParams,
+    api::{GetParams, ListParams},
     client::Body,
-    core::{Status, request, response::StatusCause},
+    core::{ObjectList, Status, request, response::StatusCause},
 };
 use serde::de::DeserializeOwned;
 
@@ -46,6 +47,11 @@ pub(super) fn attempt<K: Namespaced>(what: &str, namespace: &str, name: &str) ->
 
 pub(super) fn path<K: Namespaced>(namespace: &str) -> request::Request {
     request::Request::new(K::url_path(&(), Some(namespace)))
+}
+
+pub(super) fn workload_path(kind: WorkloadKind, namespace: &str) -> request::Request {
+    let version = kind.api_version();
+    request::Request::new(format!("/apis/{version}/namespaces/{namespace}/{}", kind.plural()))
 }
 
 /// Sends requests with a timeout.
@@ -102,6 +108,16 @@ impl Sender {
     ) -> Result<Option<K>, WriteError> {
         let request = path::<K>(namespace).get(name, &GetParams::default());
         self.send_opt(&attempt::<K>("read", namespace, name), request).await
+    }
+
+    /// Lists namespaced objects. Without a resourceVersion in `params`, the answer is current.
+    pub(super) async fn list<K: Namespaced + Clone>(
+        &self,
+        namespace: &str,
+        params: &ListParams,
+    ) -> Result<ObjectList<K>, WriteError> {
+        let attempt = format!("list {} in {namespace}", K::plural(&()));
+        self.send(&attempt, path::<K>(namespace).list(params)).await
     }
 
     async fn exchange<T: DeserializeOwned>(

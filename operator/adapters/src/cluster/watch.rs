@@ -13,6 +13,10 @@ use kube::{
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
+/// The server ends each watch after this time, which tells a quiet watch from a dead one. If kube
+/// hears nothing for five seconds more, it closes the connection and resumes on another.
+const WATCH_SECONDS: u32 = 45;
+
 /// A set of `(namespace, name)` pairs.
 pub type Names = HashSet<(String, String)>;
 
@@ -44,6 +48,7 @@ pub async fn watch<K>(api: Api<K>, config: watcher::Config, mut cache: impl Cach
 where
     K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
 {
+    let config = config.timeout(WATCH_SECONDS);
     // kube resets its own back-off with each list, so it never slows a list that keeps failing.
     let mut backoff = DefaultBackoff::default();
     loop {

@@ -2,16 +2,14 @@
 
 use std::time::Duration;
 
+use belay_adapters::cluster::WriteError;
 use belay_api::{ReleaseTarget, TargetName};
 use belay_connect::error_chain;
 use belay_engine::{
     plan::{Step, delete_target, end_unfollowed_claim},
-    workload::{WorkloadKind, WorkloadObject},
+    workload::WorkloadKind,
 };
-use kube::{
-    Api,
-    api::{ApiResource, DynamicObject, GroupVersionKind, ListParams},
-};
+use kube::api::ListParams;
 
 use super::{
     act::Outcome,
@@ -59,19 +57,13 @@ impl Operator {
             && kind.is_some_and(|kind: WorkloadKind| !self.settings.kinds.contains(&kind))
     }
 
-    fn workloads(&self, kind: WorkloadKind, namespace: &str) -> Api<DynamicObject> {
-        let gvk = GroupVersionKind::gvk(kind.group(), "v1", kind.as_str());
-        let resource = ApiResource::from_gvk_with_plural(&gvk, kind.plural());
-        Api::namespaced_with(self.client.clone(), namespace, &resource)
-    }
-
     /// Reads the workload that a former ReleaseTarget names. Returns `None` if the workload is gone, in
     /// which case the garbage collector deletes the ReleaseTarget.
     pub(super) async fn read_workload(&self, id: &WorkloadId) -> Option<Workload> {
         // The operator has no permission for other kinds.
         let kind = *self.settings.kinds.get(&id.kind)?;
-        match self.workloads(kind, &id.namespace).get_opt(&id.name).await {
-            Ok(found) => Some(Workload::any(&parse(kind, found?), &self.settings.prefix))
+        match self.reader.workload(kind, &id.namespace, &id.name).await {
+            Ok(found) => Some(Workload::any(&found?, &self.settings.prefix))
                 .filter(|workload| !workload.facts.deleting),
             Err(error) => {
                 tracing::warn!(error = error_chain(&error), "read {id}");
@@ -95,18 +87,17 @@ impl Operator {
         Err(outcome)
     }
 
-    async fn has_workload(&self, key: &Key) -> Result<bool, kube::Error> {
+    async fn has_workload(&self, key: &Key) -> Result<bool, WriteError> {
         let matches = |workload: Workload| match key {
             Key::Target(id) => workload.target.is_some_and(|name| *name.as_str() == *id.name),
             Key::ScaledObject(id) => workload.scaled_object.as_deref() == Some(&*id.name),
             Key::Workload(id) => workload.id == *id,
         };
         for &kind in &self.settings.kinds {
-            let api = self.workloads(kind, key.namespace());
             let mut page = ListParams::default().limit(PAGE_SIZE);
             loop {
-                let list = api.list(&page).await?;
-                let followed = |one| Workload::of(&parse(kind, one), &self.settings.prefix);
+                let list = self.reader.workloads(kind, key.namespace(), &page).await?;
+                let followed = |object| Workload::of(&object, &self.settings.prefix);
                 if list.items.into_iter().filter_map(followed).any(matches) {
                     return Ok(true);
                 }
@@ -118,8 +109,4 @@ impl Operator {
         }
         Ok(false)
     }
-}
-
-fn parse(kind: WorkloadKind, object: DynamicObject) -> WorkloadObject {
-    WorkloadObject::from_parts(kind, object.metadata, &object.data)
 }

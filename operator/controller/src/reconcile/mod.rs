@@ -7,6 +7,7 @@ mod cleanup;
 mod dry_run;
 pub(crate) mod observe;
 mod pipeline;
+mod refresh;
 mod report;
 mod schedule;
 mod source;
@@ -62,9 +63,9 @@ impl Operator {
     async fn run_stages(self: &Arc<Self>, key: &Key, is_warming_up: bool) -> Outcome {
         self.report_unanswered(key);
         let prefetched = self.prefetch(key, is_warming_up).await;
-        let Some((snapshot, observation, mut plan)) = self.decide(key, &prefetched) else {
-            self.queue.enqueue_after(key, ADOPTION_RETRY_DELAY);
-            return Outcome::Nothing;
+        let (snapshot, observation, mut plan) = match self.decide_afresh(key, &prefetched).await {
+            Ok(decided) => decided,
+            Err(outcome) => return outcome,
         };
         span::record_subject(&snapshot, &plan, &self.settings.prefix);
         self.schedule(key, &snapshot, &prefetched, &plan);
@@ -83,12 +84,12 @@ impl Operator {
         }
     }
 
-    /// Observes and plans. Returns `None` if too many workloads are being adopted.
+    /// Observes and plans. Ends the reconcile if too many workloads are being adopted.
     fn decide(
         self: &Arc<Self>,
         key: &Key,
         prefetched: &Prefetched,
-    ) -> Option<(Snapshot, Observation, Plan)> {
+    ) -> Result<(Snapshot, Observation, Plan), Outcome> {
         let _deciding = self.deciding.lock().unwrap_or_else(PoisonError::into_inner);
         let mut snapshot = self.stores.snapshot(key);
         self.stores.announce_group(&snapshot, &self.settings);
@@ -109,6 +110,10 @@ impl Operator {
         if let Some(next) = key.target().and_then(|id| self.slots.update(id, demand)) {
             self.queue.enqueue(&Key::Target(next));
         }
-        (!must_wait).then_some((snapshot, observation, plan))
+        if must_wait {
+            self.queue.enqueue_after(key, ADOPTION_RETRY_DELAY);
+            return Err(Outcome::Nothing);
+        }
+        Ok((snapshot, observation, plan))
     }
 }

@@ -31,6 +31,7 @@ mod rollback;
 mod rollback_course;
 mod rolls;
 mod selection;
+mod silence;
 mod tags;
 mod verdict;
 mod warmup;

@@ -14,10 +14,11 @@ use belay_engine::{
     slim::{Pod, ReplicaSet},
     workload::{WorkloadKind, WorkloadObject},
 };
-use kube::{Api, Client, core::Selector};
+use kube::{Api, Client, api::ListParams, core::Selector};
 use tokio::task::JoinHandle;
 
 use self::{follow::follow, view::View};
+use super::{Reader, WriteError};
 use crate::clock::Clock;
 
 /// Identifies the pods of one workload.
@@ -117,6 +118,26 @@ impl PodWatch {
     /// created that ReplicaSet.
     pub fn facts(&self, workload: &WorkloadFacts) -> Fact<Vec<PodFacts>> {
         self.view.facts(workload)
+    }
+
+    /// Lists the pods again, so that [`PodWatch::facts`] is current even if the watch is silent.
+    pub fn refresh(
+        &self,
+        reader: &Reader,
+        of: &PodsOf,
+    ) -> impl Future<Output = Result<(), WriteError>> + use<> {
+        let view = Arc::clone(&self.view);
+        let sender = reader.sender.clone();
+        let of = of.clone();
+        async move {
+            let params = ListParams::default().labels(&of.selector);
+            view.refresh(sender.list::<Pod>(&of.namespace, &params)).await?;
+            // After the pods, so that the owner of each is known.
+            if of.kind == WorkloadKind::Deployment {
+                view.refresh(sender.list::<ReplicaSet>(&of.namespace, &params)).await?;
+            }
+            Ok(())
+        }
     }
 
     /// Whether the first list is still in flight.

@@ -261,3 +261,33 @@ async fn pods_that_may_not_even_be_listed_are_unknown() {
     told.recv().await.unwrap();
     assert_eq!(line(&view.facts(&deployment("i:1", true))), "", "the right was given meanwhile");
 }
+
+#[rstest]
+#[case::a_silent_watch(|_: &View| {}, |_: &View| {}, "b+")]
+#[case::an_older_event_comes_first(|view: &View| add(view, "9"), |_: &View| {}, "b+")]
+#[case::an_older_event_comes_late(|_: &View| {}, |view: &View| add(view, "9"), "b+")]
+#[case::a_newer_event_comes_first(|view: &View| add(view, "11"), |_: &View| {}, "a+ c+")]
+#[case::a_newer_event_follows(|_: &View| {}, |view: &View| add(view, "11"), "b+ c+")]
+#[case::the_watch_lists_again(|view: &View| view.listed::<Pod>(&[]), |_: &View| {}, "")]
+#[tokio::test]
+async fn a_refresh_and_the_watch_do_not_undo_each_other(
+    #[case] during: fn(&View),
+    #[case] after: fn(&View),
+    #[case] expected: &str,
+) {
+    let view = view_with(&[set("one", "1", "i:1")], &[pod("a", "one")]);
+    let list = json!({ "metadata": { "resourceVersion": "10" }, "items": [pod("b", "one")] });
+    let answer = async {
+        during(&view);
+        serde_json::from_value(list)
+    };
+    view.refresh::<Pod, _>(answer).await.unwrap();
+    after(&view);
+    assert_eq!(line(&view.facts(&deployment("i:1", true))), expected);
+}
+
+fn add(view: &View, version: &str) {
+    let mut added = pod("c", "one");
+    added["metadata"]["resourceVersion"] = json!(version);
+    view.applied(&read::<Pod>(&[added])[0]);
+}

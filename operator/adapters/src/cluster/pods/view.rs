@@ -13,6 +13,7 @@ use belay_engine::{
     workload::REVISION_LABEL,
 };
 use jiff::Timestamp;
+use kube::core::ObjectList;
 
 use super::sets::{self, SetFacts};
 use crate::clock::Clock;
@@ -47,9 +48,21 @@ pub(super) struct Cached<T> {
     /// The objects by name, or the reason why they are unknown.
     objects: Result<BTreeMap<String, T>, String>,
     read: Timestamp,
-    /// Whether the first list is still in flight.
-    is_pending: bool,
+    /// How often the objects were listed, or failed to be.
+    lists: u64,
+    /// The resourceVersion of the newest event or refresh since the last list.
+    version: Option<u128>,
     limitation: Option<String>,
+}
+
+#[derive(Clone, Copy)]
+enum Origin<'v> {
+    /// The list that a watch starts from, or a poll.
+    List,
+    /// A watch event, with its resourceVersion.
+    Event(Option<&'v str>),
+    /// A list beside the watch, which was sent after this many `lists`.
+    Refresh { lists: u64, version: Option<&'v str> },
 }
 
 impl<T> Cached<T> {
@@ -57,9 +70,29 @@ impl<T> Cached<T> {
         Self {
             objects: Err(format!("{kind} have not been listed yet")),
             read,
-            is_pending: true,
+            lists: 0,
+            version: None,
             limitation: None,
         }
+    }
+
+    /// Whether news from this origin is applied. A refresh races with the watch, and neither may
+    /// undo the other. The resourceVersions of one resource are increasing numbers (KEP-5504).
+    fn admits(&mut self, origin: Origin<'_>) -> bool {
+        let version = match origin {
+            Origin::List => {
+                self.lists += 1;
+                None
+            }
+            Origin::Refresh { lists, .. } if lists != self.lists => return false,
+            Origin::Refresh { version, .. } | Origin::Event(version) => version,
+        };
+        let version = version.and_then(|text| text.parse().ok());
+        if version.is_some() && version < self.version {
+            return false;
+        }
+        self.version = version;
+        true
     }
 }
 
@@ -142,10 +175,26 @@ impl View {
 
     /// Replaces the cached objects of a kind with the result of a list.
     pub(super) fn listed<K: Watched>(&self, objects: &[K]) {
+        self.replace(Origin::List, objects);
+    }
+
+    /// Makes the cached objects of a kind at least as new as `list`, while their watch goes on.
+    pub(super) async fn refresh<K: Watched + Clone, E>(
+        &self,
+        list: impl Future<Output = Result<ObjectList<K>, E>>,
+    ) -> Result<(), E> {
+        let lists = K::kept(&mut self.lock()).lists;
+        let list = list.await?;
+        let version = list.metadata.resource_version.as_deref();
+        self.replace(Origin::Refresh { lists, version }, &list.items);
+        Ok(())
+    }
+
+    fn replace<K: Watched>(&self, origin: Origin<'_>, objects: &[K]) {
         let seen =
             |object: &K| Some((object.meta().name.clone()?, object.seen(&self.workload_uid)?));
         let mut objects: BTreeMap<_, _> = objects.iter().filter_map(seen).collect();
-        self.change::<K>(|known| {
+        self.change::<K>(origin, |known| {
             for (name, earlier) in known.iter().flatten() {
                 if let Some(seen) = objects.get_mut(name) {
                     K::complete(seen, earlier);
@@ -161,7 +210,7 @@ impl View {
     pub(super) fn applied<K: Watched>(&self, object: &K) {
         let Some(name) = object.meta().name.clone() else { return };
         let mut seen = object.seen(&self.workload_uid);
-        self.change::<K>(|known| {
+        self.change::<K>(Origin::Event(object.meta().resource_version.as_deref()), |known| {
             let Ok(objects) = known else { return false };
             if let Some((seen, earlier)) = seen.as_mut().zip(objects.get(&name)) {
                 K::complete(seen, earlier);
@@ -179,14 +228,14 @@ impl View {
 
     pub(super) fn deleted<K: Watched>(&self, object: &K) {
         let name = object.meta().name.clone().unwrap_or_default();
-        self.change::<K>(|known| {
+        self.change::<K>(Origin::Event(object.meta().resource_version.as_deref()), |known| {
             known.as_mut().is_ok_and(|objects| objects.remove(&name).is_some())
         });
     }
 
     /// Marks the objects of a kind as unknown after a failed list.
     pub(super) fn failed<K: Watched>(&self, why: String) {
-        self.change::<K>(|known| {
+        self.change::<K>(Origin::List, |known| {
             let differs = known.as_ref().err() != Some(&why);
             *known = Err(why);
             differs
@@ -195,14 +244,17 @@ impl View {
 
     fn change<K: Watched>(
         &self,
+        origin: Origin<'_>,
         change: impl FnOnce(&mut Result<BTreeMap<String, K::Seen>, String>) -> bool,
     ) {
         let now = self.clock.now();
         let differs = {
             let mut known = self.lock();
             let kept = K::kept(&mut known);
+            if !kept.admits(origin) {
+                return;
+            }
             kept.read = now;
-            kept.is_pending = false;
             change(&mut kept.objects)
         };
         if differs {
@@ -217,7 +269,7 @@ impl View {
 
     pub(super) fn is_pending(&self) -> bool {
         let known = self.lock();
-        known.pods.is_pending || known.sets.is_pending
+        known.pods.lists == 0 || known.sets.lists == 0
     }
 
     pub(super) fn limitation(&self) -> Option<String> {

@@ -14,13 +14,16 @@ use belay_ownership::{
     conflict::{FIELD_MANAGER_CONFLICT, ReportedConflict},
 };
 use kube::{
-    api::{Patch, PatchParams, Request},
+    api::{Patch, PatchParams},
     core::Status,
 };
 use serde_json::{Map, Value, json};
 
 use super::{Done, Place, Writer};
-use crate::cluster::{Class, WriteError, send::causes};
+use crate::cluster::{
+    Class, WriteError,
+    send::{causes, workload_path},
+};
 
 /// Longer messages from the API server are truncated.
 const MAX_MESSAGE: usize = 1000;
@@ -58,12 +61,7 @@ impl Writer {
         let body = body_of(place.namespace, kind, workload, intent, &key);
         let params = PatchParams::apply(&self.settings.field_manager).validation_strict();
         let params = PatchParams { force: intent.force, dry_run, ..params };
-        let path = Request::new(format!(
-            "/apis/{}/namespaces/{}/{}",
-            kind.api_version(),
-            place.namespace,
-            kind.plural()
-        ));
+        let path = workload_path(kind, place.namespace);
         let request = path.patch(&workload.name, &params, &Patch::Apply(&body));
         match self.sender.send::<WorkloadObject>(&attempt, request).await {
             Ok(workload) => {

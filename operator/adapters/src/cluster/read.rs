@@ -1,0 +1,70 @@
+//! Reads the current state of objects that the operator otherwise takes from its caches.
+
+use belay_api::{Release, Rollback};
+use belay_engine::workload::{WorkloadKind, WorkloadObject};
+use kube::{
+    Client,
+    api::{GetParams, ListParams},
+    core::ObjectList,
+};
+
+use super::{
+    WriteError,
+    send::{REQUEST_TIMEOUT, Sender, workload_path},
+};
+use crate::Clock;
+
+#[derive(Debug, Clone)]
+pub struct Reader {
+    pub(super) sender: Sender,
+}
+
+impl Reader {
+    pub fn new(client: Client, clock: Clock) -> Self {
+        Self { sender: Sender::new(client, clock, REQUEST_TIMEOUT) }
+    }
+
+    pub async fn workload(
+        &self,
+        kind: WorkloadKind,
+        namespace: &str,
+        name: &str,
+    ) -> Result<Option<WorkloadObject>, WriteError> {
+        let request = workload_path(kind, namespace).get(name, &GetParams::default());
+        self.sender.send_opt(&format!("read {kind} {namespace}/{name}"), request).await
+    }
+
+    pub async fn workloads(
+        &self,
+        kind: WorkloadKind,
+        namespace: &str,
+        page: &ListParams,
+    ) -> Result<ObjectList<WorkloadObject>, WriteError> {
+        let attempt = format!("list {} in {namespace}", kind.plural());
+        let request = workload_path(kind, namespace).list(page);
+        let mut list: ObjectList<WorkloadObject> = self.sender.send(&attempt, request).await?;
+        for workload in &mut list.items {
+            workload.kind = kind;
+        }
+        Ok(list)
+    }
+
+    pub async fn release(
+        &self,
+        namespace: &str,
+        name: &str,
+    ) -> Result<Option<Release>, WriteError> {
+        // The operator may list Releases, but not get them.
+        let named = ListParams::default().fields(&format!("metadata.name={name}"));
+        Ok(self.sender.list(namespace, &named).await?.items.pop())
+    }
+
+    pub async fn rollbacks(
+        &self,
+        namespace: &str,
+        target: &str,
+    ) -> Result<Vec<Rollback>, WriteError> {
+        let own = ListParams::default().fields(&format!("spec.toReleaseRef.target={target}"));
+        Ok(self.sender.list(namespace, &own).await?.items)
+    }
+}
