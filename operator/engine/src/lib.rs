@@ -14,6 +14,7 @@ pub mod digests;
 pub mod driver;
 pub mod group;
 pub mod history;
+mod intent;
 pub mod judge;
 pub mod message;
 pub mod migration;

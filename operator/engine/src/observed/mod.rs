@@ -22,9 +22,9 @@ use crate::{
     analysis::AnalysisFacts,
     driver::{Answer, Drivers, Request},
     group::Group,
+    intent::Intent,
     judge::PodFacts,
     migration::MigrationFacts,
-    plan::Intent,
     selection::Versions,
 };
 
@@ -100,6 +100,14 @@ pub struct Automation {
 pub struct DryRun {
     pub intent: Intent,
     pub at: Timestamp,
+}
+
+impl DryRun {
+    /// Whether it was decided from the spec that the workload has now.
+    pub(crate) fn is_for(&self, workload: &WorkloadFacts) -> bool {
+        self.intent.from.uid == workload.uid
+            && self.intent.generation == workload.rollout.generation
+    }
 }
 
 /// All facts about a target that a pipeline deploys.

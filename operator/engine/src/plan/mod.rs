@@ -42,7 +42,7 @@ pub use self::{
     output::{Demand, Lookup, Messages, Notice, Plan, Slot},
     pause::end_unfollowed_claim,
     pipeline::{foresee_pipeline_rollback, is_from_pipeline, plan_pipeline},
-    step::{IntendedImage, Intent, PauseIntent, Precondition, Reason, RecordKind, Step},
+    step::{PauseIntent, RecordKind, Step},
 };
 use self::{
     findings::{Findings, Stall},
@@ -51,7 +51,10 @@ use self::{
     source::rebuild,
     target::Target,
 };
-pub use crate::history::analysis_failure;
+pub use crate::{
+    history::analysis_failure,
+    intent::{IntendedImage, Intent, Precondition, Reason},
+};
 use crate::{observed::Observed, settings::Settings, time::whole_second};
 
 /// Decides what to do about one target at `now`.

@@ -9,9 +9,7 @@ use belay_api::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::{
-    Step, common::objects::FROM_IMAGE, findings::Findings, source::rebuild, target::Target,
-};
+use super::{Step, common::objects::FROM_IMAGE, findings::Findings, target::Target};
 use crate::{digests::Digests, history::APPLICATION, image::ImageRef};
 
 #[derive(Clone, Copy)]
@@ -57,7 +55,7 @@ pub(crate) fn create_release(
             container: target.config.containers.first().map(ToString::to_string),
         }),
     };
-    let digests = Digests { manifests: rebuild::manifests(target, tag), ..Digests::default() };
+    let digests = Digests { manifests: target.manifests(tag), ..Digests::default() };
     let annotations = (digests != Digests::default()).then(|| {
         [(target.settings.prefix.key(AnnotationKey::Digests), digests.to_annotation())].into()
     });

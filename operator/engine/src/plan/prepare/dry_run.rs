@@ -33,10 +33,10 @@ pub(super) fn check(target: &Target<'_>, change: &Move<'_>, findings: &mut Findi
         Ok(intent) => intent,
         Err(obstacle) => return Break(ownership::report(target, obstacle, findings)),
     };
-    let is_accepted = own(target).is_some_and(|DryRun { intent: sent, .. }| {
+    let is_accepted = own(target).is_some_and(|sent| {
         sent.is_for(target.workload)
-            && sent.release == intent.release
-            && sent.images == intent.images
+            && sent.intent.release == intent.release
+            && sent.intent.images == intent.images
     });
     if is_accepted {
         return Continue(());

@@ -35,7 +35,7 @@ pub(crate) fn find(target: &Target<'_>) -> Option<Rebuild> {
     let is_recorded = |one: &&Release| Digests::of(one, prefix).indexes.contains(&pin.digest);
     // A Release that was just created has no images yet, so it cannot give the digest.
     let recorded = target.releases().filter(|one| !images(one).is_empty()).find(is_recorded);
-    let release = recorded.or_else(|| with_manifests(target, details(target, &pin.digest)?))?;
+    let release = recorded.or_else(|| with_manifests(target, target.details(&pin.digest)?))?;
     let digest = images(release).first()?.digest.clone()?;
     let versions =
         Versions::of_fixed_tag(target.config.repo.fixed_tag()?, Pin { digest, since: pin.since });
@@ -64,21 +64,11 @@ fn with_manifests<'t>(target: &'t Target<'_>, details: &ImageDetails) -> Option<
     all.filter(has_all).min_by_key(|release| (created(&release.metadata), tag(release)))
 }
 
-fn image_with(target: &Target<'_>, digest: &str) -> Option<String> {
-    let fixed = target.config.repo.fixed_tag()?;
-    Some(target.repository().ok()?.with_tag(&format!("{fixed}@{digest}")))
-}
-
-/// What a digest names never changes, so an answer of any age counts.
-fn details<'a>(target: &Target<'a>, digest: &str) -> Option<&'a ImageDetails> {
-    target.observed.images.get(&image_with(target, digest)?)?.value()?.details()
-}
-
 /// Asks for the manifests of a new digest. True until the registry has answered or failed, because the
 /// digest must not count as a new version before that.
 pub(crate) fn is_pending(target: &Target<'_>, findings: &mut Findings) -> bool {
     let Some(pin) = new_pin(target).filter(|_| target.rebuild.is_none()) else { return false };
-    let Some(image) = image_with(target, &pin.digest) else { return false };
+    let Some(image) = target.image_with(&pin.digest) else { return false };
     let answer = target.observed.images.get(&image).and_then(|answer| answer.value());
     !matches!(answer, Some(ImageAnswer::Present { .. }))
         && registry::lookup(target, &image, Some(pin.since), findings).is_none()
@@ -91,8 +81,8 @@ pub(crate) fn store_rejected(target: &Target<'_>, findings: &mut Findings) -> Op
     if release.is_some_and(|one| !images(one).is_empty()) || !target.is_rejected(&named.tag) {
         return None;
     }
-    details(target, &pin.digest)?;
-    let image = image_with(target, &pin.digest)?;
+    target.details(&pin.digest)?;
+    let image = target.image_with(&pin.digest)?;
     let Some(release) = release else {
         let labels = registry::labels(target, &image);
         return Some(create_release(target, &named.tag, Origin::Source, labels, findings));
@@ -127,17 +117,6 @@ pub(crate) fn write(release: &Release, digests: &Digests) -> Step {
         from: Precondition::of(&release.metadata),
         value: digests.to_annotation(),
     }
-}
-
-/// The manifests that a new Release of a version records.
-pub(crate) fn manifests(target: &Target<'_>, version: &str) -> Vec<String> {
-    let of_version = target.observed.images.iter().find_map(|(image, answer)| {
-        let pinned = target.config.repo.pinned_version(&image.parse().ok()?)?;
-        answer.value()?.details().filter(|_| pinned == version)
-    });
-    let rebuild = target.rebuild.filter(|one| one.versions.get(version).is_some());
-    let details = of_version.or_else(|| details(target, &rebuild?.index));
-    details.map(|details| details.members.clone()).unwrap_or_default()
 }
 
 /// The active Release, if the registry has deleted the index that the workload names, and the tag points

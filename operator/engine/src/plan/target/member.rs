@@ -150,8 +150,7 @@ impl<'a> Member<'a> {
     pub(crate) fn dry_run(&self, target: &Target<'a>, tag: &str) -> Option<&'a DryRun> {
         let (release, sent) =
             (self.release(tag)?, target.observed.automation.dry_runs.get(self.name)?);
-        (sent.intent.is_for(&self.peer.workload) && sent.intent.release == name(release))
-            .then_some(sent)
+        (sent.is_for(&self.peer.workload) && sent.intent.release == name(release)).then_some(sent)
     }
 
     /// Whether its `allow` lets it try `tag` once more.

@@ -3,7 +3,11 @@
 use belay_api::{Release, release::ContainerImage};
 
 use super::Target;
-use crate::{digests::Digests, observed::ImageAnswer, selection::Versions};
+use crate::{
+    digests::Digests,
+    observed::{ImageAnswer, ImageDetails},
+    selection::Versions,
+};
 
 /// The fixed tag names another index of a Release's image.
 pub(crate) struct Rebuild {
@@ -40,6 +44,28 @@ impl Target<'_> {
         let (name, digest) = image.split_once('@')?;
         let is_replaced = named.tag == version && digest != index && self.is_gone(image);
         is_replaced.then(|| format!("{name}@{index}"))
+    }
+
+    /// The fixed tag's image, pinned to this digest.
+    pub(crate) fn image_with(&self, digest: &str) -> Option<String> {
+        let fixed = self.config.repo.fixed_tag()?;
+        Some(self.repository().ok()?.with_tag(&format!("{fixed}@{digest}")))
+    }
+
+    /// What a digest names never changes, so an answer of any age counts.
+    pub(crate) fn details(&self, digest: &str) -> Option<&ImageDetails> {
+        self.observed.images.get(&self.image_with(digest)?)?.value()?.details()
+    }
+
+    /// The manifests that a new Release of a version records.
+    pub(crate) fn manifests(&self, version: &str) -> Vec<String> {
+        let of_version = self.observed.images.iter().find_map(|(image, answer)| {
+            let pinned = self.config.repo.pinned_version(&image.parse().ok()?)?;
+            if pinned == version { answer.value()?.details() } else { None }
+        });
+        let rebuild = self.rebuild.filter(|rebuild| rebuild.versions.get(version).is_some());
+        let details = of_version.or_else(|| self.details(&rebuild?.index));
+        details.map(|details| details.members.clone()).unwrap_or_default()
     }
 
     /// Whether the registry's answers show that no node can pull the image.

@@ -1,0 +1,68 @@
+//! An apply that Belay is about to make. A plan asks for it, and a later plan sees its dry run.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde::{Deserialize, Serialize};
+
+use crate::annotations::ContainerName;
+
+/// The version of the object that a step was decided from.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Precondition {
+    pub uid: String,
+    pub resource_version: String,
+}
+
+impl Precondition {
+    pub(crate) fn of(metadata: &ObjectMeta) -> Self {
+        Self {
+            uid: metadata.uid.clone().unwrap_or_default(),
+            resource_version: metadata.resource_version.clone().unwrap_or_default(),
+        }
+    }
+}
+
+/// Why Belay writes an image. There is no other reason.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Reason {
+    /// The version has passed every gate.
+    #[default]
+    Update,
+    /// A Rollback goes to a Release that ran.
+    Rollback,
+    /// A new workload gets the Release that its predecessor or its group ran.
+    Restore,
+    /// A deployment tool has replaced the image of the active Release, or the registry has deleted its index.
+    Repair,
+    /// The pods already run this digest of a fixed tag. It has passed no gate, so the other members do
+    /// not treat it as an update of the group.
+    FirstPin,
+}
+
+/// A server-side apply to the workload, with these fields and no others.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Intent {
+    pub from: Precondition,
+    /// The workload's generation before the apply.
+    pub generation: i64,
+    /// One for each followed container.
+    pub images: Vec<IntendedImage>,
+    /// The value of the `release` annotation.
+    pub release: String,
+    /// Whether to take the fields from their other managers.
+    pub force: bool,
+    #[serde(default)]
+    pub reason: Reason,
+    /// The number of a Rollback's attempt; `None` for other moves.
+    #[serde(default)]
+    pub attempt: Option<i32>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct IntendedImage {
+    pub container: ContainerName,
+    pub image: String,
+}
