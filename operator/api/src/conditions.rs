@@ -7,9 +7,10 @@ pub use crate::deprecated::TargetState;
 use crate::{
     limits,
     reasons::{
-        ActiveReason, AnnotationsValidReason, ApprovalRequestedReason, AutomatedReason,
-        AvailableReason, BlockedReason, ContainersStartedReason, HealthyReason, InProgressReason,
-        ReleaseReadyReason, RollbackBlockedReason, RollbackRequiredReason, SucceededReason,
+        ActiveReason, AnnotationsValidReason, ApprovalRequestedReason, AtFaultReason,
+        AutomatedReason, AvailableReason, BlockedReason, ContainersStartedReason, HealthyReason,
+        InProgressReason, ReleaseReadyReason, RollbackBlockedReason, RollbackRequiredReason,
+        SucceededReason,
     },
     values::{NamedValue, UnknownValue, named_values, parse},
 };
@@ -61,6 +62,8 @@ pub const ANALYSIS_PASSED: &str = "AnalysisPassed";
 pub const CONTAINERS_STARTED: &str = "ContainersStarted";
 /// The Release condition that tracks the workload's availability after the bake.
 pub const AVAILABLE: &str = "Available";
+/// The Release condition that is present if something else may explain why its last run failed.
+pub const AT_FAULT: &str = "AtFault";
 /// The Release condition that is present from the request for its approval until the update goes on.
 pub const APPROVAL_REQUESTED: &str = "ApprovalRequested";
 
@@ -283,6 +286,7 @@ macro_rules! reasons_of {
 
 reasons_of!(CONTAINERS_STARTED, ContainersStartedReason);
 reasons_of!(AVAILABLE, AvailableReason);
+reasons_of!(AT_FAULT, AtFaultReason);
 reasons_of!(APPROVAL_REQUESTED, ApprovalRequestedReason);
 
 /// Implements [`State`] for notes, whose type and reason are the same word.

@@ -129,8 +129,8 @@ named_values! {
         RolledBackByPerson = "RolledBackByPerson" => [ALLOW],
         /// True: a manual Rollback interrupted its rollout.
         Superseded = "Superseded" => [ALLOW],
-        /// True, for one hour and at most twice: the environment made it fail, for example through
-        /// scheduling, a quota, admission control, a pull error, a volume or a missing Secret.
+        /// True, for one hour and at most twice: it failed, but is not at fault. For example, its
+        /// pods lacked a node or a Secret, or the previous version failed too.
         BlockedTemporarily = "BlockedTemporarily" => [ALLOW],
         /// False: `allow` named it and it may be tried once more.
         [reserved] Allowed = "Allowed",
@@ -215,9 +215,23 @@ named_values! {
     pub enum AvailableReason {
         /// True: it was judged healthy, and the workload is available.
         MinimumReplicasAvailable = "MinimumReplicasAvailable",
-        /// False: it was judged healthy, but for over a minute no pod has been available, or fewer
-        /// than `maxUnavailable` allows. Belay does not roll back for that; a policy can.
+        /// False: it was judged healthy, but for over a minute too many pods have been unavailable
+        /// or in a crash loop. Belay does not roll back for that; a policy can.
         MinimumReplicasUnavailable = "MinimumReplicasUnavailable" => [STATUS, ROLLBACK],
+    }
+}
+
+named_values! {
+    "reason of AtFault";
+    /// Reasons of a Release's [`AtFault`](crate::conditions::AT_FAULT).
+    #[non_exhaustive]
+    pub enum AtFaultReason {
+        /// Unknown: somebody changed the pod template before the verdict. False once only the pods
+        /// of that change have failed.
+        TemplateChanged = "TemplateChanged" => ["correct the last change of the pod template"],
+        /// False: the version that Belay went back to failed too.
+        PreviousFailedToo = "PreviousFailedToo"
+            => ["look for an outage or a wrong setting that hits every version"],
     }
 }
 
@@ -285,7 +299,7 @@ named_values! {
         OtherTarget = "OtherTarget" => [HISTORY],
         /// The named Release is active already.
         AlreadyActive = "AlreadyActive" => [HISTORY],
-        /// The named Release was not healthy when it last ran; `force` overrides this.
+        /// The named Release was never healthy, or has failed since; `force` overrides this.
         NotHealthy = "NotHealthy" => [FORCE, HISTORY],
         /// The named Release is blocked; `force` overrides this.
         Blocked = "Blocked" => [FORCE, HISTORY],

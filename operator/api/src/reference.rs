@@ -10,8 +10,8 @@ use crate::{
     },
     gates::{ForgeBudget, Verdict, WaitReason},
     reasons::{
-        AnalysisStartedReason, ApprovalRequestedReason, AvailableReason, ContainersStartedReason,
-        PolicyProblem, Rejection,
+        AnalysisStartedReason, ApprovalRequestedReason, AtFaultReason, AvailableReason,
+        ContainersStartedReason, PolicyProblem, Rejection,
     },
     target::{EventReason, Gate, Note, TargetState},
     values::NamedValue,
@@ -30,6 +30,7 @@ pub fn conditions_page() -> String {
     object::<ReleaseCondition, ReleaseState>(&mut page, "Release", "rel");
     values::<ContainersStartedReason>(&mut page, "`ContainersStarted`");
     values::<AvailableReason>(&mut page, "`Available`");
+    values::<AtFaultReason>(&mut page, "`AtFault`");
     values::<ApprovalRequestedReason>(&mut page, "`ApprovalRequested`");
     values::<AnalysisStartedReason>(&mut page, "`AnalysisStarted`");
     page.push_str(

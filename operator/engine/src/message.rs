@@ -9,17 +9,26 @@ pub struct Message {
     pub cause: String,
     /// A command to run, with a few words before it.
     pub advice: Option<String>,
+    /// The advised command alone, if it is urgent and only the plan can work it out.
+    /// `status`, `why` and notifications all show this one.
+    pub command: Option<String>,
 }
 
 impl Message {
     pub(crate) fn advising(cause: impl Into<String>, advice: impl Into<String>) -> Self {
-        Self { cause: cause.into(), advice: Some(advice.into()) }
+        Self { cause: cause.into(), advice: Some(advice.into()), command: None }
+    }
+
+    /// `purpose` stands before the command, as in "to go on".
+    pub(crate) fn with_command(cause: impl Into<String>, purpose: &str, command: String) -> Self {
+        let message = Self::advising(cause, format!("{purpose}: {command}"));
+        Self { command: Some(command), ..message }
     }
 }
 
 impl<Text: AsRef<str>> From<Text> for Message {
     fn from(cause: Text) -> Self {
-        Self { cause: cause.as_ref().to_owned(), advice: None }
+        Self { cause: cause.as_ref().to_owned(), ..Self::default() }
     }
 }
 

@@ -4,7 +4,7 @@
 use belay_api::{
     AnnotationPrefix, NamedValue as _, Release,
     annotations::AnnotationKey,
-    conditions::{CONTAINERS_STARTED, find},
+    conditions::find,
     gates::Verdict,
     reasons::{BlockedReason, ReleaseReadyReason},
 };
@@ -12,11 +12,9 @@ use belay_api::{
 pub use crate::history::is_healthy;
 use crate::{
     Timestamp,
-    annotations::Source,
-    annotations::annotation,
+    annotations::{Source, annotation},
     block::{Block, MAX_TEMPORARY},
-    history::{activations, has_failed, last_activation, reason, verdict},
-    judge::is_environmental,
+    history::{Evidence, activations, has_failed, last_activation, verdict},
 };
 
 /// Whether a Release is being rolled out: it is active, has no verdict and is not complete. A
@@ -90,15 +88,9 @@ fn failed_by_itself(release: &Release, prefix: &AnnotationPrefix) -> bool {
     has_failed(release)
         && block(release, prefix).is_some_and(|block| {
             let ran_out_of_tries =
-                block.count > MAX_TEMPORARY && failed_by_environment(release, false);
+                block.count > MAX_TEMPORARY && Evidence::of(release, false) != Evidence::Faulty;
             block.reason == BlockedReason::RolloutFailed && !ran_out_of_tries
         })
-}
-
-/// Whether the conditions of a failed Release blame the environment.
-pub(crate) fn failed_by_environment(release: &Release, fail_fast: bool) -> bool {
-    let not_started = reason(release, CONTAINERS_STARTED);
-    reason(release, "Healthy").is_some_and(|cause| is_environmental(cause, not_started, fail_fast))
 }
 
 #[cfg(test)]

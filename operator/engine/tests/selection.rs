@@ -254,7 +254,7 @@ fn in_doubt_it_stays_and_says_so(
     #[case] words: &str,
 ) {
     let selection = Case::new(annotations, releases, image_tag).select();
-    assert_eq!(selection.choice, None);
+    assert_eq!(selection.chosen(), None);
     assert!(selection.unclear.as_ref().is_some_and(|text| text.contains(words)), "{selection:#?}");
 }
 
@@ -317,7 +317,7 @@ fn a_gate_keeps_the_only_candidate_back(
 ) {
     let selection = Case::new(annotations, releases, "1.0.0").select();
     assert_eq!(selection.candidates[0].gate, Some(expected));
-    assert_eq!(selection.choice, None);
+    assert_eq!(selection.chosen(), None);
 }
 
 fn block(from: &str, to: Option<&str>, until: Option<i64>) -> Block {
@@ -425,7 +425,7 @@ fn what_cannot_be_compared_is_for_a_person(
 ) {
     let selection = Case::new(&[], releases, image_tag).select();
     assert_eq!(selection.obstacle.is_some(), expected);
-    assert_eq!(selection.choice.is_none(), expected);
+    assert_eq!(selection.chosen().is_none(), expected);
 }
 
 #[rstest]
@@ -457,7 +457,7 @@ fn hostile_tags_are_survived() {
     let tags = format!("{long} v1.0.0-{long} \u{202e}evil ../../x {{{{x}}}} $(reboot)");
     let annotations = [("range", "*")];
     let selection = Case::new(&annotations, &tags, "0.1.0").select();
-    assert_eq!(selection.choice, None);
+    assert_eq!(selection.chosen(), None);
     for candidate in selection.candidates {
         assert!(candidate.tag.len() < 4_000 && candidate.message.len() < 4_000);
     }

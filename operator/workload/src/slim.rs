@@ -33,6 +33,7 @@ pub struct PodSpec {
 #[serde(rename_all = "camelCase", default)]
 pub struct Container {
     pub name: String,
+    pub image: Option<String>,
     pub restart_policy: Option<String>,
     pub liveness_probe: Option<IgnoredAny>,
     pub startup_probe: Option<IgnoredAny>,

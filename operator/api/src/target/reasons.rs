@@ -242,6 +242,10 @@ named_values! {
         /// The annotations of the group's members differ, as they do for a moment during `helm upgrade`.
         /// No update starts, and after a minute the members stall with `GroupMismatch`.
         GroupDiffers = "GroupDiffers",
+        /// A container keeps crashing after the bake, so the target is not Ready.
+        CrashLoop = "CrashLoop" => ["kubectl logs POD --previous"],
+        /// The message is the command that ends the stall.
+        NextCommand = "NextCommand",
     }
 }
 

@@ -2,16 +2,19 @@
 //!
 //! A missing status reads as an empty one.
 
+mod evidence;
 mod release;
 mod rollback;
 
 use std::cmp::Ordering;
 
-use belay_api::{Release, Rollback, TargetName, annotations::AnnotationKey, release::ReleaseRef};
+use belay_api::{
+    Release, Rollback, TargetName, annotations::AnnotationKey, gates::Verdict, release::ReleaseRef,
+};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-pub use self::{release::*, rollback::*};
+pub use self::{evidence::*, release::*, rollback::*};
 use crate::{annotations::annotation, settings::Settings};
 
 /// The Releases and Rollbacks of one target, whether Belay or a pipeline deploys it.
@@ -79,9 +82,17 @@ impl<'a> History<'a> {
         format!("{head}-failed-{ordinal}")
     }
 
-    /// The Rollback that began the last activation of a Release.
+    /// The Rollback that brought a Release back for its last activation. If that rollout failed and
+    /// is now judged again, the same Rollback still counts.
     pub(crate) fn rollback_to(&self, release: &Release) -> Option<&'a Rollback> {
-        let activated = last_activation(release)?.start_time.0;
+        let (last, earlier) = activations(release).split_last()?;
+        let failed = earlier.iter().rev().take_while(|run| {
+            verdict(run) == Some(Verdict::Failed) && run.initiator == last.initiator
+        });
+        [last].into_iter().chain(failed).find_map(|run| self.rollback_at(release, run.start_time.0))
+    }
+
+    fn rollback_at(&self, release: &Release, activated: Timestamp) -> Option<&'a Rollback> {
         self.rollbacks.iter().copied().rfind(|rollback| {
             let Some(status) = &rollback.status else { return false };
             to_release(rollback) == Some(name(release))

@@ -139,24 +139,6 @@ fn failed_analysis<'r>(release: &'r Release, kind: &str) -> Option<&'r str> {
     (condition.reason == HealthyReason::AnalysisFailed.as_str()).then_some(&*condition.message)
 }
 
-/// Whether the last finished activation was healthy, and no analysis has failed it since. A
-/// baseline that was never judged counts too, because its owner deployed it.
-pub fn was_healthy(release: &Release) -> bool {
-    let finished =
-        activations(release).iter().rfind(|one| one.end_time.is_some() || one.verdict.is_some());
-    (finished.and_then(verdict) == Some(Verdict::Healthy) || is_unjudged_baseline(release))
-        && analysis_failure(release).is_none()
-}
-
-/// Whether the Release ran when Belay first saw the target and was replaced without a verdict, as
-/// happens to a workload without replicas.
-fn is_unjudged_baseline(release: &Release) -> bool {
-    let all = activations(release);
-    release.status.as_ref().is_some_and(|status| status.previous_release.is_none())
-        && all.first().is_some_and(|first| first.ordinal == 1 && !is_update(release, first))
-        && all.iter().all(|one| verdict(one) == Some(Verdict::Superseded))
-}
-
 /// Whether one of Belay's updates began the activation.
 pub fn is_update(release: &Release, activation: &Activation) -> bool {
     let own = [github_initiator(tag(release)), registry_initiator(tag(release))];

@@ -1,5 +1,7 @@
 //! The observed state of a rollout.
 
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -147,6 +149,9 @@ pub struct PodFacts {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started: Option<Timestamp>,
     pub ready: bool,
+    /// A hash of the images in its spec. Pods of two templates share it if only a setting differs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub images: Option<u64>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deleting: bool,
     /// While it is being deleted: when its grace period ends.
@@ -165,6 +170,15 @@ pub struct PodFacts {
     /// kubelet names the actual culprit only in an event.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volumes: Vec<String>,
+}
+
+impl PodFacts {
+    /// The value of `images`. It is compared only among the pods of one observation.
+    pub fn hash_images<'i>(images: impl Iterator<Item = &'i str>) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        images.for_each(|image| image.hash(&mut hasher));
+        hasher.finish()
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -228,6 +242,8 @@ pub struct Exit {
     pub reason: Option<String>,
     /// The termination message, or the runtime's error.
     pub message: Option<String>,
+    /// When the run began that ended with it.
+    pub started: Option<Timestamp>,
     /// When it exited, by the node's clock.
     pub finished: Option<Timestamp>,
 }

@@ -6,6 +6,7 @@
 
 mod container;
 mod facts;
+pub(crate) mod health;
 mod pod;
 mod pods;
 mod rollout;
@@ -19,6 +20,7 @@ use belay_api::{
 };
 use jiff::Timestamp;
 
+pub(crate) use self::pods::{has_other_template, old_pods_remain, own_pod_fails};
 pub use self::{
     container::Problem,
     facts::{

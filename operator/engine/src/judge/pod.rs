@@ -41,6 +41,7 @@ impl PodFacts {
             created: metadata.creation_timestamp.as_ref().map_or(Timestamp::MIN, |time| time.0),
             started: status.and_then(|status| status.start_time.as_ref()).map(|time| time.0),
             ready: is(conditions, "Ready", "True"),
+            images: pod.spec.as_ref().and_then(images),
             deleting: metadata.deletion_timestamp.is_some(),
             grace_ends: metadata.deletion_timestamp.as_ref().map(|time| time.0),
             disrupted: is(conditions, "DisruptionTarget", "True")
@@ -94,6 +95,13 @@ fn unschedulable(conditions: &[PodCondition]) -> Option<String> {
         let message = scheduled.message.as_deref().and_then(|text| one_line(text, MAX_MESSAGE));
         message.unwrap_or_else(|| reason.to_owned())
     })
+}
+
+fn images(spec: &PodSpec) -> Option<u64> {
+    let containers = spec.init_containers.iter().flatten().chain(&spec.containers);
+    let mut images = containers.filter_map(|container| container.image.as_deref()).peekable();
+    images.peek()?;
+    Some(PodFacts::hash_images(images))
 }
 
 fn volumes(spec: &PodSpec) -> Vec<String> {
@@ -161,6 +169,7 @@ fn exit_of(exit: &ContainerStateTerminated) -> Exit {
         code: exit.exit_code,
         reason: line(exit.reason.as_ref(), MAX_REASON),
         message: line(exit.message.as_ref(), MAX_MESSAGE),
+        started: exit.started_at.as_ref().map(|time| time.0),
         finished: exit.finished_at.as_ref().map(|time| time.0),
     }
 }

@@ -159,7 +159,7 @@ pub(super) fn stuck(pods: &[PodFacts], terms: &Terms) -> Option<(String, bool)> 
     }
 }
 
-fn not_ready(pod: &PodFacts) -> String {
+pub(super) fn not_ready(pod: &PodFacts) -> String {
     let Some(container) = pod.containers.iter().find(|one| one.running && !one.ready) else {
         return format!("pod {} is not ready", pod.name);
     };
@@ -210,6 +210,37 @@ fn was_there(pod: &PodFacts, succeeded: Timestamp) -> bool {
     pod.created < succeeded
 }
 
+/// The pods that run the release from an earlier template, because somebody has changed a setting.
+fn before_change(pods: &[PodFacts]) -> impl Iterator<Item = &PodFacts> {
+    let images = new(pods).find_map(|pod| pod.images);
+    pods.iter().filter(move |pod| !pod.is_new && images.is_some() && pod.images == images)
+}
+
+/// Whether somebody has changed the pod template, but not its images.
+pub(crate) fn has_other_template(pods: &[PodFacts]) -> bool {
+    before_change(pods).next().is_some()
+}
+
+/// Whether the release also fails without that change.
+pub(crate) fn own_pod_fails(pods: &[PodFacts]) -> bool {
+    before_change(pods).any(|pod| !pod.deleting && !pod.disrupted && is_broken(pod))
+}
+
+/// Whether the release's pods from before that change still serve.
+pub(super) fn own_pods_serve(pods: &[PodFacts]) -> bool {
+    let mut staying = before_change(pods).filter(|pod| !pod.deleting && !pod.disrupted).peekable();
+    staying.peek().is_some()
+        && staying.all(|pod| {
+            pod.ready && pod.containers.iter().all(|container| container.restarts < CRASHES)
+        })
+}
+
+/// Whether a pod of an earlier version is still shutting down.
+pub(crate) fn old_pods_remain(pods: &[PodFacts]) -> bool {
+    let ending = pods.iter().filter(|pod| !pod.is_new && pod.deleting);
+    ending.count() > before_change(pods).filter(|pod| pod.deleting).count()
+}
+
 /// The latest start time among the pods that were created after `succeeded`.
 pub(super) fn last_replacement(pods: &[PodFacts], succeeded: Timestamp) -> Option<Timestamp> {
     new(pods).filter(|pod| !was_there(pod, succeeded)).filter_map(|pod| pod.started).max()
@@ -251,15 +282,15 @@ fn restarts(pod: &PodFacts, container: &ContainerFacts) -> String {
 
 /// The pods of the current template that count as evidence. Evicted pods do not, although they
 /// remain with their containers terminated.
-fn new(pods: &[PodFacts]) -> impl Iterator<Item = &PodFacts> + Clone {
+pub(super) fn new(pods: &[PodFacts]) -> impl Iterator<Item = &PodFacts> + Clone {
     pods.iter().filter(|pod| pod.is_new && !pod.deleting && !pod.disrupted)
 }
 
-fn containers(pods: &[PodFacts]) -> impl Iterator<Item = (&PodFacts, &ContainerFacts)> {
+pub(super) fn containers(pods: &[PodFacts]) -> impl Iterator<Item = (&PodFacts, &ContainerFacts)> {
     new(pods).flat_map(|pod| pod.containers.iter().map(move |container| (pod, container)))
 }
 
-fn describe(pod: &PodFacts, container: &ContainerFacts) -> Option<String> {
+pub(super) fn describe(pod: &PodFacts, container: &ContainerFacts) -> Option<String> {
     let (word, details) = container.summary()?;
     Some(join(&format!("pod {} {} {word}", pod.name, container.name), &details))
 }

@@ -64,6 +64,12 @@ impl Judge<'_> {
         self.facts.wanted.min(first).max(1)
     }
 
+    /// Whether fewer pods are available than the workload's strategy promises.
+    fn is_degraded(&self, progress: &Progress) -> bool {
+        let promised = self.needed(progress).saturating_sub(self.facts.max_unavailable);
+        self.facts.available < promised.max(1)
+    }
+
     fn is_success(&self, progress: &Progress) -> bool {
         let facts = self.facts;
         let needed = self.needed(progress);
@@ -106,8 +112,7 @@ impl Judge<'_> {
         since.0 = self.old_pods_end().map_or(since.0, |end| end.max(since.0));
         let deadline =
             time::plus(time::after(since.0, self.terms.deadline), self.facts.min_ready());
-        let promised = self.needed(&progress).saturating_sub(self.facts.max_unavailable);
-        let is_degraded = self.facts.available < promised.max(1);
+        let is_degraded = self.is_degraded(&progress);
         let early = self
             .facts
             .pods
@@ -226,6 +231,13 @@ impl Judge<'_> {
             return self.baking(progress, succeeded);
         }
         let known = self.facts.pods.as_deref().unwrap_or_default();
+        // Only the pods of somebody else's change can be failing. A rollback would keep that change,
+        // and take the working pods away.
+        if pods::own_pods_serve(known) && !self.is_degraded(&progress) {
+            let interrupted =
+                Progress { bake_since: None, bake_total: None, broken_since: None, ..progress };
+            return self.baking(interrupted, succeeded);
+        }
         if let Some(message) = pods::keeps_restarting(known, succeeded, self.terms) {
             return failed(progress, Failure::new(HealthyReason::BakeFailed, message));
         }
@@ -262,11 +274,26 @@ impl Judge<'_> {
         if self.terms.awaits_resume {
             return;
         }
+        if self.old_pods_deadline(progress).is_some() {
+            progress.bake_since = None;
+            return;
+        }
         let since = progress.bake_since.get_or_insert(Time(self.now)).0;
         if let Some((restarted, _)) = self.last_restart().filter(|(time, _)| *time > since) {
             progress.bake_since = Some(Time(restarted));
             progress.bake_total = None;
         }
+    }
+
+    /// Until when the bake waits for the old pods. While they shut down, they may do all the work:
+    /// a consumer, for example, keeps its partitions.
+    fn old_pods_deadline(&self, progress: &Progress) -> Option<Timestamp> {
+        let deadline = time::after(progress.succeeded_time.as_ref()?.0, self.terms.deadline);
+        let waits = !self.terms.is_rollback
+            && self.terms.bake.as_secs() > 0
+            && self.now < deadline
+            && pods::old_pods_remain(self.facts.pods.as_deref()?);
+        waits.then_some(deadline)
     }
 
     fn last_restart(&self) -> Option<(Timestamp, String)> {
@@ -316,7 +343,7 @@ impl Judge<'_> {
         let broken = broken.filter(|ends| *ends > self.now);
         let wake = [until.filter(|until| *until > self.now), broken].into_iter().flatten().min();
         let unstable = (unstable > self.now).then_some(unstable);
-        let wake = [wake, unstable].into_iter().flatten().min();
+        let wake = [wake, unstable, self.old_pods_deadline(&progress)].into_iter().flatten().min();
         Judgement { state: RolloutState::Baking { until }, progress, wake }
     }
 

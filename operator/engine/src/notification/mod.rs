@@ -37,7 +37,8 @@ pub struct Event {
     /// The reason of the condition that changed.
     pub reason: String,
     pub cause: Option<String>,
-    /// The command to run next, quoted for a shell. It either changes nothing or asks for confirmation.
+    /// The command to run next, quoted for a shell. It changes nothing or asks for confirmation,
+    /// unless the registry has dropped the running image.
     pub next: String,
 }
 

@@ -13,7 +13,7 @@ use belay_api::{
     },
     rollback::Driver,
     shell,
-    target::{Gate, Note, StalledReason, TargetStatus},
+    target::{Note, TargetStatus},
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
@@ -23,8 +23,8 @@ use crate::{
     annotations::annotation,
     approval::pinned_images,
     history::{
-        activations, analysis_failure, condition, from_release, has_ended, has_failed, is_system,
-        label, last_activation, name, open_activation, tag, to_release,
+        activations, analysis_failure, condition, excuse, from_release, has_ended, has_failed,
+        is_system, label, last_activation, name, open_activation, tag, to_release,
     },
     message::Message,
     migration::{has_succeeded, newer_schema},
@@ -77,7 +77,12 @@ impl Subject<'_> {
                 && !now.message.is_empty()
                 && !had
         });
-        if let Some(blocked) = turned("Blocked", "True").or(failed_again) {
+        let is_temporary = |blocked: &&Condition| is(blocked, BlockedReason::BlockedTemporarily);
+        let shortened = match condition(before, "Blocked") {
+            Some(old) if !is_temporary(&old) => condition(after, "Blocked").filter(is_temporary),
+            _ => None,
+        };
+        if let Some(blocked) = turned("Blocked", "True").or(failed_again).or(shortened) {
             let cause = self.cause_of_block(after, blocked);
             events.push(Event { cause, ..event(Kind::Blocked, blocked) });
         }
@@ -107,6 +112,9 @@ impl Subject<'_> {
         match blocked.reason.parse().ok()? {
             BlockedReason::RolledBackByHelm => put_back("Helm"),
             BlockedReason::RolledBackByPerson => put_back(last.changed_by().unwrap_or("a person")),
+            BlockedReason::BlockedTemporarily if excuse(release).is_some() => {
+                cause(&excuse(release)?.message)
+            }
             _ if has_failed(release) => {
                 let healthy = condition(release, "Healthy").map(|one| &*one.message);
                 cause(healthy.filter(|text| !text.is_empty()).or(last.message.as_deref())?)
@@ -173,41 +181,18 @@ impl Subject<'_> {
         let to = after.wanted.as_ref().and_then(|wanted| wanted.tag.as_deref());
         let stall = stall("Stalled", before, &after.conditions);
         let stall = stall.map(|(kind, stalled)| {
-            without_advice(self.event(kind, from, to, stalled), messages.stall.as_ref())
+            with_message(self.event(kind, from, to, stalled), messages.stall.as_ref())
         });
         let withdrawn = |all| find(all, Note::Withdrawn.as_str());
         let withdrawn = withdrawn(&after.conditions).filter(|_| withdrawn(before).is_none());
         let running = self.active().or(from);
         let withdrawn = withdrawn.map(|note| {
-            let mut event = self.event(Kind::Withdrawn, running, None, note);
-            // The plan gives advice only if there is a Release to roll back to.
-            if messages.withdrawn.as_ref().is_some_and(|message| message.advice.is_some()) {
-                event.next = self.command("rollback");
-            }
-            without_advice(event, messages.withdrawn.as_ref())
+            with_message(
+                self.event(Kind::Withdrawn, running, None, note),
+                messages.withdrawn.as_ref(),
+            )
         });
-        let mut events: Vec<_> = stall.into_iter().chain(withdrawn).collect();
-        if let Some(next) = self.past_dropped_pin(after) {
-            for event in &mut events {
-                event.next.clone_from(&next);
-            }
-        }
-        events.extend(observed);
-        events
-    }
-
-    /// The command to suggest if the registry has deleted the running digest and the next digest waits at a
-    /// gate. Letting that digest through helps, whereas a rollback does not.
-    fn past_dropped_pin(&self, status: &TargetStatus) -> Option<String> {
-        find(&status.conditions, "Stalled").filter(|one| is(one, StalledReason::Withdrawn))?;
-        let next = status.candidates.first()?;
-        Some(match next.known_gate() {
-            Some(Gate::Approval | Gate::Window) => {
-                format!("{} {} --now", self.command("approve"), shell::quote(&next.tag))
-            }
-            Some(Gate::Hold) if status.hold.is_some() => self.command("resume"),
-            _ => self.command("why"),
-        })
+        stall.into_iter().chain(withdrawn).chain(observed).collect()
     }
 
     /// Announces that a policy should roll back but cannot, or can again. A pipeline's target has no
@@ -301,10 +286,13 @@ impl Subject<'_> {
     /// Whether the Release's success is announced as an update. It is not for the baseline, nor for the
     /// destination of a Rollback, which has its own notification.
     fn is_update(&self, release: &Release) -> bool {
-        let is_way_back = self
-            .rollbacks
-            .iter()
-            .any(|one| !has_ended(one) && to_release(one) == Some(name(release)));
+        let initiator = last_activation(release).and_then(|run| run.initiator.as_ref());
+        let is_way_back = self.rollbacks.iter().any(|rollback| {
+            // A way back that recovers is judged after its Rollback has ended.
+            let began_it = rollback.spec.driver == Driver::Native
+                && initiator == Some(&rollback.spec.initiated_by.principal);
+            to_release(rollback) == Some(name(release)) && (!has_ended(rollback) || began_it)
+        });
         !is_way_back
             && !condition(release, "Active").is_some_and(|one| is(one, ActiveReason::Baseline))
     }
@@ -339,13 +327,11 @@ fn cause(message: &str) -> Option<String> {
     text::one_line(message, CAUSE_CHARS)
 }
 
-/// Replaces the event's cause, which is the condition's whole message, with that message's cause without the
-/// advice.
-fn without_advice(event: Event, message: Option<&Message>) -> Event {
-    match message {
-        Some(message) => Event { cause: cause(&message.cause), ..event },
-        None => event,
-    }
+/// Takes the cause and the next command from the plan's message, which the condition has as one text.
+fn with_message(event: Event, message: Option<&Message>) -> Event {
+    let Some(message) = message else { return event };
+    let next = message.command.clone().unwrap_or(event.next);
+    Event { cause: cause(&message.cause), next, ..event }
 }
 
 fn reason_for(rollback: &Rollback) -> String {

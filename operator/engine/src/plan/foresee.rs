@@ -1,10 +1,21 @@
-//! Predicts a user's Rollback before it is created.
+//! Predicts what the operator will do with a user's Rollback or approval.
 
-use belay_api::{Release, reasons::Rejection};
+use belay_api::{Release, reasons::Rejection, target::Gate};
 use jiff::Timestamp;
 
-use super::target::{NoTarget, Target};
-use crate::{history::name, observed::Observed, settings::Settings};
+use super::{
+    decide,
+    findings::Findings,
+    record,
+    target::{NoTarget, Target},
+};
+use crate::{
+    history::{first_image, name},
+    image::ImageRef,
+    observed::Observed,
+    selection::Candidate,
+    settings::Settings,
+};
 
 /// Where a Rollback would go now. The operator decides again when the Rollback starts.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,4 +52,26 @@ pub fn foresee_rollback(
         Some(from) => (target.resolve(from, named, force), target.destinations(from)),
     };
     Ok(Foreseen { from: from.map(own), to: to.map(own), ways: ways.into_iter().map(own).collect() })
+}
+
+/// The gate at which a version would still wait after its approval, and why. `None` if there is
+/// none, or if Belay does not follow the workload.
+pub fn foresee_update(
+    observed: &Observed,
+    settings: &Settings,
+    now: Timestamp,
+    version: &str,
+) -> Option<(Gate, String)> {
+    let target = Target::new(observed, settings, now).ok()?;
+    let release = target.history.release(&target.release_name(version))?;
+    let image = first_image(release)?.parse::<ImageRef>().ok()?;
+    let candidate = Candidate {
+        tag: version.into(),
+        rank: target.rank(release),
+        image_tag: image.tag().unwrap_or_default().to_owned(),
+        gate: None,
+        message: String::new(),
+    };
+    let (rollout, _) = record::record(&target, &mut Findings::default());
+    decide::gate_after_selection(&target, &rollout, &candidate)
 }

@@ -17,7 +17,7 @@ use super::{
     target::Target,
 };
 use crate::{
-    history::{is_same, last_activation, name, tag, version, was_healthy},
+    history::{is_proven, is_same, last_activation, name, tag, version},
     judge::RolloutState,
     migration::Outcome as JobOutcome,
     observed::ReleaseLimit,
@@ -75,11 +75,17 @@ fn cull(target: &Target<'_>, wanted: &[String], findings: &mut Findings) -> Opti
     let tried =
         LazyCell::new(|| target.history.releases.iter().filter(|one| was_tried(one)).count());
     let line = LazyCell::new(|| target.line());
+    // Another member's rollback may hide this way back, but only until its block ends or it leaves.
+    let own_way_back = LazyCell::new(|| {
+        let earlier = line.iter().copied().take_while(|release| !target.history.is_active(release));
+        earlier.filter(|release| is_proven(release) && !target.is_blocked(release)).last()
+    });
     let is_needed = |release: &Release| {
         (was_tried(release) && *tried <= releases_to_keep(limit))
             || wanted.iter().any(|one| one == name(release))
             || way_back.is_some_and(|way_back| is_same(way_back, release))
-            || line.iter().rfind(|one| was_healthy(one)).is_some_and(|one| is_same(one, release))
+            || line.iter().rfind(|one| is_proven(one)).is_some_and(|one| is_same(one, release))
+            || own_way_back.is_some_and(|way_back| is_same(way_back, release))
             || is_blocking(release)
             || target.version(tag(release)).is_some_and(|named| named.pin.is_some())
             || target.peers.iter().any(|peer| peer.may_be_followed_to(tag(release)))

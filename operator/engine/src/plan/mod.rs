@@ -38,7 +38,7 @@ pub use self::{
         analysis::pipeline_label,
         backup::{drop_saved_status, refuse_saved_status},
     },
-    foresee::{Foreseen, foresee_rollback},
+    foresee::{Foreseen, foresee_rollback, foresee_update},
     output::{Demand, Lookup, Messages, Notice, Plan, Slot},
     pause::end_unfollowed_claim,
     pipeline::{foresee_pipeline_rollback, is_from_pipeline, plan_pipeline},

@@ -9,6 +9,15 @@ pub(super) struct Rollout {
     pub(super) state: Option<RolloutState>,
     /// Whether the bake waits until KEDA has resumed.
     pub(super) awaits_resume: bool,
-    /// Whether the workload has lost its availability after the bake.
-    pub(super) is_unavailable: bool,
+    pub(super) service: Service,
+}
+
+/// How the pods are doing after the bake.
+#[derive(Default)]
+pub(super) enum Service {
+    #[default]
+    Serving,
+    /// Too few have been available for over a minute, but none has failed.
+    Starting,
+    Failing(String),
 }

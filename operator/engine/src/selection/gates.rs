@@ -346,12 +346,23 @@ impl Gates<'_> {
         })
     }
 
-    /// With a range, a candidate whose image has long been missing gives way to the next lower one.
-    fn image_overdue(&self, one: &Ranked<'_>) -> Option<String> {
-        self.settings.range.as_ref()?;
-        let missing = self.context.missing.get(one.release.tag.as_str())?;
-        let yields = self.context.now >= time::plus(missing.since, YIELD_AFTER);
-        yields.then(|| "the registry has not had its image for 1h".to_owned())
+    /// A candidate without an image gives way to the next lower one: at once if GitHub has marked a
+    /// later release as the latest, and with a range after an hour.
+    fn image_overdue(&self, candidate: &Ranked<'_>) -> Option<String> {
+        let missing = self.context.missing.get(candidate.release.tag.as_str())?;
+        if self.settings.range.is_some()
+            && self.context.now >= time::plus(missing.since, YIELD_AFTER)
+        {
+            return Some("the registry has not had its image for 1h".to_owned());
+        }
+        let releases = self.context.releases;
+        let latest = releases.get(releases.latest.as_ref()?)?;
+        (latest.published? > candidate.release.published?).then(|| {
+            format!(
+                "the registry does not have its image, and {} is the latest release",
+                latest.tag
+            )
+        })
     }
 }
 

@@ -118,7 +118,7 @@ pub struct Selection {
     /// The candidates, best first, limited to as many as a status lists.
     pub candidates: Vec<Candidate>,
     /// The index of the chosen candidate.
-    pub choice: Option<usize>,
+    choice: Option<usize>,
     /// The tags that the annotations allow and that are newer than the running version, best first. They may
     /// still be blocked or waiting.
     pub updates: Vec<String>,
@@ -136,6 +136,15 @@ pub struct Selection {
     pub window_opens: Option<Timestamp>,
     /// The tags that would wait for an approval or a window if there were no hold.
     pub behind_hold: Vec<VersionId>,
+}
+
+/// A candidate that has passed the gates of [`select`], which alone can choose one.
+pub(crate) struct Selected(Candidate);
+
+impl Selected {
+    pub(crate) fn candidate(&self) -> &Candidate {
+        &self.0
+    }
 }
 
 /// A problem that stops all updates until a user acts.
@@ -169,5 +178,9 @@ impl Selection {
 
     pub fn chosen(&self) -> Option<&Candidate> {
         self.candidates.get(self.choice?)
+    }
+
+    pub(crate) fn selected(&self) -> Option<Selected> {
+        self.chosen().cloned().map(Selected)
     }
 }

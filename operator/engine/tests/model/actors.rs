@@ -258,6 +258,7 @@ impl World {
             self.delete_pod(0);
         }
         let deployment = &mut self.deployment;
+        deployment.terminating.clear();
         deployment.uid += 1;
         deployment.created = now;
         deployment.generation = 1;

@@ -143,15 +143,13 @@ fn run_story(world: &mut World, story: Story, cut: Option<(u32, Cut)>) -> Result
                 back = world.now + 40;
             }
         }
-        if world.now >= back {
-            world.keda.is_down = false;
-        }
+        let is_keda_back = world.now >= back && std::mem::take(&mut world.keda.is_down);
         let crash = match now {
             Some(Cut::Crash(crash)) => crash,
             _ => Crash::Never,
         };
         let (effects, plan) = world.reconcile(crash)?;
-        if moved || effects != Effects::default() || now.is_some() {
+        if moved || is_keda_back || effects != Effects::default() || now.is_some() {
             continue;
         }
         match next(&plan, world.now, back).filter(|next| *next <= end) {

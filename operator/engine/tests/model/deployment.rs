@@ -1,39 +1,19 @@
-//! Models a Deployment, the kubelet, and the Deployment controller with the real one's steps.
+//! Models a workload and its controller, with the real one's steps.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use belay_engine::{
     annotations::ContainerName,
-    judge::{ContainerFacts, Facts, KindFacts, PodFacts, ProgressingFacts},
+    judge::{Availability, Facts, KindFacts, PodFacts, ProgressingFacts, StatefulSetFacts},
     observed::{ContainerState, WorkloadFacts},
     workload::WorkloadKind,
 };
 
 use crate::{
+    kubelet::{Application, Pod},
     namespace::HOUR,
     world::{World, at, held, live, origin},
 };
-
-/// A pod, with the template that it was created from.
-#[derive(Debug, Clone)]
-pub(crate) struct Pod {
-    pub(crate) name: String,
-    images: Vec<String>,
-    /// The same, with the digest that a fixed tag had when the pod was created.
-    pulled: Vec<String>,
-    env: u32,
-    created: i64,
-    pub(crate) ready: bool,
-    waiting: Option<&'static str>,
-    restarts: i32,
-    has_node: bool,
-}
-
-impl Pod {
-    pub(crate) fn runs(&self, image: &str) -> bool {
-        origin(&self.pulled[0]) == origin(image)
-    }
-}
 
 /// A container of the pod template, with its image's field managers and their timestamps.
 #[derive(Debug, Clone)]
@@ -69,7 +49,11 @@ pub(crate) struct Deployment {
     pub(crate) reports_progress: bool,
     reason: &'static str,
     last_update: i64,
+    availability: Option<Availability>,
+    pub(crate) application: Application,
     pub(crate) pods: Vec<Pod>,
+    /// The deleted pods that still run. The status does not count them.
+    pub(crate) terminating: Vec<Pod>,
     /// When the last pod of each image was deleted.
     ended: BTreeMap<String, i64>,
 }
@@ -111,7 +95,10 @@ impl Deployment {
             reports_progress: true,
             reason: "NewReplicaSetCreated",
             last_update: created,
+            availability: None,
+            application: Application::default(),
             pods: Vec::new(),
+            terminating: Vec::new(),
             ended: BTreeMap::new(),
         }
     }
@@ -133,16 +120,6 @@ impl Deployment {
     fn numbers(&self) -> (i32, i32, i32) {
         let all = count(&self.pods, |_| true);
         (all, count(&self.pods, |pod| self.is_new(pod)), count(&self.pods, |pod| pod.ready))
-    }
-
-    /// The patch number of an image's version selects how its pods behave.
-    fn behaviour(image: &str) -> Option<&'static str> {
-        match image.rsplit('.').next()?.parse::<u32>().ok()? % 10 {
-            3 => Some("ImagePullBackOff"),
-            5 => Some("CrashLoopBackOff"),
-            7 => Some("Pending"),
-            _ => None,
-        }
     }
 
     pub(crate) fn facts(&self) -> WorkloadFacts {
@@ -184,40 +161,33 @@ impl Deployment {
                     last_update: Some(at(self.last_update)),
                 }),
                 progress_deadline: Some(600),
-                kind: if self.kind == WorkloadKind::CronJob {
-                    KindFacts::CronJob
-                } else {
-                    KindFacts::default()
-                },
+                kind: self.kind_facts(),
+                availability: self.availability,
                 ..Facts::default()
             },
         }
     }
 
     pub(crate) fn pod_facts(&self) -> Vec<PodFacts> {
-        let pending = |pod: &Pod| PodFacts {
-            name: pod.name.clone(),
-            is_new: self.is_new(pod),
-            created: at(pod.created),
-            unschedulable: (!pod.has_node).then(|| "0/2 nodes are available".to_owned()),
-            ..PodFacts::default()
-        };
-        let started = |pod: &Pod| PodFacts {
-            started: Some(at(pod.created)),
-            ready: pod.ready,
-            containers: vec![ContainerFacts {
-                waiting: pod.waiting.map(ToOwned::to_owned),
-                message: pod.waiting.map(|_| "manifest unknown".to_owned()),
-                restarts: pod.restarts,
-                pulled: pod.ready,
-                digest: pod.pulled[0].split_once('@').map(|(_, digest)| digest.to_owned()),
-                ready: pod.ready,
-                running: pod.waiting.is_none(),
-                ..ContainerFacts::new(self.containers[0].name.clone())
-            }],
-            ..pending(pod)
-        };
-        self.pods.iter().map(|pod| if pod.has_node { started(pod) } else { pending(pod) }).collect()
+        let all = self.pods.iter().chain(&self.terminating);
+        all.map(|pod| pod.facts(&self.containers[0].name, self.is_new(pod))).collect()
+    }
+
+    /// Whether every replica runs the current template and is ready.
+    pub(crate) fn serves(&self) -> bool {
+        self.wanted > 0 && self.numbers() == (self.wanted, self.wanted, self.wanted)
+    }
+
+    fn kind_facts(&self) -> KindFacts {
+        match self.kind {
+            WorkloadKind::CronJob => KindFacts::CronJob,
+            WorkloadKind::StatefulSet => KindFacts::StatefulSet(StatefulSetFacts {
+                is_complete: self.reason == "NewReplicaSetAvailable",
+                grace_seconds: self.application.stop_seconds,
+                ..StatefulSetFacts::default()
+            }),
+            _ => KindFacts::Deployment,
+        }
     }
 }
 
@@ -257,12 +227,20 @@ impl World {
             deployment.reason = "ProgressDeadlineExceeded";
             deployment.last_update = self.now;
         }
+        let available = available >= deployment.wanted;
+        if deployment.availability.is_none_or(|old| old.available != available) {
+            deployment.availability = Some(Availability { available, since: Some(at(self.now)) });
+            return true;
+        }
         has_changed
     }
 
     /// The Deployment controller creates or deletes one pod, with `maxSurge: 1` and
     /// `maxUnavailable: 0`.
     pub(crate) fn controller_acts(&mut self) -> bool {
+        if self.deployment.kind == WorkloadKind::StatefulSet {
+            return self.stateful_set_acts();
+        }
         let (replicas, updated, available) = self.deployment.numbers();
         let deployment = &self.deployment;
         let wanted = deployment.wanted;
@@ -280,62 +258,56 @@ impl World {
         if let Some(index) = surplus {
             self.delete_pod(index);
         } else if !deployment.paused && updated < wanted && replicas < wanted + 1 {
-            self.next += 1;
-            let pulled = deployment.containers.iter().map(|part| self.pull(&part.image)).collect();
-            let deployment = &mut self.deployment;
-            deployment.pods.push(Pod {
-                pulled,
-                name: format!("web-{}", self.next),
-                images: deployment.containers.iter().map(|part| part.image.clone()).collect(),
-                env: deployment.env,
-                created: self.now,
-                ready: false,
-                waiting: None,
-                restarts: 0,
-                has_node: !self.has_no_room,
-            });
+            self.create_pod();
         } else {
             return false;
         }
         true
     }
 
-    pub(crate) fn delete_pod(&mut self, index: usize) {
-        let pod = self.deployment.pods.remove(index);
-        self.deployment.ended.insert(origin(&pod.pulled[0]), self.now);
+    /// The StatefulSet controller, with `podManagementPolicy: Parallel`. A new pod takes the name
+    /// of an old one, so that must be gone first.
+    fn stateful_set_acts(&mut self) -> bool {
+        let set = &self.deployment;
+        let (replicas, _, available) = set.numbers();
+        let may_replace =
+            |pod: &Pod| !set.paused && !set.is_new(pod) && (!pod.ready || available == set.wanted);
+        if replicas > set.wanted {
+            self.delete_pod(set.pods.len() - 1);
+        } else if replicas < set.wanted && set.terminating.is_empty() {
+            self.create_pod();
+        } else if let Some(index) = set.pods.iter().position(may_replace) {
+            self.delete_pod(index);
+        } else {
+            return false;
+        }
+        true
     }
 
-    /// The kubelet advances one pod to its final state.
-    pub(crate) fn kubelet(&mut self) -> bool {
-        let (registry, crashing) = (&self.registry, &self.crashing);
-        let fate = |image: &String| {
-            // A pinned or mirrored reference behaves like its tag.
-            let image = origin(image);
-            if crashing.contains(&image) {
-                return Some("CrashLoopBackOff");
-            }
-            let exists = registry.contains(&image);
-            if exists { Deployment::behaviour(&image) } else { Some("ImagePullBackOff") }
+    fn create_pod(&mut self) {
+        self.next += 1;
+        let containers = &self.deployment.containers;
+        let pod = Pod {
+            name: format!("web-{}", self.next),
+            images: containers.iter().map(|part| part.image.clone()).collect(),
+            pulled: containers.iter().map(|part| self.pull(&part.image)).collect(),
+            env: self.deployment.env,
+            created: self.now,
+            started: self.now,
+            has_node: !self.has_no_room,
+            ..Pod::default()
         };
-        for pod in &mut self.deployment.pods {
-            pod.has_node |= !self.has_no_room;
-            if pod.ready || pod.waiting.is_some() || !pod.has_node {
-                continue;
-            }
-            match pod.pulled.iter().find_map(fate) {
-                None => {
-                    pod.ready = true;
-                    return true;
-                }
-                Some("Pending") => {}
-                Some(reason) => {
-                    pod.waiting = Some(reason);
-                    pod.restarts = 4;
-                    return true;
-                }
-            }
+        self.deployment.pods.push(pod);
+    }
+
+    pub(crate) fn delete_pod(&mut self, index: usize) {
+        let deployment = &mut self.deployment;
+        let pod = deployment.pods.remove(index);
+        deployment.ended.insert(origin(&pod.pulled[0]), self.now);
+        if pod.ready && deployment.application.stop_seconds > 0 {
+            let ends = Some(self.now + deployment.application.stop_seconds);
+            deployment.terminating.push(Pod { ends, ..pod });
         }
-        false
     }
 
     /// A node is drained and its pod finds no other, or the cluster gets room again.
@@ -359,21 +331,6 @@ impl World {
         let ended = self.deployment.ended.get(&origin(image));
         self.deployment.pods.iter().any(|pod| pod.runs(image))
             || ended.is_some_and(|at| self.now < at + HOUR)
-    }
-
-    /// One pod fails or recovers.
-    pub(crate) fn pod_changes(&mut self) {
-        if self.deployment.pods.is_empty() {
-            return;
-        }
-        let index = self.rng.roll(self.deployment.pods.len());
-        let pod = &mut self.deployment.pods[index];
-        if pod.ready {
-            pod.ready = false;
-        } else {
-            (pod.waiting, pod.restarts) = (None, 0);
-        }
-        self.touch(false);
     }
 
     /// Runs everything but the operator until nothing changes. Returns whether anything has.

@@ -6,8 +6,8 @@
 //! stalls are removed, and one more release must reach every workload.
 //!
 //! `BELAY_MODEL_SEED=N` runs one sequence and prints what happens. `BELAY_MODEL_SEQUENCES=N` sets
-//! the number of sequences (300 by default; `cargo xtask model` runs 20,000), and
-//! `BELAY_MODEL_FIRST=N` the first seed.
+//! the number of sequences (30 by default, 300 in CI, and 20,000 in `cargo xtask model`), and
+//! `BELAY_MODEL_FIRST=N` the first seed. `BELAY_MODEL_CALM=1` leaves out outages and slow pods.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
@@ -18,6 +18,7 @@ mod digests;
 mod group;
 mod jobs;
 mod keda;
+mod kubelet;
 mod namespace;
 mod operator;
 mod pauses;
@@ -26,6 +27,8 @@ mod random;
 mod restore;
 mod rules;
 mod scenarios;
+mod trouble;
+mod truth;
 mod verbs;
 mod world;
 
@@ -41,6 +44,7 @@ use belay_engine::plan::{IntendedImage, Intent, Precondition, Reason};
 use random::{Feature, Sequence};
 use world::World;
 
+const FEW_SEQUENCES: u64 = 30;
 const SEQUENCES: u64 = 300;
 const MANY_SEQUENCES: u64 = 20_000;
 const MAX_FAILURES: usize = 50;
@@ -150,7 +154,8 @@ fn run_all(seeds: std::ops::RangeInclusive<u64>, is_shown: bool) -> Sum {
                     if seed > *seeds.end() || sum.lock().unwrap().broken.len() >= MAX_FAILURES {
                         return;
                     }
-                    let mut sequence = Sequence::new(seed, is_shown);
+                    let mut sequence =
+                        Sequence::new(seed, number("BELAY_MODEL_CALM").is_some(), is_shown);
                     let result = sequence.run();
                     sum.lock().unwrap().add(seed, sequence, result);
                 }
@@ -163,7 +168,7 @@ fn run_all(seeds: std::ops::RangeInclusive<u64>, is_shown: bool) -> Sum {
 #[test]
 fn whatever_happens_the_rules_hold_and_the_world_comes_to_rest() {
     let one = number("BELAY_MODEL_SEED");
-    let sequences = number("BELAY_MODEL_SEQUENCES").unwrap_or(SEQUENCES);
+    let sequences = number("BELAY_MODEL_SEQUENCES").unwrap_or(FEW_SEQUENCES);
     let first = number("BELAY_MODEL_FIRST").unwrap_or(1);
     let seeds = one.map_or(first..=first + (sequences - 1), |seed| seed..=seed);
     let sum = run_all(seeds, one.is_some());
@@ -195,7 +200,11 @@ fn rare_faults_stay_fixed() {
         153_319, 169_098, 171_955,
     ];
     for seed in seeds {
-        assert_eq!(Sequence::new(seed, false).run(), Ok(()), "BELAY_MODEL_SEED={seed}");
+        assert_eq!(
+            Sequence::new(seed, true, false).run(),
+            Ok(()),
+            "BELAY_MODEL_CALM=1 BELAY_MODEL_SEED={seed}"
+        );
     }
 }
 

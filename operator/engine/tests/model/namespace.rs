@@ -9,6 +9,7 @@ use belay_engine::{
 
 use crate::{
     jobs::Jobs,
+    kubelet::{Outage, WRONG_SETTING},
     operator::{Crash, Effects},
     promises::{FOREIGN, Ledger},
     world::{World, value_mut},
@@ -71,9 +72,31 @@ impl Namespace {
     /// The version is about to get another index. A rejection without a Release names only the old one.
     pub(crate) fn forget_unstored_rejection(&mut self, version: &str) {
         let mut followed = self.members.iter().filter(|one| one.former_repo.is_none());
-        if followed.any(|one| one.release_of(version).is_none()) {
+        if followed.all(|member| member.release_of(version).is_none()) {
             self.members.iter_mut().for_each(|one| _ = one.past.rejected.remove(version));
         }
+    }
+
+    /// The database of all members is down for a while.
+    pub(crate) fn suffer(&mut self, outage: Outage, seconds: i64) -> Result<(), String> {
+        self.members[0].show_all(|| format!("an outage of {seconds} s: {outage:?}"));
+        self.members.iter_mut().for_each(|member| member.outage = Some(outage));
+        self.work(seconds)?;
+        self.members.iter_mut().for_each(|member| member.outage = None);
+        self.work(0).map(drop)
+    }
+
+    /// Somebody mistypes a setting of a member, and corrects it after a while.
+    pub(crate) fn mistype(&mut self, index: usize, seconds: i64) -> Result<(), String> {
+        let right = self.members[index].deployment.env;
+        for (env, seconds) in [(WRONG_SETTING, seconds), (right, 0)] {
+            let member = &mut self.members[index];
+            member.show(|| format!("the setting becomes {env}"));
+            member.deployment.env = env;
+            member.touch(true);
+            self.work(seconds)?;
+        }
+        Ok(())
     }
 
     /// Ends the running migrations.
@@ -194,7 +217,7 @@ impl Namespace {
         let end = self.now() + seconds;
         let mut due = vec![self.now(); self.members.len()];
         let (mut last_write, mut idle_wakes, mut announced) = (i64::MIN, 0, Fingerprint::default());
-        for _ in 0..1_000 {
+        for _ in 0..2_000 {
             let now = self.now();
             for index in 0..self.members.len() {
                 // Mostly a member takes several steps before the others look, as in the controller.
@@ -221,7 +244,9 @@ impl Namespace {
                     }
                 }
             }
-            let wake = due.iter().copied().min().unwrap();
+            let pods =
+                self.members.iter().filter_map(World::next_pod_change).min().unwrap_or(i64::MAX);
+            let wake = due.iter().copied().fold(pods, i64::min);
             if wake <= now {
                 continue;
             }
@@ -232,7 +257,7 @@ impl Namespace {
             // A poll that has had the same answer for long will keep getting it.
             idle_wakes += 1;
             let skip = if idle_wakes > 4 { 15 << (2 * (idle_wakes - 4)).min(12) } else { 0 };
-            self.set_time(wake.max(now + skip).min(end));
+            self.set_time(wake.max(now + skip).min(pods).min(end));
         }
         Err("the namespace does not come to rest".to_owned())
     }

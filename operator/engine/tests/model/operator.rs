@@ -33,6 +33,7 @@ pub(crate) struct Effects {
 impl World {
     pub(crate) fn reconcile(&mut self, crash: Crash) -> Result<(Effects, Plan), String> {
         let decided = self.plan()?;
+        self.check_truth(&decided)?;
         Ok((self.carry_out(&decided, crash)?, decided))
     }
 

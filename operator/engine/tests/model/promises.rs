@@ -1,7 +1,7 @@
 //! What Belay promises its users, checked against a ledger of what happened.
 //!
-//! Nothing here asks the engine. The ledger knows versions by the numbers in their images, and takes
-//! from Belay's objects only what a user would read there: verdicts, blocks and conditions.
+//! The ledger knows versions by the numbers in their images. It takes Belay's verdicts and blocks
+//! as given; `truth` checks those.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,6 +46,7 @@ pub(crate) struct Ledger {
     ran: BTreeSet<String>,
     /// The versions that were rebuilt before they had a Release.
     pub(crate) unrecognised: BTreeSet<String>,
+    pub(crate) has_lost_a_member: bool,
 }
 
 /// What happened to one target.
@@ -61,6 +62,8 @@ pub(crate) struct Past {
     displaced: BTreeSet<String>,
     /// Belay's last apply, until its Release is active.
     applied: Option<(String, Kind)>,
+    /// Whether an update brought the running version.
+    pub(crate) is_update: bool,
     /// Since when the workload has named the bare tag.
     bare_since: Option<i64>,
     /// The running version, or the last one before the bare tag, and since when it is healthy.
@@ -112,6 +115,13 @@ impl World {
         self.past.ran.contains(version)
     }
 
+    fn needs_approval(&self, version: &str) -> bool {
+        let minor = |version: &str| version.rsplit_once('.').map(|(minor, _)| minor.to_owned());
+        let running = number_of(self.image()).and_then(|running| minor(&running));
+        let is_patch = self.named.is_none() && running == minor(version);
+        self.annotation("approval").is_some_and(|size| size == "all" || !is_patch)
+    }
+
     fn has_had(&self, version: &str) -> bool {
         self.registry.contains(&image(version)) || self.was_deleted.contains(version)
     }
@@ -149,12 +159,14 @@ impl Namespace {
 
     /// A member that leaves takes its blocks along, and one that returns may have named a rebuild by itself.
     pub(crate) fn forget_shared_past(&mut self) {
+        self.ledger.has_lost_a_member = true;
         self.members.iter_mut().for_each(|one| one.past.left.clear());
         self.ledger.unrecognised.extend(self.members[0].named_version());
     }
 
     /// Returns the reason for an apply.
     pub(crate) fn check_plan(&mut self, index: usize, plan: &Plan) -> Result<Option<Kind>, String> {
+        self.members[index].check_truth(plan)?;
         match (&plan.step, &plan.status) {
             (Some(Step::Apply(intent)), _) => return self.reason_for(index, intent).map(Some),
             (Some(Step::ReleaseStatus { name, status, .. }), _) => {
@@ -285,6 +297,10 @@ impl Namespace {
         let wrong = [
             (self.group(index).any(|one| one.annotation("hold").is_some()), "a member is held"),
             (self.group(index).any(|one| one.past.rejected.contains(version)), "it is rejected"),
+            (
+                member.annotation("range") == Some("^1") && !version.starts_with("1."),
+                "it is out of range",
+            ),
             (self.peers(index).any(has_failed), "it has failed on a member"),
             (
                 self.peers(index)
@@ -322,7 +338,7 @@ impl Namespace {
             || member.past.ran.contains(version) && member.named.is_none();
         if self.is_frozen {
             Err("the namespace is frozen")
-        } else if member.annotation("approval").is_some() && approvals().next().is_none() {
+        } else if member.needs_approval(version) && approvals().next().is_none() {
             Err("nobody has approved it")
         } else if member.annotation("window").is_some()
             && !is_open(member.now)
@@ -419,7 +435,9 @@ impl Namespace {
         }
         let (before, after) = (old.activations.last(), new.activations.last());
         if before.map(|one| one.ordinal) != after.map(|one| one.ordinal) {
-            self.note_activation(index, &version);
+            let was_active =
+                find(&old.conditions, "Active").is_some_and(|active| active.status == "True");
+            self.note_activation(index, &version, was_active);
         }
         let member = &mut self.members[index];
         if verdict(after) == Some(Verdict::Healthy) && verdict(before) != verdict(after) {
@@ -433,7 +451,7 @@ impl Namespace {
         Ok(())
     }
 
-    fn note_activation(&mut self, index: usize, version: &str) {
+    fn note_activation(&mut self, index: usize, version: &str, is_judged_again: bool) {
         self.members.iter_mut().for_each(|one| _ = one.past.left.remove(version));
         self.ledger.ran.insert(version.to_owned());
         let member = &mut self.members[index];
@@ -442,6 +460,8 @@ impl Namespace {
         let (has_no_order, past) = (member.named.is_some(), &mut member.past);
         let applied = past.applied.take().filter(|(applied, _)| applied == version);
         let kind = applied.map_or(Kind::Other, |(_, kind)| kind);
+        // A rollout that recovers is judged again without an apply.
+        past.is_update = kind == Kind::Update || (past.is_update && is_judged_again);
         let place = past.line.iter().position(|one| one == version);
         let is_first = past.ran.insert(version.to_owned());
         past.displaced.remove(version);
@@ -498,26 +518,28 @@ impl Namespace {
         Ok(())
     }
 
-    /// The Release that a rollback needs is never deleted.
-    fn check_cull(&self, index: usize, name: &str) -> Result<(), String> {
+    /// The proven version that ran before the running one, unless something speaks against it.
+    pub(crate) fn way_back(&self, index: usize) -> Option<&str> {
         let member = &self.members[index];
-        let running = member.active().and_then(number);
-        let [.., before, last_one] = &member.past.line[..] else { return Ok(()) };
-        let Some(release) = member.release(name).filter(|one| number(one).as_ref() == Some(before))
-        else {
+        let [.., before, running] = &member.past.line[..] else { return None };
+        let is_left = |world: &World| world.blocks(before) || world.past.left.contains(before);
+        let is_way_back = member.active().and_then(number).as_ref() == Some(running)
+            && (member.named.is_some() || before < running)
+            && member.truth.proven.contains(before)
+            && !self.group(index).any(is_left);
+        is_way_back.then_some(before)
+    }
+
+    /// The Release that a rollback needs is never deleted.
+    fn check_cull(&mut self, index: usize, name: &str) -> Result<(), String> {
+        let Some(version) = self.members[index].release(name).and_then(number) else {
             return Ok(());
         };
-        let is_lower = member.named.is_some() || before < last_one;
-        let is_way_back = running.as_ref() == Some(last_one)
-            && is_lower
-            && !self.peers(index).any(|one| one.blocks(last_one))
-            && verdict(last(release)) == Some(Verdict::Healthy)
-            && !self.group(index).any(|one| one.blocks(before) || one.past.left.contains(before));
-        if is_way_back {
-            Err(format!("{before}, the way back from {last_one}, is deleted"))
-        } else {
-            Ok(())
+        if self.way_back(index) == Some(&version) {
+            return Err(format!("{version}, the way back, is deleted"));
         }
+        self.members[index].truth.proven.remove(&version);
+        Ok(())
     }
 
     fn check_alarms(&self, index: usize, status: &TargetStatus) -> Result<(), String> {
@@ -540,6 +562,7 @@ impl Namespace {
         if member.annotation("repo").is_none() {
             return Ok(());
         }
+        self.check_truth_at_rest(index)?;
         let version = number_of(member.image());
         let is_ready = member.condition("Ready").is_some_and(|(status, _)| status == "True");
         if is_ready && member.has_lost_its_pin() {

@@ -6,6 +6,7 @@ use belay_api::Duration;
 use belay_engine::{observed::ReleaseLimit, workload::WorkloadKind};
 
 use crate::{
+    kubelet::{Application, Outage},
     namespace::{HOUR, Namespace},
     operator::Crash,
     promises::{FOREIGN, MIN_AGE, SHARED, WINDOW},
@@ -51,10 +52,18 @@ pub(crate) enum Feature {
     Reject,
     Rollback,
     Leave,
+    Outage,
+    WrongSetting,
+    Night,
+    NoProbe,
+    SlowStart,
+    SlowEnd,
+    LongBake,
+    StatefulSet,
 }
 
 impl Feature {
-    pub(crate) const ALL: [Self; 27] = [
+    pub(crate) const ALL: [Self; 35] = [
         Self::GitHub,
         Self::Tags,
         Self::FixedTag,
@@ -82,6 +91,14 @@ impl Feature {
         Self::Reject,
         Self::Rollback,
         Self::Leave,
+        Self::Outage,
+        Self::WrongSetting,
+        Self::Night,
+        Self::NoProbe,
+        Self::SlowStart,
+        Self::SlowEnd,
+        Self::LongBake,
+        Self::StatefulSet,
     ];
 
     /// `other` comes later in [`Self::ALL`].
@@ -104,6 +121,9 @@ pub(crate) struct Sequence {
     pub(crate) shop: Namespace,
     pub(crate) features: BTreeSet<Feature>,
     rng: Rng,
+    /// Draws how the application behaves, and the trouble that hits all its versions.
+    trouble: Option<Rng>,
+    approval: &'static str,
     is_shown: bool,
     /// Whether people, tools and faults also disturb single workloads, which often keeps all from moving.
     is_rough: bool,
@@ -111,7 +131,8 @@ pub(crate) struct Sequence {
 }
 
 impl Sequence {
-    pub(crate) fn new(seed: u64, is_shown: bool) -> Self {
+    /// A calm sequence has quick pods with probes, and only their images make them fail.
+    pub(crate) fn new(seed: u64, is_calm: bool, is_shown: bool) -> Self {
         let mut rng = Rng::new(seed);
         let mut features = BTreeSet::from([
             *rng.pick(&[Feature::GitHub, Feature::Tags, Feature::FixedTag, Feature::FixedTag]),
@@ -130,9 +151,30 @@ impl Sequence {
             features.insert(Feature::RegistryDrops);
         }
         let is_rough = rng.roll(3) < if features.contains(&Feature::Alone) { 2 } else { 1 };
+        let mut trouble = (!is_calm).then(|| Rng::new(!seed));
+        let mut approval = "all";
+        if let Some(rng) = &mut trouble {
+            let optional = [
+                Feature::NoProbe,
+                Feature::SlowStart,
+                Feature::SlowEnd,
+                Feature::LongBake,
+                Feature::StatefulSet,
+            ];
+            features.extend(optional.into_iter().filter(|_| rng.roll(4) == 0));
+            if !features.contains(&Feature::FixedTag) {
+                approval = *rng.pick(&["all", "minor"]);
+            }
+        }
+        let shop = Namespace::default();
         let mut this =
-            Self { shop: Namespace::default(), features, rng, is_shown, is_rough, joined: 0 };
-        this.add("web", WorkloadKind::Deployment);
+            Self { shop, features, rng, trouble, approval, is_shown, is_rough, joined: 0 };
+        let kind = if this.has(Feature::StatefulSet) {
+            WorkloadKind::StatefulSet
+        } else {
+            WorkloadKind::Deployment
+        };
+        this.add("web", kind);
         if this.has(Feature::Group) {
             this.add("jobs", WorkloadKind::Deployment);
             if this.rng.roll(2) == 0 {
@@ -164,6 +206,19 @@ impl Sequence {
         (world.settings.migrations, world.settings.scaled_objects) = (true, true);
         world.settings.kinds = WorkloadKind::FOLLOWABLE.into();
         world.deployment.kind = kind;
+        world.deployment.reports_progress = kind != WorkloadKind::StatefulSet;
+        world.deployment.application = Application {
+            has_no_probe: self.has(Feature::NoProbe),
+            start_seconds: if self.has(Feature::SlowStart) {
+                80
+            } else {
+                i64::from(self.trouble.is_some())
+            },
+            stop_seconds: if self.has(Feature::SlowEnd) { 100 } else { 0 },
+        };
+        if self.has(Feature::LongBake) {
+            world.annotate("bake", Some("5m"));
+        }
         world.vary();
         world.annotate("target", Some(name));
         if self.has(Feature::FixedTag) {
@@ -182,7 +237,7 @@ impl Sequence {
         let settings = [
             (Feature::Group, "group", "shop"),
             (Feature::Migration, "before", "migrate"),
-            (Feature::Approval, "approval", "all"),
+            (Feature::Approval, "approval", self.approval),
             (Feature::Window, "window", WINDOW),
             (Feature::MinAge, "min-age", MIN_AGE.0),
         ];
@@ -203,7 +258,7 @@ impl Sequence {
 
     pub(crate) fn run(&mut self) -> Result<(), String> {
         if self.rng.roll(4) > 0 {
-            self.shop.work(100)?;
+            self.shop.work(100 + self.slowness())?;
         }
         let moves = MOVES.0 + self.rng.roll(MOVES.1 - MOVES.0 + 1);
         (0..moves).try_for_each(|_| self.random_move())?;
@@ -248,7 +303,38 @@ impl Sequence {
             48 => self.refuse_writes(index),
             _ => self.shop.members[index].disturb(),
         }
-        Ok(())
+        self.maybe_trouble(30)
+    }
+
+    /// How much longer a rollout and its bake take than in a calm sequence.
+    fn slowness(&self) -> i64 {
+        let delays = [(Feature::SlowStart, 160), (Feature::SlowEnd, 200), (Feature::LongBake, 240)];
+        delays.iter().filter(|(feature, _)| self.has(*feature)).map(|(_, delay)| delay).sum()
+    }
+
+    /// In one of `odds` calls, something that is no version's fault happens, and ends again.
+    fn maybe_trouble(&mut self, odds: usize) -> Result<(), String> {
+        let Some(rng) = &mut self.trouble else { return Ok(()) };
+        if rng.roll(odds) != 0 {
+            return Ok(());
+        }
+        let feature =
+            *rng.pick(&[Feature::Outage, Feature::Outage, Feature::WrongSetting, Feature::Night]);
+        let outage = *rng.pick(&[Outage::Crash, Outage::Crash, Outage::FailProbe]);
+        let seconds = *rng.pick(&[20, 90, 120, 300, 1_500]);
+        let index = rng.roll(self.shop.members.len());
+        self.reach(feature, index);
+        match feature {
+            Feature::Outage => self.shop.suffer(outage, seconds),
+            Feature::WrongSetting => self.shop.mistype(index, seconds),
+            _ => {
+                let replicas = self.shop.members[index].deployment.wanted;
+                self.shop.members[index].scale_to(0);
+                self.shop.work(8 * HOUR)?;
+                self.shop.members[index].scale_to(replicas);
+                self.shop.work(seconds).map(drop)
+            }
+        }
     }
 
     fn end_jobs(&mut self) {
@@ -286,7 +372,10 @@ impl Sequence {
         if self.has(Feature::Migration) {
             self.shop.end_jobs(true);
         }
-        self.shop.work(*self.rng.pick(&[20, 150, 150])).map(drop)
+        let seconds = *self.rng.pick(&[20, 150, 150]);
+        self.maybe_trouble(4)?;
+        self.shop.work(seconds + self.slowness() * seconds / 150)?;
+        self.maybe_trouble(8)
     }
 
     /// The writes of the plugin's verbs.

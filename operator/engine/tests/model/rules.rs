@@ -17,6 +17,7 @@ use belay_engine::{
 
 use crate::{
     digests::version_in,
+    promises::number,
     world::{Person, REPOSITORY, World, origin},
 };
 
@@ -153,7 +154,9 @@ impl World {
         let is_rolling = deployment.observed_generation >= deployment.generation
             && deployment.replicas != deployment.updated
             && self.is_healthy_target();
-        if is_new && is_rolling && self.now < self.last_move() + 600 {
+        let is_failing =
+            deployment.pods.iter().any(|pod| deployment.is_new(pod) && pod.cannot_run());
+        if is_new && is_rolling && !is_failing && self.now < self.last_move() + 600 {
             return wrong("a move in the middle of a rollout of others");
         }
         self.check_blocks(intent, release)
@@ -206,10 +209,27 @@ impl World {
             return Err(format!("a blocked Release: {intent:?}"));
         }
         let is_over = block(release).is_some_and(|block| block.until.is_some());
-        if verdict(last(release)) == Some(Verdict::Failed) && !is_over {
+        if verdict(last(release)) == Some(Verdict::Failed) && !is_over && !self.is_proven(release) {
             return Err(format!("a Release that failed and is not blocked: {intent:?}"));
         }
         Ok(())
+    }
+
+    /// Whether it has been healthy, or was running before Belay came and never got a verdict then.
+    fn is_proven(&self, release: &Release) -> bool {
+        let Some(status) = &release.status else { return false };
+        let is_baseline = status.previous_release.is_none()
+            && verdict(status.activations.first()) == Some(Verdict::Superseded);
+        match number(release) {
+            Some(version) => is_baseline || self.truth.proven.contains(&version),
+            None => {
+                is_baseline
+                    || status
+                        .activations
+                        .iter()
+                        .any(|run| verdict(Some(run)) == Some(Verdict::Healthy))
+            }
+        }
     }
 
     fn check_system_rollback(&self, rollback: &Rollback) -> Result<(), String> {
@@ -285,10 +305,8 @@ impl World {
                 || to
                     .and_then(|to| to.status.as_ref())
                     .is_some_and(|to| to.previous_release.is_none());
-            let verdict = verdict(to.and_then(last));
-            if verdict != Some(Verdict::Healthy)
-                && (!is_trusted || verdict == Some(Verdict::Failed))
-            {
+            let has_failed = verdict(to.and_then(last)) == Some(Verdict::Failed);
+            if !to.is_some_and(|to| self.is_proven(to)) && (!is_trusted || has_failed) {
                 return Err("an automatic Rollback to what is not known to be healthy".to_owned());
             }
         }

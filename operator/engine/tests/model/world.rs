@@ -24,7 +24,9 @@ use crate::{
     digests::{Habits, version_in},
     jobs::Jobs,
     keda::{Keda, ScaledObject},
+    kubelet::Outage,
     promises::Past,
+    truth::Truth,
 };
 
 pub(crate) const REPOSITORY: &str = "ghcr.io/acme/web";
@@ -112,6 +114,8 @@ pub(crate) struct World {
     /// The annotation `repo`, while the workload has left Belay.
     pub(crate) former_repo: Option<String>,
     pub(crate) past: Past,
+    pub(crate) truth: Truth,
+    pub(crate) outage: Option<Outage>,
     /// How the other members last read it, and its [`Self::stored_version`] then.
     pub(crate) as_peer: Option<((u64, usize), Arc<Peer>)>,
     /// Images that crash in this workload, whatever their version says.
@@ -203,6 +207,8 @@ impl World {
             has_no_room: false,
             former_repo: None,
             past: Past::default(),
+            truth: Truth::default(),
+            outage: None,
             as_peer: None,
             crashing: BTreeSet::new(),
             unsigned: BTreeSet::new(),

@@ -83,9 +83,9 @@ fn after_a_minute_the_target_is_not_ready_until_it_recovers(
     assert_eq!(case.ready(), "False/Failed");
     assert!(case.message("Ready").contains("too few pods"));
     assert_eq!(case.work(DAY), []);
-    assert!(!case.plan().pods);
     case.set_available(true);
     assert_eq!(case.work(10).len(), 1);
+    assert!(!case.plan().pods);
     assert_eq!(case.ready(), usual);
 }
 

@@ -328,6 +328,9 @@ impl Case {
 
     /// All pods are new and ready.
     pub(crate) fn complete(&mut self) {
+        if let Fact::Known { value: pods, .. } = &mut self.observed.pods {
+            pods.retain(|pod| pod.ready);
+        }
         let now = self.now;
         let rollout = &mut self.workload().rollout;
         let wanted = rollout.wanted;

@@ -1,4 +1,4 @@
-//! When pods are watched: while a rollout or a Rollback is under way.
+//! When pods are watched: while a rollout or a Rollback is under way, or a pod is missing.
 
 use belay_api::rollback::InitiatorType::User;
 use belay_engine::observed::Fact;
@@ -88,9 +88,11 @@ fn what_cannot_be_read_for_a_moment_does_not_close_the_watch() {
 }
 
 #[test]
-fn what_others_roll_out_is_none_of_our_business() {
+fn during_another_tools_rollout_they_are() {
     let mut case = Case::new();
     case.hang();
     case.reconcile_until_idle();
+    assert!(case.plan().pods);
+    case.complete();
     assert!(!case.plan().pods);
 }

@@ -168,17 +168,20 @@ fn an_index_without_its_manifests_is_neither_deployed_nor_a_way_back() {
 }
 
 #[rstest]
-#[case(AnnotationKey::Approval, "all", "approve web -n shop main@sha256:cccccccccccc --now")]
-#[case(AnnotationKey::Hold, "true", "resume web -n shop")]
-#[case(AnnotationKey::MinAge, "24h", "why web -n shop")]
+#[case(Some((AnnotationKey::Approval, "all")), "release approve web -n shop main@sha256:cccccccccccc --now")]
+#[case(Some((AnnotationKey::Hold, "true")), "release resume web -n shop")]
+#[case(Some((AnnotationKey::MinAge, "24h")), "annotate -n shop deployment/web belay.dev/min-age-")]
+#[case::freeze(None, "release resume --all -n shop")]
 fn a_pin_that_is_dropped_while_the_next_digest_waits_is_an_emergency(
-    #[case] gate: AnnotationKey,
-    #[case] value: &str,
+    #[case] gate: Option<(AnnotationKey, &str)>,
     #[case] command: &str,
     #[values(0, 300)] after: i64,
 ) {
     let mut case = Case::indexed();
-    case.annotate(gate, value);
+    match gate {
+        Some((key, value)) => case.annotate(key, value),
+        None => case.neighbours().is_frozen = true,
+    }
     case.push_index('c', '2');
     if after > 0 {
         case.work(after);
@@ -186,12 +189,16 @@ fn a_pin_that_is_dropped_while_the_next_digest_waits_is_an_emergency(
     case.drop_digest('b');
     let events = news(&mut case, 180);
     let told = events.iter().find(|one| one.kind == Kind::Stalled).unwrap();
-    assert_eq!(told.next, format!("kubectl release {command}"));
+    assert_eq!(told.next, format!("kubectl {command}"));
+    assert_eq!(case.message("NextCommand"), told.next);
     assert_eq!((case.live(), case.reason("Ready").unwrap()), (pinned('b'), "Stalled".to_owned()));
     assert!(case.message("Stalled").contains("no new pod can start"));
     case.forget_registry();
     assert_eq!(news(&mut case, HOUR), []);
-    case.strip(gate);
+    match gate {
+        Some((key, _)) => case.strip(key),
+        None => case.neighbours().is_frozen = false,
+    }
     assert_eq!((case.moves(HOUR), case.stalled()), (vec![pinned('c')], None));
 }
 

@@ -15,15 +15,25 @@ use crate::{
         source::fixed_tag,
         target::Target,
     },
-    selection::{Candidate, Obstacle},
+    selection::{Candidate, Obstacle, Selected},
 };
+
+/// A selected version that has passed this module's gates too. No other code can build one, and
+/// `prepare` makes an update of nothing else.
+pub(crate) struct Cleared(Selected);
+
+impl Cleared {
+    pub(crate) fn candidate(&self) -> &Candidate {
+        self.0.candidate()
+    }
+}
 
 /// Returns the candidate that may start, and those that wait for an approval or a window.
 pub(super) fn choose(
     target: &Target<'_>,
     rollout: &Rollout,
     findings: &mut Findings,
-) -> Option<(Option<Candidate>, Vec<Candidate>)> {
+) -> Option<(Option<Cleared>, Vec<Candidate>)> {
     let foreign_rollout = foreign_rollout::check(target, rollout, findings);
     let selection = select::candidates(target, findings)?;
     select::report(target, &selection, true, findings);
@@ -36,8 +46,16 @@ pub(super) fn choose(
         None => {}
     }
     let own_move = in_flight(target, rollout);
-    let waiting = selection.offers().filter(|_| own_move.is_none()).cloned().collect();
-    let Some(candidate) = selection.chosen() else { return Some((None, waiting)) };
+    let waiting =
+        if own_move.is_none() { selection.offers().cloned().collect() } else { Vec::new() };
+    // Whoever approves a version must know this, and only the operator sees the other targets.
+    for candidate in selection.waiting() {
+        if let Some((gate, message)) = failed_elsewhere(target, candidate) {
+            findings.gate(&candidate.tag, gate, message);
+        }
+    }
+    let Some(selected) = selection.selected() else { return Some((None, waiting)) };
+    let candidate = selected.candidate();
     let in_flight = own_move.or(foreign_rollout);
     let refusal = foreign_rollout.and(target.refusal(&target.release_name(&candidate.tag)));
     if let Some((stall, message)) = refusal {
@@ -48,7 +66,32 @@ pub(super) fn choose(
         findings.gate(&candidate.tag, gate, message);
         return Some((None, waiting));
     }
-    Some((Some(candidate.clone()), waiting))
+    Some((Some(Cleared(selected)), waiting))
+}
+
+/// The gate at which a version would wait if selection chose it now.
+pub(crate) fn gate_after_selection(
+    target: &Target<'_>,
+    rollout: &Rollout,
+    candidate: &Candidate,
+) -> Option<(Gate, String)> {
+    let unreported = &mut Findings::default();
+    match in_flight(target, rollout).or_else(|| foreign_rollout::check(target, rollout, unreported))
+    {
+        Some(message) => Some((Gate::InFlight, message.to_owned())),
+        None => gate_of(target, candidate, unreported),
+    }
+}
+
+fn is_allowed(target: &Target<'_>, candidate: &Candidate) -> bool {
+    target.allowed().is_some_and(|tag| tag == candidate.tag || tag == candidate.image_tag)
+}
+
+fn failed_elsewhere(target: &Target<'_>, candidate: &Candidate) -> Option<(Gate, String)> {
+    let has_failed = target.neighbours.failed_elsewhere.iter().any(|tag| *tag == candidate.tag);
+    let message = "it failed on another target of the namespace";
+    (has_failed && !is_allowed(target, candidate))
+        .then(|| (Gate::FailedElsewhere, message.to_owned()))
 }
 
 /// Why no update may start yet: a Rollback or Belay's own rollout is under way, or the workload is paused.
@@ -57,8 +100,11 @@ fn in_flight(target: &Target<'_>, rollout: &Rollout) -> Option<&'static str> {
         matches!(rollout.state, Some(RolloutState::Rolling { .. } | RolloutState::Baking { .. }));
     if target.history.has_pending() {
         Some("a Rollback is under way")
-    // The rollout of a failed Rollback no longer holds a newer version back.
-    } else if is_rolling && failed_rollback(target, rollout).is_none() {
+        // A newer version may be the fix for failing pods, or for a failed Rollback.
+    } else if is_rolling
+        && target.failing_pod().is_none()
+        && failed_rollback(target, rollout).is_none()
+    {
         Some("a rollout is under way")
     } else if target.workload.rollout.paused {
         Some("the workload is paused")
@@ -80,8 +126,7 @@ pub(super) fn gate_of(
         findings.wake(until);
         return Some((Gate::InFlight, format!("a restore from backup may go on until {until}")));
     }
-    let is_allowed =
-        target.allowed().is_some_and(|tag| tag == candidate.tag || tag == candidate.image_tag);
+    let is_allowed = is_allowed(target, candidate);
     if let Some(until) = breaker::open_until(target).filter(|_| !is_allowed) {
         findings.wait_until(WaitReason::BreakerOpen, until);
         let message = "two updates were rolled back within 24 hours".to_owned();
@@ -98,9 +143,8 @@ pub(super) fn gate_of(
     {
         return Some((Gate::Age, message));
     }
-    if !is_allowed && target.neighbours.failed_elsewhere.iter().any(|tag| *tag == candidate.tag) {
-        let message = "it failed on another target of the namespace".to_owned();
-        return Some((Gate::FailedElsewhere, message));
+    if let Some(gate) = failed_elsewhere(target, candidate) {
+        return Some(gate);
     }
     if target.config.group.is_some() {
         // For a member of a group, `prepare` checks the concurrency limit instead. The image check must

@@ -12,14 +12,13 @@ use std::{
 
 use belay_api::{Release, annotations::OnFailure, target::Note};
 
-use super::{Decision, Rule, advance, pin, select};
+use super::{Decision, Known, Rule, advance, pin, select};
 use crate::{
     history::{
-        activations, condition, is_first_pin, is_healthy, is_same, last_activation, must_roll_back,
-        tag,
+        activations, condition, is_first_pin, is_healthy, is_proven, is_same, last_activation,
+        must_roll_back, tag,
     },
     plan::{
-        Reason,
         findings::{Findings, Progress},
         group,
         source::{fixed_tag, registry},
@@ -50,7 +49,7 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
     for release in releases {
         let Some(copy) = group::Copy::of(target, release) else { continue };
         // Ask the registry first: the bare tag is better than a digest that can no longer be pulled.
-        if registry::lookup_since_push(target, copy.image(), findings).is_none() {
+        if registry::lookup(target, copy.image(), None, findings).is_none() {
             return Break(Decision::Undecided);
         }
         if target.is_gone(copy.image()) && target.replacement(tag(release), copy.image()).is_none()
@@ -62,10 +61,7 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
         findings.progress(Progress::Restoring, format!("to {}", tag(own)));
         let is_repair =
             target.has_run_here(own) && target.last_active().is_some_and(|last| is_same(last, own));
-        return Break(Decision::Apply(
-            if is_repair { Reason::Repair } else { Reason::Restore },
-            own,
-        ));
+        return Break(Decision::Apply(if is_repair { Known::Repair } else { Known::Restore }, own));
     }
     Continue(())
 }
@@ -89,7 +85,9 @@ fn candidates<'a>(target: &Target<'a>) -> Vec<&'a Release> {
     best.extend(way_back.and_then(|own| target.destinations(own).first().copied()));
     // Once a temporary block has expired, the Release gets another try.
     let is_failed = |one: &Release| {
-        must_roll_back(one) && target.block(one).is_none_or(|block| block.counts_at(target.now))
+        must_roll_back(one)
+            && !is_proven(one)
+            && target.block(one).is_none_or(|block| block.counts_at(target.now))
     };
     best.retain(|release| {
         let own = target.history.release(&target.release_name(tag(release)));

@@ -4,19 +4,18 @@ use std::ops::ControlFlow::{Break, Continue};
 
 use belay_api::{
     Release,
-    gates::Verdict,
     reasons::ActiveReason,
     release::{self, ContainerImage},
 };
 use jiff::Timestamp;
 
-use super::{Decision, Rule, pin, write};
+use super::{Decision, Known, Rule, pin, write};
 use crate::{
-    history::{activations, images, is_same, open_activation, reason, tag, verdict},
+    history::{activations, images, is_proven, is_same, open_activation, reason, tag},
     image::ImageRef,
     judge::{RolloutState, judge},
     plan::{
-        Reason, Step,
+        Step,
         common::objects::update_release,
         findings::{Findings, Progress, Stall},
         group,
@@ -91,7 +90,7 @@ fn await_first_rollout(target: &Target<'_>, findings: &mut Findings) -> bool {
     }
     findings.progress(Progress::FirstSight, "its own rollout is under way");
     findings.wake(deadline);
-    false
+    target.failing_pod().is_some()
 }
 
 fn first_seen(target: &Target<'_>) -> Timestamp {
@@ -159,7 +158,7 @@ pub(super) fn restore<'a>(
     }
     findings.progress(Progress::Restoring, format!("to {}", tag(release)));
     findings.want_release(release);
-    Break(Decision::Apply(Reason::Restore, release))
+    Break(Decision::Apply(Known::Restore, release))
 }
 
 fn release_to_restore<'a>(target: &Target<'a>) -> Option<&'a Release> {
@@ -175,13 +174,13 @@ fn release_to_restore<'a>(target: &Target<'a>) -> Option<&'a Release> {
 
 /// The last Release that was healthy on an earlier workload of this target, if it is above `rank`.
 fn newer_healthy_release<'a>(target: &Target<'a>, rank: &Rank) -> Option<&'a Release> {
-    let was_healthy = |release: &Release| {
-        let last = activations(release).iter().rfind(|one| !target.is_of_this_workload(one));
-        last.and_then(verdict) == Some(Verdict::Healthy)
+    let was_proven = |release: &Release| {
+        is_proven(release)
+            && activations(release).iter().any(|run| !target.is_of_this_workload(run))
     };
     target
         .releases()
-        .filter(|one| was_healthy(one) && !target.history.is_active(one) && !target.floats(one))
+        .filter(|one| was_proven(one) && !target.history.is_active(one) && !target.floats(one))
         .filter(|one| !target.is_blocked(one) && !target.is_rejected(tag(one)))
         .max_by(|one, other| target.by_age(one, other))
         .filter(|release| rank.is_below(&target.rank(release)))

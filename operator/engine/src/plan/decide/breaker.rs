@@ -4,8 +4,9 @@ use belay_api::Rollback;
 use jiff::Timestamp;
 
 use crate::{
-    history::{from_release, rollback_name},
-    neighbours::failed_by_environment,
+    history::{
+        Evidence, created, excuse, from_release, is_healthy, last_activation, rollback_name,
+    },
     plan::{common::rollback_status::counts_until, target::Target},
 };
 
@@ -15,17 +16,26 @@ const THRESHOLD: usize = 2;
 pub(super) fn open_until(target: &Target<'_>) -> Option<Timestamp> {
     let rollbacks = target.history.rollbacks.iter();
     let mut ends: Vec<Timestamp> = rollbacks
-        .filter_map(|one| counts_until(one, target.now).filter(|_| !was_retried(target, one)))
+        .filter(|rollback| counts(target, rollback))
+        .filter_map(|rollback| counts_until(rollback, target.now))
         .collect();
     ends.sort_unstable();
     ends.into_iter().nth_back(THRESHOLD - 1)
 }
 
-/// Belay retries a Release that failed because of its environment. Of the Rollbacks from such a Release,
-/// only the last one counts towards the breaker.
-fn was_retried(target: &Target<'_>, rollback: &Rollback) -> bool {
-    let from = from_release(rollback).and_then(|name| target.history.release(name));
-    from.filter(|from| failed_by_environment(from, target.config.fail_fast))
-        .and_then(|from| target.history.system_rollback(from))
-        .is_some_and(|last| rollback_name(last) != rollback_name(rollback))
+/// A Rollback does not count if the release was not at fault: a comparison has shown that, or a
+/// later try has worked. If the cluster keeps a release from starting, only its last try counts.
+fn counts(target: &Target<'_>, rollback: &Rollback) -> bool {
+    let Some(from) = from_release(rollback).and_then(|name| target.history.release(name)) else {
+        return true;
+    };
+    let is_last_try = |last| rollback_name(last) == rollback_name(rollback);
+    match target.history.system_rollback(from) {
+        _ if excuse(from).is_some() => false,
+        Some(last) => is_last_try(last) || target.evidence(from) != Evidence::Excused,
+        None => {
+            let tried = last_activation(from).map(|run| run.start_time.0);
+            !(is_healthy(from) && tried > created(&rollback.metadata))
+        }
+    }
 }

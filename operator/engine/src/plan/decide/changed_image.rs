@@ -8,13 +8,12 @@ use belay_api::{
 };
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Decision, Rule, write};
+use super::{Decision, Known, Rule, write};
 use crate::{
     history::{activations, condition, has_failed, is_applied, is_healthy, name, tag},
     message::Message,
     observed::HeldBy,
     plan::{
-        Reason,
         findings::{Findings, Progress, Stall, gitops_message},
         group,
         target::{NOBODY, Replaced, Target},
@@ -109,7 +108,7 @@ fn by_tool<'a>(
         && !target.is_held_elsewhere()
         && !target.workload.rollout.paused
     {
-        return Break(Decision::Apply(Reason::Repair, release));
+        return Break(Decision::Apply(Known::Repair, release));
     }
     Continue(ImageChange::Contested)
 }

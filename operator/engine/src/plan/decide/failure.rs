@@ -18,7 +18,7 @@ use crate::{
         analysis_failure, condition, has_ended, has_failed, is_written_by_other, last_activation,
         must_roll_back, name, open_activation, rollback_name, tag, to_release,
     },
-    judge::{RolloutState, judge},
+    judge::{RolloutState, health, judge},
     plan::{
         Step,
         common::{
@@ -44,11 +44,13 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
     };
     let tag = tag(active);
     if target.history.rollback_to(active).is_some() {
+        write(recover(target, active, findings))?;
         findings.stall(Stall::RollbackFailed, format!("the Rollback to {tag} failed: {cause}"));
         return Continue(());
     }
     if let Some(rollback) = target.history.system_rollback(active) {
         if has_ended(rollback) {
+            write(recover(target, active, findings))?;
             findings.stall(Stall::RollbackFailed, format!("{cause}; {}", message_of(rollback)));
         }
         return Continue(());
@@ -71,10 +73,21 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
 /// new one and judges it again.
 fn recover(target: &Target<'_>, active: &Release, findings: &mut Findings) -> Option<Step> {
     let failed = condition(active, "Healthy").filter(|one| one.status == "False")?;
-    let (facts, now) = (target.rollout_facts(), target.now);
+    if analysis_failure(active).is_some() || !target.has_pods() {
+        return None;
+    }
+    findings.watch_pods();
+    let facts = target.rollout_facts();
+    let now = target.now;
     let state = judge(&facts, &target.terms(now), &Progress::default(), now).state;
     let is_complete = matches!(state, RolloutState::Baking { .. } | RolloutState::Healthy);
-    if !is_complete || analysis_failure(active).is_some() {
+    if !is_complete || facts.pods_pending {
+        return None;
+    }
+    let settle = Some(target.settings.windows.fast_failure);
+    let crash_loops = health::crash_loops(target.pods().unwrap_or_default(), settle, now);
+    if !crash_loops.pods.is_empty() {
+        findings.wake_at(crash_loops.wake);
         return None;
     }
     // Flapping pods are often all ready at the moment of the verdict.

@@ -13,7 +13,8 @@ use crate::{
     time,
 };
 
-/// Why an update must wait. The wait ends when the rollout has made no progress for the deadline.
+/// Why an update must wait. The wait ends when the rollout has made no progress for the deadline,
+/// or its pods crash or cannot pull.
 pub(super) fn check(
     target: &Target<'_>,
     rollout: &Rollout,
@@ -36,7 +37,8 @@ pub(super) fn check(
     let deadline = time::plus(deadline, facts.planned_waits());
     if target.now < deadline {
         findings.wake(deadline);
-        return Some(FOREIGN_ROLLOUT);
+        findings.watch_pods();
+        return target.failing_pod().is_none().then_some(FOREIGN_ROLLOUT);
     }
     let message = format!(
         "a rollout that Belay did not begin makes no progress for {}; a newer release may start",

@@ -16,9 +16,13 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use belay_api::{Release, Rollback};
 
 use self::changed_image::ImageChange;
-pub(super) use self::{advance::concurrency_gate, failure::policy_steps, select::preview};
+pub(super) use self::{
+    advance::{Cleared, concurrency_gate, gate_after_selection},
+    failure::policy_steps,
+    select::preview,
+};
 use super::{
-    Reason, Step,
+    Step,
     findings::{Findings, Stall, gitops_message},
     group, rebuild,
     rollout::Rollout,
@@ -36,16 +40,23 @@ pub(super) enum Decision<'a> {
         rollback: &'a Rollback,
         to: &'a Release,
     },
-    /// A restore, a repair or a first pin.
-    Apply(Reason, &'a Release),
+    Apply(Known, &'a Release),
     Advance {
         /// The candidate that may start now.
-        candidate: Option<Box<Candidate>>,
+        candidate: Option<Box<Cleared>>,
         /// The candidates that wait for an approval or a window. They are stored as Releases while they wait.
         waiting: Vec<Candidate>,
         /// The field manager of a `kubectl rollout undo`. The next update may force its apply against it.
         force_against: Option<&'a str>,
     },
+}
+
+/// Why Belay writes a version that has run already, and so passes no gate.
+#[derive(Clone, Copy)]
+pub(super) enum Known {
+    Restore,
+    Repair,
+    FirstPin,
 }
 
 /// A rule either ends the stage with a decision, or passes a value on to the later rules.
@@ -83,7 +94,7 @@ fn rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findings) ->
         findings.stall(Stall::GitOpsOwnsImage, gitops_message(manager));
     }
     if let Some(active) = rebuild::to_repair(target).filter(|_| may_move && gitops.is_none()) {
-        return Break(Decision::Apply(Reason::Repair, active));
+        return Break(Decision::Apply(Known::Repair, active));
     }
     if !may_move || gitops.is_some() || !target.config.unread_gates.is_empty() {
         select::list_only(target, findings);
@@ -109,7 +120,7 @@ impl Decision<'_> {
             Self::Stay | Self::Write(_) | Self::Undecided => Vec::new(),
             Self::RollBack { to, .. } | Self::Apply(_, to) => vec![name(to).to_owned()],
             Self::Advance { candidate, waiting, .. } => {
-                let all = candidate.as_deref().into_iter().chain(waiting);
+                let all = candidate.as_deref().map(Cleared::candidate).into_iter().chain(waiting);
                 all.map(|one| target.release_name(&one.tag)).collect()
             }
         }

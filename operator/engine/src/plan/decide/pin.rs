@@ -11,13 +11,12 @@ use std::{
 use belay_api::Release;
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Decision, Rule, advance::concurrency_gate, write};
+use super::{Decision, Known, Rule, advance::concurrency_gate, write};
 use crate::{
     history::{activations, created, images, tag, version},
     judge::PodFacts,
     observed::ImageAnswer,
     plan::{
-        Reason,
         common::objects::update_release,
         findings::{Findings, Progress},
         new_release::{Origin, create_release},
@@ -80,7 +79,7 @@ pub(super) fn running_digest<'a>(
         findings.gate(tag(release), gate, message);
         return Continue(None);
     }
-    Break(Decision::Apply(Reason::FirstPin, release))
+    Break(Decision::Apply(Known::FirstPin, release))
 }
 
 /// The Release that an earlier reconcile created from the pods' digest, and until when it is trusted. It

@@ -8,13 +8,13 @@ use belay_api::{
     reasons::{BlockedReason, InProgressReason, Rejection},
     rollback::{DEFAULT_TIMEOUT, Driver},
 };
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
-use super::{Decision, Rule, write};
+use super::{Decision, Rule, select, write};
 use crate::{
     history::{
-        attempts, from_release, has_started, is_group_rollback, is_system, last_activation,
-        rollback_name, tag, to_release, verdict,
+        attempts, from_release, has_started, is_group_rollback, is_proven, is_system,
+        last_activation, rollback_name, tag, to_release, verdict,
     },
     judge::RolloutState,
     plan::{
@@ -27,6 +27,9 @@ use crate::{
     },
     time,
 };
+
+/// How long a Rollback waits for KEDA to resume, once the pods of a proven version serve.
+const SERVING: SignedDuration = SignedDuration::from_secs(25);
 
 /// Advances one Rollback. A user's Rollback pre-empts an automatic one; otherwise they run in order.
 pub(super) fn carry_out<'a>(
@@ -106,6 +109,9 @@ fn follow<'a>(
     if rollback.spec.timeout == DEFAULT_TIMEOUT {
         timeout = time::plus(timeout, target.workload.rollout.planned_waits());
     }
+    if is_applied && let Some(end) = early_outcome(target, rollout, to, timeout, findings) {
+        return Err(end);
+    }
     if target.now >= timeout {
         return Err(End::timed_out(rollback));
     }
@@ -147,6 +153,31 @@ fn outcome(rollout: &Rollout, to: &Release) -> Option<End> {
     }
 }
 
+/// Ends a Rollback whose destination has no verdict yet, if waiting for one would help nobody.
+fn early_outcome(
+    target: &Target<'_>,
+    rollout: &Rollout,
+    to: &Release,
+    timeout: Timestamp,
+    findings: &mut Findings,
+) -> Option<End> {
+    if let Some(pod) = target.failing_pod() {
+        let selection = select::candidates(target, &mut Findings::default())?;
+        return Some(End::failed(format!(
+            "{pod}; {} does not wait for it",
+            selection.chosen()?.tag
+        )));
+    }
+    let Some(RolloutState::Baking { until }) = rollout.state else { return None };
+    let served = to.status.as_ref()?.progress.as_ref()?.succeeded_time.as_ref()?.0;
+    let is_serving =
+        until.is_some() || (rollout.awaits_resume && target.workload.rollout.is_settled());
+    let waits_for_keda = target.pause().is_some() && is_proven(to);
+    let due = if waits_for_keda { time::plus(served, SERVING) } else { timeout };
+    (is_serving && findings.has_come(due.min(timeout), target.now))
+        .then(|| End::succeeded(format!("the pods of {} serve", tag(to))))
+}
+
 /// Blocks the versions that the Rollback leaves. This comes before the apply, so that Belay cannot
 /// update to them again after a crash.
 fn block_left_versions(target: &Target<'_>, rollback: &Rollback, to: &Release) -> Option<Step> {
@@ -155,9 +186,12 @@ fn block_left_versions(target: &Target<'_>, rollback: &Rollback, to: &Release) -
     let last =
         last_activation(from).filter(|_| target.rank(to).is_back_from(&target.rank(from)))?;
     let reason = match (target.block_of(from, last.ordinal), verdict(last)) {
-        (Some(block), _) => block.reason,
-        (None, Some(Verdict::Healthy)) => BlockedReason::RolledBack,
-        (None, Some(Verdict::Failed)) => BlockedReason::RolloutFailed,
+        (Some(block), _) if is_system(rollback) || block.until.is_none() => block.reason,
+        // The Release has failed without a block, so it is proven.
+        (None, Some(Verdict::Failed)) if is_system(rollback) => BlockedReason::BlockedTemporarily,
+        (Some(_), _) | (None, Some(Verdict::Healthy | Verdict::Failed)) => {
+            BlockedReason::RolledBack
+        }
         (None, _) => BlockedReason::Superseded,
     };
     target.block_down_to(from, last.ordinal, tag(to), reason)

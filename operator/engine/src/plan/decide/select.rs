@@ -101,13 +101,13 @@ pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option
             if let Some(begun) = fixed_tag::begun(target, &selection) {
                 let seen =
                     begun.items.iter().map(|one| (one.tag.to_string(), Timestamp::MIN)).collect();
-                let rest = choose(&Context { releases: &begun, seen: &seen, ..context });
+                let mut rest = choose(&Context { releases: &begun, seen: &seen, ..context });
                 if rest.chosen().is_some_and(|one| !group::is_refused(target, one)) {
                     // The newer digest that the tag points to still needs a Release, or nobody could
                     // approve it.
-                    let offers: Vec<_> = selection.waiting().cloned().collect();
-                    selection = Selection { window_opens: selection.window_opens, ..rest };
-                    selection.candidates.extend(offers);
+                    rest.candidates.extend(selection.waiting().cloned());
+                    rest.window_opens = selection.window_opens;
+                    selection = rest;
                 }
             }
             migration::explain_blocks(target, &mut selection);
@@ -136,7 +136,7 @@ fn select_for_group(target: &Target<'_>, own: &Context<'_>) -> Option<Selection>
     // blocks, which gives a better message: which member refuses the version, and why.
     let choose = |releases: &Versions| {
         let selection = select(&target.config, &Context { releases, blocks: &blocks, ..*own });
-        selection.choice.is_some().then_some(selection)
+        selection.chosen().is_some().then_some(selection)
     };
     // If the latest release cannot be chosen, a member that is behind must still catch up with the
     // version that the others run.
@@ -191,7 +191,7 @@ pub(super) fn report(
     }
     if let Some((reason, until)) = selection.free {
         findings.wake(until);
-        if may_move && selection.choice.is_none() && !target.config.is_held() {
+        if may_move && selection.chosen().is_none() && !target.config.is_held() {
             findings.waiting(reason, Some(until));
         }
     }

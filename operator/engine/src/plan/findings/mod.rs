@@ -88,6 +88,20 @@ impl Findings {
         time::earlier(&mut self.found.plan.wake, time);
     }
 
+    pub(crate) fn wake_at(&mut self, time: Option<Timestamp>) {
+        if let Some(time) = time {
+            self.wake(time);
+        }
+    }
+
+    /// Whether it is `time` or later. If not, the target is reconciled again then.
+    pub(crate) fn has_come(&mut self, time: Timestamp, now: Timestamp) -> bool {
+        if now < time {
+            self.wake(time);
+        }
+        now >= time
+    }
+
     /// For a plan that only writes a status which the next decision depends on. This is a fallback: the
     /// watch event for that write usually comes sooner.
     pub(crate) fn wake_soon(&mut self, now: Timestamp) {

@@ -11,9 +11,8 @@ use super::{Copy, Member};
 use crate::{
     block::{Block, MIGRATION},
     history::{
-        analysis_failure, created, from_release, has_failed, images, is_applied, is_first_pin,
-        is_group_rollback, is_same, is_system, last_activation, name, open_activation, tag,
-        version, was_healthy,
+        Evidence, created, from_release, images, is_applied, is_first_pin, is_group_rollback,
+        is_proven, is_same, is_system, last_activation, name, open_activation, tag, version,
     },
     message::Message,
     plan::{
@@ -120,7 +119,7 @@ pub(crate) fn follow_retreat(target: &Target<'_>, findings: &mut Findings) -> Op
     rollback.spec.initiated_by.principal = stored::group_principal(group);
     name(to).clone_into(&mut rollback.spec.to_release_ref.name);
     // The destination may never have been judged healthy, for example if this member had no replicas.
-    rollback.spec.force = !was_healthy(to);
+    rollback.spec.force = !is_proven(to);
     Some(Step::CreateRollback(Box::new(rollback)))
 }
 
@@ -173,8 +172,7 @@ fn destination<'a>(
         return own;
     }
     if let Ok(same) = target.resolve(active, Some(&target.release_name(retreat.to)), true)
-        && !has_failed(same)
-        && analysis_failure(same).is_none()
+        && matches!(target.evidence(same), Evidence::Proven | Evidence::Unjudged)
         && !target.is_blocked(same)
     {
         return Some(same);

@@ -24,8 +24,7 @@ use super::{
 use crate::{
     annotations::annotation,
     history::{
-        History, activations, condition, created, last_activation, name, open_activation,
-        was_healthy,
+        History, activations, condition, created, is_proven, last_activation, name, open_activation,
     },
     observed::PipelineFacts,
     settings::Settings,
@@ -174,7 +173,7 @@ impl<'a> Pipeline<'a> {
                 let order = |one: &Release, other: &Release| {
                     age(one).cmp(&age(other)).then_with(|| by_age(one, other))
                 };
-                let healthy = history.releases.iter().filter(|one| was_healthy(one));
+                let healthy = history.releases.iter().filter(|one| is_proven(one));
                 let healthy = healthy.max_by(|one, other| order(one, other)).map(|one| name(one));
                 let unfinished = self.unfinished().map(|(one, _)| name(one));
                 let needed = [way_back, healthy, Some(name(newest)), unfinished];

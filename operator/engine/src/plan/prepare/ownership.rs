@@ -65,7 +65,7 @@ pub(super) fn check(target: &Target<'_>, change: &Move<'_>) -> Result<Intent, Ob
         images: change.images.clone(),
         release: name(change.release).to_owned(),
         force,
-        reason: change.reason,
+        reason: change.reason(),
         attempt,
     })
 }

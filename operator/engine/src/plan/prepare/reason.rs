@@ -2,7 +2,6 @@
 
 use belay_api::{
     Release,
-    annotations::Approval,
     conditions::{ConditionStatus, ReleaseState},
     reasons::ActiveReason,
 };
@@ -10,9 +9,8 @@ use belay_api::{
 use crate::{
     history::{announced, is_same, last_activation, tag},
     plan::{
-        Reason, Step, approval,
+        Reason, Step,
         common::objects::{put, update_release},
-        group,
         target::Target,
     },
 };
@@ -20,7 +18,8 @@ use crate::{
 /// The error says why Belay must not write this Release's images.
 pub(super) fn check(target: &Target<'_>, release: &Release, reason: Reason) -> Result<(), String> {
     let objection = match reason {
-        Reason::Update => closed_gate(target, release),
+        // Only `Move::update` gives this reason.
+        Reason::Update => None,
         Reason::Rollback | Reason::Restore => {
             (!target.has_run(release)).then_some("it has never run")
         }
@@ -32,32 +31,6 @@ pub(super) fn check(target: &Target<'_>, release: &Release, reason: Reason) -> R
         Reason::FirstPin => (!target.is_unpinned()).then_some("the workload is pinned already"),
     };
     objection.map_or(Ok(()), |why| Err(format!("Belay does not apply {}: {why}", tag(release))))
-}
-
-fn closed_gate(target: &Target<'_>, release: &Release) -> Option<&'static str> {
-    let (config, version) = (&target.config, tag(release));
-    let standing = approval::of(target).remove(version).unwrap_or_default();
-    let needs_approval = config.approval == Some(Approval::All) || standing.is_requested;
-    let is_closed = config.window.as_ref().is_some_and(|it| it.closed_until(target.now).is_some());
-    if group::is_held(target) {
-        Some("a person holds the target or a member of its group")
-    } else if standing.rejected_by.is_some() {
-        Some("it is rejected")
-    } else if target.is_blocked(release) && target.allowed().is_none() {
-        Some("it is blocked")
-    } else if group::migrates(target) && group::migrated(target, version).is_none() {
-        Some("its migration has not succeeded")
-    } else if standing.has_begun {
-        None
-    } else if config.is_frozen {
-        Some("a person holds the namespace")
-    } else if needs_approval && standing.approved_by.is_none() {
-        Some("nobody has approved it")
-    } else if is_closed && !standing.starts_now {
-        Some("the window is closed")
-    } else {
-        None
-    }
 }
 
 /// Stores the reason in the Release's condition `Active` before the apply, unless it is there already. The

@@ -21,9 +21,9 @@ use crate::{
     history::{images, last_activation},
     image::ImageRef,
     plan::{
-        IntendedImage, Outcome, Reason, Step, approval,
+        IntendedImage, Outcome, Step, approval,
         common::objects::{put, write_block, write_release},
-        decide::concurrency_gate,
+        decide::{Cleared, concurrency_gate},
         findings::{Findings, Stall},
         group, migration,
         new_release::{Origin, create_release},
@@ -36,10 +36,11 @@ use crate::{
 
 pub(super) fn for_candidate<'a>(
     target: &Target<'a>,
-    candidate: &Candidate,
+    cleared: &Cleared,
     force_against: Option<&'a str>,
     findings: &mut Findings,
 ) -> Check<Move<'a>> {
+    let candidate = cleared.candidate();
     let images = next_images(target, candidate, findings)?;
     let (name, force_against) =
         (target.release_name(&candidate.tag), Vec::from_iter(force_against));
@@ -51,7 +52,8 @@ pub(super) fn for_candidate<'a>(
         return Break(ownership::report(target, obstacle, findings));
     }
     let release = store(target, candidate, images, findings)?;
-    let change = Move { force_against, ..Move::new(target, Reason::Update, release) };
+    let mut change = Move::update(target, cleared, release);
+    change.force_against = force_against;
     dry_run::check(target, &change, findings)?;
     let unready = group::unready_member(target, &candidate.tag);
     let unready = unready.map(|message| (Gate::WaitingForGroup, message));

@@ -8,7 +8,7 @@ use super::{Check, Move, Obstacle};
 use crate::{
     history::{attempts, created, is_system, tag},
     plan::{
-        Lookup, Outcome, Reason,
+        Lookup, Outcome,
         common::rollback_status::{End, MAX_ATTEMPTS},
         findings::Findings,
         source::registry::{Recheck, needs_recheck, recheck},
@@ -25,8 +25,7 @@ pub(super) fn attempt<'a>(
     let Some(attempt) = attempts(rollback).filter(|count| *count != 0) else {
         return Break(Outcome::Write(target.history.count_attempt(rollback, 1)));
     };
-    let mut change =
-        Move { rollback: Some((rollback, attempt)), ..Move::new(target, Reason::Rollback, to) };
+    let mut change = Move::rollback(target, rollback, attempt, to);
     if !is_system(rollback) {
         // By creating the Rollback, the user chose to replace the images that were live at that time. So
         // Belay may force against their managers, but not against one that wrote later.

@@ -3,7 +3,7 @@
 use belay_api::{
     Release,
     conditions::{
-        ANALYSIS_PASSED, ANALYSIS_STARTED,
+        ANALYSIS_PASSED, ANALYSIS_STARTED, AT_FAULT,
         ConditionStatus::{False, True, Unknown},
         ReleaseState,
     },
@@ -20,8 +20,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::{
     history::{
-        activations, announced, attempts, condition, from_release, last_activation, must_roll_back,
-        name, open_activation, tag, to_release,
+        activations, announced, attempts, condition, forget_runs, from_release, has_failed,
+        last_activation, must_roll_back, name, open_activation, tag, to_release,
     },
     image::ImageRef,
     plan::{
@@ -92,7 +92,9 @@ fn end(
     }
     let was_judged = last.verdict.is_some();
     last.verdict.get_or_insert(verdict.into());
-    status.progress = None;
+    if !has_failed(release) {
+        status.progress = None;
+    }
     put(&mut status.conditions, ReleaseState::from(active), False, "", target.now);
     if !was_judged {
         let healthy = (Unknown, HealthyReason::Superseded);
@@ -206,10 +208,10 @@ pub(crate) fn activate(
         message: None,
         workload,
     });
-    let excess = status.activations.len().saturating_sub(limits::ACTIVATIONS);
-    status.activations.drain(..excess);
+    forget_runs(&mut status.activations, limits::ACTIVATIONS);
     status.progress = None;
-    status.conditions.retain(|one| ![ANALYSIS_STARTED, ANALYSIS_PASSED].contains(&&*one.type_));
+    let of_last_run = [ANALYSIS_STARTED, ANALYSIS_PASSED, AT_FAULT];
+    status.conditions.retain(|condition| !of_last_run.contains(&&*condition.type_));
     if status.previous_release.is_none() && ordinal == 1 {
         status.previous_release = previous
             .map(|release_ref| PreviousRelease { release_ref, transition_time: Time(start) });

@@ -1,21 +1,23 @@
-//! Tracks availability after the bake, from the workload's status and without a pod watch.
+//! Tracks the pods after the bake. They are watched only while one is missing or has been crashing.
 //!
 //! Belay does not roll back when availability is lost; a policy can.
 
 use belay_api::{
+    Release,
     conditions::{AVAILABLE, ConditionStatus},
     reasons::AvailableReason,
+    target::Note,
 };
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     history::condition,
-    judge::RolloutState,
+    judge::{RolloutState, health},
     plan::{
         Step,
         common::objects::{put, update_release},
         findings::Findings,
-        rollout::Rollout,
+        rollout::{Rollout, Service},
         target::Target,
     },
     time,
@@ -24,44 +26,129 @@ use crate::{
 /// How long a workload must be unavailable before Belay reports it. This also bounds the writes
 /// for a workload that flaps.
 const LOST_AFTER: SignedDuration = SignedDuration::from_mins(1);
-/// A crashing pod without a readiness probe is Ready for a moment after each restart.
 const BACK_AFTER: SignedDuration = SignedDuration::from_secs(10);
 
-pub(crate) const UNAVAILABLE: &str = "too few pods have been available for over a minute";
+const UNAVAILABLE: &str = "too few pods have been available for over a minute";
 
-/// Returns whether the workload is unavailable, and the update of the Release's `Available`.
+struct CrashLoop {
+    message: String,
+    since: Timestamp,
+    /// Whether too few other pods are left. `None` while the pods are unknown.
+    is_outage: Option<bool>,
+}
+
+/// Returns how the pods are doing, and the update of the Release's `Available`.
 pub(super) fn record(
     target: &Target<'_>,
     rollout: &Rollout,
     findings: &mut Findings,
-) -> (bool, Option<Step>) {
-    let Some(active) = target.active.filter(|_| rollout.state == Some(RolloutState::Healthy))
-    else {
-        return (false, None);
+) -> (Service, Option<Step>) {
+    let (Some(active), Some(RolloutState::Healthy)) = (target.active, &rollout.state) else {
+        return (Service::Serving, None);
     };
-    let was_lost = condition(active, AVAILABLE).is_some_and(|one| one.status == "False");
     let facts = &target.workload.rollout;
-    let changed = facts.availability.filter(|now| now.available == was_lost);
-    let Some(changed) = changed.filter(|_| facts.observed_generation >= facts.generation) else {
-        return (was_lost, None);
-    };
-    let baked = condition(active, "Healthy").map(|one| one.last_transition_time.0);
-    let delay = if was_lost { BACK_AFTER } else { LOST_AFTER };
-    let due = changed.since.max(baked).map_or(target.now, |since| time::plus(since, delay));
-    if target.now < due {
-        findings.wake(due);
-        return (was_lost, None);
+    let crash_loop = crash_loop(target, findings);
+    let is_short = facts.available < facts.wanted || facts.is_unfinished();
+    if target.has_pods() && (is_short || crash_loop.is_some()) {
+        findings.watch_pods();
     }
-    let (reason, message) = if was_lost {
-        (AvailableReason::MinimumReplicasAvailable, "")
-    } else if target.workload.rollout.is_unfinished() {
-        // Another tool is rolling out its own change. A policy must not blame the image for it.
-        return (true, None);
+    let was_lost =
+        condition(active, AVAILABLE).is_some_and(|available| available.status == "False");
+    let service = if was_lost {
+        after_loss(target, crash_loop.as_ref(), findings)
     } else {
-        (AvailableReason::MinimumReplicasUnavailable, UNAVAILABLE)
+        before_loss(target, active, crash_loop.as_ref(), findings)
     };
-    let step = update_release(active, |status| {
-        put(&mut status.conditions, reason, ConditionStatus::from(was_lost), message, target.now);
+    let change = match &service {
+        // While another tool rolls out its own change, a policy must not blame the image.
+        Service::Failing(message) if !was_lost && !facts.is_unfinished() => {
+            Some((AvailableReason::MinimumReplicasUnavailable, message.as_str()))
+        }
+        Service::Serving if was_lost => Some((AvailableReason::MinimumReplicasAvailable, "")),
+        _ => None,
+    };
+    let step = change.and_then(|(reason, message)| {
+        update_release(active, |status| {
+            put(
+                &mut status.conditions,
+                reason,
+                ConditionStatus::from(was_lost),
+                message,
+                target.now,
+            );
+        })
     });
-    (!was_lost, step)
+    (crash_loop.map_or(service, |crash_loop| Service::Failing(crash_loop.message)), step)
+}
+
+/// The note `CrashLoop` carries a crash loop over the moments in which its pod is Ready.
+fn crash_loop(target: &Target<'_>, findings: &mut Findings) -> Option<CrashLoop> {
+    if !target.has_pods() {
+        return None;
+    }
+    let known = target.was.note(Note::CrashLoop);
+    let since = known.map_or(target.now, |note| note.since);
+    let crash_loop = if let Some(pods) = target.pods() {
+        let settle = known.map(|_| target.settings.windows.fast_failure);
+        let found = health::crash_loops(pods, settle, target.now);
+        findings.wake_at(found.wake);
+        let facts = &target.workload.rollout;
+        let tolerated = facts.max_unavailable.min(facts.wanted - 1);
+        let is_outage = Some(found.pods.len() > tolerated.try_into().unwrap_or_default());
+        CrashLoop { message: found.pods.into_iter().min()?, since, is_outage }
+    } else {
+        CrashLoop { message: known?.message.to_owned(), since, is_outage: None }
+    };
+    findings.note(Note::CrashLoop, &crash_loop.message);
+    Some(crash_loop)
+}
+
+fn before_loss(
+    target: &Target<'_>,
+    active: &Release,
+    crash_loop: Option<&CrashLoop>,
+    findings: &mut Findings,
+) -> Service {
+    if let Some(CrashLoop { message, since, is_outage: Some(true) }) = crash_loop
+        && findings.has_come(time::plus(*since, LOST_AFTER), target.now)
+    {
+        return Service::Failing(message.clone());
+    }
+    let baked = condition(active, "Healthy")
+        .map_or(Timestamp::MIN, |healthy| healthy.last_transition_time.0);
+    let Some(lost) = since(target, false) else { return Service::Serving };
+    if !findings.has_come(time::plus(lost.max(baked), LOST_AFTER), target.now) {
+        return Service::Serving;
+    }
+    let pods = target.pods().unwrap_or_default();
+    let overdue = health::starting_until(pods, baked, target.config.deadline);
+    if target.observed.limitations.pods_pending
+        || overdue.is_some_and(|overdue| !findings.has_come(overdue, target.now))
+    {
+        return Service::Starting;
+    }
+    Service::Failing(UNAVAILABLE.to_owned())
+}
+
+fn after_loss(
+    target: &Target<'_>,
+    crash_loop: Option<&CrashLoop>,
+    findings: &mut Findings,
+) -> Service {
+    if crash_loop.is_none_or(|crash_loop| crash_loop.is_outage == Some(false))
+        && let Some(back) = since(target, true)
+        && findings.has_come(time::plus(back, BACK_AFTER), target.now)
+    {
+        return Service::Serving;
+    }
+    Service::Failing(UNAVAILABLE.to_owned())
+}
+
+/// Since when the workload's current status has said that it is available, or that it is not.
+fn since(target: &Target<'_>, is_available: bool) -> Option<Timestamp> {
+    let facts = &target.workload.rollout;
+    let reported = facts.availability?;
+    let is_current = facts.observed_generation >= facts.generation;
+    (is_current && reported.available == is_available)
+        .then(|| reported.since.unwrap_or(Timestamp::MIN))
 }

@@ -8,7 +8,7 @@ use belay_api::{
 
 use crate::{
     block::{Block, MIGRATION, Mark},
-    history::{is_healthy, must_roll_back, open_activation, version},
+    history::{excuse, is_healthy, must_roll_back, open_activation, version},
     migration::Outcome,
     plan::{
         Step,
@@ -72,7 +72,10 @@ fn mirror(
         // A failed migration writes the block before it records the failure. Wait for that record,
         // because the notification is sent when this condition changes and should quote the error.
         (Some(Outcome::Running), _) if block.ordinal == MIGRATION => return None,
-        (_, Some(to)) if block.ordinal != MIGRATION => format!("left for {}", to.tag),
+        (_, Some(to)) if block.ordinal != MIGRATION => match excuse(release) {
+            Some(excuse) => format!("left for {}; {}", to.tag, excuse.message),
+            None => format!("left for {}", to.tag),
+        },
         _ => String::new(),
     };
     update_release(release, |status| {

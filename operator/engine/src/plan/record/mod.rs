@@ -4,11 +4,12 @@
 
 mod activation;
 mod availability;
+mod blame;
 mod blocks;
 mod running_tag;
 mod verdict;
 
-pub(super) use self::{activation::activate, availability::UNAVAILABLE};
+pub(super) use self::activation::activate;
 use super::{
     Step, common::analysis::Deployer, findings::Findings, pause, rollout::Rollout, target::Target,
 };
@@ -26,12 +27,13 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
     if step.is_some() {
         return (rollout, step);
     }
-    let (is_unavailable, step) = availability::record(target, &rollout, findings);
+    let (service, step) = availability::record(target, &rollout, findings);
     let analysis = target.observed.automation.analysis.as_ref();
     let step = step
         .or_else(|| target.history.record_analysis(analysis?, Deployer::Belay, findings))
+        .or_else(|| blame::take_back(target, findings))
         .or_else(|| blocks::record(target, findings));
-    (Rollout { is_unavailable, ..rollout }, step)
+    (Rollout { service, ..rollout }, step)
 }
 
 /// Anybody who may create a Release can forge its saved status, so restoring that status must not bring

@@ -15,9 +15,10 @@ use belay_api::{
 };
 use jiff::Timestamp;
 
+use super::blame;
 use crate::{
     history::{condition, is_healthy, open_activation, reason, tag},
-    judge::{Failure, RolloutState, Terms, judge},
+    judge::{Failure, RolloutState, Terms, has_other_template, judge, old_pods_remain},
     plan::{
         Step,
         common::objects::{Health, put, put_health, update_release},
@@ -48,10 +49,13 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
     let awaits_resume = pause::awaits_resume(target, succeeded);
     let terms = Terms { awaits_resume, ..target.terms(open.start_time.0) };
     let judgement = judge(&target.rollout_facts(), &terms, &progress, target.now);
-    if let Some(wake) = judgement.wake {
-        findings.wake(wake);
+    findings.wake_at(judgement.wake);
+    let mut state = judgement.state;
+    if let RolloutState::Failed(failure) = &mut state
+        && blame::is_other_change(target, active)
+    {
+        failure.message = format!("{}: {}", blame::OTHER_CHANGE, failure.message);
     }
-    let state = judgement.state;
     let message = describe(target, active, &state, findings);
     let awaits_resume = awaits_resume && matches!(state, RolloutState::Baking { .. });
     if awaits_resume {
@@ -61,8 +65,9 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
         status.progress =
             Some(judgement.progress).filter(|one| *one != release::Progress::default());
         store(&state, &message, status, target.now);
+        blame::store_other_change(target, active, &state, status);
     });
-    (Rollout { state: Some(state), awaits_resume, is_unavailable: false }, step)
+    (Rollout { state: Some(state), awaits_resume, ..Rollout::default() }, step)
 }
 
 /// Reports the state on the ReleaseTarget, and returns the message for the Release's conditions.
@@ -90,7 +95,15 @@ fn describe(
             WORKLOAD_PAUSED.to_owned()
         }
         RolloutState::Baking { until } => {
-            findings.progress(Progress::Rollout(ProgressingReason::Baking), "");
+            let pods = target.observed.pods.value().map(Vec::as_slice).unwrap_or_default();
+            let message = match until {
+                None if has_other_template(pods) => {
+                    "somebody has changed the pod template; the bake waits for those pods"
+                }
+                None if old_pods_remain(pods) => "the bake begins when the old pods are gone",
+                _ => "",
+            };
+            findings.progress(Progress::Rollout(ProgressingReason::Baking), message);
             if until.is_some() {
                 findings.waiting(WaitReason::Bake, *until);
             }
@@ -162,7 +175,11 @@ fn store(state: &RolloutState, message: &str, status: &mut ReleaseStatus, now: T
             Verdict::Failed
         }
     };
-    status.progress = None;
+    // The way back is compared with how long a failed version's pods took to become ready.
+    let succeeded_time = status.progress.take().and_then(|progress| progress.succeeded_time);
+    if verdict == Verdict::Failed && succeeded_time.is_some() {
+        status.progress = Some(release::Progress { succeeded_time, ..Default::default() });
+    }
     if let Some(last) = status.activations.last_mut() {
         last.verdict = Some(verdict.into());
         if verdict == Verdict::Failed {

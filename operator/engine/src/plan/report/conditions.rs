@@ -1,13 +1,13 @@
 //! The ReleaseTarget's conditions.
 
 use belay_api::{
-    Release,
+    NamedValue as _, Release,
     conditions::{
         ConditionStatus::{self, False, True, Unknown},
-        State as _, carry_transition_times,
+        State as _, carry_transition_times, find,
     },
     reasons::{HeldReason, TargetReadyReason},
-    target::{ProgressingReason, TargetState, TargetStatus},
+    target::{Note, ProgressingReason, TargetState, TargetStatus},
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -16,11 +16,11 @@ use crate::{
     annotations::Hold,
     history::{is_system, must_roll_back, tag},
     judge::RolloutState,
+    message::Message,
     plan::{
         Outcome,
         findings::{Found, Progress},
-        record::UNAVAILABLE,
-        rollout::Rollout,
+        rollout::{Rollout, Service},
         target::Target,
     },
     stored::FOREIGN_ROLLOUT,
@@ -60,6 +60,8 @@ pub(super) fn build(
     ];
     all.extend(stall.map(|(stall, message)| condition(stall.reason().into(), True, &message)));
     all.extend(held.flatten().map(|(reason, message)| condition(reason.into(), True, &message)));
+    let command = found.stall.as_ref().and_then(|(_, message)| next_command(message, stored));
+    all.extend(command.map(|command| Note::NextCommand.condition(True, command, None, Time(now))));
     let notes = found.notes.values();
     all.extend(
         notes.map(|(note, message)| note.condition(True, &message.to_string(), None, Time(now))),
@@ -77,6 +79,14 @@ pub(super) fn build(
     all
 }
 
+/// A stall that is kept from the stored status keeps its command too.
+fn next_command<'a>(stall: &'a Message, stored: Option<&'a TargetStatus>) -> Option<&'a str> {
+    stall.command.as_deref().or_else(|| {
+        find(&stored?.conditions, "Stalled").filter(|stalled| stalled.message == stall.cause)?;
+        Some(&find(&stored?.conditions, Note::NextCommand.as_str())?.message)
+    })
+}
+
 pub(super) fn health(
     target: &Target<'_>,
     rollout: &Rollout,
@@ -85,18 +95,21 @@ pub(super) fn health(
 ) -> Health {
     let held = held(target);
     let is_leaving = matches!(found.progress, Some((Progress::RollingBack | Progress::Pausing, _)));
-    let ready =
-        if let Some(active) = target.active.filter(|_| rollout.is_unavailable && !is_leaving) {
-            let message = format!("{} was healthy, but {UNAVAILABLE}", tag(active));
-            (False, TargetReadyReason::Failed, message)
-        } else if let Some((_, message)) = &held {
-            (Unknown, TargetReadyReason::Held, message.clone())
-        } else if let Some((_, message)) = &found.progress {
-            (Unknown, TargetReadyReason::Progressing, message.clone())
-        } else {
-            let settled = (!matches!(outcome, Outcome::Write(_))).then(|| settled(target, rollout));
-            settled.flatten().unwrap_or((Unknown, TargetReadyReason::Progressing, String::new()))
-        };
+    let ready = if let (Some(active), Service::Failing(cause)) = (target.active, &rollout.service)
+        && !is_leaving
+    {
+        let message = format!("{} was healthy, but {cause}", tag(active));
+        (False, TargetReadyReason::Failed, message)
+    } else if let Some((_, message)) = &held {
+        (Unknown, TargetReadyReason::Held, message.clone())
+    } else if let Some((_, message)) = &found.progress {
+        (Unknown, TargetReadyReason::Progressing, message.clone())
+    } else if matches!(rollout.service, Service::Starting) {
+        (Unknown, TargetReadyReason::Progressing, "its pods are starting".to_owned())
+    } else {
+        let settled = (!matches!(outcome, Outcome::Write(_))).then(|| settled(target, rollout));
+        settled.flatten().unwrap_or((Unknown, TargetReadyReason::Progressing, String::new()))
+    };
     Health { ready, held }
 }
 
@@ -116,7 +129,12 @@ fn settled(target: &Target<'_>, rollout: &Rollout) -> Option<Ready> {
             } else {
                 TargetReadyReason::Ready
             };
-            Some((True, reason, format!("{} runs", tag(active))))
+            let state = if rollout.state == Some(RolloutState::Healthy) {
+                "runs"
+            } else {
+                "is in place; there are no replicas"
+            };
+            Some((True, reason, format!("{} {state}", tag(active))))
         }
         RolloutState::Rolling { .. } | RolloutState::Paused | RolloutState::Baking { .. } => None,
     }

@@ -30,7 +30,8 @@ pub(super) fn of(
         is_adoption: pods
             && !begins_move
             && target.history.rollbacks.is_empty()
-            && target.annotated().is_none(),
+            && target.annotated().is_none()
+            && !matches!(rollout.state, Some(RolloutState::Healthy | RolloutState::Failed(_))),
     };
     (pods, demand)
 }

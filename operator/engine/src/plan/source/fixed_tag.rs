@@ -85,7 +85,7 @@ pub(crate) fn begun(target: &Target<'_>, selection: &Selection) -> Option<Versio
     let has_turned = target.history.release(&target.release_name(&named.tag)).is_some()
         || behind.any(|peer| peer.release(&named.tag).is_some())
         || target.group.begun.contains_key(named.tag.as_str());
-    if selection.choice.is_some()
+    if selection.chosen().is_some()
         && (has_turned || target.refusal(&target.release_name(tag(release))).is_some())
     {
         return None;

@@ -8,6 +8,7 @@ use crate::{
     image::ImageRef,
     observed::{Fact, ImageAnswer},
     plan::{IntendedImage, Lookup, findings::Findings, target::Target},
+    selection::Versions,
     time,
 };
 
@@ -39,7 +40,7 @@ pub(crate) fn lookup<'a>(
         Some(ImageAnswer::NoImage { .. }) => time::plus(answer.read(), NO_IMAGE_INTERVAL),
         _ => next_poll(target, answer, waiting_since),
     };
-    if target.now >= stale_at {
+    if target.now >= stale_at || (is_present && is_from_before_push(target, answer)) {
         findings.look_up(Lookup::Image(image.to_owned()));
         return (!is_present).then_some(answer);
     }
@@ -49,21 +50,10 @@ pub(crate) fn lookup<'a>(
     Some(answer)
 }
 
-/// Like [`lookup`], but an answer from before the fixed tag last moved does not count, because the registry
-/// may have deleted the digest with that push.
-pub(crate) fn lookup_since_push<'a>(
-    target: &Target<'a>,
-    image: &str,
-    findings: &mut Findings,
-) -> Option<&'a Fact<ImageAnswer>> {
-    let answer = lookup(target, image, None, findings)?;
-    let moved = target.versions().and_then(|all| all.pinned()).map(|(_, pin)| pin.since);
-    let is_present = matches!(answer.value(), Some(ImageAnswer::Present { .. }));
-    if is_present && moved.is_some_and(|moved| answer.read() < moved && moved <= target.now) {
-        findings.look_up(Lookup::Image(image.to_owned()));
-        return None;
-    }
-    Some(answer)
+/// Whether the fixed tag has moved since the answer. The registry may have dropped the digest then.
+fn is_from_before_push(target: &Target<'_>, answer: &Fact<ImageAnswer>) -> bool {
+    let Some((_, pin)) = target.versions().and_then(Versions::pinned) else { return false };
+    answer.read() < pin.since && time::whole_second(pin.since) <= target.now
 }
 
 fn next_poll(
@@ -166,7 +156,9 @@ pub(crate) fn recheck(target: &Target<'_>, rollback: &Rollback, release: &Releas
     let lifetime = target.settings.windows.image_answer.max(Duration::from_secs(1));
     let fresh = |image: &str| {
         target.observed.images.get(image).filter(|answer| {
-            answer.read() >= since && target.now < time::after(answer.read(), lifetime)
+            answer.read() >= since
+                && !is_from_before_push(target, answer)
+                && target.now < time::after(answer.read(), lifetime)
         })
     };
     let mut images = target.images_of(release);

@@ -47,8 +47,11 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
     if let Some((what, (next, since))) = gone.zip(successor(target, active)) {
         report_dropped_pin(target, what, next, since, findings);
     } else if let Some(what) = gone {
-        let advice = target.rollback_command(None).map(|it| format!("to go back: {it}"));
-        findings.note(Note::Withdrawn, Message { cause: what.clone(), advice });
+        let message = match target.rollback_command(None) {
+            Some(command) => Message::with_command(what, "to go back", command),
+            None => what.into(),
+        };
+        findings.note(Note::Withdrawn, message);
     } else if all.iter().any(|one| matches!(one, Found::Unknown)) {
         keep(target, Note::Withdrawn, findings);
         if let Some((stall, message)) = target.was.stalled_by(&[Stall::Withdrawn]) {
@@ -74,35 +77,58 @@ fn report_dropped_pin(
     findings: &mut Findings,
 ) {
     let Some(gate) = findings.gate_of(next) else { return };
-    let (approve, resume, version) =
-        (target.command("approve"), target.command("resume"), quote(next));
-    let advice = match gate {
-        Gate::Approval | Gate::Window => format!("{approve} {version} --now"),
-        Gate::Hold if target.config.hold.is_none() => {
-            format!("kubectl release resume --all -n {}", target.observed.namespace)
+    let version = quote(next);
+    let resume = target.command("resume");
+    let mut members = target.peers.iter().filter_map(|peer| peer.config);
+    let held_member = members.find(|config| config.hold.is_some());
+    let namespace = &target.observed.namespace;
+    let (purpose, command) = match (gate, held_member) {
+        (Gate::Approval | Gate::Window, _) => {
+            ("to go on", format!("{} {version} --now", target.command("approve")))
         }
-        Gate::Hold => resume,
-        Gate::Age => {
-            let key = target.settings.prefix.key(AnnotationKey::MinAge);
-            format!("kubectl annotate {} {key}-", target.kubectl_args())
+        (Gate::Hold, _) if target.config.hold.is_none() => {
+            ("to go on", format!("kubectl release resume --all -n {namespace}"))
         }
-        Gate::Blocked | Gate::FailedElsewhere => {
-            format!("push a corrected image, or try it anyway with {resume} --allow {version}")
+        (Gate::Hold, _) => ("to go on", resume),
+        (Gate::WaitingForGroup, Some(held)) => {
+            ("to go on", format!("kubectl release resume {} -n {namespace}", held.target))
+        }
+        (Gate::Age, _) if target.config.min_age.as_secs() > 0 => {
+            ("to go on", remove_min_age(target))
+        }
+        (Gate::Age, _) => ("to go on", format!("{resume} --allow {version}")),
+        (Gate::Blocked | Gate::FailedElsewhere, _) => {
+            ("push a corrected image, or try it anyway", format!("{resume} --allow {version}"))
         }
         _ => {
             let due = time::plus(since, PATIENCE);
             if target.now < due && target.was.stalled_by(&[Stall::Withdrawn]).is_none() {
                 return findings.wake(due);
             }
-            format!("see why it waits with {}", target.command("why"))
+            ("to see why it waits", target.command("why"))
         }
     };
-    let message = Message::advising(
+    let message = Message::with_command(
         format!("{what}, so no new pod can start, and {next} waits at {gate}"),
-        format!("to go on: {advice}"),
+        purpose,
+        command,
     );
     findings.note(Note::Withdrawn, message.clone());
     findings.stall(Stall::Withdrawn, message);
+}
+
+/// The members of a group must agree on `min-age`, so the command names them all.
+fn remove_min_age(target: &Target<'_>) -> String {
+    let mut words = vec![target.kubectl_args()];
+    let others = target.peers.iter().map(|member| &member.peer.workload);
+    words.extend(
+        others.map(|workload| format!("{}/{}", workload.kind.to_lowercase(), workload.name)),
+    );
+    format!(
+        "kubectl annotate {} {}-",
+        words.join(" "),
+        target.settings.prefix.key(AnnotationKey::MinAge)
+    )
 }
 
 /// Keeps a stored note about the current activation while GitHub or the registry does not answer, so

@@ -6,9 +6,8 @@ use super::{Member, Target};
 use crate::{
     approval::Rejected,
     block::{Allowed, Block, MAX_TEMPORARY, MIGRATION, Mark},
-    history::{activations, created, is_same, tag},
+    history::{Evidence, activations, created, is_same, tag},
     migration::Record,
-    neighbours::failed_by_environment,
     plan::{Step, common::objects::write_block},
     time,
     version::Rank,
@@ -92,12 +91,16 @@ impl<'a> Target<'a> {
         tag == text || self.image_tag(&self.tag_form(), tag).as_deref() == Some(text)
     }
 
-    /// Blocks a Release whose activation `ordinal` failed, unless that is done.
+    pub(crate) fn evidence(&self, release: &Release) -> Evidence {
+        Evidence::of(release, self.config.fail_fast)
+    }
+
+    /// Blocks a Release whose activation `ordinal` failed, unless that is done or it is proven.
     pub(crate) fn block_failure(&self, release: &Release, ordinal: i64) -> Option<Step> {
-        let reason = if failed_by_environment(release, self.config.fail_fast) {
-            BlockedReason::BlockedTemporarily
-        } else {
-            BlockedReason::RolloutFailed
+        let reason = match self.evidence(release) {
+            Evidence::Proven | Evidence::Unjudged => return None,
+            Evidence::Excused => BlockedReason::BlockedTemporarily,
+            Evidence::Faulty => BlockedReason::RolloutFailed,
         };
         let is_due = self.block_of(release, ordinal).is_none();
         is_due.then(|| self.new_block(release, ordinal, None, reason))
@@ -111,8 +114,13 @@ impl<'a> Target<'a> {
         to: &str,
         reason: BlockedReason,
     ) -> Option<Step> {
-        let end = self.block_of(from, ordinal).and_then(|block| block.to.as_ref());
-        end.is_none_or(|end| end.tag != to).then(|| self.new_block(from, ordinal, Some(to), reason))
+        let is_done = self.block_of(from, ordinal).is_some_and(|block| {
+            // A person's rollback stays, even if Belay would have tried the version again.
+            let must_last =
+                block.reason == BlockedReason::BlockedTemporarily && reason != block.reason;
+            block.to.as_ref().is_some_and(|end| end.tag == to) && !must_last
+        });
+        (!is_done).then(|| self.new_block(from, ordinal, Some(to), reason))
     }
 
     /// The readable record of a Release's migration.

@@ -12,7 +12,7 @@ mod stored;
 mod versions;
 
 use belay_api::{
-    Release,
+    Duration, Release,
     annotations::{AnnotationKey, PauseMode},
     target::TargetStatus,
 };
@@ -26,12 +26,15 @@ use crate::{
     annotations::{ParsedAnnotations, TargetSettings},
     block::Block,
     group::View,
-    history::{History, created, name},
-    judge::{Facts, Terms},
+    history::{History, created, is_proven, name},
+    judge::{Facts, PodFacts, Terms, health},
     observed::{Neighbours, Observed, Refusal, WorkloadFacts},
     settings::Settings,
     workload::WorkloadKind,
 };
+
+/// A proven version need only show that its pods serve again.
+const BAKE_OF_WAY_BACK: Duration = Duration::from_secs(15);
 
 pub(super) struct Target<'a> {
     pub(super) observed: &'a Observed,
@@ -189,6 +192,18 @@ impl<'a> Target<'a> {
         format!("-n {} {}/{name}", self.observed.namespace, kind.to_lowercase())
     }
 
+    /// The pods, if they are known and the workload's controller has seen its current template.
+    pub(super) fn pods(&self) -> Option<&'a [PodFacts]> {
+        let rollout = &self.workload.rollout;
+        let pods = self.observed.pods.value()?;
+        (rollout.observed_generation >= rollout.generation).then_some(pods)
+    }
+
+    /// Describes a pod of the current template that crashes or cannot pull. No update waits for it.
+    pub(super) fn failing_pod(&self) -> Option<String> {
+        health::cannot_run(self.pods()?)
+    }
+
     /// The workload's status and pods, for the judge.
     pub(super) fn rollout_facts(&self) -> Facts {
         Facts {
@@ -201,16 +216,22 @@ impl<'a> Target<'a> {
 
     /// The limits for a rollout that began at `applied`.
     pub(super) fn terms(&self, applied: Timestamp) -> Terms {
+        let way_back = self.active.filter(|active| self.history.rollback_to(active).is_some());
+        let bake = if way_back.is_some_and(is_proven) {
+            self.config.bake.min(BAKE_OF_WAY_BACK)
+        } else {
+            self.config.bake
+        };
         Terms {
             awaits_resume: false,
             resume: self.pause().map(|_| self.settings.windows.pause_proof).unwrap_or_default(),
             applied,
             deadline: self.config.deadline,
-            bake: self.config.bake,
+            bake,
             fast: self.settings.windows.fast_failure,
             fail_fast: self.config.fail_fast,
             followed: self.config.containers.clone(),
-            is_rollback: self.active.is_some_and(|one| self.history.rollback_to(one).is_some()),
+            is_rollback: way_back.is_some(),
         }
     }
 }

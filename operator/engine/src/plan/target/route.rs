@@ -4,7 +4,7 @@ use belay_api::{Release, reasons::Rejection, shell::quote};
 
 use super::Target;
 use crate::{
-    history::{first_image, images, is_same, name, tag, version, was_healthy},
+    history::{first_image, images, is_proven, is_same, name, tag, version},
     image::ImageRef,
     observed::Registries,
 };
@@ -28,7 +28,7 @@ impl<'a> Target<'a> {
             Some(to) if !self.has_our_images(to) => Err(Rejection::OtherRepository),
             Some(to) if !self.has_permitted_registries(to) => Err(Rejection::NotAllowed),
             Some(to) if !force && self.floats(to) => Err(Rejection::NoReleaseToGoTo),
-            Some(to) if !force && !was_healthy(to) => Err(Rejection::NotHealthy),
+            Some(to) if !force && !is_proven(to) => Err(Rejection::NotHealthy),
             Some(to) if !force && self.is_blocked_in_group(to) => Err(Rejection::Blocked),
             Some(to) => Ok(to),
         }
@@ -69,7 +69,7 @@ impl<'a> Target<'a> {
         }
         let rank = self.rank(from);
         let is_eligible = |release: &&Release| {
-            was_healthy(release)
+            is_proven(release)
                 && !self.rank(release).is_above(&rank)
                 && !self.is_blocked_in_group(release)
                 && !self.history.is_active(release)

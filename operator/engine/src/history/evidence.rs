@@ -1,0 +1,86 @@
+//! What all runs of a Release say about it. Blocks, ways back and stalls follow from this.
+
+use belay_api::{
+    Release,
+    conditions::{AT_FAULT, CONTAINERS_STARTED},
+    gates::Verdict,
+    release::Activation,
+};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+
+use super::{activations, analysis_failure, condition, is_update, reason, verdict};
+use crate::judge::is_environmental;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Evidence {
+    /// No run has got a verdict.
+    Unjudged,
+    /// It is known to work, so it is a way back.
+    Proven,
+    /// It has failed, and its surroundings explain that.
+    Excused,
+    /// It has failed, and nothing else explains that.
+    Faulty,
+}
+
+impl Evidence {
+    /// With `fail_fast`, a missing image or Secret is the release's fault.
+    pub fn of(release: &Release, fail_fast: bool) -> Self {
+        let mut evidence = Self::Unjudged;
+        for run in activations(release) {
+            evidence = match verdict(run) {
+                Some(Verdict::Healthy) => Self::Proven,
+                Some(Verdict::Failed) if evidence == Self::Proven && is_return(release, run) => {
+                    Self::Proven
+                }
+                Some(Verdict::Failed) => Self::Faulty,
+                // Its owner deployed it. Without replicas it is replaced before any verdict.
+                Some(Verdict::Superseded) if is_baseline(release, run) => Self::Proven,
+                _ => evidence,
+            };
+        }
+        if evidence != Self::Faulty && analysis_failure(release).is_none() {
+            return evidence;
+        }
+        let not_started = reason(release, CONTAINERS_STARTED);
+        let is_the_clusters_fault = reason(release, "Healthy")
+            .is_some_and(|cause| is_environmental(cause, not_started, fail_fast));
+        if is_the_clusters_fault || excuse(release).is_some() {
+            Self::Excused
+        } else {
+            Self::Faulty
+        }
+    }
+}
+
+pub fn is_proven(release: &Release) -> bool {
+    Evidence::of(release, false) == Evidence::Proven
+}
+
+/// What a comparison has shown to be the cause of the last run's failure, in place of the release.
+pub fn excuse(release: &Release) -> Option<&Condition> {
+    condition(release, AT_FAULT).filter(|at_fault| at_fault.status == "False")
+}
+
+/// Whether a followed workload got the Release back by a rollback, a restore or a repair. The image
+/// is the one that worked, so if it fails now, something else has changed.
+fn is_return(release: &Release, run: &Activation) -> bool {
+    run.workload.is_some() && !is_update(release, run)
+}
+
+/// Whether the Release was running when Belay first saw the target.
+fn is_baseline(release: &Release, run: &Activation) -> bool {
+    let is_first = release.status.as_ref().is_some_and(|status| status.previous_release.is_none());
+    is_first && run.ordinal == 1 && !is_update(release, run)
+}
+
+/// Drops the oldest runs above `limit`, but not the last healthy or the last failed one.
+pub(crate) fn forget_runs(runs: &mut Vec<Activation>, limit: usize) {
+    let last = |wanted| Some(runs.iter().rfind(|run| verdict(run) == Some(wanted))?.ordinal);
+    let needed = [Verdict::Healthy, Verdict::Failed].map(last);
+    while runs.len() > limit
+        && let Some(oldest) = runs.iter().position(|run| !needed.contains(&Some(run.ordinal)))
+    {
+        runs.remove(oldest);
+    }
+}

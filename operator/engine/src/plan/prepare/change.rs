@@ -1,0 +1,68 @@
+//! A change of the workload's images. Each reason has its own constructor, which demands its proof.
+
+use belay_api::{Release, Rollback, target::EventReason};
+
+use crate::{
+    history::tag,
+    plan::{
+        IntendedImage, Notice, Reason,
+        decide::{Cleared, Known},
+        target::Target,
+    },
+};
+
+pub(super) struct Move<'a> {
+    reason: Reason,
+    pub(super) release: &'a Release,
+    pub(super) images: Vec<IntendedImage>,
+    /// The Rollback that this move carries out, and the number of its attempt.
+    pub(super) rollback: Option<(&'a Rollback, i32)>,
+    /// Field managers that this move may force against, besides deployment tools and those that the
+    /// annotation `adopt` permits.
+    pub(super) force_against: Vec<&'a str>,
+}
+
+impl<'a> Move<'a> {
+    /// `release` is that of the version which the gates have cleared.
+    pub(super) fn update(target: &Target<'_>, _proof: &Cleared, release: &'a Release) -> Self {
+        Self::new(target, Reason::Update, release)
+    }
+
+    pub(super) fn rollback(
+        target: &Target<'_>,
+        rollback: &'a Rollback,
+        attempt: i32,
+        to: &'a Release,
+    ) -> Self {
+        Self { rollback: Some((rollback, attempt)), ..Self::new(target, Reason::Rollback, to) }
+    }
+
+    pub(super) fn known(target: &Target<'_>, why: Known, release: &'a Release) -> Self {
+        let reason = match why {
+            Known::Restore => Reason::Restore,
+            Known::Repair => Reason::Repair,
+            Known::FirstPin => Reason::FirstPin,
+        };
+        Self::new(target, reason, release)
+    }
+
+    pub(super) fn reason(&self) -> Reason {
+        self.reason
+    }
+
+    fn new(target: &Target<'_>, reason: Reason, release: &'a Release) -> Self {
+        let images = target.images_of(release);
+        Self { reason, release, images, rollback: None, force_against: Vec::new() }
+    }
+
+    /// `None` for a Rollback and a repair, whose events were sent earlier.
+    pub(super) fn event(&self) -> Option<Notice> {
+        let (reason, verb) = match self.reason {
+            Reason::Update => (EventReason::Applying, "moving to"),
+            Reason::Restore => (EventReason::Restored, "restoring"),
+            Reason::FirstPin => (EventReason::Applying, "pinning"),
+            Reason::Rollback | Reason::Repair => return None,
+        };
+        Some(Notice::of(reason, format!("{verb} {}", tag(self.release))))
+    }
+}
