@@ -74,9 +74,10 @@ admissionPolicy:
     # Fields of containers: [resources].
     containerFields: []
 
-# What the cluster does when Helm, run without the post-renderer, would change an image that Belay updates: off, warn or deny.
-# deny is recommended. It also refuses a `helm rollback` to another image. Installs a ValidatingAdmissionPolicy.
-helmGuard: "off"
+# What the cluster does when Helm, in a rollback or without the post-renderer, would change an image that Belay updates:
+# off, warn, deny, or keep the image and let the rest through. keep is recommended, and needs MutatingAdmissionPolicy
+# (Kubernetes 1.36). null: warn if the policies of admissionPolicy are installed, otherwise off.
+helmGuard: null
 
 serviceAccount:
   create: true

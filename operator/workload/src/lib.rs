@@ -3,6 +3,7 @@
 //!
 //! This crate is internal to Belay's programs. Its items may change in any version.
 
+mod annotations;
 mod containers;
 pub mod image;
 mod kind;
@@ -10,11 +11,14 @@ mod managers;
 pub mod placement;
 pub mod slim;
 mod spec;
+mod upgrade_mark;
 pub mod version;
 
 pub use self::{
+    annotations::{OWN_ANNOTATIONS, is_setting},
     containers::{ContainerName, LiveContainer, followed_containers, may_be_followed},
     kind::{UnknownKind, WorkloadKind},
     managers::{is_gitops, is_helm, is_kubectl},
     spec::{PodSpec, Spec},
+    upgrade_mark::UpgradeMark,
 };

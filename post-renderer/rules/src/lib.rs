@@ -12,6 +12,7 @@
 //! Every function here is pure. This crate is internal to Belay's programs.
 
 mod comparison;
+pub mod exposure;
 mod field;
 pub mod forecast;
 pub mod history;

@@ -173,7 +173,9 @@ impl Upgrade<'_> {
             }
             None => is_dropped(path),
         });
-        Ok((!lost.is_empty()).then_some(if self.rolls_back_client_side {
+        Ok((!lost.is_empty()).then_some(if settings.force && self.rolls_back_client_side {
+            "a rollback with --force-replace (--force) would write the object without it"
+        } else if self.rolls_back_client_side {
             "the rollback would use client-side apply"
         } else {
             "this upgrade gives it back to Helm"

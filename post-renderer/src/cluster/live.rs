@@ -6,12 +6,13 @@ use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_ownership::{FieldPath, Operation, Ownership};
 use belay_render_rules::{
     FetchError, Followed, Live, LiveContainer, LiveObject, Owner,
+    exposure::Sight,
     replicas::{self, Replicas},
 };
-use belay_workload::{ContainerName, Spec, is_helm, may_be_followed};
+use belay_workload::{ContainerName, Spec, UpgradeMark, is_helm, may_be_followed};
 use bytes::Bytes;
 use http::StatusCode;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use crate::{
     cluster::{
@@ -24,9 +25,9 @@ use crate::{
 };
 
 /// Identifies a workload.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ObjectKey {
-    kind: WorkloadKind,
+    pub kind: WorkloadKind,
     pub namespace: String,
     pub name: String,
 }
@@ -170,6 +171,27 @@ impl Found {
 
     pub(crate) fn annotation(&self, key: AnnotationKey) -> Option<&str> {
         self.annotations.get(&self.prefix.key(key)).map(String::as_str)
+    }
+
+    pub(crate) fn image(&self, name: &ContainerName) -> Option<&str> {
+        self.containers.iter().find(|live| live.name == *name).map(|live| live.image.as_str())
+    }
+
+    pub(crate) fn sight(&self) -> Sight<'_> {
+        let written_by_helm = |name| {
+            let owners = self.ownership.at(&self.kind.image_path(name)).owners;
+            let helms = owners.iter().filter(|owner| is_helm(owner.entry.manager()));
+            helms.filter_map(|owner| owner.entry.time()).max()
+        };
+        Sight {
+            containers: self
+                .containers
+                .iter()
+                .map(|live| (live, written_by_helm(&live.name)))
+                .collect(),
+            release: self.annotation(AnnotationKey::Release),
+            mark: self.annotation(AnnotationKey::HelmUpgrade).and_then(UpgradeMark::parse),
+        }
     }
 
     /// The field managers of one of Belay's annotations.

@@ -1,11 +1,12 @@
 //! Reads from the cluster: one GET per object, and Helm's release records if a decision needs them.
-//! This module changes nothing and makes no decisions.
+//! This module makes no decisions, and only `mark` changes anything.
 
 mod built_in;
 mod client;
 mod config;
 mod error;
 mod live;
+mod mark;
 mod objects;
 mod path;
 mod record;

@@ -56,6 +56,7 @@ pub enum Meaning {
     NoHooks,
     ForceConflicts,
     IsUpgrade,
+    OutputDir,
     GenerateName,
     NameTemplate,
 }
@@ -240,7 +241,7 @@ pub const FLAGS: &[Flag] = &[
     switch("include-crds", TEMPLATE),
     switch("is-upgrade", TEMPLATE).means(Meaning::IsUpgrade),
     value("kube-version", TEMPLATE),
-    value("output-dir", TEMPLATE),
+    value("output-dir", TEMPLATE).means(Meaning::OutputDir),
     switch("release-name", TEMPLATE),
     value("show-only", TEMPLATE).short('s'),
     switch("skip-tests", TEMPLATE),

@@ -119,6 +119,8 @@ pub struct Invocation {
     pub take_ownership: bool,
     /// `helm template --is-upgrade`, with which helm-diff previews an upgrade.
     pub is_upgrade: bool,
+    /// `helm template --output-dir`.
+    pub has_output_dir: bool,
     /// `--rollback-on-failure`, or `--atomic` in Helm 3.
     pub rollback_on_failure: bool,
     pub no_hooks: bool,

@@ -4,7 +4,9 @@ mod alert;
 mod apply;
 pub mod cli;
 mod decide;
+mod empty;
 pub mod exit;
+mod exposure;
 mod fields;
 mod guard;
 mod hooks;
@@ -16,9 +18,11 @@ mod output;
 mod pod_annotations;
 mod record_size;
 mod render;
+mod replacement;
 mod reporter;
 mod signature;
 mod way_back;
+mod witness;
 
 use std::{
     env,
@@ -62,6 +66,9 @@ impl Context {
 }
 
 pub fn main() -> ExitCode {
+    if let Some(helm_id) = witness::requested() {
+        return witness::main(helm_id).into();
+    }
     let (parent_id, signals) = (parent::id(), Signals::catch());
     let environment = environment::read(&|name| env::var(name).ok());
     let parent = parent::detect();

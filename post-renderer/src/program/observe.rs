@@ -68,7 +68,7 @@ impl Observed {
         target.namespace.as_deref().filter(|own| !own.is_empty()).unwrap_or(&self.namespace)
     }
 
-    fn key(&self, target: &Target) -> Option<ObjectKey> {
+    pub(super) fn key(&self, target: &Target) -> Option<ObjectKey> {
         let name = target.name.as_deref()?;
         Some(ObjectKey::new(target.kind, self.namespace_of(target), name))
     }
@@ -343,7 +343,7 @@ fn all_name_their_namespace(context: &Context, targets: &[&Target]) -> bool {
             .all(|target| target.namespace.as_ref().is_some_and(|own| !own.is_empty()))
 }
 
-fn from_cluster(
+pub(super) fn from_cluster(
     context: &Context,
     targets: &[&Target],
     report: &mut Report,

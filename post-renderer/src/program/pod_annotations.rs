@@ -3,9 +3,9 @@
 
 use std::borrow::Cow;
 
-use belay_api::annotations::AnnotationKey;
 use belay_connect::error_chain;
 use belay_ownership::{Element, FieldPath};
+use belay_workload::is_setting;
 use serde_json::{Map, Value};
 
 use crate::{
@@ -25,7 +25,7 @@ pub(super) fn copy<'i>(
         let copies: Map<_, _> = target
             .pod_annotations
             .iter()
-            .filter(|(name, _)| is_for_users(name) && !target.annotations.contains_key(*name))
+            .filter(|(name, _)| is_setting(name) && !target.annotations.contains_key(*name))
             .map(|(name, value)| (format!("{}/{name}", manifest.prefix), value.as_str().into()))
             .collect();
         if !copies.is_empty() {
@@ -42,11 +42,6 @@ pub(super) fn copy<'i>(
         verify::check(manifest, &edits, &spliced).map_err(|error| failed(error_chain(&error)))?;
     }
     Ok(spliced.bytes)
-}
-
-/// An unknown name counts too, so that the operator can report a misspelt `approval`.
-fn is_for_users(name: &str) -> bool {
-    name.parse().ok().is_none_or(|key| AnnotationKey::of_workloads().any(|one| one == key))
 }
 
 fn additions(

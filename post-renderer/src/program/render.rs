@@ -1,6 +1,6 @@
 //! Turns the input manifests into the output.
 
-use std::{borrow::Cow, fs};
+use std::borrow::Cow;
 
 use belay_connect::error_chain;
 use belay_render_rules::{Decision, Verdict};
@@ -10,9 +10,9 @@ use crate::{
     program::{
         Context, apply,
         decide::{Decisions, decide, failures, strips},
-        newline,
+        empty, exposure, newline,
         observe::is_always_read,
-        pod_annotations, record_size, signature, way_back,
+        pod_annotations, record_size, replacement, signature, way_back,
     },
     report::{FieldLine, Report, outcome_note},
     scan::{self, Manifest},
@@ -20,8 +20,8 @@ use crate::{
     split, verify,
 };
 
-/// The output for a chart without documents. Helm 4 rejects empty output.
-const NO_DOCUMENT: &[u8] = b"# belay: the chart renders no document\n";
+const OUTPUT_DIR: &str = "`helm template --output-dir` writes its files without belay's changes, so \
+    they have the chart's images, which may be outdated. Leave that flag out, and redirect the output";
 
 pub(super) fn render<'i>(
     context: &Context,
@@ -46,19 +46,19 @@ fn keep_fields<'i>(
 ) -> Result<Cow<'i, [u8]>, String> {
     report.input.documents = split::count(&manifest.documents);
     report.input.workloads = manifest.targets.iter().filter(|one| is_always_read(one)).count();
-    let is_empty = manifest.input.trim_ascii().is_empty() && is_fed_by_helm_4(context);
-    let is_helm_4 = is_empty || apply::is_marked(manifest);
-    if !is_empty {
-        refuse_without_cluster(context)?;
+    if context.parent.helm().is_some_and(|helm| helm.has_output_dir) && !context.cli.offline {
+        report.warn([OUTPUT_DIR.to_owned()]);
     }
+    if manifest.input.trim_ascii().is_empty() {
+        return empty::answer(context, manifest, report).map(Cow::Borrowed);
+    }
+    refuse_without_cluster(context)?;
+    let is_helm_4 = apply::is_marked(manifest);
     let decided = decide(context, manifest, is_helm_4, report)?;
     if let Some(failures) = failures(&decided.images, &decided.fields) {
         return Err(failures);
     }
-    // Output that is just a comment deletes the whole release, so it is only for a chart without
-    // documents.
-    let output =
-        if is_empty { NO_DOCUMENT.into() } else { edit(context, manifest, &decided, report)? };
+    let output = edit(context, manifest, &decided, report)?;
     let Decisions { observed, settings, kept, memos, fields, .. } = &decided;
     if way_back::matters(context, observed, is_helm_4) {
         let strips = strips(&decided.images, fields);
@@ -68,6 +68,11 @@ fn keep_fields<'i>(
     report.warn(record_size::warning(context, observed, fields, &output));
     if is_helm_4 {
         report.warn(newline::warnings(context, manifest, observed));
+    }
+    report.warn(replacement::warnings(context, manifest, &decided));
+    // A run that `--strict` refuses changes nothing.
+    if !context.cli.strict || report.alerts.is_empty() {
+        report.warn(exposure::mark(context, manifest, &decided));
     }
     Ok(output)
 }
@@ -120,14 +125,6 @@ fn edit<'i>(
         check_document_count(manifest, output)?;
     }
     Ok(output)
-}
-
-/// Whether Helm 4 pipes its output directly to this process. In a script, empty input may come from
-/// a failed step, and must stay empty so that Helm rejects it.
-fn is_fed_by_helm_4(context: &Context) -> bool {
-    let is_redirected = fs::metadata("/dev/stdin").is_ok_and(|stdin| stdin.is_file());
-    let behind_script = context.parent.helm().is_some_and(|helm| helm.behind_script);
-    context.environment.plugin_name.is_some() && !behind_script && !is_redirected
 }
 
 /// Checks the number of documents. `verify` already has, but losing all documents deletes the

@@ -1,6 +1,7 @@
 //! Warns of an upgrade that breaks the rollback to the deployed revision, or refuses it if Helm is
 //! to roll back by itself.
 
+use belay_api::annotations::AnnotationKey;
 use belay_render_rules::{
     Apply, Settings,
     history::Previous,
@@ -54,9 +55,9 @@ impl Check<'_> {
         let history = match observed.history(context) {
             Ok(history) => history,
             Err(why) => {
-                let may_be_stripped =
-                    settings.apply == Apply::ServerSide || is_automatic && self.is_helm_4;
-                if may_be_stripped && !observed.is_new(context) {
+                let may_break = settings.apply == Apply::ServerSide
+                    || is_automatic && (self.is_helm_4 || !self.kept.is_empty());
+                if may_break && !observed.is_new(context) {
                     report.warn([format!(
                         "whether a rollback of this upgrade would work is unknown: {why}"
                     )]);
@@ -101,7 +102,7 @@ impl Check<'_> {
                     .map(|it| &it.value)
                     .find(|it| history.is_same(it, previous.object())),
                 rolls_back_client_side: settings.apply == Apply::ClientSide
-                    && (is_automatic || !self.is_helm_4),
+                    && (is_automatic || settings.force || !self.is_helm_4),
             };
             let path = live.as_ref().ok().and_then(|live| live.as_ref()?.path.as_deref());
             let left =
@@ -127,8 +128,8 @@ impl Check<'_> {
                 way_back::advice(first.record()),
             ));
         }
-        if is_automatic && settings.apply == Apply::ServerSide {
-            report.warn(deployed().filter_map(|it| self.conflict(it)));
+        if is_automatic {
+            report.warn(deployed().filter_map(|it| self.outdated_image(it)));
         }
         Ok(())
     }
@@ -141,8 +142,9 @@ impl Check<'_> {
         accepts(&left.with) == Some(false) && accepts(&left.without) == Some(true)
     }
 
-    /// Returns a warning if the revision has an image that is no longer the live one.
-    fn conflict(&self, previous: Previous<'_>) -> Option<String> {
+    /// Returns a warning if the revision has an image that is no longer the live one, unless
+    /// Helm can write it and the operator then repairs that.
+    fn outdated_image(&self, previous: Previous<'_>) -> Option<String> {
         let Reference { kind, namespace, name, .. } =
             Reference::of(previous.object(), &self.observed.namespace);
         let workload = format!("{kind} {namespace}/{name}");
@@ -151,13 +153,25 @@ impl Check<'_> {
         let is_outdated = |kept: &KeptImage| {
             images.iter().any(|it| it.container == kept.container && it.image != kept.live)
         };
-        kept.any(is_outdated).then(|| {
-            format!(
-                "Helm rolls back on failure, without belay: revision {} has another image for \
-                 {workload}, so that rollback would conflict or reset it; make the first upgrade with belay \
-                 without --rollback-on-failure, and every upgrade that has a pre-upgrade hook",
-                previous.record().revision
-            )
-        })
+        let outdated = kept.find(|kept| is_outdated(kept))?;
+        let conflicts = self.settings.apply == Apply::ServerSide && !self.settings.force_conflicts;
+        let annotations = &previous.object()["metadata"]["annotations"];
+        let repo = self.context.cli.annotation_prefix.key(AnnotationKey::Repo);
+        let is_repaired = outdated.target.is_some() || annotations.get(repo).is_some();
+        let harm = match (is_repaired, conflicts) {
+            (true, false) => return None,
+            (true, true) => {
+                "conflict and leave the new values live. Add --force-conflicts: the rollback then \
+                 works, and the operator puts the image right"
+            }
+            (false, _) => {
+                "conflict or reset it. Make this upgrade without --rollback-on-failure (--atomic)"
+            }
+        };
+        Some(format!(
+            "Helm rolls back on failure, without belay: revision {} has another image for \
+             {workload}, so that rollback would {harm}",
+            previous.record().revision
+        ))
     }
 }

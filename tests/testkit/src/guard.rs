@@ -9,6 +9,9 @@ use crate::{Cluster, operator::chart, wait};
 /// The prefix of every message of the guard.
 pub const MESSAGE: &str = "Belay updates the image of container";
 
+/// How the warning of `helmGuard=keep` starts.
+pub const KEPT: &str = "Belay has kept the running image";
+
 /// Sets `helmGuard` of the Helm release `belay` in `namespace`, and waits until the API server acts
 /// on it, which takes about a second.
 pub async fn switch_to(cluster: &Cluster, namespace: &str, mode: &str) -> Result<()> {
@@ -29,7 +32,8 @@ pub async fn switch_to(cluster: &Cluster, namespace: &str, mode: &str) -> Result
         kubectl("apply --filename=-")?.input(probe.to_string()).ok().await?;
         let change = kubectl("set image deployment/probe app=probe:2 --field-manager=helm")?;
         let change = change.run().await?;
-        let found = (change.stderr.contains(MESSAGE), change.status.success());
+        let message = if mode == "keep" { KEPT } else { MESSAGE };
+        let found = (change.stderr.contains(message), change.status.success());
         ensure!(found == (mode != "off", mode != "deny"), "{change:?}");
         Ok(())
     })

@@ -153,6 +153,7 @@ impl<'a> Draft<'a> {
             Meaning::RollbackOnFailure => invocation.rollback_on_failure = on,
             Meaning::ForceConflicts => invocation.force_conflicts = on,
             Meaning::IsUpgrade => invocation.is_upgrade = on,
+            Meaning::OutputDir => invocation.has_output_dir = !text.is_empty(),
             Meaning::NoHooks => invocation.no_hooks = on,
             Meaning::GenerateName => self.generate_name = on,
             Meaning::NameTemplate => self.name_template = !text.is_empty(),

@@ -36,6 +36,7 @@ fn every_flag_ends_in_its_own_field() {
          --create-namespace --post-renderer belay",
     );
     let expected = Invocation {
+        has_output_dir: false,
         command: Command::Upgrade,
         problem: None,
         release: Some("web".to_owned()),

@@ -72,6 +72,16 @@ pub fn detect() -> Parent {
     if id() == watched { found } else { Parent::Hidden { why: "it has ended".to_owned() } }
 }
 
+/// Reads the Helm with this process ID, which need not be an ancestor.
+pub fn with_id(id: u32) -> Parent {
+    search(id, platform::process)
+}
+
+/// A process that has ended shows no arguments, even before its parent has collected it.
+pub fn is_running(id: u32) -> bool {
+    platform::process(id).is_ok_and(|process| !process.arguments.is_empty())
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Process {
     parent: Option<u32>,

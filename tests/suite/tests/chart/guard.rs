@@ -3,28 +3,35 @@
 use anyhow::{Result, ensure};
 use belay_components::Binary;
 use belay_suite::{
-    guard::{MESSAGE, switch_to},
+    guard::{KEPT, MESSAGE, switch_to},
     helms::{self, Major, OPERATOR, suite},
     operator::{
-        Bed,
+        Bed, World,
         support::{kubectl, roll, target},
     },
     programs::beside_test,
 };
-use belay_testkit::{operator::chart, tool::Finished};
+use belay_testkit::{cluster::Options, operator::chart, tool::Finished};
 use rstest::rstest;
 use serde_json::{Value, json};
+use tokio::sync::OnceCell;
 
 use crate::bed::{self, parse, render};
 
 /// A namespace with the chart installed in it. The chart's own operator does not run.
-async fn guarded(mode: &str) -> Result<Bed> {
-    let cluster = bed::cluster().await?;
-    let bed = Bed::new("guard").await?;
-    let install = cluster.tool(Binary::Helm4)?.args(["install", "belay"]).arg(chart());
-    let values = "--set=scope=namespace,crds.install=false";
+pub(crate) async fn guarded(mode: &str) -> Result<Bed> {
+    static MUTATING: OnceCell<&World> = OnceCell::const_new();
+    let world = if mode == "keep" {
+        let options = Options { mutating_policies: true, ..Options::default() };
+        *MUTATING.get_or_try_init(|| World::apart_with(options)).await?
+    } else {
+        World::shared().await?
+    };
+    let bed = Bed::in_world(world, "guard").await?;
+    let install = world.cluster.tool(Binary::Helm4)?.args(["install", "belay"]).arg(chart());
+    let values = "--set=scope=namespace,crds.install=false,kinds={Deployment,StatefulSet,CronJob}";
     install.args(["--namespace", &bed.namespace, values]).ok().await?;
-    switch_to(cluster, &bed.namespace, mode).await?;
+    switch_to(world.cluster, &bed.namespace, mode).await?;
     Ok(bed)
 }
 
@@ -196,6 +203,63 @@ async fn only_helms_change_of_an_image_that_belay_keeps_is_refused() -> Result<(
     Ok(())
 }
 
+#[rstest]
+#[tokio::test]
+async fn exhaustive_keep_holds_only_followed_images_and_only_against_helm(
+    #[values("Deployment", "StatefulSet", "CronJob")] kind: &str,
+) -> Result<()> {
+    let bed = guarded("keep").await?;
+    let settings = json!({ "belay.dev/repo": "a/b", "belay.dev/group": "g", "belay.dev/container": "app,init:setup" });
+    let send = async |words: &str, annotations: &Value, image: &str| {
+        let container = |name| json!({ "name": name, "image": image });
+        let mut template = json!({
+            "metadata": { "labels": { "a": "till" }, "annotations": settings },
+            "spec": { "initContainers": [container("setup")], "containers": [container("tools"), container("app")] },
+        });
+        let (version, spec) = if kind == "CronJob" {
+            template["spec"]["restartPolicy"] = "Never".into();
+            (
+                "batch/v1",
+                json!({ "schedule": "@yearly", "jobTemplate": { "spec": { "template": template } } }),
+            )
+        } else {
+            (
+                "apps/v1",
+                json!({ "replicas": 0, "selector": { "matchLabels": { "a": "till" } }, "template": template }),
+            )
+        };
+        let metadata = json!({ "name": "till", "annotations": annotations });
+        let object =
+            json!({ "apiVersion": version, "kind": kind, "metadata": metadata, "spec": spec });
+        let shown = r"-o=jsonpath={..containers[*].image} {..initContainers[*].image} {.metadata.annotations.belay\.dev/hold}";
+        let sent = bed.wait("a write that meets no other", || async {
+            let kubectl = bed.world.cluster.tool(Binary::Kubectl)?.args(words.split(' '));
+            let kubectl = kubectl.args(["-n", &bed.namespace, "--filename=-", shown]);
+            let ended = kubectl.input(object.to_string()).run().await?;
+            ensure!(ended.status.success(), "{ended:?}");
+            Ok(ended)
+        });
+        sent.await
+    };
+    let mut live = settings.clone();
+    live["belay.dev/release"] = "r".into();
+    live["belay.dev/hold"] = "true".into();
+    send("create", &live, "till:5").await?.ok()?;
+    let none = json!({});
+    let rows = [
+        ("helm", &none, "till:1", "till:1 till:5 till:5 true", true),
+        ("helm", &none, "till:2", "till:2 till:5 till:5 true", true),
+        ("helm", &settings, "till:5", "till:5 till:5 till:5 true", false),
+        ("kubectl-edit", &live, "till:4", "till:4 till:4 till:4 true", false),
+        ("helm", &settings, "fork:1", "fork:1 fork:1 fork:1 true", false),
+    ];
+    for (manager, annotations, image, expected, is_told) in rows {
+        let ended = send(&format!("replace --field-manager={manager}"), annotations, image).await?;
+        assert_eq!((&*ended.stdout, ended.stderr.contains(KEPT)), (expected, is_told), "{ended:?}");
+    }
+    Ok(())
+}
+
 #[tokio::test]
 async fn the_annotations_that_helm_writes_count() -> Result<()> {
     let bed = guarded("deny").await?;
@@ -245,14 +309,19 @@ async fn the_annotations_that_helm_writes_count() -> Result<()> {
 
 #[rstest]
 #[tokio::test]
-async fn it_is_off_by_default_and_names_a_missing_api(
+async fn it_warns_where_the_other_policies_are_and_names_a_missing_api(
     #[values(Binary::Helm3, Binary::Helm4)] helm: Binary,
 ) -> Result<()> {
     let guards = |objects: &[Value]| {
         let names = objects.iter().filter_map(|one| one["metadata"]["name"].as_str());
         names.filter(|name| name.ends_with(".helm-guard")).count()
     };
-    for off in [json!({}), json!({ "helmGuard": false }), json!({ "helmGuard": null })] {
+    let policies = json!({ "install": true });
+    assert_eq!(guards(&render(helm, &json!({ "admissionPolicy": policies })).await?), 2);
+    let refusal = bed::refusal(helm, &json!({ "helmGuard": "keep" })).await?;
+    ensure!(refusal.contains("needs MutatingAdmissionPolicy"), "{refusal}");
+    let switched_off = json!({ "helmGuard": false, "admissionPolicy": policies });
+    for off in [json!({}), switched_off, json!({ "helmGuard": null })] {
         assert_eq!(guards(&render(helm, &off).await?), 0, "{off}");
     }
     let template = bed::cluster().await?.tool(helm)?.args(["template", "belay"]).arg(chart());

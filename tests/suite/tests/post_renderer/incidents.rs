@@ -10,8 +10,8 @@ use crate::{
     story::{
         ALL, Chart, DEFAULT,
         Step::{
-            self, Client, Conflicts, Doctor, Fails, Helm, Hooked, Kubectl, Live, Name, Plain,
-            Prints, Restore, Says, Server, Silent, Upgrade, Warns,
+            self, Client, Conflicts, Doctor, Fails, Helm, Hooked, Kubectl, Live, Name, Paste,
+            Plain, Prints, Restore, Says, Server, Silent, Upgrade, Warns,
         },
         tell,
     },
@@ -161,9 +161,18 @@ data:
     Server(&[Warns("--revision 2")]),
     Client(&[Silent, Helm("rollback", "2"), Live("kiosk/2/kiosk:1.6.0"), Upgrade("3", DEFAULT, "kiosk/3/kiosk:1.6.0"), Silent]),
 ])]
-#[case::exhaustive_an_empty_chart_breaks_the_way_back(KIOSK, &[
+#[case::exhaustive_a_chart_without_its_workload_breaks_the_way_back(KIOSK, &[
     Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
-    Upgrade("gone", DEFAULT, "//"), Server(&[Warns("this upgrade deletes the object")]),
+    Fails("gone", DEFAULT, "kiosk/2/kiosk:1.6.0"), Warns("upgrade once without the post-renderer"),
+    Upgrade("gone elsewhere", DEFAULT, "//"), Server(&[Warns("this upgrade deletes the object")]),
+])]
+#[case::exhaustive_a_replacement_says_what_it_costs(KIOSK, &[
+    Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
+    Kubectl("annotate deployment/kiosk belay.dev/range=>=1,<2"),
+    Server(&[
+        Upgrade("3", "--post-renderer belay --server-side=false --force-replace", "kiosk/3/kiosk:1.6.0"),
+        Warns("a rollback with --force-replace"), Warns("belay.dev/range=>=1,<2"), Paste("kubectl annotate"),
+    ]),
 ])]
 #[case::exhaustive_an_object_that_helm_keeps_is_no_danger(KIOSK, &[
     Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),

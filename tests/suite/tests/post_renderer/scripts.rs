@@ -95,7 +95,8 @@ async fn belay_finds_helm_behind_shells_and_pipes(
     #[values(Major::Three, Major::Four)] major: Major,
 ) -> Result<()> {
     let release = Release::install(major).await?;
-    for lines in ["cat | belay | cat", "cd /; sh -c 'belay; exit $?' | cat"] {
+    // Helm would wait for ever for a witness that had inherited the last script's pipe.
+    for lines in ["cat | belay | cat", "cd /; sh -c 'belay; exit $?' | cat", "belay 3>&1"] {
         release.upgrade(lines).await?.ok()?;
         let found = format!("namespace: {} (from: helm's command line)", release.namespace);
         assert!(release.helm.report().contains(&found), "{}", release.helm.report());
@@ -104,12 +105,18 @@ async fn belay_finds_helm_behind_shells_and_pipes(
     Ok(())
 }
 
+#[rstest]
+#[case(Major::Three, "the input is empty")]
+#[case(Major::Four, "produced empty output")]
 #[tokio::test]
-async fn helm_4_still_refuses_the_empty_output_of_an_earlier_step() -> Result<()> {
-    let release = Release::install(Major::Four).await?;
-    for lines in ["false | belay", "false > \"$0.yaml\"; exec belay < \"$0.yaml\""] {
+async fn empty_input_deletes_nothing(#[case] major: Major, #[case] error: &str) -> Result<()> {
+    let release = Release::install(major).await?;
+    let before = release.state().await?;
+    let redirected = "false > \"$0.yaml\"; exec belay < \"$0.yaml\"";
+    for lines in ["false | belay", redirected, "cksum >&2; exec belay"] {
         let ended = release.upgrade(lines).await?;
-        assert!(ended.stderr.contains("produced empty output"), "{lines}: {}", ended.stderr);
+        assert!(ended.stderr.contains(error), "{lines}: {}", ended.stderr);
+        assert_eq!(release.state().await?, before, "{lines}");
     }
     Ok(())
 }

@@ -191,7 +191,7 @@ const UPDATE: Step = Operator(Web, "1.1.0");
     In(&[Helm3], &[Run("upgrade --set lag=9,bad=true --atomic"), Refused("release web failed, and has been rolled back due to atomic being set"), Decides(Web, "preserve"), Image(Web, "1.0.0 by helm/U, stored 1.0.0"), Record("3 deployed"), Guide("automatic-rollback")]),
     In(&[ClientSide, Helm3ThenHelm4, ServerSide, Migrated], &[Run("upgrade --set lag=9,bad=true --rollback-on-failure")]),
     In(&[ClientSide, Helm3ThenHelm4], &[Refused("release web failed, and has been rolled back due to rollback-on-failure being set"), Decides(Web, "preserve"), Image(Web, "1.0.0 by helm/U, stored 1.0.0"), Record("3 deployed"), Guide("automatic-rollback")]),
-    Server(&[Refused("an error occurred while rolling back the release"), Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored 1.0.0"), Record("3 failed"), Says("make the first upgrade with belay without --rollback-on-failure"), Guide("the-first-server-side-upgrade")]),
+    Server(&[Refused("an error occurred while rolling back the release"), Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored 1.0.0"), Record("3 failed"), Says("Add --force-conflicts"), Guide("automatic-rollback")]),
     Client(&[Operator(Web, "1.1.0")]),
     Run("upgrade --set lag=10"), Client(&[Decides(Web, "preserve"), Image(Web, "1.1.0 by belay-operator/A, stored 1.1.0")]),
     Server(&[Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored none")]),

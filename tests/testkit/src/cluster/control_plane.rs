@@ -82,7 +82,7 @@ pub(super) async fn start(
     };
     let admin = starter.access("belay-admin", &["system:masters"])?;
     let (etcd, etcd_url) = starter.etcd(options.ports.etcd).await?;
-    let apiserver = starter.apiserver(api_port, &etcd_url)?;
+    let apiserver = starter.apiserver(api_port, &etcd_url, options)?;
     let client = super::client(&admin, "the administrator")?;
     apiserver
         .ready(START, || async {
@@ -204,7 +204,7 @@ impl Starter<'_> {
         Ok((process, client))
     }
 
-    fn apiserver(&self, port: u16, etcd: &str) -> Result<Process, TestbedError> {
+    fn apiserver(&self, port: u16, etcd: &str, options: &Options) -> Result<Process, TestbedError> {
         let folder = self.run.folder();
         let serving = self.authority.server(
             "kube-apiserver",
@@ -224,6 +224,12 @@ impl Starter<'_> {
         write_private(&sa_pub, &public)?;
         let file = |flag: &str, path: &Path| format!("--{flag}={}", path.display());
         let mut command = self.command(Binary::KubeApiserver)?;
+        if options.mutating_policies {
+            command.args([
+                "--feature-gates=MutatingAdmissionPolicy=true",
+                "--runtime-config=admissionregistration.k8s.io/v1beta1=true",
+            ]);
+        }
         command.args([
             "--bind-address=127.0.0.1",
             "--advertise-address=127.0.0.1",

@@ -65,6 +65,8 @@ pub struct Options {
     /// Feature gates to disable, to imitate an older version. Gates that this version lacks are
     /// ignored.
     pub without_features: &'static [&'static str],
+    /// Serves MutatingAdmissionPolicy where it is still in beta. Needs Kubernetes 1.34.
+    pub mutating_policies: bool,
     /// Where binaries come from; `None` reads the environment.
     pub components: Option<Components>,
 }
@@ -85,6 +87,7 @@ impl Default for Options {
             publishes_root_ca: false,
             ports: Ports::default(),
             without_features: &[],
+            mutating_policies: false,
             components: None,
         }
     }

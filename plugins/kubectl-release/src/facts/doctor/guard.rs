@@ -15,6 +15,8 @@ use crate::{
 pub enum Guard {
     /// It rejects the change.
     Deny,
+    /// It keeps the image, and lets the rest through.
+    Keep,
     /// It makes Helm print a warning.
     Warn,
     /// No policy applies.
@@ -26,10 +28,16 @@ pub enum Guard {
 }
 
 impl Guard {
+    /// Whether Helm cannot change the image.
+    pub const fn protects(&self) -> bool {
+        matches!(self, Self::Deny | Self::Keep)
+    }
+
     /// The value in JSON and YAML output.
     pub const fn as_str(&self) -> &'static str {
         match self {
             Self::Deny => "deny",
+            Self::Keep => "keep",
             Self::Warn => "warn",
             Self::Off => "off",
             Self::Pending => "pending",
@@ -41,6 +49,7 @@ impl Guard {
     pub const fn describe(&self) -> &'static str {
         match self {
             Self::Deny => "guarded: the cluster refuses a `helm upgrade` that would change it",
+            Self::Keep => "guarded: the cluster keeps it whenever Helm writes",
             Self::Warn => "not guarded: helmGuard only warns",
             Self::Off => "not guarded",
             Self::Pending => "guarded from Belay's first update on",
@@ -87,12 +96,18 @@ impl Guards {
                 && labels.get("kubernetes.io/metadata.name").is_none_or(|only| only == namespace)
         };
         let specs = bindings.iter().map(|binding| &binding.data["spec"]).filter(applies);
+        let kept = prefix.key(AnnotationKey::Kept);
+        let keeps = policies.iter().any(|policy| {
+            specs.clone().any(|spec| spec["policyName"] == policy.name_any())
+                && policy.data["spec"]["validations"].to_string().contains(&kept)
+        });
         let actions: Vec<_> =
             specs.filter_map(|spec| spec["validationActions"].as_array()).flatten().collect();
         let has = |action: &str| actions.iter().any(|one| *one == action);
         let is_updated = live.annotations.contains_key(&prefix.key(AnnotationKey::Release))
             || container.is_owned_by(&live.operator);
-        match (has("Deny"), has("Warn")) {
+        match (keeps || has("Deny"), has("Warn")) {
+            (true, _) if is_updated && keeps => Guard::Keep,
             (true, _) if is_updated => Guard::Deny,
             (true, _) => Guard::Pending,
             (false, true) => Guard::Warn,
@@ -119,7 +134,7 @@ impl Guards {
             for finding in findings.iter_mut().filter(|one| one.field.iter().any(is_about_it)) {
                 let guard =
                     self.of(&workload.namespace().unwrap_or_default(), &live, container, prefix);
-                if guard == Guard::Deny {
+                if guard.protects() {
                     finding.message = format!("{} {} {path}", live.kind, live.name);
                     (finding.level, finding.fix) = (Level::Ok, None);
                 }

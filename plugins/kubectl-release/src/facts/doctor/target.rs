@@ -194,7 +194,7 @@ fn owners(target: &TargetInputs<'_>, live: &Live, container: &LiveContainer) -> 
             let message = format!("{} owns {field}: the next roll is refused", owner(person));
             target.finding(Check::Owner, Level::Error, message).fix(target.command("adopt", ""))
         }
-        (None, Some(other)) if is_ours && target.guard(live, container) != Guard::Deny => {
+        (None, Some(other)) if is_ours && !target.guard(live, container).protects() => {
             let message = format!(
                 "{} co-owns {field}: the next roll takes sole ownership, and a Helm upgrade that changes \
                  it may take it over",
@@ -262,11 +262,11 @@ fn helm(
     let mut lines = forecast.lines();
     let first_rendered = lines.iter().position(|line| line.contains("--post-renderer belay`"));
     let rendered_lines = lines.split_off(first_rendered.unwrap_or(lines.len()));
-    if guard == Guard::Deny {
+    if guard.protects() {
         lines.clear();
         for outcome in [&mut forecast.three, &mut forecast.four] {
             if matches!(outcome, Outcome::Resets(_)) {
-                *outcome = Outcome::Denied;
+                *outcome = if guard == Guard::Keep { Outcome::Keeps } else { Outcome::Denied };
             }
         }
     }
@@ -277,7 +277,7 @@ fn helm(
     let is_unknown = |outcome: &&&Outcome| matches!(outcome, Outcome::Unknown(_));
     let level = if rendered.iter().any(|one| !one.is_good() && !is_unknown(&one)) {
         Level::Error
-    } else if guard == Guard::Deny || plain.iter().chain(&rendered).all(|one| one.is_good()) {
+    } else if guard.protects() || plain.iter().chain(&rendered).all(|one| one.is_good()) {
         Level::Ok
     } else {
         Level::Warning

@@ -414,8 +414,8 @@ async fn nobody_else_is_concerned() -> Result<()> {
 
 #[rstest]
 #[case::older("1.32", json!({}), 0)]
-#[case::newer("1.33", json!({}), 2)]
-#[case::insisted_on("1.32", json!({ "admissionPolicy": { "install": true } }), 2)]
+#[case::newer("1.33", json!({}), 3)]
+#[case::insisted_on("1.32", json!({ "admissionPolicy": { "install": true } }), 3)]
 #[tokio::test]
 async fn the_policies_are_the_default_from_1_33_on(
     #[case] version: &str,

@@ -16,6 +16,10 @@ pub(super) enum Action {
     FailsHalfway(&'static str),
     /// An upgrade whose last hook fails, when everything has been applied and deleted.
     FailsAtTheEnd(&'static str),
+    /// An upgrade whose first hook fails, before anything is applied.
+    FailsAtTheStart(&'static str),
+    /// An upgrade in which both sides lack the post-renderer.
+    Forgotten(&'static str),
     /// An upgrade with a hook of this phase, which does nothing.
     Hook(&'static str, &'static str),
     /// An upgrade whose pre-upgrade hook deletes objects.
@@ -32,9 +36,9 @@ pub(super) enum Action {
     TakeOver,
 }
 
-use Action::{FailsAtTheEnd, FailsHalfway, Hook, Rollback, Upgrade};
+use Action::{FailsAtTheEnd, FailsAtTheStart, FailsHalfway, Forgotten, Hook, Rollback, Upgrade};
 
-pub(super) const ACTIONS: [Action; 31] = [
+pub(super) const ACTIONS: [Action; 37] = [
     Upgrade(""),
     Action::DeletingHook,
     FailsHalfway(""),
@@ -66,6 +70,12 @@ pub(super) const ACTIONS: [Action; 31] = [
     Rollback("--cleanup-on-fail"),
     Hook("pre-unheard-of", ""),
     Upgrade("--force-conflicts"),
+    FailsAtTheStart("--rollback-on-failure"),
+    Forgotten(""),
+    FailsAtTheEnd("--rollback-on-failure --force-replace"),
+    Forgotten("--force-replace"),
+    Forgotten(""),
+    FailsAtTheStart(""),
 ];
 
 /// The flags that [`ACTIONS`] does not name, and why.

@@ -51,6 +51,8 @@ struct Deployed {
     /// Its numbers, without `belay` and with it.
     revisions: (String, String),
     server_side: bool,
+    /// Whether the post-renderer was forgotten.
+    is_plain: bool,
     chart: Objects,
     /// The live values with `belay`, when it was new.
     kept: Objects,
@@ -203,6 +205,13 @@ impl Game {
             Action::FailsAtTheEnd(given) => {
                 (flags, more, run) = (given, hook("post-upgrade", INVALID), Run::Failure);
             }
+            Action::FailsAtTheStart(given) => {
+                (flags, more, run) = (given, hook("pre-upgrade", INVALID), Run::Failure);
+            }
+            Action::Forgotten(given) => {
+                flags = given;
+                self.belay.flags = "";
+            }
             Action::Hook(phase, given) => {
                 (flags, more) = (
                     given,
@@ -221,6 +230,7 @@ impl Game {
         let unfit = |server_side| if server_side { "--force-replace" } else { "--force-conflicts" };
         let target = self.deployed.clone();
         self.upgrade(&flags.replace(unfit(server_side), ""), &more, server_side, run).await?;
+        self.belay.flags = ALL;
         let Action::Rollback(flags) = action else { return Ok(()) };
         let force = if target.server_side { "--force-conflicts" } else { "" };
         let flags = format!("{} {force}", flags.replace(unfit(target.server_side), ""));
@@ -296,7 +306,8 @@ impl Game {
             self.said.clear();
         }
         self.said += &alerts(&ended).join("\n");
-        ensure!(!self.said.contains("an earlier belay"), "it disowns its revision: {}", self.said);
+        let is_disowned = !self.deployed.is_plain && self.said.contains("an earlier belay");
+        ensure!(!is_disowned, "it disowns its revision: {}", self.said);
         for ended in [&plain, &ended] {
             let is_as_planned = if run == Run::Failure {
                 ended.stderr.contains("is invalid")
@@ -311,6 +322,7 @@ impl Game {
         }
         if flags.contains("--rollback-on-failure") {
             let worked = [&plain, &ended].map(|it| it.stderr.contains("has been rolled back"));
+            self.require_marks(&before.1).await?;
             return self.rolled_back(&before, worked, &ended).await;
         }
         self.compare(run, &before, &ended).await?;
@@ -322,10 +334,26 @@ impl Game {
         Ok(())
     }
 
+    /// Every image of the operator that an automatic rollback has replaced is marked as an accident.
+    async fn require_marks(&self, before: &Objects) -> Result<()> {
+        for (name, (kind, number)) in self.belay.live().await? {
+            let is_reset = self.chart.get(&name).is_some_and(|(kind, _)| kind.is_followed())
+                && self.writers.get(&name) == Some(&Writer::Controller)
+                && before
+                    .get(&name)
+                    .is_some_and(|(kind, was)| kind.is_followed() && *was != number);
+            if is_reset && let Some(number) = number {
+                self.belay.wait_for_mark(&name, kind, number).await?;
+            }
+        }
+        Ok(())
+    }
+
     async fn note_deployed(&mut self, server_side: bool) -> Result<()> {
         let revisions = try_join!(self.plain.deployed_revision(), self.belay.deployed_revision())?;
         let (chart, kept) = (self.chart.clone(), self.belay.live().await?);
-        self.deployed = Deployed { revisions, server_side, chart, kept };
+        let is_plain = self.belay.flags.is_empty() && revisions.1 != "1";
+        self.deployed = Deployed { revisions, server_side, is_plain, chart, kept };
         Ok(())
     }
 
@@ -424,8 +452,9 @@ impl Game {
             let workload = name.split_inclusive('x').next().unwrap_or(name);
             let workloads = before.1.get(workload).map(|it| it.1);
             let is_rendered = chart.is_some() && was.is_some();
+            let is_without_belay = run == Run::Rollback || self.belay.flags.is_empty();
             ensure!(
-                run == Run::Rollback || !(must_keep && is_rendered) || now == was,
+                is_without_belay || !(must_keep && is_rendered) || now == was,
                 "a kept value is lost; {story}"
             );
             let is_promised = now.is_some()
@@ -485,7 +514,8 @@ async fn play(mode: Mode, seed: usize) -> Result<usize> {
 /// Three seeds are 50 histories.
 #[rstest]
 #[case::sample(0..1)]
-#[case::exhaustive_five_hundred(1..32)]
+#[case::exhaustive_every_action(1..10)]
+#[case::exhaustive_five_hundred(10..37)]
 #[tokio::test(flavor = "multi_thread")]
 async fn belay_is_never_worse_than_plain_helm(
     #[case] seeds: std::ops::Range<usize>,

@@ -2,8 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context as _, Result};
-use belay_testkit::tool::{Finished, Tool};
+use anyhow::{Context as _, Result, ensure};
+use belay_testkit::{
+    tool::{Finished, Tool},
+    wait,
+};
 use k8s_openapi::api::core::v1::Secret;
 use kube::{
     Api, ResourceExt as _,
@@ -209,6 +212,17 @@ impl Side {
             Kind::KeyedList => drop(api.patch(name, &params, &Patch::Strategic(object)).await?),
             _ => drop(api.patch(name, &params, &Patch::Merge(object)).await?),
         }
+        Ok(())
+    }
+
+    pub(super) async fn wait_for_mark(&self, name: &str, kind: Kind, number: u16) -> Result<()> {
+        wait::until(&format!("the mark of {name}"), wait::SOON, || async {
+            let object = self.api(kind)?.get(name).await?;
+            let mark = object.annotations().get("belay.dev/helm-upgrade").context("it has none")?;
+            ensure!(mark.contains(&kind.image(name, number)), "{mark}");
+            Ok(())
+        })
+        .await?;
         Ok(())
     }
 

@@ -1,0 +1,102 @@
+{{/*
+off, warn, deny or keep. YAML reads a bare `off` as false, and `--reuse-values` from an older chart brings no value at all.
+*/}}
+{{- define "belay.helmGuard" -}}
+{{- if kindIs "invalid" .Values.helmGuard -}}
+{{- ternary "off" "warn" (empty (include "belay.admissionPolicy" .)) -}}
+{{- else -}}
+{{- .Values.helmGuard | default "off" -}}
+{{- end -}}
+{{- end -}}
+
+{{/* A regular expression for Helm's field managers. */}}
+{{- define "belay.helmManagers" -}}
+^(helm$|terraform-provider-helm|pulumi-resource-kubernetes)
+{{- end -}}
+
+{{/* The spec of a binding of the policy `.name`. */}}
+{{- define "belay.helmBinding" -}}
+policyName: {{ .name }}
+{{- if eq .root.Values.scope "namespace" }}
+matchResources:
+  namespaceSelector:
+    matchLabels:
+      kubernetes.io/metadata.name: {{ .root.Release.Namespace | quote }}
+{{- end }}
+{{- end -}}
+
+{{/*
+What the validating and the mutating policy share: which writes are Helm's, and in `variables.changed`, the containers whose
+image the post-renderer would have kept. More variables may follow.
+*/}}
+{{- define "belay.helmWrites" -}}
+{{- $prefix := .Values.annotationPrefix }}
+{{- $helm := include "belay.helmManagers" . -}}
+# A fault in this policy must not stop anybody's deployments.
+failurePolicy: Ignore
+matchConstraints:
+  resourceRules:
+  {{- range include "belay.workloads" . | fromJsonArray }}
+  - apiGroups: [{{ .group }}]
+    apiVersions: [v1]
+    operations: [UPDATE]
+    resources: [{{ .resource }}]
+  {{- end }}
+matchConditions:
+- name: written-by-helm
+  expression: request.?options.?fieldManager.orValue('').matches('{{ $helm }}')
+# belay and doctor find conflicts by dry runs under Helm's name.
+- name: not-a-dry-run
+  expression: "!request.?dryRun.orValue(false)"
+# doctor finds the guard by name, and reads the annotation prefix from this condition.
+- name: followed
+  expression: "'{{ $prefix }}/repo' in oldObject.metadata.?annotations.orValue({})"
+# The post-renderer reads only CronJobs that are in a group.
+- name: cronjob-in-a-group
+  expression: "request.resource.resource != 'cronjobs' || '{{ $prefix }}/group' in oldObject.metadata.?annotations.orValue({})"
+variables:
+- name: before
+  expression: dyn(oldObject).spec.?jobTemplate.orValue(dyn(oldObject)).spec.template.spec
+- name: after
+  expression: dyn(object).spec.?jobTemplate.orValue(dyn(object)).spec.template.spec
+- name: annotations
+  expression: oldObject.metadata.annotations
+- name: upcoming
+  expression: object.metadata.?annotations.orValue({})
+# The post-renderer copies these to the workload.
+- name: ofPods
+  expression: dyn(object).spec.?jobTemplate.orValue(dyn(object)).spec.template.?metadata.?annotations.orValue({})
+# `helm upgrade --force` also removes the annotations that never were in the chart, the operator's among them.
+- name: dropped
+  expression: >-
+    ['{{ $prefix }}/repo', '{{ $prefix }}/container'].filter(key, !(key in variables.upcoming)
+      && ('{{ $prefix }}/release' in variables.upcoming || dyn(oldObject).metadata.?managedFields.orValue([]).exists(entry,
+        entry.manager.matches('{{ $helm }}') && entry.?fieldsV1[?'f:metadata'][?'f:annotations'][?'f:' + key].hasValue())))
+# The containers that the annotation names before and after this write, or '' for all but init containers.
+- name: named
+  expression: >-
+    [variables.annotations[?'{{ $prefix }}/container'].orValue(''), variables.upcoming[?'{{ $prefix }}/container']
+      .or(variables.ofPods[?'{{ $prefix }}/container']).orValue(
+      '{{ $prefix }}/container' in variables.dropped ? '' : variables.annotations[?'{{ $prefix }}/container'].orValue(''))]
+# Before its first update Belay leaves the image to Helm. `helm upgrade --force` removes the annotation that
+# marks that update, but the operator still owns the image.
+- name: kept
+  expression: >-
+    ['containers', 'initContainers'].map(key, variables.before[?key].orValue([]).filter(c,
+      [variables.named.map(names, names == '' ? key == 'containers'
+        : names.split(',').exists(name, name.trim() == (key == 'containers' ? '' : 'init:') + c.name))].exists(listed,
+      '{{ $prefix }}/release' in variables.annotations && listed[0] && listed[1]
+      || (listed[1] || !('{{ $prefix }}/release' in variables.annotations))
+      && dyn(oldObject).metadata.?managedFields.orValue([]).exists(entry, entry.manager == {{ .Values.fieldManager | toJson }}
+        && entry.?fieldsV1[?'f:spec'][?'f:jobTemplate'].or(entry.?fieldsV1)
+          [?'f:spec'][?'f:template'][?'f:spec'][?'f:' + key][?'k:{"name":"' + c.name + '"}'][?'f:image'].hasValue()))))
+- name: written
+  expression: variables.after.containers + variables.after.?initContainers.orValue([])
+# Docker Hub's repositories have several spellings.
+- name: changed
+  expression: >-
+    (variables.kept[0] + variables.kept[1]).filter(old, variables.written.exists(new, new.name == old.name
+      && [[old.image, new.image].map(image, ('^' + image).replace('^index.docker.io/', '^').replace('^registry-1.docker.io/', '^')
+        .replace('^docker.io/', '^').replace('^library/', '^'))].exists(pair,
+          pair[0] != pair[1] && pair[0].find('^(.*/)?[^:@]*') == pair[1].find('^(.*/)?[^:@]*'))))
+{{- end -}}

@@ -1,0 +1,82 @@
+{{- /*
+helmGuard=keep: does in the API server what the post-renderer does for followed images and copied settings, so that it also
+happens in a rollback and without the flag.
+*/ -}}
+{{- if eq (include "belay.helmGuard" .) "keep" }}
+{{- $served := .Capabilities.APIVersions }}
+{{- $api := "admissionregistration.k8s.io/v1" }}
+{{- if not ($served.Has (print $api "/MutatingAdmissionPolicy")) }}
+{{- $api = "admissionregistration.k8s.io/v1beta1" }}
+{{- end }}
+{{- if not ($served.Has (print $api "/MutatingAdmissionPolicy")) }}
+{{- fail "helmGuard=keep needs MutatingAdmissionPolicy of admissionregistration.k8s.io/v1 or v1beta1, which this cluster does not serve: use Kubernetes 1.36, or enable that feature gate and v1beta1 on 1.34 or 1.35, or set helmGuard=warn. For `helm template`, add --api-versions admissionregistration.k8s.io/v1/MutatingAdmissionPolicy" }}
+{{- end }}
+{{- $name := printf "%s.helm-keep" (include "belay.clusterWideName" . | replace ":" ".") }}
+{{- $prefix := .Values.annotationPrefix }}
+apiVersion: {{ $api }}
+kind: MutatingAdmissionPolicy
+metadata:
+  name: {{ $name }}
+  labels:
+    {{- include "belay.labels" . | nindent 4 }}
+spec:
+  # A webhook may first send the chart's image to the mirror that the running one is from.
+  reinvocationPolicy: IfNeeded
+  {{- include "belay.helmWrites" . | nindent 2 }}
+  - name: ofOldPods
+    expression: dyn(oldObject).spec.?jobTemplate.orValue(dyn(oldObject)).spec.template.?metadata.?annotations.orValue({})
+  # What admission adds has no owner, so Helm would never change or remove an earlier copy of this policy.
+  - name: ownCopies
+    expression: >-
+      variables.ofOldPods.filter(key, key.startsWith('{{ $prefix }}/') && variables.upcoming[?key] == variables.ofOldPods[?key]
+        && !dyn(object).metadata.?managedFields.orValue([]).exists(entry,
+          entry.?fieldsV1[?'f:metadata'][?'f:annotations'][?'f:' + key].hasValue()))
+  - name: copied
+    expression: >-
+      variables.ofPods.filter(key, key.startsWith('{{ $prefix }}/') && key != '{{ $prefix }}/release'
+        && (!(key in variables.upcoming) || key in variables.ownCopies))
+  - name: staysFollowed
+    expression: >-
+      '{{ $prefix }}/repo' in variables.ofPods
+      || !('{{ $prefix }}/repo' in variables.dropped || '{{ $prefix }}/repo' in variables.ownCopies)
+  # Only a replacement removes `release`, and with it every annotation that never was in the chart.
+  - name: replaced
+    expression: >-
+      variables.annotations.filter(key, variables.staysFollowed
+        && '{{ $prefix }}/release' in variables.annotations && !('{{ $prefix }}/release' in variables.upcoming)
+        && key.startsWith('{{ $prefix }}/') && !(key in variables.upcoming || key in variables.ofPods || key in variables.ofOldPods)
+        && !dyn(oldObject).metadata.?managedFields.orValue([]).exists(entry, entry.manager.matches('{{ include "belay.helmManagers" . }}')
+          && entry.?fieldsV1[?'f:metadata'][?'f:annotations'][?'f:' + key].hasValue()))
+  - name: restored
+    expression: variables.changed.filter(old, variables.staysFollowed)
+  - name: pod
+    expression: "(request.resource.resource == 'cronjobs' ? '/spec/jobTemplate' : '') + '/spec/template/spec/'"
+  # One mutation, because the variables of a second one would see the result of the first.
+  mutations:
+  - patchType: JSONPatch
+    jsonPatch:
+      expression: >-
+        (has(object.metadata.annotations) ? [] : [JSONPatch{op: 'add', path: '/metadata/annotations', value: {}}])
+        + variables.copied.map(key,
+          JSONPatch{op: 'add', path: '/metadata/annotations/' + jsonpatch.escapeKey(key), value: variables.ofPods[key]})
+        + variables.replaced.map(key,
+          JSONPatch{op: 'add', path: '/metadata/annotations/' + jsonpatch.escapeKey(key), value: variables.annotations[key]})
+        + variables.ownCopies.filter(key, !(key in variables.ofPods)).map(key,
+          JSONPatch{op: 'remove', path: '/metadata/annotations/' + jsonpatch.escapeKey(key)})
+        {{- range list "containers" "initContainers" }}
+        + variables.restored.filter(old, variables.after.?{{ . }}.orValue([]).exists(new, new.name == old.name)).map(old,
+          JSONPatch{op: 'replace', value: old.image, path: variables.pod + '{{ . }}/'
+            + string(variables.after.{{ . }}.map(new, string(new.name)).indexOf(string(old.name))) + '/image'})
+        {{- end }}
+        + (size(variables.restored) == 0 ? [] : [
+          JSONPatch{op: 'add', path: '/metadata/annotations/{{ $prefix }}~1kept', value: dyn(oldObject).metadata.resourceVersion}])
+---
+apiVersion: {{ $api }}
+kind: MutatingAdmissionPolicyBinding
+metadata:
+  name: {{ $name }}
+  labels:
+    {{- include "belay.labels" . | nindent 4 }}
+spec:
+  {{- include "belay.helmBinding" (dict "name" $name "root" .) | nindent 2 }}
+{{- end }}

@@ -1,0 +1,35 @@
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: web
+spec:
+  selector: {matchLabels: {app: web}}
+  template:
+    metadata:
+      labels: {app: web}
+      {{- if .Values.range }}
+      annotations:
+        belay.dev/repo: oci://{{ .Values.repository }}
+        belay.dev/range: {{ quote .Values.range }}
+        belay.dev/approval: minor
+        belay.dev/bake: 1s
+      {{- end }}
+    spec:
+      containers:
+      - name: app
+        image: {{ .Values.repository }}:{{ .Values.tag }}
+        env: [{name: MOTD, value: {{ .Values.motd }}}]
+{{- with .Values.fails }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata: {name: invalid, annotations: {helm.sh/hook: {{ . }}}}
+spec: {}
+{{- end }}
+{{- if .Values.waits }}
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: hook, annotations: {helm.sh/hook: pre-upgrade, helm.sh/hook-delete-policy: hook-succeeded}}
+spec: {schedulerName: none, restartPolicy: Never, containers: [{name: app, image: "tools:1"}]}
+{{- end }}

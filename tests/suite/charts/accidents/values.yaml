@@ -1,0 +1,8 @@
+repository: registry.example/web
+tag: 1.0.0
+range: ^1
+motd: first
+# The phase of a hook that the API server refuses.
+fails: ""
+# Adds a pre-upgrade hook that no node runs, so Helm waits until the test ends it.
+waits: false
