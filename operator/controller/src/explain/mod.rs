@@ -90,9 +90,10 @@ fn judge(
         seen: &BTreeMap::new(),
         now,
     };
-    let Selection { mut candidates, choice, free, unclear, .. } = select(&settings, &context);
+    let selection = select(&settings, &context);
+    let chosen = selection.chosen().map(|candidate| candidate.tag.clone());
+    let Selection { mut candidates, free, unclear, .. } = selection;
     let wake = free.map(|(_, time)| time);
-    let chosen = choice.and_then(|index| candidates.get(index)).map(|one| one.tag.clone());
     candidates.retain(|one| one.tag != PLACEHOLDER_TAG);
     let choice = candidates.iter().position(|one| Some(&one.tag) == chosen.as_ref());
     Judged { candidates, choice, wake, read, truncated: releases.truncated, unclear }
