@@ -1,6 +1,11 @@
 //! One application on the real node: a Deployment `web` in a namespace of its own.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 use anyhow::{Context as _, Result, anyhow};
 use belay_api::{Release, ReleaseTarget, conditions::find, target::TargetStatus};
@@ -37,7 +42,7 @@ pub(crate) const SECRET: &str = "certificate";
 /// The release that is judged. v1.0.0 runs before it.
 const TAG: &str = "v1.1.0";
 /// A busy node needs minutes for three restarts and their back-offs.
-const TIMEOUT: Duration = Duration::from_mins(10);
+pub(crate) const TIMEOUT: Duration = Duration::from_mins(10);
 
 pub(crate) fn repository(name: &str) -> String {
     format!("acme/{name}")
@@ -49,6 +54,20 @@ pub(crate) fn probe(variable: &str) -> Value {
         "exec": { "command": ["/bin/sh", "-c", format!("${variable}")] },
         "periodSeconds": 5, "timeoutSeconds": 30, "failureThreshold": 2,
     })
+}
+
+/// Creates the folder through which a test troubles running pods.
+pub(crate) fn flags(node: &RealNode) -> Result<PathBuf> {
+    let flags = node.cluster.run().folder().join("flags");
+    fs::create_dir(&flags)?;
+    Ok(flags)
+}
+
+/// Mounts that folder as `/flags`.
+pub(crate) fn mount_flags(spec: &mut Value, flags: &Path) {
+    let pod = &mut spec["template"]["spec"];
+    pod["volumes"] = json!([{ "name": "flags", "hostPath": { "path": flags } }]);
+    pod["containers"][0]["volumeMounts"] = json!([{ "name": "flags", "mountPath": "/flags" }]);
 }
 
 /// The exit code and output of `kubectl release VERB web`.
@@ -140,6 +159,10 @@ impl<'n> App<'n> {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 
+    pub(crate) fn targets(&self) -> Api<ReleaseTarget> {
+        Api::namespaced(self.client.clone(), &self.namespace)
+    }
+
     pub(crate) fn secrets(&self) -> Api<Secret> {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
@@ -180,7 +203,7 @@ impl<'n> App<'n> {
         what: &str,
         holds: impl Fn(&TargetStatus) -> bool,
     ) -> Result<()> {
-        let targets: Api<ReleaseTarget> = Api::namespaced(self.client.clone(), &self.namespace);
+        let targets = self.targets();
         let look = || async {
             let status = targets.get("web").await?.status.unwrap_or_default();
             holds(&status).then_some(()).ok_or_else(|| anyhow!("{status:?}"))

@@ -19,7 +19,7 @@ use flate2::Compression;
 use serde_json::{Value, json};
 
 /// Runs until SIGTERM, or until the file `/flags/crash` exists.
-const SERVE: &str =
+pub(crate) const SERVE: &str =
     "trap 'exit 0' TERM; while [ ! -e /flags/crash ]; do sleep 2 & wait; done; exit 1";
 
 pub(crate) const ARCHITECTURE: &str = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };

@@ -6,6 +6,7 @@ mod app;
 mod application;
 mod approval;
 mod cleanup;
+mod evidence;
 mod images;
 
 use std::{fmt::Write as _, fs};
@@ -109,6 +110,26 @@ async fn the_real_registry_s_cleanup_leaves_the_workload_serving() -> Result<()>
     .await
 }
 
+#[tokio::test]
+async fn an_outage_during_a_bake_leaves_no_lasting_damage() -> Result<()> {
+    real_node::isolated("an_outage_during_a_bake_leaves_no_lasting_damage", async |node| {
+        let images = Images::new(node).await?;
+        install(node, &images, &[app::repository(evidence::NAME)], &[]).await?;
+        evidence::outage(node, &images).await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn a_crash_loop_without_a_probe_is_never_ready() -> Result<()> {
+    real_node::isolated("a_crash_loop_without_a_probe_is_never_ready", async |node| {
+        let images = Images::new(node).await?;
+        install(node, &images, &[app::repository(evidence::NAME)], &[]).await?;
+        evidence::crash_loop(node, &images).await
+    })
+    .await
+}
+
 /// Returns the operator's namespace.
 async fn install(
     node: &RealNode,
@@ -187,13 +208,10 @@ async fn play(node: &RealNode, images: &Images<'_>, scenario: &Scenario) -> Resu
 
 /// The strategy allows its one pod to be unavailable, so the Deployment stays `Available` throughout.
 async fn crash_after_the_bake(node: &RealNode, images: &Images<'_>) -> Result<()> {
-    let flags = node.cluster.run().folder().join("flags");
-    fs::create_dir(&flags)?;
+    let flags = app::flags(node)?;
     let app = App::install(node, images, AFTER_THE_BAKE, |spec| {
         spec["strategy"] = json!({ "rollingUpdate": { "maxUnavailable": 1 } });
-        let pod = &mut spec["template"]["spec"];
-        pod["volumes"] = json!([{ "name": "flags", "hostPath": { "path": flags } }]);
-        pod["containers"][0]["volumeMounts"] = json!([{ "name": "flags", "mountPath": "/flags" }]);
+        app::mount_flags(spec, &flags);
     })
     .await?;
     fs::write(flags.join("crash"), "")?;
