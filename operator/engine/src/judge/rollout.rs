@@ -328,12 +328,16 @@ impl Judge<'_> {
         // Only the pods show whether the release or the cluster is at fault.
         if self.now >= unstable && self.is_current() && !is_late_bake && !self.facts.pods_pending {
             let mut message = format!("the pods were never continuously available for {bake}");
-            if let Some((_, restart)) = restart {
-                message = format!("{message}; {restart}");
-            } else if let Some((reason, cause)) = self.disruption(&progress, succeeded) {
+            // A restart before the last bake time is not what keeps the bake from ending.
+            let is_restarting =
+                restart.as_ref().is_some_and(|(at, _)| self.now < time::after(*at, bake));
+            if !is_restarting && let Some((reason, cause)) = self.disruption(&progress, succeeded) {
                 let message = format!("{message}; {cause}");
                 let not_started = Some(ContainersStartedReason::EnvironmentNotReady);
                 return failed(progress, Failure { reason, message, not_started });
+            }
+            if let Some((_, restart)) = restart {
+                message = format!("{message}; {restart}");
             }
             return failed(progress, Failure::new(HealthyReason::BakeUnstable, message));
         }

@@ -52,6 +52,7 @@ const MAX_FAILURES: usize = 50;
 /// Situations that a run of `SEQUENCES` sequences must reach.
 const REQUIRED_COVERAGE: &[&str] = &[
     "ChangedByAdmission ChangedByAdmission",
+    "CrashLoop CrashLoop",
     "Held Mismatch",
     "Held OnHold",
     "NoWayBack NoWayBack",
@@ -72,6 +73,7 @@ const REQUIRED_COVERAGE: &[&str] = &[
     "Stalled ManagedByGitOps",
     "Stalled RollbackFailed",
     "Stalled Withdrawn",
+    "block BlockedTemporarily",
     "block RolledBack",
     "block RolledBackByHelm",
     "block RolledBackByPerson",
@@ -205,6 +207,9 @@ fn rare_faults_stay_fixed() {
             Ok(()),
             "BELAY_MODEL_CALM=1 BELAY_MODEL_SEED={seed}"
         );
+    }
+    for seed in [188, 210, 514, 2671] {
+        assert_eq!(Sequence::new(seed, false, false).run(), Ok(()), "BELAY_MODEL_SEED={seed}");
     }
 }
 

@@ -3,11 +3,13 @@
 use std::{mem::replace, sync::Arc};
 
 use belay_engine::{
+    approval::Rejected,
     group::{Fingerprint, Group, Peer},
     plan::{Lookup, Plan, Step},
 };
 
 use crate::{
+    digests::version_in,
     jobs::Jobs,
     kubelet::{Outage, WRONG_SETTING},
     operator::{Crash, Effects},
@@ -69,11 +71,28 @@ impl Namespace {
         self.members.iter_mut().for_each(World::rebuild);
     }
 
-    /// The version is about to get another index. A rejection without a Release names only the old one.
+    /// The version gets another index, and a rejection names only the old one. Nothing links the two
+    /// if Belay has neither a Release of that index nor an answer about it, as after a restart.
     pub(crate) fn forget_unstored_rejection(&mut self, version: &str) {
-        let mut followed = self.members.iter().filter(|one| one.former_repo.is_none());
-        if followed.all(|member| member.release_of(version).is_none()) {
-            self.members.iter_mut().for_each(|one| _ = one.past.rejected.remove(version));
+        let followed = || self.members.iter().filter(|member| member.former_repo.is_none());
+        let remembers = |member: &World| {
+            let mut answers = member.seen.images.iter();
+            let is_rejected = |image: &str| {
+                member
+                    .releases()
+                    .flat_map(|release| Rejected::all(release, &member.settings.prefix))
+                    .any(|rejected| image.contains(rejected.tag))
+            };
+            answers.any(|(image, answer)| {
+                version_in(image).as_deref() == Some(version)
+                    && is_rejected(image)
+                    && answer.value().is_some()
+            })
+        };
+        if followed().all(|member| member.release_of(version).is_none())
+            && !followed().all(remembers)
+        {
+            self.members.iter_mut().for_each(|member| _ = member.past.rejected.remove(version));
         }
     }
 
@@ -157,6 +176,11 @@ impl Namespace {
         {
             self.applied.push(member.name().to_owned());
             self.note_apply(index, intent, kind);
+        }
+        if crash != Crash::Never {
+            for version in self.ledger.unrecognised.clone() {
+                self.forget_unstored_rejection(&version);
+            }
         }
         if self.jobs.started.len() > started {
             self.note_migration(index)?;

@@ -34,6 +34,17 @@ impl Namespace {
         shop
     }
 
+    /// 1.0.0 is pinned, and the digest of 1.1.0 waits because of this annotation.
+    fn with_waiting_digest(key: &str, value: &str) -> Self {
+        let mut web = world(&[(key, value)]);
+        web.follow_fixed_tag();
+        let mut shop = Self { members: vec![web], ..Self::default() };
+        shop.work(HOUR).unwrap();
+        shop.publish("1.1.0");
+        shop.work(20).unwrap();
+        shop
+    }
+
     fn web(&mut self) -> &mut World {
         &mut self.members[0]
     }
@@ -218,12 +229,7 @@ fn a_release_without_an_image_gives_way_to_a_later_latest() {
 
 #[test]
 fn a_digest_is_checked_again_once_its_tag_has_moved() {
-    let mut web = world(&[("approval", "all")]);
-    web.follow_fixed_tag();
-    let mut shop = Namespace { members: vec![web], ..Namespace::default() };
-    shop.work(HOUR).unwrap();
-    shop.publish("1.1.0");
-    shop.work(20).unwrap();
+    let mut shop = Namespace::with_waiting_digest("approval", "all");
     shop.web().habits.drops = true;
     shop.rebuild();
     shop.work(20).unwrap();
@@ -231,4 +237,13 @@ fn a_digest_is_checked_again_once_its_tag_has_moved() {
     shop.work(0).unwrap();
     let web = shop.web();
     assert!(web.image().ends_with(&web.named.as_ref().unwrap().digest), "{}", web.image());
+}
+
+#[test]
+fn a_rejection_holds_for_a_rebuild_that_comes_before_the_next_reconcile() {
+    let mut shop = Namespace::with_waiting_digest("min-age", "10m");
+    shop.reject(0, 0);
+    shop.rebuild();
+    shop.work(HOUR).unwrap();
+    assert!(shop.web().runs("1.0.0"));
 }

@@ -4,17 +4,19 @@
 //! says so. A lasting block has a bad image or a person behind it. A proven version is still a way
 //! back.
 //!
-//! A good version may keep a lasting block in two cases:
+//! A good version may keep a lasting block in three cases:
 //!
 //! - Belay had no comparison: it never saw the proven version fail as well. For example, the outage
 //!   ended just as the rollback started, or there was no rollback.
 //! - The version has used up its three tries.
+//! - The member that took its group back has left, and the others cannot tell why it did.
 
 use std::collections::BTreeSet;
 
 use belay_api::{gates::Verdict, release::ReleaseStatus, rollback::InitiatorType};
 use belay_engine::{
     block::MIGRATION,
+    history::is_group_rollback,
     plan::{Plan, Step, foresee_rollback},
     workload::WorkloadKind,
 };
@@ -157,13 +159,17 @@ impl Namespace {
         let member = &self.members[index];
         for release in member.releases() {
             let (Some(version), Some(block)) = (number(release), block(release)) else { continue };
-            let truth = &member.truth;
-            let causes = [&truth.bad, &truth.unwanted, &truth.uncompared];
-            let has_cause = causes.iter().any(|versions| versions.contains(&version))
+            let explains = |world: &World| {
+                let Truth { bad, unwanted, uncompared, .. } = &world.truth;
+                [bad, unwanted, uncompared].iter().any(|versions| versions.contains(&version))
+            };
+            // A member that has followed its group back takes the block over when no other has it.
+            let has_followed = member.rollbacks().iter().any(is_group_rollback);
+            let has_cause = explains(member)
+                || (has_followed
+                    && (self.peers(index).any(explains) || self.ledger.has_lost_a_member))
                 || block.ordinal == MIGRATION
-                || block.count >= 3
-                // The member whose block this one has taken over may be gone.
-                || self.ledger.has_lost_a_member;
+                || block.count >= 3;
             if block.until.is_none() && !has_cause {
                 return Err(format!("the good version {version} is blocked for good"));
             }

@@ -1,13 +1,14 @@
 //! Transient failures.
 
 use belay_api::{annotations::AnnotationKey, gates::Verdict};
-use belay_engine::{neighbours, observed::Fact};
+use belay_engine::{neighbours, notification::Kind, observed::Fact};
 use rstest::rstest;
 use serde_json::{from_value, json};
 
 use crate::{
     act::applies,
     case::{Case, Fate, HOUR, at, image},
+    news::news,
 };
 
 /// Lets the rollout of 1.1.0 begin, with a pod that waits for `reason`.
@@ -71,4 +72,20 @@ fn a_workload_that_recovers_is_no_longer_broken() {
     case.complete();
     assert_eq!(applies(&case.work(100)), []);
     assert_eq!((case.reason("Ready").as_deref(), case.status().blocked.len()), (Some("Ready"), 0));
+}
+
+#[test]
+fn a_verdict_that_is_taken_back_and_the_end_of_its_stall_are_announced() {
+    let mut case = Case::new();
+    case.fate = Fate::Hangs;
+    case.publish("v1.1.0");
+    let mut events = news(&mut case, HOUR / 2);
+    events.retain(|event| event.kind == Kind::Blocked);
+    let blocks: Vec<_> = events.iter().map(|event| (event.to.as_deref(), &*event.reason)).collect();
+    assert_eq!(blocks, [(Some("v1.1.0"), "RolloutFailed"), (Some("v1.1.0"), "BlockedTemporarily")]);
+    assert!(events[1].cause.as_ref().unwrap().starts_with("v1.0.0 failed too"));
+    case.complete();
+    let events = news(&mut case, 100);
+    let ends: Vec<_> = events.iter().map(|event| (event.kind, &*event.reason)).collect();
+    assert_eq!(ends, [(Kind::Resumed, "RollbackFailed")]);
 }

@@ -135,8 +135,7 @@ pub(crate) fn take_over_block(target: &Target<'_>) -> Option<Step> {
         peer.runs(tag(left))
             || blocks.any(|block| block.covers(tag(left), &rank, &target.config.tag_pattern))
     };
-    let has_run_again = rank.digest.is_some()
-        && Some(last_activation(left)?.start_time.0) > created(&rollback.metadata);
+    let has_run_again = Some(last_activation(left)?.start_time.0) > created(&rollback.metadata);
     let is_due = target.rank(active).is_back_from(&rank)
         && !has_run_again
         && target.block_of(left, ordinal).is_none()

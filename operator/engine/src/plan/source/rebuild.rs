@@ -74,20 +74,35 @@ pub(crate) fn is_pending(target: &Target<'_>, findings: &mut Findings) -> bool {
         && registry::lookup(target, &image, Some(pin.since), findings).is_none()
 }
 
-/// Stores a rejected digest as a Release if it has none, so that Belay recognises its rebuilds.
+/// Stores a rejected digest as a Release if it has none, so that Belay recognises its rebuilds. The
+/// tag may have moved on to such a rebuild already.
 pub(crate) fn store_rejected(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
-    let (named, pin) = target.versions()?.pinned().filter(|_| target.rebuild.is_none())?;
-    let release = target.history.release(&target.release_name(&named.tag));
-    if release.is_some_and(|one| !images(one).is_empty()) || !target.is_rejected(&named.tag) {
+    if target.rebuild.is_some() {
         return None;
     }
-    target.details(&pin.digest)?;
-    let image = target.image_with(&pin.digest)?;
-    let Some(release) = release else {
-        let labels = registry::labels(target, &image);
-        return Some(create_release(target, &named.tag, Origin::Source, labels, findings));
-    };
-    update_release(release, |status| status.images = target.pinned(&image, &pin.digest))
+    let (_, pin) = target.versions()?.pinned()?;
+    let pulled = &target.details(&pin.digest)?.for_nodes;
+    target.observed.images.iter().find_map(|(image, answer)| {
+        let (_, digest) = image.split_once('@')?;
+        let members = &answer.value()?.details()?.members;
+        let is_rebuilt = new_pin(target).is_some()
+            && !pulled.is_empty()
+            && pulled.iter().all(|manifest| manifest == digest || members.contains(manifest));
+        let version = target.config.repo.pinned_version(&image.parse().ok()?)?;
+        if !(digest == pin.digest || is_rebuilt) || !target.is_rejected(&version) {
+            return None;
+        }
+        match target.history.release(&target.release_name(&version)) {
+            None => {
+                let labels = registry::labels(target, image);
+                Some(create_release(target, &version, Origin::Source, labels, findings))
+            }
+            Some(release) if images(release).is_empty() => {
+                update_release(release, |status| status.images = target.pinned(image, digest))
+            }
+            Some(_) => None,
+        }
+    })
 }
 
 /// Notes the new index on the Release. A pipeline that waits for that digest finds it there, and a
