@@ -3,9 +3,12 @@
 
 use belay_api::{
     AnnotationPrefix, Release, Rollback,
-    conditions::{CONTAINERS_STARTED, ConditionStatus, ReleaseCondition, find, status},
+    conditions::{AT_FAULT, CONTAINERS_STARTED, ConditionStatus, ReleaseCondition, find, status},
     gates::Verdict,
-    reasons::{ContainersStartedReason, HealthyReason, ReleaseReadyReason, RollbackRequiredReason},
+    reasons::{
+        AtFaultReason, ContainersStartedReason, HealthyReason, ReleaseReadyReason,
+        RollbackRequiredReason,
+    },
     release::Activation,
     target::{CandidateStatus, Gate, Note, TargetStatus},
     values::{NamedValue as _, parse},
@@ -191,7 +194,15 @@ pub fn previous_failure(releases: &[&Release], active: &Release) -> Option<Strin
     let note = entry
         .note
         .filter(|_| verdict == Some(Verdict::Failed) || analysis_failure(before).is_some())?;
-    Some(format!("{name} failed: {note}"))
+    let comparison = history::excuse(before).filter(|excuse| !note.contains(&excuse.message));
+    let comparison = comparison.map(|excuse| format!("; {}", excuse.message)).unwrap_or_default();
+    Some(format!("{name} failed: {note}{comparison}"))
+}
+
+/// Whether the active Release still waits for its first pod, because the workload has no replicas.
+pub fn has_never_started(active: Option<&Release>) -> bool {
+    active.and_then(|active| history::reason(active, "Healthy"))
+        == Some(HealthyReason::ScaledToZero)
 }
 
 /// Returns advice on the failure that led back to `active`. It leaves out kubectl commands, because
@@ -199,6 +210,9 @@ pub fn previous_failure(releases: &[&Release], active: &Release) -> Option<Strin
 pub fn remedy(releases: &[&Release], active: &Release) -> Option<&'static str> {
     let conditions = &before(releases, active)?.status.as_ref()?.conditions;
     let reason = |kind| Some(&find(conditions, kind).filter(|one| one.status == "False")?.reason);
+    if let Some(excuse) = reason(AT_FAULT).and_then(|word| parse::<AtFaultReason>(word).ok()) {
+        return excuse.next_steps().first().copied();
+    }
     let started =
         reason(CONTAINERS_STARTED).and_then(|one| parse::<ContainersStartedReason>(one).ok());
     let steps = match started {

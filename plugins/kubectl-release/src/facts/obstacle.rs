@@ -108,9 +108,17 @@ pub fn outside_range<'s>(
     })
 }
 
-/// Whether a note belongs in a list of notes. These two appear beside the next release instead.
+/// Whether a note belongs in a list of notes. These appear as advice or beside the next release.
 pub fn is_listed(note: Note) -> bool {
-    ![Note::TagFormDerived, Note::NextReleaseUnclear].contains(&note)
+    ![Note::TagFormDerived, Note::NextReleaseUnclear, Note::NextCommand].contains(&note)
+}
+
+/// Puts the command that the operator has worked out for a stall before the general advice.
+pub fn lead_with_next_command(status: &TargetStatus, commands: &mut Vec<String>) {
+    if let Some(next) = find(&status.conditions, Note::NextCommand.as_str()) {
+        commands.retain(|command| *command != next.message);
+        commands.insert(0, next.message.clone());
+    }
 }
 
 /// Returns the message of a note about the next image.

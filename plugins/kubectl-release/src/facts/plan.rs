@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use belay_api::{
     AnnotationPrefix, NamedValue as _, Release, Rollback, ShortHash, TargetName,
-    names::rollback_name, reasons::Rejection, rollback::InitiatorType,
+    names::rollback_name, reasons::Rejection, rollback::InitiatorType, target::Gate,
 };
 use belay_engine::{
     annotations::is_gitops,
@@ -14,7 +14,7 @@ use belay_engine::{
         Automation, Fact as EngineFact, Limitations, Neighbours, Observed, TargetRecord,
         WorkloadFacts,
     },
-    plan::{Foreseen, foresee_rollback},
+    plan::{Foreseen, foresee_rollback, foresee_update},
     settings::Settings,
     version::{Rank, TagPattern},
 };
@@ -166,15 +166,7 @@ fn plan(
     request: &RollbackRequest<'_>,
     now: Timestamp,
 ) -> Result<Plan, PlanError> {
-    let settings = Settings {
-        prefix: prefix.clone(),
-        field_manager: live.operator.clone(),
-        // Enable these, so that annotations that need them count as valid. The operator checks its
-        // own configuration.
-        scaled_objects: true,
-        image_check_skip: true,
-        ..Settings::default()
-    };
+    let settings = settings(live, prefix);
     let observed = observe(snapshot, members, prefix, now).map_err(PlanError::Unknown)?;
     let ask = |named: Option<&str>| {
         foresee_rollback(&observed, &settings, now, named, request.force)
@@ -268,6 +260,33 @@ pub(super) fn route<'s>(
         ..Plan::default()
     };
     Ok((plan, from, to))
+}
+
+/// The gate at which the operator would keep a member's approved version waiting, and why.
+pub fn gate_after_approval(
+    member: &Snapshot,
+    members: &[Snapshot],
+    prefix: &AnnotationPrefix,
+    version: &str,
+    now: Timestamp,
+) -> Option<(Gate, String)> {
+    let instance = member.status()?.instance.clone()?;
+    let settings = Settings { instance, ..settings(&Live::of(member.workload()?, prefix), prefix) };
+    let mut observed = observe(member, members, prefix, now).ok()?;
+    observed.rollbacks = EngineFact::known(member.rollbacks.values().cloned().collect(), now);
+    foresee_update(&observed, &settings, now, version)
+}
+
+fn settings(live: &Live, prefix: &AnnotationPrefix) -> Settings {
+    Settings {
+        prefix: prefix.clone(),
+        field_manager: live.operator.clone(),
+        // Enable these, so that annotations that need them count as valid. The operator checks its
+        // own configuration.
+        scaled_objects: true,
+        image_check_skip: true,
+        ..Settings::default()
+    }
 }
 
 /// Converts the snapshot into the input of the operator's rules.
@@ -368,6 +387,11 @@ fn about(to: &Release, now: Timestamp) -> String {
         Some((Some(belay_api::gates::Verdict::Healthy), _)) => "last healthy".to_owned(),
         Some((_, word)) => format!("last {}", word.to_ascii_lowercase()),
         None => "never judged".to_owned(),
+    };
+    let verdict = if history::is_proven(to) && !history::is_healthy(to) {
+        format!("proven, {verdict}")
+    } else {
+        verdict
     };
     let end = last.end_time.as_ref().map_or(now, |time| time.0);
     format!("{verdict}, ran {}", super::age::between(last.start_time.0, end))

@@ -43,7 +43,7 @@ impl Cluster {
             let members = snapshot.group.iter().flat_map(|group| group.members.items());
             let names = members.map(|member| member.target.value.name_any());
             let others: Vec<_> = names.filter(|other| other != name).collect();
-            let parts = Parts { releases: true, ..Parts::default() };
+            let parts = Parts { releases: true, rollbacks: parts.rollbacks, ..Parts::default() };
             let others = join_all(others.iter().map(|one| self.read(namespace, one, parts))).await;
             snapshot.members = std::iter::once(snapshot.clone()).chain(others).collect();
         }

@@ -30,10 +30,10 @@ use crate::{
     cli::change::ChangeArgs,
     facts::{
         chain::is_same,
-        plan::{active, running},
+        plan::{active, gate_after_approval, running},
     },
     print::Line,
-    read::Snapshot,
+    read::{Parts, Snapshot},
 };
 
 #[derive(Debug, Clone, Args)]
@@ -56,7 +56,9 @@ pub struct ApproveArgs {
 type Move<'a> = (&'a Snapshot, &'a Release);
 
 pub async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let target = Target::read(&args.name, None, approval::parts(), session).await?;
+    let target =
+        Target::read(&args.name, None, Parts { rollbacks: true, ..approval::parts() }, session)
+            .await?;
     let version = match &args.tag {
         Some(text) => &target.candidate_called(text)?.tag,
         None => &only_waiting(&target)?.tag,
@@ -260,6 +262,16 @@ fn starts(
             && !matches!(other, Gate::Approval | Gate::Window | Gate::Hold | Gate::InFlight)
         {
             waits.push(format!("it has passed the gate {other} on {name}"));
+        }
+    }
+    if waits.is_empty() {
+        // The status shows only the first gate, so ask those behind the approval.
+        for member in members.iter().filter(|member| !is_same(running(member), version)) {
+            if let Some((gate, why)) =
+                gate_after_approval(member, members, &target.prefix, version, time)
+            {
+                waits.push(format!("it has passed the gate {gate} on {} ({why})", member.name));
+            }
         }
     }
     let mut seen = BTreeSet::new();

@@ -58,6 +58,10 @@ async fn one_approval_moves_a_group_and_one_rejection_stops_it() -> Result<()> {
     has(&dry.ok()?, &["to v1.1.0", "approved (server dry run)"])?;
     cli(&bed, &["reject", "web", "v1.1.0", "--yes", "--dry-run=server"]).run().await.ok()?;
     operator.stop().await?;
+    bed.patch("jobs", "kubectl", &json!({"spec": {"paused": true}})).await?;
+    let paused = cli(&bed, &["approve", "web", "--yes", "--dry-run=server"]).run().await;
+    has(&paused.ok()?, &["gate InFlight on jobs (the workload is paused)"])?;
+    bed.patch("jobs", "kubectl", &json!({"spec": {"paused": false}})).await?;
     let approve = async |name| cli(&bed, &["approve", name, "v1.1.0", "--yes"]).run().await.ok();
     tokio::try_join!(approve("web"), approve("jobs"))?;
     let again = cli(&bed, &["approve", "web", "v1.1.0"]).run().await;

@@ -17,8 +17,9 @@ use jiff::Timestamp;
 
 use super::{
     explanation::{Explanation, Names, explain},
+    history::has_never_started,
     live::{Live, LiveContainer},
-    obstacle::{Stuck, TroubledPod, selection_note, trouble},
+    obstacle::{Stuck, TroubledPod, lead_with_next_command, selection_note, trouble},
     summary::Summary,
 };
 use crate::print::Icon;
@@ -144,6 +145,7 @@ pub fn chain(inputs: &ChainInputs<'_>) -> Chain {
     };
     let unstick = Stuck::of(status).and_then(|stuck| stuck.command(inputs.name, names.namespace));
     chain.next.extend(unstick.filter(|command| !chain.next.contains(command)));
+    lead_with_next_command(status, &mut chain.next);
     if let Some(command) = end_observing {
         let update = selected.map_or("no update".to_owned(), |tag| format!("an update to {tag}"));
         chain.title = format!(
@@ -167,8 +169,7 @@ fn observing() -> Break {
     }
 }
 
-/// Whether a pod's problem explains more than the status does. The operator does not watch the pods
-/// of rollouts that it did not start.
+/// Whether a pod's problem explains more than the status does.
 fn yields_to_pod(broken: Option<&Break>, summary: &Summary) -> bool {
     let is_rolling = summary.progressing.as_ref().is_some_and(|cause| {
         use ProgressingReason::{Baking, FirstSight, Restoring, Rolling, RollingBack};
@@ -336,16 +337,17 @@ fn title(
             .map(|since| format!(" for {}", super::age::between(since, inputs.now)))
             .unwrap_or_default()
     };
+    let verb = if has_never_started(inputs.active) { "is set to" } else { "runs" };
     let busy = broken.is_some_and(|broken| broken.icon == Icon::Busy);
     match (broken, wanted) {
-        (None, _) => format!("{place} runs {runs} and is up to date."),
+        (None, _) => format!("{place} {verb} {runs} and is up to date."),
         (Some(_), Some(wanted)) if busy => format!("{place} is moving to {wanted}."),
         (Some(_), Some(wanted)) if !is_same(wanted, &runs) => {
             let since = lasting(appeared(inputs, wanted).or(summary.since));
-            format!("{place} has not moved to {wanted}{since}; it runs {runs}.")
+            format!("{place} has not moved to {wanted}{since}; it {verb} {runs}.")
         }
         (Some(_), _) => {
-            format!("{place} runs {runs} and is {}{}.", summary.word, lasting(summary.since))
+            format!("{place} {verb} {runs} and is {}{}.", summary.word, lasting(summary.since))
         }
     }
 }

@@ -9,7 +9,9 @@ use super::view::{Options, TargetView, unknown};
 use crate::{
     facts::{
         explanation::{Explanation, Names},
-        obstacle::{Stuck, TroubledPod, is_listed, outside_range, trouble, waiting},
+        obstacle::{
+            Stuck, TroubledPod, is_listed, lead_with_next_command, outside_range, trouble, waiting,
+        },
         setup,
     },
     print::{Line, Paint},
@@ -72,6 +74,7 @@ impl TargetView<'_> {
             ..Names::of(self.snapshot, &self.prefix, namespace, options.now)
         };
         let mut commands = explanation.map(|one| one.commands_for(&names)).unwrap_or_default();
+        lead_with_next_command(&self.status, &mut commands);
         let problems = setup::problems(self.snapshot, self.snapshot.operator.items(), &self.prefix);
         for problem in problems.into_iter().filter(|problem| !problem.is_guess) {
             say("Setup", &problem.message);
@@ -140,7 +143,7 @@ impl TargetView<'_> {
                 continue;
             };
             // The cause has said it.
-            if !condition.message.is_empty() && condition.message == self.summary.message {
+            if !condition.message.is_empty() && self.summary.message.ends_with(&condition.message) {
                 continue;
             }
             let message =

@@ -65,7 +65,10 @@ fn text(view: &TargetView<'_>, summary: &Summary) -> String {
         text = reverted.line;
     } else if let Some(running) = view.status.current.as_ref().and_then(|it| it.tag.as_ref()) {
         // The live image may be a later one, of which the status says nothing yet.
-        text = format!("{running} runs");
+        let has_no_pods =
+            view.live.as_ref().is_some_and(|live| live.has_replicas() && live.replicas.wanted == 0);
+        let state = if has_no_pods { "is in place; there are no replicas" } else { "runs" };
+        text = format!("{running} {state}");
     }
     for pod in tree::trouble(view) {
         let words = pod.brief();
