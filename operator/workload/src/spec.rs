@@ -40,7 +40,13 @@ struct JobTemplate {
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 struct PodTemplate {
+    metadata: Option<PodMetadata>,
     spec: Option<PodSpec>,
+}
+
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+struct PodMetadata {
+    annotations: Option<BTreeMap<String, String>>,
 }
 
 /// The containers of a pod, and what decides where it runs and how it pulls images.
@@ -80,7 +86,15 @@ pub(crate) struct NodeAffinity {
 impl Spec {
     /// The spec of the pod template.
     pub fn pod(&self) -> Option<&PodSpec> {
-        self.job_template.as_ref().map_or(self, |job| &job.spec).template.spec.as_ref()
+        self.template().spec.as_ref()
+    }
+
+    pub fn pod_annotations(&self) -> Option<&BTreeMap<String, String>> {
+        self.template().metadata.as_ref()?.annotations.as_ref()
+    }
+
+    fn template(&self) -> &PodTemplate {
+        &self.job_template.as_ref().map_or(self, |job| &job.spec).template
     }
 }
 

@@ -46,14 +46,16 @@ fn keep_fields<'i>(
 ) -> Result<Cow<'i, [u8]>, String> {
     report.input.documents = split::count(&manifest.documents);
     report.input.workloads = manifest.targets.iter().filter(|one| is_always_read(one)).count();
-    if context.parent.helm().is_some_and(|helm| helm.has_output_dir) && !context.cli.offline {
+    let is_helm_4 = apply::is_marked(manifest);
+    // Helm 3 has written the files by now. Helm 4 writes what it gets back.
+    let has_output_dir = context.parent.helm().is_some_and(|helm| helm.has_output_dir);
+    if has_output_dir && !is_helm_4 && !context.cli.offline {
         report.warn([OUTPUT_DIR.to_owned()]);
     }
     if manifest.input.trim_ascii().is_empty() {
         return empty::answer(context, manifest, report).map(Cow::Borrowed);
     }
     refuse_without_cluster(context)?;
-    let is_helm_4 = apply::is_marked(manifest);
     let decided = decide(context, manifest, is_helm_4, report)?;
     if let Some(failures) = failures(&decided.images, &decided.fields) {
         return Err(failures);

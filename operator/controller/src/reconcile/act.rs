@@ -185,6 +185,11 @@ impl Operator {
                     self.stores.put_object(&workload);
                 }
             }
+            Done::Annotated(workload) => {
+                if self.stores.outline(key).workload.is_some() {
+                    self.stores.put_object(&workload);
+                }
+            }
             Done::Paused(object) => {
                 let why = self.why_ineffective(step, &object);
                 self.stores.put(*object);
@@ -380,7 +385,10 @@ pub(super) fn place<'a>(key: &'a Key, snapshot: &'a Snapshot) -> Place<'a> {
 fn retry(place: Place<'_>, step: &Step) -> Retry {
     let is_idle = matches!(
         step,
-        Step::SaveStatus { .. } | Step::DeletePod { .. } | Step::DeleteTarget { .. }
+        Step::SaveStatus { .. }
+            | Step::AnnotateWorkload { .. }
+            | Step::DeletePod { .. }
+            | Step::DeleteTarget { .. }
     );
     if is_idle || place.workload.is_none() { Retry::Fixed } else { Retry::Backoff }
 }
@@ -412,7 +420,7 @@ pub(super) fn step_name(step: &Step) -> &'static str {
         Step::ReleaseStatus { .. } => "release-status",
         Step::BlockRelease { .. } => "block-release",
         Step::SaveStatus { .. } => "save-status",
-        Step::Annotate { .. } => "annotate",
+        Step::Annotate { .. } | Step::AnnotateWorkload { .. } => "annotate",
         Step::MarkActive { .. } => "mark-active",
         Step::PolicyStatus { .. } => "policy-status",
         Step::CreateAnalysisRun(_) => "create-analysis-run",
@@ -439,6 +447,7 @@ fn object_name(step: &Step) -> &str {
         Step::ReleaseStatus { name, .. }
         | Step::SaveStatus { name, .. }
         | Step::Annotate { name, .. }
+        | Step::AnnotateWorkload { name, .. }
         | Step::MarkActive { name, .. }
         | Step::RecordMigration { name, .. }
         | Step::PolicyStatus { name, .. }

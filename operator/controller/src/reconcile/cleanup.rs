@@ -6,7 +6,7 @@ use belay_adapters::cluster::WriteError;
 use belay_api::{ReleaseTarget, TargetName};
 use belay_connect::error_chain;
 use belay_engine::{
-    plan::{Step, delete_target, end_unfollowed_claim},
+    plan::{Step, end_unfollowed_claim, unfollow},
     workload::WorkloadKind,
 };
 use kube::api::ListParams;
@@ -38,7 +38,7 @@ impl Operator {
                 .iter()
                 .filter(|record| record.metadata.name.as_deref() != current.map(TargetName::as_str))
                 .find_map(|record| {
-                    delete_target(&record_of(record, &self.settings.prefix), &live.facts)
+                    unfollow(&record_of(record, &self.settings.prefix), &live.facts, &self.settings)
                 });
         }
         if let Some(record) = snapshot.former.iter().find(|one| self.is_of_dropped_kind(one)) {

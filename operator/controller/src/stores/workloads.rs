@@ -38,9 +38,12 @@ pub(crate) struct Workload {
 impl Workload {
     /// `None` for a workload that is not followed.
     pub(crate) fn of(object: &WorkloadObject, prefix: &AnnotationPrefix) -> Option<Self> {
-        let repo = prefix.key(AnnotationKey::Repo);
         let annotations = object.metadata.annotations.as_ref()?;
-        annotations.contains_key(&repo).then(|| Self::any(object, prefix))
+        let has = |key| annotations.contains_key(&prefix.key(key));
+        if !has(AnnotationKey::Repo) && !has(AnnotationKey::Copies) {
+            return None;
+        }
+        Some(Self::any(object, prefix)).filter(|workload| workload.is_followed)
     }
 
     /// A workload, followed or not.

@@ -16,7 +16,9 @@ use belay_api::{
     AnnotationPrefix, Duration, NamedValue as _, TargetName,
     annotations::{AnnotationKey, Approval, ImageCheck, Mode, OnFailure, PauseMode},
 };
-pub use belay_workload::{ContainerName, LiveContainer, is_gitops, is_helm, is_kubectl};
+pub use belay_workload::{
+    ContainerName, LiveContainer, OWN_ANNOTATIONS, is_gitops, is_helm, is_kubectl,
+};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 pub use self::{
@@ -32,6 +34,11 @@ use crate::{
     image::Repository,
     version::{Range, TagPattern, TagTemplate},
 };
+
+/// The value of `copies` with which the settings of the pod template count for the workload.
+pub const COPIES_LOST: &str = "lost";
+/// The value of `copies` after `kubectl release leave`, which removes the copies on purpose.
+pub const COPIES_LEFT: &str = "left";
 
 /// Returns one of Belay's annotations on an object. A plan asks this of every Release many times, and a
 /// Release has few annotations, so comparing them all is quicker than building the key.

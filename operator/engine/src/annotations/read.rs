@@ -8,6 +8,7 @@ use belay_api::{
     limits,
     names::is_dns1123_subdomain,
 };
+use belay_workload::OWN_ANNOTATIONS;
 
 use super::{
     Hold, LiveContainer, Problem, Source, TargetSettings, Windows,
@@ -429,7 +430,7 @@ impl<'a> Reader<'a> {
 }
 
 fn is_known(name: &str) -> bool {
-    AnnotationKey::of_workloads().chain([AnnotationKey::Release]).any(|key| key.as_str() == name)
+    AnnotationKey::of_workloads().chain(OWN_ANNOTATIONS).any(|key| key.as_str() == name)
 }
 
 fn duration_problem() -> String {

@@ -13,6 +13,7 @@ use belay_api::{
     AnnotationPrefix, Release, annotations::AnnotationKey, conditions::find, gates::WaitReason,
     reasons::ReleaseReadyReason, target::Gate,
 };
+use belay_workload::OWN_ANNOTATIONS;
 
 use super::{Peer, Summary};
 use crate::history::{
@@ -81,7 +82,9 @@ impl Hashers {
     fn workload(&mut self, peer: &Peer, summary: &Summary, prefix: &AnnotationPrefix) {
         let (workload, rollout) = (&peer.workload, &peer.workload.rollout);
         (&workload.kind, summary.config.is_some(), rollout.wanted == 0).hash(&mut self.facts);
-        let own = [AnnotationKey::Release, AnnotationKey::Target].map(|key| prefix.key(key));
+        workload.lacks_copies.hash(&mut self.facts);
+        let own = OWN_ANNOTATIONS.into_iter().chain([AnnotationKey::Target]);
+        let own: Vec<_> = own.map(|key| prefix.key(key)).collect();
         let shared = workload.annotations.iter().filter(|(key, _)| !own.contains(key));
         shared.for_each(|annotation| annotation.hash(&mut self.facts));
         if summary.active.is_none() {

@@ -2,12 +2,20 @@
 
 use std::collections::BTreeMap;
 
+use belay_api::{
+    NamedValue as _,
+    annotations::{AnnotationKey, Mode},
+};
 use belay_ownership::{FieldPath, Ownership};
+use belay_workload::is_setting;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    annotations::{ContainerName, LiveContainer, ParsedAnnotations, Subject, Support, read},
+    annotations::{
+        COPIES_LOST, ContainerName, LiveContainer, ParsedAnnotations, Problem, Subject, Support,
+        read,
+    },
     judge::Facts,
     settings::Settings,
     workload::WorkloadObject,
@@ -29,6 +37,10 @@ pub struct WorkloadFacts {
     pub deleting: bool,
     /// All annotations except kubectl's copy of the manifest, which may be large.
     pub annotations: BTreeMap<String, String>,
+    /// Whether only its pod template says what to follow. If its annotation `copies` is `lost`,
+    /// `annotations` includes the settings from there.
+    #[serde(default)]
+    pub lacks_copies: bool,
     /// The managers that own its `release` annotation.
     #[serde(default)]
     pub annotation_held_by: Vec<HeldBy>,
@@ -80,6 +92,10 @@ impl WorkloadFacts {
         };
         let annotations = metadata.annotations.iter().flatten();
         let annotations = annotations.filter(|(key, _)| *key != LAST_APPLIED);
+        let mut annotations =
+            annotations.map(|(key, value)| (key.clone(), value.clone())).collect();
+        let prefix = release_key.trim_end_matches(AnnotationKey::Release.as_str());
+        let lacks_copies = read_pod_settings(object, prefix, &mut annotations);
         let path = FieldPath::of_fields(["metadata", "annotations", release_key]);
         Self {
             api_version: object.kind.api_version().to_owned(),
@@ -89,7 +105,8 @@ impl WorkloadFacts {
             resource_version: metadata.resource_version.clone().unwrap_or_default(),
             created: metadata.creation_timestamp.as_ref().map_or(Timestamp::MIN, |time| time.0),
             deleting: metadata.deletion_timestamp.is_some(),
-            annotations: annotations.map(|(key, value)| (key.clone(), value.clone())).collect(),
+            annotations,
+            lacks_copies,
             annotation_held_by: held_by(&ownership, &path),
             containers: object.containers().into_iter().map(state).collect(),
             rollout: object.rollout(),
@@ -110,7 +127,17 @@ impl WorkloadFacts {
             scaled_objects: settings.scaled_objects,
             image_check_skip: settings.image_check_skip,
         };
-        read(&settings.prefix, subject, support)
+        let mut parsed = read(&settings.prefix, subject, support);
+        if self.lacks_copies
+            && let ParsedAnnotations::Followed { settings: config, .. } = &mut parsed
+        {
+            let problem = "only the pod template has it, as after a Helm upgrade without the \
+                           post-renderer, so updates have stopped; upgrade again with \
+                           --post-renderer belay";
+            let key = settings.prefix.key(AnnotationKey::Repo);
+            config.unread_gates.push(Problem::new(key, None, problem));
+        }
+        parsed
     }
 
     /// The live image of a container.
@@ -121,6 +148,31 @@ impl WorkloadFacts {
     pub fn container(&self, name: &ContainerName) -> Option<&ContainerState> {
         self.containers.iter().find(|container| container.live.name == *name)
     }
+}
+
+/// Returns [`WorkloadFacts::lacks_copies`]. `prefix` ends with its slash.
+fn read_pod_settings(
+    object: &WorkloadObject,
+    prefix: &str,
+    own: &mut BTreeMap<String, String>,
+) -> bool {
+    let Some(of_pods) = object.spec.pod_annotations() else { return false };
+    let key = |name: AnnotationKey| format!("{prefix}{name}");
+    let repo = key(AnnotationKey::Repo);
+    // Belay never writes to a workload that it only observes.
+    let is_observed =
+        of_pods.get(&key(AnnotationKey::Mode)).is_some_and(|mode| mode == Mode::Observe.as_str());
+    if own.contains_key(&repo) || !of_pods.contains_key(&repo) || is_observed {
+        return false;
+    }
+    if own.get(&key(AnnotationKey::Copies)).is_some_and(|copies| copies == COPIES_LOST) {
+        for (key, value) in of_pods {
+            if key.strip_prefix(prefix).is_some_and(is_setting) {
+                own.entry(key.clone()).or_insert_with(|| value.clone());
+            }
+        }
+    }
+    true
 }
 
 fn held_by(ownership: &Ownership, path: &FieldPath) -> Vec<HeldBy> {

@@ -15,7 +15,7 @@ use super::{
     target::{NoTarget, Target},
 };
 use crate::{
-    annotations::Adopt,
+    annotations::{Adopt, COPIES_LOST},
     message::Message,
     observed::{Neighbours, Observed, TargetRecord, WorkloadFacts},
     settings::Settings,
@@ -41,7 +41,7 @@ pub(super) fn admit<'a>(
     let target = match Target::new(observed, settings, now) {
         Ok(target) => target,
         Err(NoTarget::NotFollowed) => {
-            let step = record.and_then(|record| delete_target(record, workload));
+            let step = record.and_then(|record| unfollow(record, workload, settings));
             return Break(Plan { step, ..Plan::default() });
         }
         Err(NoTarget::Unknown(why)) => {
@@ -147,8 +147,29 @@ pub(super) fn shared_scaled_object(target: &Target<'_>) -> Option<String> {
 }
 
 /// Deletes a ReleaseTarget that `workload` no longer uses, unless it now belongs to another workload.
-pub fn delete_target(record: &TargetRecord, workload: &WorkloadFacts) -> Option<Step> {
-    is_about(record, workload).then(|| Step::DeleteTarget { uid: record.uid.clone() })
+///
+/// A workload that has only lost the copies of its settings keeps it. It gets the annotation by
+/// which Belay reads them from the pod template.
+pub fn unfollow(
+    record: &TargetRecord,
+    workload: &WorkloadFacts,
+    settings: &Settings,
+) -> Option<Step> {
+    if !is_about(record, workload) {
+        return None;
+    }
+    let key = AnnotationKey::Copies;
+    if workload.lacks_copies && !workload.annotations.contains_key(&settings.prefix.key(key)) {
+        return Some(Step::annotate(workload, settings, &[(key, Some(COPIES_LOST.to_owned()))]));
+    }
+    Some(Step::DeleteTarget { uid: record.uid.clone() })
+}
+
+/// Removes that annotation once the workload has settings of its own again.
+pub(super) fn forget_lost_copies(target: &Target<'_>) -> Option<Step> {
+    let key = AnnotationKey::Copies;
+    let is_stale = !target.workload.lacks_copies && target.annotation(key).is_some();
+    is_stale.then(|| Step::annotate(target.workload, target.settings, &[(key, None)]))
 }
 
 fn is_about(record: &TargetRecord, workload: &WorkloadFacts) -> bool {

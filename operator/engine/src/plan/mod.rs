@@ -33,7 +33,7 @@ use belay_api::annotations::Mode;
 use jiff::Timestamp;
 
 pub use self::{
-    admit::delete_target,
+    admit::unfollow,
     common::{
         analysis::pipeline_label,
         backup::{drop_saved_status, refuse_saved_status},
@@ -73,10 +73,15 @@ pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan {
     };
     let delete_pod = stateful_set::check(&target, &rollout, &mut findings);
     let plan = report::report(&target, &rollout, outcome, findings);
-    // A stuck pod is deleted as an idle step, so that a failing deletion delays neither the status nor a
-    // Rollback.
-    let is_idle = plan.step.is_none() && plan.status.is_some();
-    Plan { idle_step: delete_pod.filter(|_| is_idle).or(plan.idle_step), ..plan }
+    if plan.step.is_some() || plan.status.is_none() {
+        return plan;
+    }
+    // These are idle steps, so that their failure delays neither the status nor a Rollback.
+    let annotate = || match target.config.mode {
+        Mode::Apply => target.copy_hold().or_else(|| admit::forget_lost_copies(&target)),
+        Mode::Observe => None,
+    };
+    Plan { idle_step: delete_pod.or_else(annotate).or(plan.idle_step), ..plan }
 }
 
 fn stages(target: &Target<'_>, findings: &mut Findings) -> (Rollout, Outcome) {

@@ -1,5 +1,7 @@
 //! The writes that a plan can ask for.
 
+use std::collections::BTreeMap;
+
 use belay_api::{
     Release, Rollback,
     annotations::{AnnotationKey, PauseMode},
@@ -13,7 +15,9 @@ use serde::{Deserialize, Serialize};
 use crate::{
     intent::{Intent, Precondition},
     migration::JobWrite,
+    observed::WorkloadFacts,
     pause::Claim,
+    settings::Settings,
 };
 
 /// One write. A status is written whole, and creating an object that already exists is not an error.
@@ -61,6 +65,13 @@ pub enum Step {
     CreateAnalysisRun(serde_json::Value),
     /// Apply images and the `release` annotation to the workload.
     Apply(Intent),
+    /// Set or remove annotations of a workload, which need not be followed.
+    AnnotateWorkload {
+        kind: String,
+        name: String,
+        from: Precondition,
+        annotations: BTreeMap<String, Option<String>>,
+    },
     /// Claim the pause of a ScaledObject, or renew the claim.
     ClaimPause(PauseIntent),
     /// Remove the fields that Belay's field manager for pauses owns on a ScaledObject.
@@ -111,6 +122,25 @@ pub enum Step {
     DeleteTarget {
         uid: String,
     },
+}
+
+impl Step {
+    pub(super) fn annotate(
+        workload: &WorkloadFacts,
+        settings: &Settings,
+        changes: &[(AnnotationKey, Option<String>)],
+    ) -> Self {
+        let changes = changes.iter().map(|(key, value)| (settings.prefix.key(*key), value.clone()));
+        Self::AnnotateWorkload {
+            kind: workload.kind.clone(),
+            name: workload.name.clone(),
+            from: Precondition {
+                uid: workload.uid.clone(),
+                resource_version: workload.resource_version.clone(),
+            },
+            annotations: changes.collect(),
+        }
+    }
 }
 
 /// The kinds that Belay annotates.

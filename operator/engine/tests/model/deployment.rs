@@ -39,6 +39,8 @@ pub(crate) struct Deployment {
     /// When Belay last wrote that annotation.
     pub(crate) released_at: i64,
     pub(crate) annotations: BTreeMap<String, String>,
+    /// Whether its settings are only in the pod template.
+    pub(crate) lacks_copies: bool,
     pub(crate) wanted: i32,
     pub(crate) paused: bool,
     pub(crate) observed_generation: i64,
@@ -86,6 +88,7 @@ impl Deployment {
             release_by: BTreeSet::new(),
             released_at: 0,
             annotations,
+            lacks_copies: false,
             wanted: 2,
             paused: false,
             observed_generation: 0,
@@ -140,6 +143,7 @@ impl Deployment {
             created: at(self.created),
             deleting: false,
             annotations,
+            lacks_copies: self.lacks_copies,
             annotation_held_by: self
                 .release_by
                 .iter()

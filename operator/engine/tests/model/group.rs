@@ -137,7 +137,10 @@ fn no_member_moves_until_all_can(#[case] annotation: Option<(&str, &str)>, #[cas
         assert_eq!(is_mismatch, cause.contains("differ"));
     }
 
-    group.members[JOBS].deployment.annotations = original;
+    if let Some((key, _)) = annotation {
+        group.members[JOBS].annotate(key, None);
+    }
+    group.members[JOBS].deployment.annotations.extend(original);
     group.members[JOBS].touch(true);
     group.members[JOBS].registry.insert(image("1.1.0"));
     group.work(600).unwrap();

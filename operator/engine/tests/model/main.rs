@@ -11,6 +11,7 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
+mod accidents;
 mod actors;
 mod cuts;
 mod deployment;
@@ -74,6 +75,12 @@ const REQUIRED_COVERAGE: &[&str] = &[
     "Stalled RollbackFailed",
     "Stalled Withdrawn",
     "block BlockedTemporarily",
+    "accident Forgotten",
+    "accident LateMember",
+    "accident Marked",
+    "accident Recreated",
+    "accident Replaced",
+    "accident Reset",
     "block RolledBack",
     "block RolledBackByHelm",
     "block RolledBackByPerson",

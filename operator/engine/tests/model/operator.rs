@@ -79,6 +79,13 @@ impl World {
             record.sightings = Some(value.clone());
             effects.wrote = true;
         }
+        if let Some(step @ (Step::Annotate { .. } | Step::AnnotateWorkload { .. })) =
+            &decided.idle_step
+            && !effects.wrote
+        {
+            self.show(|| format!("  idle step {}", brief(step)));
+            effects.wrote = self.act(step)?;
+        }
         if crash == Crash::AfterTheStep {
             self.forget();
             return Ok(effects);
@@ -212,9 +219,15 @@ impl World {
             }
             Step::BlockRelease { name, value, .. }
             | Step::RecordMigration { name, value, .. }
-            | Step::Annotate { key: AnnotationKey::Digests, name, value, .. } => {
+            | Step::Annotate {
+                key: AnnotationKey::Digests | AnnotationKey::Held,
+                name,
+                value,
+                ..
+            } => {
                 let key = match step {
                     Step::BlockRelease { .. } => "belay.dev/blocked",
+                    Step::Annotate { key: AnnotationKey::Held, .. } => "belay.dev/held",
                     Step::Annotate { .. } => "belay.dev/digests",
                     _ => "belay.dev/migration",
                 };
@@ -222,6 +235,11 @@ impl World {
                 let annotations = release.metadata.annotations.get_or_insert_default();
                 annotations.insert(key.to_owned(), value.clone());
                 release.metadata.resource_version = Some(version);
+            }
+            Step::AnnotateWorkload { annotations, .. } => {
+                for (key, value) in annotations {
+                    self.annotate(key.strip_prefix("belay.dev/").unwrap(), value.as_deref());
+                }
             }
             Step::WriteJob(write) => {
                 self.jobs.write(write)?;
@@ -408,6 +426,7 @@ pub(crate) fn kind(step: &Step) -> &'static str {
         Step::DeleteTarget { .. } => "step DeleteTarget",
         Step::SaveStatus { .. }
         | Step::Annotate { .. }
+        | Step::AnnotateWorkload { .. }
         | Step::WriteJob(_)
         | Step::RecordSightings { .. }
         | Step::RecordMigration { .. }

@@ -14,7 +14,7 @@ use belay_api::{
     target::{Gate, TargetStatus},
 };
 use belay_engine::{
-    plan::{Intent, Plan, Step},
+    plan::{Intent, Plan, Reason, Step},
     workload::WorkloadKind,
 };
 
@@ -60,6 +60,8 @@ pub(crate) struct Past {
     left: BTreeSet<String>,
     /// The versions that were on the line when Helm or a new workload put an earlier one back.
     displaced: BTreeSet<String>,
+    /// The version that another tool has last added to the line, while it runs.
+    newcomer: Option<String>,
     /// Belay's last apply, until its Release is active.
     applied: Option<(String, Kind)>,
     /// Whether an update brought the running version.
@@ -126,12 +128,12 @@ impl World {
         self.registry.contains(&image(version)) || self.was_deleted.contains(version)
     }
 
-    fn owns_images(&self) -> bool {
+    pub(crate) fn owns_images(&self) -> bool {
         self.deployment.containers.iter().all(|one| one.owners.contains_key(US))
     }
 
     /// Whether its own blocks refuse a version.
-    fn blocks(&self, version: &str) -> bool {
+    pub(crate) fn blocks(&self, version: &str) -> bool {
         self.is_refused(
             &self.tag_of(version),
             belay_engine::version::Version::parse(version).as_ref(),
@@ -207,7 +209,9 @@ impl Namespace {
         }
         let gate = self.gate(index, &version).err();
         let is_replaced = !member.owns_images() || member.is_bare() || member.runs(&version);
-        if is_replaced && (ran(member) || member.is_bare() && self.peers(index).any(ran)) {
+        let is_newcomer = member.is_bare()
+            || intent.reason == Reason::Restore && member.deployment.release.is_none();
+        if is_replaced && (ran(member) || is_newcomer && self.peers(index).any(ran)) {
             let is_new = self.gate(index, &version).is_ok() && !member.past.line.contains(&version);
             if self.group(index).any(|one| one.past.rejected.contains(&version) && !ran(one))
                 && !self.group(index).any(|one| one.past.line.last() == Some(&version))
@@ -388,6 +392,14 @@ impl Namespace {
     pub(crate) fn note_apply(&mut self, index: usize, intent: &Intent, kind: Kind) {
         let member = &mut self.members[index];
         let Some(version) = member.release(&intent.release).and_then(number) else { return };
+        // What ran by accident is no way back.
+        if let Some(newcomer) = member.past.newcomer.take()
+            && newcomer != version
+            && member.named.is_none()
+            && matches!(intent.reason, Reason::Restore | Reason::Repair)
+        {
+            member.past.line.retain(|ran| *ran != newcomer);
+        }
         member.past.applied = Some((version.clone(), kind));
         if kind == Kind::Update {
             member.past.updated_to.insert(version.clone());
@@ -459,6 +471,11 @@ impl Namespace {
         let has_blocked = has_blocked.is_some_and(|block| block.counts_at(at(member.now)));
         let (has_no_order, past) = (member.named.is_some(), &mut member.past);
         let applied = past.applied.take().filter(|(applied, _)| applied == version);
+        if applied.is_none() && !past.line.iter().any(|ran| ran == version) {
+            past.newcomer = Some(version.to_owned());
+        } else {
+            past.newcomer.take_if(|newcomer| newcomer != version);
+        }
         let kind = applied.map_or(Kind::Other, |(_, kind)| kind);
         // A rollout that recovers is judged again without an apply.
         past.is_update = kind == Kind::Update || (past.is_update && is_judged_again);

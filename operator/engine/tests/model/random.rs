@@ -120,7 +120,7 @@ impl Feature {
 pub(crate) struct Sequence {
     pub(crate) shop: Namespace,
     pub(crate) features: BTreeSet<Feature>,
-    rng: Rng,
+    pub(crate) rng: Rng,
     /// Draws how the application behaves, and the trouble that hits all its versions.
     trouble: Option<Rng>,
     approval: &'static str,
@@ -201,7 +201,7 @@ impl Sequence {
     }
 
     /// The chart gains a workload.
-    fn add(&mut self, name: &str, kind: WorkloadKind) {
+    pub(crate) fn add(&mut self, name: &str, kind: WorkloadKind) {
         let mut world = World::new(self.rng.next(), self.is_shown);
         (world.settings.migrations, world.settings.scaled_objects) = (true, true);
         world.settings.kinds = WorkloadKind::FOLLOWABLE.into();
@@ -263,7 +263,9 @@ impl Sequence {
         let moves = MOVES.0 + self.rng.roll(MOVES.1 - MOVES.0 + 1);
         (0..moves).try_for_each(|_| self.random_move())?;
         self.come_to_rest()?;
-        self.mend()
+        self.have_accidents()?;
+        self.mend()?;
+        self.have_accidents()
     }
 
     fn random_move(&mut self) -> Result<(), String> {

@@ -214,6 +214,7 @@ impl Case {
                 pods.retain(|pod| pod.name != *name);
                 self.observed.pods = Fact::known(pods, at(self.now));
             }
+            Step::AnnotateWorkload { .. } => panic!("only the model plays {step:?}"),
             Step::RecordSightings { value, .. } => {
                 let Fact::Known { value: Some(record), .. } = &mut self.observed.target else {
                     panic!("there is no record")

@@ -62,7 +62,7 @@ fn a_workload_that_came_back_no_lower_is_left(#[case] version: &str) {
 }
 
 #[rstest]
-#[case::held(|case: &mut Case| case.annotate(AnnotationKey::Hold, "true"))]
+#[case::held_there(|case: &mut Case| case.annotate(AnnotationKey::Hold, "1.0.0"))]
 #[case::paused(|case: &mut Case| case.workload().rollout.paused = true)]
 #[case::owned_by_gitops(|case: &mut Case| {
     let now = case.now;
@@ -190,4 +190,25 @@ fn a_failure_is_blocked_even_if_the_workload_is_recreated_first() {
     case.complete();
     assert!(!writes_workload(&case.work(HOUR)));
     assert!(case.block("v1.1.0").is_some());
+}
+
+#[test]
+fn a_version_that_was_rolled_back_does_not_return_with_its_chart() {
+    let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
+    case.request_rollback("back", "", belay_api::rollback::InitiatorType::User);
+    case.work(HOUR);
+    let mut case = recreate(case, "1.1.0");
+    case.work(HOUR);
+    assert_eq!(case.live(), image("1.0.0"));
+}
+
+#[test]
+fn a_version_that_was_still_baking_meets_no_gate_again() {
+    let mut case = Case::new();
+    case.publish("v1.1.0");
+    case.work(30);
+    case.annotate(AnnotationKey::Approval, "minor");
+    let mut case = recreate(case, "1.0.0");
+    case.work(HOUR);
+    assert_eq!(case.live(), image("1.1.0"));
 }

@@ -128,6 +128,7 @@ impl Case {
             created: at(now - 30 * DAY),
             deleting: false,
             annotations,
+            lacks_copies: false,
             annotation_held_by: Vec::new(),
             containers: vec![ContainerState {
                 live: LiveContainer { name: "app".parse().unwrap(), image: image(version) },

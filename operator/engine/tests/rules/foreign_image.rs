@@ -126,11 +126,23 @@ fn what_a_tool_puts_above_ours_is_not_taken_back() {
     let steps = case.work(2 * DAY);
     assert!(!writes_workload(&steps), "{steps:?}");
     assert_eq!(case.stalled(), None);
-    assert_eq!(case.reason("Ready").as_deref(), Some("Unknown"));
-    assert!(case.message("Ready").contains(&image("3.0.0")));
+    assert_eq!(case.reason("Ready").as_deref(), Some("Ready"));
+    assert!(case.message("Ready").contains("3.0.0"));
     // A higher version is not blocked.
     case.publish("v3.1.0");
     assert_eq!(applies(&case.work(100)).last(), Some(&(image("3.1.0"), true)));
+}
+
+#[rstest]
+#[case::a_failed_upgrade(10, None)]
+#[case::a_rollback(600, Some(BlockedReason::RolledBackByHelm))]
+fn helm_may_take_its_own_choice_back(#[case] seconds: i64, #[case] block: Option<BlockedReason>) {
+    let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
+    case.write("helm", false, &image("3.0.0"));
+    case.work(seconds);
+    case.write("helm", false, &image("1.1.0"));
+    assert!(!writes_workload(&case.work(DAY)));
+    assert_eq!(blocked(&mut case, "3.0.0"), block);
 }
 
 #[test]
@@ -173,19 +185,58 @@ fn each_answer_waits_twice_as_long_and_the_fourth_is_none(
 }
 
 #[rstest]
-#[case::hold_elsewhere("1.0.5", false)]
-#[case::hold_here("true", true)]
-#[case::hold_what_was_lost("v1.1.0", false)]
-fn a_hold_that_is_not_met_stops_answers_too(#[case] hold: &str, #[case] answers: bool) {
+#[case::elsewhere("1.0.5", "Mismatch")]
+#[case::here("true", "OnHold")]
+#[case::at_what_was_lost("v1.1.0", "OnHold")]
+fn a_hold_stops_no_repair(#[case] hold: &str, #[case] reason: &str) {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
     case.annotate(AnnotationKey::Hold, hold);
     case.reconcile_until_idle();
     case.write("helm", false, &image(OTHER));
-    assert_eq!(writes_workload(&case.work(HOUR)), answers);
-    let reason = if answers { "OnHold" } else { "Mismatch" };
+    case.work(HOUR);
+    assert_eq!(case.live(), image("1.1.0"));
     assert_eq!(case.reason("Held").as_deref(), Some(reason));
-    let is_advised = case.message("Held").contains("kubectl release rollback web -n shop --to");
-    assert_eq!(is_advised, hold == "v1.1.0", "only that version has run");
+}
+
+fn mark(case: &mut Case, version: &str, seconds: i64) {
+    let mark = serde_json::json!({ "images": [image(version)], "until": at(case.now + seconds) });
+    case.annotate(AnnotationKey::HelmUpgrade, &mark.to_string());
+}
+
+#[rstest]
+#[case::marked("helm", "1.0.0", 0, true)]
+#[case::after_the_upgrade("helm", "1.0.0", -1, false)]
+#[case::another_image("helm", OTHER, 60, false)]
+#[case::a_person("kubectl-set", "1.0.0", 60, false)]
+fn a_marked_accident_is_repaired_at_once_and_every_time(
+    #[case] manager: &str,
+    #[case] marked: &str,
+    #[case] seconds: i64,
+    #[case] is_accident: bool,
+    #[values(None, Some(60))] healthy: Option<i64>,
+) {
+    let mut case = Case::moved(120, healthy);
+    for _ in 0..5 {
+        mark(&mut case, marked, seconds);
+        case.write(manager, false, &image("1.0.0"));
+        assert_eq!(writes_workload(&case.work(0)), is_accident);
+        case.work(10);
+    }
+    assert_eq!(case.block("v1.1.0").is_none(), is_accident);
+}
+
+#[test]
+fn two_accidents_before_a_repair_lose_no_version() {
+    let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
+    case.publish("v1.2.0");
+    case.work(2 * HOUR);
+    case.annotate(AnnotationKey::Hold, "true");
+    for version in ["1.0.0", "1.1.0"] {
+        case.write("helm", false, &image(version));
+        case.work(10);
+    }
+    case.work(HOUR);
+    assert_eq!(case.live(), image("1.2.0"));
 }
 
 /// All other field managers.
@@ -458,7 +509,7 @@ fn a_change_in_mid_rollout_ends_it_at_once_without_a_rollback() {
     let last = case.last("v1.1.0");
     assert_eq!(last.changed_by(), Some("kubectl-edit"));
     assert_eq!(case.verdict("v1.1.0"), Some(belay_api::gates::Verdict::Superseded));
-    assert!(!case.plan().pods);
+    assert_eq!(case.status().active, Some(name_of(OTHER)), "what runs is recorded");
 }
 
 #[test]

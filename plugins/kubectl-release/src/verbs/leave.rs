@@ -6,10 +6,15 @@
 //! drop every other field that Helm owns.
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
-use belay_engine::{annotations::is_helm, history::has_ended};
+use belay_engine::{
+    annotations::{COPIES_LEFT, OWN_ANNOTATIONS, is_helm},
+    history::has_ended,
+};
 use belay_ownership::{FieldPath, Ownership};
 use clap::Args;
-use json_patch::{PatchOperation, RemoveOperation, TestOperation, jsonptr::PointerBuf};
+use json_patch::{
+    AddOperation, PatchOperation, RemoveOperation, TestOperation, jsonptr::PointerBuf,
+};
 use kube::{
     ResourceExt as _,
     api::{DynamicObject, Patch},
@@ -26,7 +31,7 @@ use crate::{
     error::Class,
     facts::{
         helm::{Forecast, Source},
-        live::Live,
+        live::{self, Live},
         plan::followed,
     },
     print::Line,
@@ -109,7 +114,7 @@ async fn read(name: &str, namespace: &str, session: &mut Session<'_>) -> Result<
 /// Returns the keys of Belay's annotations on a workload.
 fn keys(live: &Live, prefix: &AnnotationPrefix) -> Vec<String> {
     let written = AnnotationKey::of_workloads().map(|key| prefix.key(key));
-    let all = written.chain([prefix.key(AnnotationKey::Release)]);
+    let all = written.chain(OWN_ANNOTATIONS.map(|key| prefix.key(key)));
     all.filter(|key| live.annotations.contains_key(key)).collect()
 }
 
@@ -231,6 +236,12 @@ fn patch(
         steps.push(remove(path(&["managedFields", &index])));
     }
     steps.extend(keys(live, prefix).iter().map(|key| remove(path(&["annotations", key]))));
+    // The operator would otherwise take this for a Helm upgrade without the post-renderer.
+    let repo = prefix.key(AnnotationKey::Repo);
+    if live::workload(workload).spec.pod_annotations().is_some_and(|all| all.contains_key(&repo)) {
+        let path = path(&["annotations", &prefix.key(AnnotationKey::Copies)]);
+        steps.push(PatchOperation::Add(AddOperation { path, value: COPIES_LEFT.into() }));
+    }
     Ok(Patch::Json(json_patch::Patch(steps)))
 }
 

@@ -1,6 +1,7 @@
 //! The chart `charts/belay` under both Helms: what it renders and rejects, which permissions it
 //! grants on the real API server, and the operator that it installs.
 
+mod accidents;
 mod around;
 mod bed;
 mod company;

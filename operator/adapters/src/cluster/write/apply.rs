@@ -1,12 +1,13 @@
-//! The only write to a workload: a server-side apply of images and the `release` annotation.
+//! The writes to a workload: a server-side apply of images and the `release` annotation, and a patch
+//! of Belay's other annotations.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use belay_api::{annotations::AnnotationKey, limits};
 use belay_connect::error_chain;
 use belay_engine::{
     observed::{Refusal, WorkloadFacts},
-    plan::{IntendedImage, Intent},
+    plan::{IntendedImage, Intent, Precondition},
     workload::{WorkloadKind, WorkloadObject},
 };
 use belay_ownership::{
@@ -41,6 +42,28 @@ impl Writer {
                 Err(Refusal::Failed { message: limits::clip(&error_chain(&error), MAX_MESSAGE) })
             }
         }
+    }
+
+    /// Uses a field manager of its own, so that the one of the images owns nothing else.
+    pub(super) async fn annotate_workload(
+        &self,
+        place: Place<'_>,
+        kind: &str,
+        name: &str,
+        from: &Precondition,
+        annotations: &BTreeMap<String, Option<String>>,
+    ) -> Result<Done, WriteError> {
+        let attempt = format!("annotate {kind} {}/{name}", place.namespace);
+        let kind = kind.parse().map_err(|error| WriteError::unsendable(&attempt, error))?;
+        let patch = json!({ "metadata": {
+            "uid": from.uid, "resourceVersion": from.resource_version, "annotations": annotations,
+        }});
+        let field_manager = Some("belay".to_owned());
+        let params = PatchParams { field_manager, ..PatchParams::default() };
+        let request =
+            workload_path(kind, place.namespace).patch(name, &params, &Patch::Merge(&patch));
+        let workload = self.sender.send::<WorkloadObject>(&attempt, request).await?;
+        Ok(Done::Annotated(Box::new(workload)))
     }
 
     pub(super) async fn apply(

@@ -84,6 +84,8 @@ pub enum Done {
         /// do.
         surprise: Option<String>,
     },
+    /// Annotations of a workload were set or removed.
+    Annotated(Box<WorkloadObject>),
     /// The pause of a ScaledObject was claimed, dropped or removed.
     Paused(Box<ScaledObject>),
     /// The apply was rejected for a reason that the next plan needs to know.
@@ -157,6 +159,9 @@ impl Writer {
                 .await
                 .map(Done::Release),
             Step::Apply(intent) => self.apply(place, intent, false).await,
+            Step::AnnotateWorkload { kind, name, from, annotations } => {
+                self.annotate_workload(place, kind, name, from, annotations).await
+            }
             Step::ClaimPause(intent) => self.claim_pause(place, intent).await,
             Step::DropPause { scaled_object, from } => {
                 self.drop_pause(place, scaled_object, from).await

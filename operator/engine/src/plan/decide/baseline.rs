@@ -1,34 +1,38 @@
-//! Handles a workload that Belay sees for the first time, whether it is new or recreated.
+//! Records what runs without a Release: on a new or recreated workload, or by somebody's choice.
 
-use std::ops::ControlFlow::{Break, Continue};
+use std::ops::ControlFlow::Continue;
 
 use belay_api::{
     Release,
-    reasons::ActiveReason,
+    conditions::APPROVAL_REQUESTED,
     release::{self, ContainerImage},
 };
 use jiff::Timestamp;
 
-use super::{Decision, Known, Rule, pin, write};
+use super::{Rule, pin, write};
 use crate::{
-    history::{activations, images, is_proven, is_same, open_activation, reason, tag},
+    history::{images, tag},
     image::ImageRef,
     judge::{RolloutState, judge},
     plan::{
         Step,
         common::objects::update_release,
         findings::{Findings, Progress, Stall},
-        group,
         new_release::{Origin, create_release},
         target::Target,
     },
     time,
-    version::Rank,
 };
 
 /// Waits for the workload's own rollout, then records what runs as the first Release. Returns
 /// whether the workload may move.
-pub(super) fn record<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<'a, bool> {
+///
+/// An outdated version is not waited for: it may never start on a migrated database.
+pub(super) fn record<'a>(
+    target: &Target<'a>,
+    is_outdated: bool,
+    findings: &mut Findings,
+) -> Rule<'a, bool> {
     if target.active.is_some() || target.has_history() {
         return Continue(true);
     }
@@ -47,8 +51,6 @@ pub(super) fn record<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<'
         state,
         RolloutState::Baking { .. } | RolloutState::Healthy | RolloutState::ScaledToZero
     );
-    // An old version may never start on a database that a later one has migrated.
-    let is_outdated = newer_healthy_release(target, &target.live_version().1).is_some();
     if !is_complete && !is_outdated {
         return Continue(await_first_rollout(target, findings));
     }
@@ -64,7 +66,7 @@ pub(super) fn record<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<'
     }
     // Without the published versions, the Release would be named after the image tag.
     if target.versions().is_some() {
-        write(first_release(target, remark, findings))?;
+        write(live_release(target, remark, findings))?;
     }
     Continue(true)
 }
@@ -99,9 +101,9 @@ fn first_seen(target: &Target<'_>) -> Timestamp {
     target.was.progress.filter(|_| is_this_workload).map_or(target.now, |was| was.since)
 }
 
-/// Creates the baseline Release, and on a later call stores the live images in its status. The next
+/// Creates the Release of what runs, and on a later call stores the live images in its status. The next
 /// reconcile recognises it as the active Release by those images.
-fn first_release(
+fn live_release(
     target: &Target<'_>,
     remark: Option<String>,
     findings: &mut Findings,
@@ -133,55 +135,39 @@ fn first_release(
     }
     update_release(release, |status| {
         status.images = live_images;
+        status.conditions.retain(|condition| condition.type_ != APPROVAL_REQUESTED);
         if is_published {
             status.repository_id = target.repository_id();
         }
     })
 }
 
-/// A workload that was recreated with a lower version gets its last healthy Release back at once.
-/// Belay does not wait for the lower version's rollout, which may never succeed.
-pub(super) fn restore<'a>(
-    target: &Target<'a>,
-    may_move: bool,
+/// Records a version that somebody has put in place of a Release, so that it is judged and becomes
+/// a way back. An image without a version, such as one for debugging, is no way back.
+pub(super) fn record_foreign(
+    target: &Target<'_>,
+    replaced: &Release,
     findings: &mut Findings,
-) -> Rule<'a> {
-    let Some(release) = release_to_restore(target) else { return Continue(()) };
-    if let Some(until) = target.restore_ends() {
-        // A Release with a block that covers this one may not have been restored from the backup yet.
-        findings.wake(until);
-        return Continue(());
+) -> Option<Step> {
+    if target.active.is_some() || target.versions().is_none() || target.is_unpinned() {
+        return None;
     }
-    let is_held = target.config.hold.is_some() || target.workload.rollout.paused;
-    if !may_move || is_held || target.history.has_pending() || group::has_left(target, release) {
-        return Continue(());
+    let (version, rank) = target.live_version();
+    let name = target.release_name(&version);
+    let is_version = rank.version.is_some() || rank.digest.is_some() || rank.published.is_some();
+    // Members compare their versions by name, and a GitHub release may get another than its image.
+    let is_named = target.config.repo.is_registry() || target.version(&version).is_some();
+    if target.config.group.is_some() && !is_named {
+        return None;
     }
-    findings.progress(Progress::Restoring, format!("to {}", tag(release)));
-    findings.want_release(release);
-    Break(Decision::Apply(Known::Restore, release))
-}
-
-fn release_to_restore<'a>(target: &Target<'a>) -> Option<&'a Release> {
-    let active = target.active?;
-    let came_with_workload = target.is_of_this_workload(open_activation(active)?)
-        && matches!(
-            reason(active, "Active")?,
-            ActiveReason::Baseline | ActiveReason::WrittenByOther
-        )
-        && target.releases().all(|one| is_same(one, active) || !target.has_run_here(one));
-    came_with_workload.then(|| newer_healthy_release(target, &target.rank(active)))?
-}
-
-/// The last Release that was healthy on an earlier workload of this target, if it is above `rank`.
-fn newer_healthy_release<'a>(target: &Target<'a>, rank: &Rank) -> Option<&'a Release> {
-    let was_proven = |release: &Release| {
-        is_proven(release)
-            && activations(release).iter().any(|run| !target.is_of_this_workload(run))
-    };
-    target
-        .releases()
-        .filter(|one| was_proven(one) && !target.history.is_active(one) && !target.floats(one))
-        .filter(|one| !target.is_blocked(one) && !target.is_rejected(tag(one)))
-        .max_by(|one, other| target.by_age(one, other))
-        .filter(|release| rank.is_below(&target.rank(release)))
+    let runs_everywhere = target.config.containers.iter().all(|container| {
+        let before = target.image_in(replaced, container);
+        target.version_of_image(target.live(container)).0 == version
+            && before.is_none_or(|before| target.is_of_repository(container, &before.asked))
+    });
+    let is_free = target.history.release(&name).is_some() || !target.is_name_taken(&name);
+    if !is_version || !runs_everywhere || !is_free || version == tag(replaced) {
+        return None;
+    }
+    live_release(target, None, findings)
 }

@@ -8,19 +8,25 @@ use belay_api::{
 };
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Decision, Known, Rule, write};
+use super::{
+    Decision, Known, Rule, baseline,
+    meaning::{Change, Meaning, Means},
+    write,
+};
 use crate::{
-    history::{activations, condition, has_failed, is_applied, is_healthy, name, tag},
+    annotations::is_helm,
+    history::{has_failed, is_same, tag},
     message::Message,
-    observed::HeldBy,
     plan::{
         findings::{Findings, Progress, Stall, gitops_message},
         group,
-        target::{NOBODY, Replaced, Target},
+        target::{Replaced, Target},
     },
     time,
 };
 
+/// How long the post-renderer may take to mark an accident that it could not announce.
+const MARK_DELAY: SignedDuration = SignedDuration::from_secs(4);
 const DAY: SignedDuration = SignedDuration::from_hours(24);
 /// How many times a day Belay repairs the image after a tool has reverted it, before the target stalls.
 const MAX_REVERTS: usize = 3;
@@ -40,10 +46,10 @@ pub(super) enum ImageChange<'a> {
 
 pub(super) fn respond<'a>(
     target: &Target<'a>,
+    meaning: Option<&Meaning<'a>>,
     findings: &mut Findings,
 ) -> Rule<'a, ImageChange<'a>> {
-    // A pending Rollback takes precedence, and writes its own block.
-    let Some(replaced) = target.replaced().filter(|_| !target.history.has_pending()) else {
+    let Some((meaning, replaced)) = meaning.zip(target.replaced()) else {
         return Continue(ImageChange::Accepted);
     };
     // Somebody may have changed the image after the rollout failed, but before Belay wrote the block.
@@ -54,72 +60,69 @@ pub(super) fn respond<'a>(
         findings.stall(Stall::GitOpsPreventsMove, gitops_message(manager));
         return Continue(ImageChange::Contested);
     }
-    let owners = target.other_owners();
-    let is_bare = target.is_unpinned();
-    // A manifest that names the bare tag says nothing about which digest anybody wants.
-    let is_tool = |one: &HeldBy| target.is_tool(one) || (is_bare && one.is_kubectl_apply());
-    match (owners.iter().copied().find(|one| !is_tool(one)), owners.first()) {
-        (None, Some(tool)) if is_bare => {
-            let revert = record_revert(target, &replaced, &tool.manager, BARE_TAG_PERIOD, findings);
-            Continue(if revert.is_some() { ImageChange::Accepted } else { ImageChange::Contested })
-        }
-        (None, Some(tool)) => by_tool(target, &replaced, &tool.manager, findings),
-        (Some(person), _) => by_person(target, &replaced, &person.manager, findings),
-        (None, None) => by_person(target, &replaced, NOBODY, findings),
+    match meaning {
+        Meaning::Accident { change, is_certain } => repair(target, change, *is_certain, findings),
+        Meaning::Rollback(change) => block(target, change, findings),
+        Meaning::Choice(change) => accept(target, change, findings),
+        Meaning::NewWorkload => Continue(ImageChange::Accepted),
+        Meaning::Unknown => Continue(ImageChange::Contested),
     }
 }
 
-fn by_tool<'a>(
+/// A certain accident is repaired at once, and however often it happens. Otherwise the tool may be
+/// one that answers each repair, so Belay slows down and at last gives up.
+fn repair<'a>(
     target: &Target<'a>,
-    replaced: &Replaced<'a>,
-    manager: &str,
+    change: &Change<'a>,
+    is_certain: bool,
     findings: &mut Findings,
 ) -> Rule<'a, ImageChange<'a>> {
-    let &Replaced { release, activation, .. } = replaced;
-    if let Some(active) = target.active
-        && target.rank(active).is_back_from(&target.rank(release))
-        && is_deliberate_rollback(target, replaced)
-    {
-        let reason = BlockedReason::RolledBackByHelm;
-        write(target.block_down_to(release, activation.ordinal, tag(active), reason))?;
-        return Continue(ImageChange::Accepted);
+    let Change { replaced, manager, .. } = change;
+    let release = replaced.release;
+    if target.is_unpinned() {
+        // `bare_tag` chooses the digest.
+        let is_due = is_certain
+            || record_revert(target, replaced, manager, BARE_TAG_PERIOD, findings).is_some();
+        return Continue(if is_due { ImageChange::Accepted } else { ImageChange::Contested });
     }
-    // Replacing a higher version would be a downgrade without a Rollback.
-    let (live, rank) = target.live_version();
-    let may_be_named = target.versions().is_none_or(|all| all.get(&live).is_some());
-    let is_higher = rank.is_above(&target.rank(release)) || (rank.digest.is_some() && may_be_named);
-    let is_ahead =
-        is_higher && !target.blocks().any(|(_, block)| target.covers(block, &live, &rank));
     // Writing a bare tag back would let the nodes choose the image.
-    let is_unwanted =
-        target.is_blocked(release) || group::has_left(target, release) || target.floats(release);
-    if is_ahead || is_unwanted {
-        return Continue(ImageChange::Accepted);
-    }
-    // Only the source can tell a blocked version from a hotfix that was published later.
-    if is_higher
-        && target.versions().is_none()
-        && target.blocks().all(|(_, one)| one.from.tag != live)
-    {
-        return Continue(ImageChange::Contested);
+    if target.is_blocked(release) || group::has_left(target, release) || target.floats(release) {
+        return accept(target, change, findings);
     }
     findings.want_release(release);
-    if is_repair_due(target, replaced, manager, findings)
-        && !target.is_held_elsewhere()
-        && !target.workload.rollout.paused
-    {
-        return Break(Decision::Apply(Known::Repair, release));
+    if is_certain {
+        let image = target.live_image();
+        let message = format!("an upgrade by {manager} put {image} back; {} returns", tag(release));
+        findings.event(EventReason::ImageReverted, &message);
+        findings.progress(Progress::ImageReverted, message);
     }
-    Continue(ImageChange::Contested)
+    let is_due = is_certain || is_repair_due(target, replaced, manager, findings);
+    if !is_due || target.workload.rollout.paused {
+        return Continue(ImageChange::Contested);
+    }
+    let ran_last = target.last_active().is_some_and(|last| is_same(last, release));
+    Break(Decision::Apply(if ran_last { Known::Repair } else { Known::Restore }, release))
 }
 
-/// A downgrade from a Release that is not healthy, or became healthy only recently, is probably a
-/// deliberate `helm rollback`.
-fn is_deliberate_rollback(target: &Target<'_>, replaced: &Replaced<'_>) -> bool {
-    let healthy_since = condition(replaced.release, "Healthy")
-        .map_or(replaced.activation.start_time.0, |condition| condition.last_transition_time.0);
-    !is_healthy(replaced.release)
-        || replaced.ended < time::after(healthy_since, target.settings.revert_window)
+fn block<'a>(
+    target: &Target<'a>,
+    change: &Change<'a>,
+    findings: &mut Findings,
+) -> Rule<'a, ImageChange<'a>> {
+    let Replaced { release, activation, ended } = change.replaced;
+    let (to, _) = target.live_version();
+    let believed = time::plus(ended, MARK_DELAY);
+    if is_helm(change.manager) && target.now < believed {
+        findings.progress(Progress::ImageReverted, format!("{} put {to} back", change.manager));
+        findings.wake(believed);
+        return Continue(ImageChange::Contested);
+    }
+    let reason = match change.means {
+        Means::Tool => BlockedReason::RolledBackByHelm,
+        Means::Undo | Means::Edit => BlockedReason::RolledBackByPerson,
+    };
+    write(target.block_down_to(release, activation.ordinal, &to, reason))?;
+    accept(target, change, findings)
 }
 
 /// Records in the status that a tool has reverted the image, and returns the time of the revert once it
@@ -180,35 +183,17 @@ fn is_repair_due(
     target.now >= due
 }
 
-fn by_person<'a>(
+/// The image stays. After an edit, so it does until the person lets updates go on.
+fn accept<'a>(
     target: &Target<'a>,
-    replaced: &Replaced<'a>,
-    manager: &'a str,
+    &Change { ref replaced, manager, means }: &Change<'a>,
     findings: &mut Findings,
 ) -> Rule<'a, ImageChange<'a>> {
-    let (from, (to, rank)) = (target.rank(replaced.release), target.live_version());
-    // An image without a version counts as a step back only if it ran before.
-    let ran_before = target.active.is_some() && !target.is_unpinned();
-    let is_back = rank.is_below(&from) || (ran_before && rank.is_back_from(&from));
-    if is_back {
-        let (ordinal, reason) = (replaced.activation.ordinal, BlockedReason::RolledBackByPerson);
-        write(target.block_down_to(replaced.release, ordinal, &to, reason))?;
-    }
-    // `kubectl rollout undo` also restores the annotations of the old ReplicaSet. A ReplicaSet from
-    // before Belay's first update has no `release` annotation, so such an undo removes it. A missing
-    // annotation proves an undo only if Belay wrote the replaced image, because only then was the
-    // annotation there before.
-    let lost_annotation = is_back && is_applied(replaced.release, replaced.activation);
-    let is_undo = target.active.is_some_and(|active| {
-        let before = activations(active).iter().nth_back(1);
-        let ran_before_belay =
-            lost_annotation && before.is_some_and(|before| !is_applied(active, before));
-        target.annotated().map_or(ran_before_belay, |annotated| annotated == name(active))
-    });
-    if is_undo {
+    write(baseline::record_foreign(target, replaced.release, findings))?;
+    if means == Means::Undo {
         return Continue(ImageChange::Undo { manager });
     }
-    if !target.adopted_managers().is_empty() {
+    if means == Means::Tool || !target.adopted_managers().is_empty() {
         return Continue(ImageChange::Accepted);
     }
     let mut containers = target.config.containers.iter();

@@ -7,7 +7,9 @@ mod breaker;
 mod changed_image;
 mod failure;
 mod foreign_rollout;
+mod meaning;
 mod pin;
+mod restore;
 mod rollback;
 mod select;
 
@@ -15,12 +17,12 @@ use std::ops::ControlFlow::{self, Break, Continue};
 
 use belay_api::{Release, Rollback};
 
-use self::changed_image::ImageChange;
 pub(super) use self::{
     advance::{Cleared, concurrency_gate, gate_after_selection},
     failure::policy_steps,
     select::preview,
 };
+use self::{changed_image::ImageChange, meaning::Meaning};
 use super::{
     Step,
     findings::{Findings, Stall, gitops_message},
@@ -72,7 +74,8 @@ pub(super) fn decide<'a>(
 
 /// The most urgent rule comes first.
 fn rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findings) -> Rule<'a> {
-    let change = changed_image::respond(target, findings)?;
+    let meaning = meaning::of(target);
+    let change = changed_image::respond(target, meaning.as_ref(), findings)?;
     rollback::carry_out(target, rollout, findings)?;
     if change == ImageChange::Accepted {
         bare_tag::respond(target, findings)?;
@@ -83,8 +86,15 @@ fn rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findings) ->
     write(group::follow_retreat(target, findings))?;
     write(group::take_over_block(target))?;
 
-    let may_move = baseline::record(target, findings)? && change != ImageChange::Contested;
-    baseline::restore(target, may_move, findings)?;
+    let standing = match meaning {
+        Some(Meaning::NewWorkload) => restore::standing(target),
+        _ => None,
+    };
+    let may_move =
+        baseline::record(target, standing.is_some(), findings)? && change != ImageChange::Contested;
+    if let Some(standing) = standing {
+        restore::respond(target, standing, findings)?;
+    }
     if rebuild::is_pending(target, findings) {
         return Break(Decision::Undecided);
     }

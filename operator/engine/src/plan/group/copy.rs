@@ -64,6 +64,10 @@ impl<'r> Copy<'r> {
         self.images.first().map_or("", |image| &image.asked)
     }
 
+    pub(crate) fn images(&self) -> impl Iterator<Item = &str> {
+        self.images.iter().map(|image| image.asked.as_str())
+    }
+
     /// Continues once the target has the Release.
     pub(crate) fn store<'a>(
         self,

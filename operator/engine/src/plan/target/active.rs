@@ -136,8 +136,11 @@ impl<'a> Target<'a> {
         // that an activation which Belay applied to this workload has ended. Nothing else about the
         // Releases shows that the restore is over: Belay itself gives a status and an activation to a
         // Release that was restored without them.
+        // `helmGuard=keep` puts the annotation back without an owner, while the activation goes on.
+        let is_unowned = self.workload.annotation_held_by.is_empty();
         let was_undone = self.releases().any(|release| {
-            let mut ended = activations(release).iter().filter(|one| one.end_time.is_some());
+            let mut ended =
+                activations(release).iter().filter(|run| run.end_time.is_some() || is_unowned);
             ended.any(|one| self.is_of_this_workload(one) && is_applied(release, one))
         });
         (!was_applied_here && !was_undone).then_some(end)

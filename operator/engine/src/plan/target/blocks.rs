@@ -6,7 +6,7 @@ use super::{Member, Target};
 use crate::{
     approval::Rejected,
     block::{Allowed, Block, MAX_TEMPORARY, MIGRATION, Mark},
-    history::{Evidence, activations, created, is_same, tag},
+    history::{Evidence, activations, created, is_same, last_activation, tag},
     migration::Record,
     plan::{Step, common::objects::write_block},
     time,
@@ -34,6 +34,24 @@ impl<'a> Target<'a> {
 
     pub(crate) fn is_blocked(&self, release: &Release) -> bool {
         self.blocks().any(|(_, block)| self.blocks_release(block, release))
+    }
+
+    /// Whether the live version was blocked already when its present run began.
+    pub(crate) fn was_refused(&self) -> bool {
+        let (live, rank) = self.live_version();
+        self.blocks().any(|(release, block)| {
+            // A failed run may have been judged again since, as another activation.
+            let is_of_this_run = self.history.is_active(release)
+                && block.to.is_none()
+                && block.ordinal != MIGRATION
+                && self.last_active().and_then(last_activation).is_none_or(|replaced| {
+                    let mut runs = activations(release).iter();
+                    runs.any(|run| {
+                        run.ordinal == block.ordinal && run.start_time >= replaced.start_time
+                    })
+                });
+            self.covers(block, &live, &rank) && !is_of_this_run
+        })
     }
 
     /// Whether a person has rejected a version, on any member of the group.

@@ -11,6 +11,7 @@ use super::Target;
 use crate::{
     block::Block,
     history::{activations, is_applied, is_same, is_update, name, tag, to_release},
+    stored::{REPAIR, RESTORE},
 };
 
 type Run<'a> = (&'a Release, &'a Activation);
@@ -29,7 +30,18 @@ impl<'a> Target<'a> {
             times(one.1).cmp(&times(other.1)).then_with(|| self.by_age(one.0, other.0))
         });
         let (mut line, mut previous) = (Vec::<&Release>::new(), None);
+        // The Release that the previous run has added to the line, if another tool began that run.
+        let mut newcomer: Option<&Release> = None;
         for run @ (release, activation) in runs {
+            // What a repair or a restore replaces ran by accident, and is no way back.
+            if newcomer.take_if(|added| !is_same(added, release)).is_some()
+                && previous.is_some_and(|(_, ended): Run<'_>| {
+                    ended.workload == activation.workload && ended.changed_by().is_none()
+                })
+                && matches!(activation.initiator.as_deref(), Some(REPAIR | RESTORE))
+            {
+                line.pop();
+            }
             let place = line.iter().position(|one| is_same(one, release));
             let left = previous.replace(run);
             let is_rollback = left.is_some_and(|left| self.is_rollback(left, run));
@@ -47,6 +59,9 @@ impl<'a> Target<'a> {
                 // A member has followed its group back to a version that it never ran itself.
                 None if is_rollback && activation.ordinal == 1 => {
                     line.retain(|one| self.rank(one).is_below(&self.rank(release)));
+                }
+                None if !is_rollback && !is_applied(release, activation) => {
+                    newcomer = Some(release)
                 }
                 None => {}
             }

@@ -121,12 +121,12 @@ impl<'a> Member<'a> {
     }
 
     /// Whether it still has to move to `tag`, or to record that it has. A version that Helm or a person
-    /// has set gets no Release.
+    /// has set may have no Release.
     pub(crate) fn is_behind(&self, tag: &str) -> bool {
         !self.runs(tag) && (self.unrecorded.as_deref() != Some(tag) || self.wants(tag))
     }
 
-    /// Whether it runs `tag` and is healthy. A version that Helm or a person has set gets no verdict, so
+    /// Whether it runs `tag` and is healthy. A version without a Release gets no verdict, so
     /// its finished rollout counts.
     pub(crate) fn is_done(&self, tag: &str) -> bool {
         let Some(active) = self.active else {

@@ -2,6 +2,7 @@
 
 mod active;
 mod blocks;
+mod hold;
 mod images;
 mod line;
 mod member;
@@ -136,6 +137,9 @@ impl<'a> Target<'a> {
         target.peers = others.map(|one| Member::new(&target, one)).collect();
         target.active = target.find_active();
         target.history.active = target.active;
+        if let Some(hold) = target.lost_hold() {
+            target.config.hold = Some(hold);
+        }
         Ok(target)
     }
 
@@ -145,8 +149,11 @@ impl<'a> Target<'a> {
 
     /// The value of the workload's `release` annotation.
     pub(super) fn annotated(&self) -> Option<&'a str> {
-        let key = self.settings.prefix.key(AnnotationKey::Release);
-        self.workload.annotations.get(&key).map(String::as_str)
+        self.annotation(AnnotationKey::Release)
+    }
+
+    pub(super) fn annotation(&self, key: AnnotationKey) -> Option<&'a str> {
+        self.workload.annotations.get(&self.settings.prefix.key(key)).map(String::as_str)
     }
 
     /// The Release that the `release` annotation names.

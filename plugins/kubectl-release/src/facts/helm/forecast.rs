@@ -1,6 +1,7 @@
 //! Forecasts a target's next `helm upgrade` under Helm 3 and 4, with and without the post-renderer.
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
+use belay_engine::annotations::COPIES_LOST;
 use belay_ownership::Identity;
 use belay_render_rules::hooks::runs_first;
 use k8s_openapi::api::core::v1::Secret;
@@ -107,7 +108,8 @@ impl Forecast {
             live: image,
             owners,
             operator: &live.operator,
-            has_repo: live.annotation(prefix, AnnotationKey::Repo).is_some(),
+            has_repo: live.annotation(prefix, AnnotationKey::Repo).is_some()
+                || live.annotation(prefix, AnnotationKey::Copies) == Some(COPIES_LOST),
             has_release: live.annotations.contains_key(&release),
             chart_annotation: annotation.as_deref(),
             image_annotation: live.annotation(prefix, AnnotationKey::Image),

@@ -1,0 +1,266 @@
+//! Helm's accidents with the real operator, for a chart that has its settings in `podAnnotations`.
+
+use anyhow::{Result, ensure};
+use belay_api::{conditions::find, target::StalledReason};
+use belay_suite::{
+    guard::KEPT,
+    helms::{self, Major, suite},
+    operator::{
+        Bed, Running,
+        support::{kubectl, release, stalled, target, wired},
+    },
+    programs::beside_test,
+};
+use belay_testkit::tool::Finished;
+use rstest::rstest;
+
+use crate::guard::guarded;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Way {
+    Helm3,
+    ClientSide,
+    ServerSide,
+}
+
+struct Story {
+    bed: Bed,
+    way: Way,
+    keeps: bool,
+    _operator: Running,
+}
+
+impl Story {
+    /// The chart says 1.0.0, which runs.
+    async fn start(way: Way, guard: &str) -> Result<Self> {
+        let bed = guarded(guard).await?;
+        let keeps = guard == "keep";
+        // A repair that waits for the clock must not pass for one that knew the cause.
+        let wiring =
+            wired(|settings| settings.windows.reassert = belay_api::Duration::from_secs(3600));
+        let story = Self { _operator: Running::start(&bed, wiring)?, bed, way, keeps };
+        story.bed.push("1.0.0").await?;
+        story.helm("install web CHART BELAY").await?.ok()?;
+        story.rests_on("1.0.0").await?;
+        Ok(story)
+    }
+
+    /// Flags are in Helm 3's spelling.
+    async fn helm(&self, words: &str) -> Result<Finished> {
+        let repository = self.bed.image("");
+        let chart = format!(
+            "{} --disable-openapi-validation --set=repository={}",
+            suite("charts/accidents").display(),
+            repository.trim_end_matches(':')
+        );
+        let (major, method) = match self.way {
+            Way::Helm3 => (Major::Three, None),
+            Way::ClientSide => (Major::Four, Some("--server-side=false")),
+            Way::ServerSide => (Major::Four, Some("--force-conflicts")),
+        };
+        let method = if words.starts_with("uninstall") { None } else { method };
+        let words = words.replace("BELAY", "--post-renderer belay").replace("CHART", &chart);
+        let spelled = |word| match (major, word) {
+            (Major::Four, "--atomic") => "--rollback-on-failure",
+            (Major::Four, "--force") => "--force-replace",
+            _ => word,
+        };
+        let state = tempfile::tempdir()?;
+        // A replacement fails if the Deployment's status changes while Helm runs.
+        let run = self.bed.wait("Helm to meet no other write", || async {
+            let helm = helms::helm(self.bed.world.cluster, major, state.path()).await?;
+            let helm = helm.env("BELAY_QUIET", "false").args(words.split(' ').map(spelled));
+            let ended = helm.args(method).args(["-n", &self.bed.namespace]).run().await?;
+            ensure!(!ended.stderr.contains("the object has been modified"), "{ended:?}");
+            Ok(ended)
+        });
+        run.await
+    }
+
+    async fn plugin(&self, words: &str) -> Result<String> {
+        let mut plugin = tokio::process::Command::new(beside_test("kubectl-release")?);
+        plugin.args(words.split(' ')).args(["-n", &self.bed.namespace]);
+        let ended =
+            plugin.env("KUBECONFIG", self.bed.world.cluster.admin_kubeconfig()).output().await?;
+        // `doctor` finds that the chart's own operator does not run.
+        ensure!(matches!(ended.status.code(), Some(0 | 3)), "{words}: {ended:?}");
+        Ok(String::from_utf8(ended.stdout)?)
+    }
+
+    async fn kubectl(&self, words: &str) -> Result<String> {
+        kubectl(&self.bed, &words.split(' ').collect::<Vec<_>>()).await
+    }
+
+    async fn annotation(&self, name: &str) -> Result<String> {
+        self.kubectl(&format!(
+            r"get deploy/web -o=jsonpath={{.metadata.annotations.belay\.dev/{name}}}"
+        ))
+        .await
+    }
+
+    async fn update(&self, tag: &str) -> Result<()> {
+        self.bed.push(tag).await?;
+        self.rests_on(tag).await
+    }
+
+    async fn runs(&self, tag: &str) -> Result<()> {
+        let look = || async {
+            let live = self.bed.live("web").await?;
+            let status = target(&self.bed, "web").await?;
+            let current = status.current.unwrap_or_default();
+            ensure!(live.starts_with(&self.bed.image(tag)), "{live}");
+            ensure!(current.image == Some(live) && current.release.is_some());
+            ensure!(
+                find(&status.conditions, "Progressing")
+                    .is_some_and(|progress| progress.status == "False")
+            );
+            Ok(())
+        };
+        self.bed.wait(&format!("{tag} to run"), look).await?;
+        self.bed.wait_for_healthy("web", tag).await.map(drop)
+    }
+
+    async fn rests_on(&self, tag: &str) -> Result<()> {
+        self.runs(tag).await?;
+        let blocked = target(&self.bed, "web").await?.blocked;
+        ensure!(blocked.is_empty(), "{blocked:?}");
+        Ok(())
+    }
+
+    async fn fails_atomically(&self, flags: &str, tag: &str) -> Result<()> {
+        let ended =
+            self.helm(&format!("upgrade web CHART BELAY --atomic --set=motd=new {flags}")).await?;
+        ensure!(ended.stderr.contains("has been rolled back"), "{ended:?}");
+        self.rests_on(tag).await?;
+        assert_eq!(self.kubectl("get deploy/web -o=jsonpath={..env..value}").await?, "first");
+        Ok(())
+    }
+
+    async fn meets_an_update(&self, tag: &str) -> Result<()> {
+        let hook = async {
+            self.kubectl("wait --for=create pod/hook --timeout=2m").await?;
+            self.update(tag).await?;
+            self.kubectl(r#"patch pod/hook --subresource=status --type=merge -p {"status":{"phase":"Succeeded"}}"#).await
+        };
+        let (ended, _) =
+            tokio::try_join!(self.helm("upgrade web CHART BELAY --set=waits=true"), hook)?;
+        ended.ok()?;
+        self.rests_on(tag).await
+    }
+
+    async fn forgets_the_flag(&self, tag: &str) -> Result<()> {
+        for _ in 0..2 {
+            self.helm("upgrade web CHART").await?.ok()?;
+            self.rests_on(tag).await?;
+        }
+        if self.keeps {
+            assert_eq!(self.annotation("approval").await?, "minor");
+        } else {
+            let message = stalled(&self.bed, "web", StalledReason::InvalidConfig).await?;
+            ensure!(message.contains("--post-renderer belay"), "{message}");
+            let behind = self.plugin("status --behind").await?;
+            ensure!(behind.contains("Stalled"), "{behind}");
+        }
+        assert_eq!(self.helm("upgrade web CHART BELAY").await?.stderr, "");
+        self.bed.wait_for_condition("web", "Ready", "Ready").await
+    }
+
+    async fn stays_held_on(&self, tag: &str) -> Result<()> {
+        let look = || async {
+            ensure!(self.annotation("hold").await? == "true");
+            let active = release(&self.bed, "web", tag).await?;
+            let copies = active.metadata.annotations.unwrap_or_default();
+            ensure!(copies.get("belay.dev/held").is_some_and(|copy| !copy.is_empty()));
+            Ok(())
+        };
+        self.bed.wait("the hold and its copy", look).await?;
+        self.runs(tag).await
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_automatic_rollback_is_repaired() -> Result<()> {
+    let story = Story::start(Way::Helm3, "warn").await?;
+    story.update("1.0.1").await?;
+    story.fails_atomically("--set=fails=post-upgrade", "1.0.1").await
+}
+
+#[rstest]
+#[tokio::test(flavor = "multi_thread")]
+async fn exhaustive_only_a_person_changes_the_version(
+    #[values(Way::Helm3, Way::ClientSide, Way::ServerSide)] way: Way,
+    #[values("warn", "keep")] guard: &str,
+) -> Result<()> {
+    let story = Story::start(way, guard).await?;
+    story.forgets_the_flag("1.0.0").await?;
+    story.update("1.0.1").await?;
+    story.fails_atomically("--set=fails=post-upgrade", "1.0.1").await?;
+    story.fails_atomically("--set=fails=pre-upgrade", "1.0.1").await?;
+    story.meets_an_update("1.0.2").await?;
+    story.plugin("hold web").await?;
+    story.stays_held_on("1.0.2").await?;
+    if way != Way::ServerSide {
+        story.fails_atomically("--force --set=fails=post-upgrade", "1.0.2").await?;
+        story.helm("upgrade web CHART BELAY --force").await?.ok()?;
+        story.stays_held_on("1.0.2").await?;
+    }
+    story.plugin("resume web").await?;
+    story.forgets_the_flag("1.0.2").await?;
+    story.update("1.0.3").await?;
+    if story.keeps {
+        ensure!(story.plugin("doctor web -o json").await?.contains(r#""guard": "keep""#));
+        for tag in ["1.0.0", "1.0.1"] {
+            let status = release(&story.bed, "web", tag).await?.status.unwrap_or_default();
+            assert_eq!(status.activations.len(), 1, "{tag} has run again");
+        }
+    }
+
+    story.plugin("hold web").await?;
+    story.stays_held_on("1.0.3").await?;
+    story.bed.push("1.0.4").await?;
+    story.helm("uninstall web").await?.ok()?;
+    story.helm("install web CHART BELAY").await?.ok()?;
+    story.stays_held_on("1.0.3").await?;
+    ensure!(story.plugin("rollback web --dry-run").await?.contains("1.0.2"));
+    story.plugin("resume web").await?;
+    story.rests_on("1.0.4").await?;
+
+    // These are the same requests as those of an automatic rollback.
+    assert_eq!(story.helm("upgrade web CHART BELAY --atomic --set=motd=new").await?.stderr, "");
+    let rollback = story.helm("rollback web").await?;
+    if story.keeps {
+        ensure!(rollback.stderr.contains(KEPT), "{rollback:?}");
+        story.rests_on("1.0.4").await?;
+    } else {
+        story.runs("1.0.0").await?;
+        assert_eq!(target(&story.bed, "web").await?.blocked[0].from, "1.0.4");
+    }
+
+    // Without the post-renderer, settings still change and go.
+    story.helm("upgrade web CHART").await?.ok()?;
+    story.helm("upgrade web CHART --set=range=~1.0").await?.ok()?;
+    assert_eq!(story.annotation("range").await?, if story.keeps { "~1.0" } else { "" });
+    story.helm("upgrade web CHART --set=range=").await?.ok()?;
+    story.kubectl("wait --for=delete releasetarget/web --timeout=1m").await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn exhaustive_a_chosen_version_is_the_way_back_and_an_undo_ends_no_hold() -> Result<()> {
+    let story = Story::start(Way::Helm3, "warn").await?;
+    story.bed.push("1.3.0").await?;
+    story.bed.wait("the offer", || release(&story.bed, "web", "1.3.0")).await?;
+    story.helm("upgrade web CHART BELAY --set=tag=1.3.0").await?.ok()?;
+    story.rests_on("1.3.0").await?;
+    story.update("1.3.1").await?;
+    let folder = tempfile::tempdir()?;
+    let template = format!("template web CHART BELAY --output-dir={}", folder.path().display());
+    ensure!(story.helm(&template).await?.stderr.contains("redirect the output"));
+    ensure!(story.plugin("rollback web --dry-run").await?.contains("1.3.0"));
+    story.plugin("hold web").await?;
+    story.stays_held_on("1.3.1").await?;
+    story.bed.push("1.3.2").await?;
+    story.kubectl("rollout undo deploy/web").await?;
+    story.stays_held_on("1.3.0").await?;
+    story.plugin("leave web --yes").await?;
+    story.kubectl("wait --for=delete releasetarget/web --timeout=1m").await.map(drop)
+}
