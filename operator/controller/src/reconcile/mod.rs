@@ -33,6 +33,10 @@ use crate::{key::Key, operator::Operator, stores::Snapshot};
 /// How many workloads may be adopted at a time. Each needs a pod watch, which takes two connections and
 /// about 110 KiB.
 const MAX_ADOPTIONS: usize = 400;
+/// The same for workloads in trouble, so that an outage of the whole cluster neither exhausts the
+/// operator's memory nor stops adoptions. The others ask again after `WATCH_RETRY`.
+const MAX_TROUBLED: usize = 300;
+const WATCH_RETRY: Duration = Duration::from_secs(30);
 const ADOPTION_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 impl Operator {
@@ -104,6 +108,10 @@ impl Operator {
         };
         if let Some(step) = self.cleanup_step(&snapshot, prefetched) {
             plan.idle_step = Some(step);
+        }
+        if plan.demand.is_after_verdict && !self.memory.may_watch_pods(key, MAX_TROUBLED) {
+            plan.pods = false;
+            self.queue.enqueue_after(key, WATCH_RETRY);
         }
         let must_wait = plan.demand.is_adoption && !self.memory.may_watch_pods(key, MAX_ADOPTIONS);
         let demand = if must_wait { Demand::default() } else { plan.demand };

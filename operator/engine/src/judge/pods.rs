@@ -237,8 +237,11 @@ pub(super) fn own_pods_serve(pods: &[PodFacts]) -> bool {
 
 /// Whether a pod of an earlier version is still shutting down.
 pub(crate) fn old_pods_remain(pods: &[PodFacts]) -> bool {
-    let ending = pods.iter().filter(|pod| !pod.is_new && pod.deleting);
-    ending.count() > before_change(pods).filter(|pod| pod.deleting).count()
+    let is_ending = |pod: &&PodFacts| {
+        let has_ended = pod.disrupted && pod.containers.iter().all(|container| !container.running);
+        !pod.is_new && pod.deleting && !has_ended
+    };
+    pods.iter().filter(is_ending).count() > before_change(pods).filter(is_ending).count()
 }
 
 /// The latest start time among the pods that were created after `succeeded`.

@@ -68,6 +68,9 @@ pub struct Demand {
     /// Whether pods are watched only to judge a workload that Belay has never moved. Such a watch is not
     /// urgent.
     pub is_adoption: bool,
+    /// Whether pods are watched only because they are in trouble after the verdict. The plan also
+    /// works without that watch.
+    pub is_after_verdict: bool,
 }
 
 /// A move counts towards the limit of concurrent rollouts from its first step. Once its Release

@@ -18,6 +18,8 @@ const fn both(words: &'static str) -> Expected {
 /// Rolled out, and then superseded by another image.
 const LEFT: Expected = both("rolling > baking");
 const GOOD: Expected = both("rolling > baking > healthy");
+/// The bake stands still until the last old pod is gone.
+const OLD_PODS_END: Expected = both("rolling > broken > baking > healthy");
 /// Breaks during the bake, and recovers.
 const RECOVERED: Expected = both("rolling > baking > broken > baking > healthy");
 const BAD_IMAGE: Expected = both("rolling > rolling ImagePull > failed ImagePullFailed");
@@ -29,9 +31,9 @@ pub(crate) const EXPECTED: &[(&str, &[Expected])] = &[
     ("min-ready-seconds", &[LEFT, GOOD]),
     ("recreate", &[LEFT, GOOD]),
     ("recreate-beside-an-ended-pod", &[both("rolling > baking > broken > baking"), GOOD]),
-    ("no-surge-slow-end", &[LEFT, GOOD]),
+    ("no-surge-slow-end", &[LEFT, OLD_PODS_END]),
     ("superseded", &[LEFT, both("rolling"), GOOD]),
-    ("annotated-in-mid-rollout", &[LEFT, GOOD]),
+    ("annotated-in-mid-rollout", &[LEFT, OLD_PODS_END]),
     ("bad-image-1", &[LEFT, BAD_IMAGE]),
     ("bad-image-3", &[LEFT, BAD_IMAGE]),
     ("crash-loop", &[LEFT, both("rolling > rolling Crash > failed CrashLoopBackOff")]),
@@ -57,7 +59,7 @@ pub(crate) const EXPECTED: &[(&str, &[Expected])] = &[
         &[both("zero"), both("zero > rolling > rolling ImagePull > failed ImagePullFailed")],
     ),
     ("zero-then-one-good", &[both("zero"), both("zero > rolling > baking > healthy")]),
-    ("scaled-out-in-mid-rollout", &[LEFT, GOOD]),
+    ("scaled-out-in-mid-rollout", &[LEFT, OLD_PODS_END]),
     ("scaled-in-in-mid-rollout", &[LEFT, GOOD]),
     ("zero-in-mid-rollout", &[LEFT, both("rolling > zero")]),
     (
@@ -66,10 +68,16 @@ pub(crate) const EXPECTED: &[(&str, &[Expected])] = &[
     ),
     ("paused-in-mid-rollout", &[LEFT, both("rolling > paused > rolling > baking > healthy")]),
     ("crash-after-success", &[LEFT, both("rolling > baking > broken > failed BakeFailed")]),
-    ("unready-after-success", &[LEFT, both("rolling > baking > broken > failed BakeFailed")]),
+    (
+        "unready-after-success",
+        &[LEFT, both("rolling > broken > baking > broken > failed BakeFailed")],
+    ),
     ("replacement-crashes-in-bake", &[LEFT, both("rolling > baking > broken > failed BakeFailed")]),
     ("evicted-in-bake", &[LEFT, RECOVERED]),
-    ("evicted-by-api-in-bake", &[LEFT, RECOVERED]),
+    (
+        "evicted-by-api-in-bake",
+        &[LEFT, both("rolling > broken > baking > broken > baking > healthy")],
+    ),
     ("preempted-in-bake", &[LEFT, RECOVERED]),
     ("node-lost-in-bake", &[LEFT, RECOVERED]),
     ("restarted-in-bake", &[LEFT, RECOVERED]),

@@ -195,7 +195,10 @@ fn verdicts_come_in_time() -> Result<()> {
             let looks = looks(rollout, deadline, View::Everything);
             let late = LAG + LAG;
             if let Some(true_since) = looks::lasting_success(rollout) {
-                let said = looks.iter().find(|look| is_success(&look.state));
+                // The rollout has succeeded even if its bake still waits for the old pods.
+                let said = looks.iter().find(|look| {
+                    matches!(look.state, RolloutState::Baking { .. } | RolloutState::Healthy)
+                });
                 let said = said.with_context(|| format!("{name}, {deadline:?}: no success"))?;
                 let waited = said.at.duration_since(true_since);
                 assert!(waited <= late, "{name}, {deadline:?}: success after {waited}");

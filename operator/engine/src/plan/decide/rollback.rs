@@ -10,7 +10,7 @@ use belay_api::{
 };
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Decision, Rule, select, write};
+use super::{Decision, Rule, advance, select, write};
 use crate::{
     history::{
         attempts, from_release, has_started, is_group_rollback, is_proven, is_system,
@@ -162,11 +162,11 @@ fn early_outcome(
     findings: &mut Findings,
 ) -> Option<End> {
     if let Some(pod) = target.failing_pod() {
-        let selection = select::candidates(target, &mut Findings::default())?;
-        return Some(End::failed(format!(
-            "{pod}; {} does not wait for it",
-            selection.chosen()?.tag
-        )));
+        let unreported = &mut Findings::default();
+        let selection = select::candidates(target, unreported)?;
+        let next = selection.chosen()?;
+        let may_start = advance::gate_of(target, next, unreported).is_none();
+        return may_start.then(|| End::failed(format!("{pod}; {} does not wait for it", next.tag)));
     }
     let Some(RolloutState::Baking { until }) = rollout.state else { return None };
     let served = to.status.as_ref()?.progress.as_ref()?.succeeded_time.as_ref()?.0;

@@ -120,11 +120,12 @@ fn before_loss(
     if !findings.has_come(time::plus(lost.max(baked), LOST_AFTER), target.now) {
         return Service::Serving;
     }
-    let pods = target.pods().unwrap_or_default();
-    let overdue = health::starting_until(pods, baked, target.config.deadline);
-    if target.observed.limitations.pods_pending
-        || overdue.is_some_and(|overdue| !findings.has_come(overdue, target.now))
-    {
+    let overdue = if target.observed.limitations.pods_pending {
+        Some(time::after(lost.max(baked), target.config.deadline))
+    } else {
+        health::starting_until(target.pods().unwrap_or_default(), baked, target.config.deadline)
+    };
+    if overdue.is_some_and(|overdue| !findings.has_come(overdue, target.now)) {
         return Service::Starting;
     }
     Service::Failing(UNAVAILABLE.to_owned())

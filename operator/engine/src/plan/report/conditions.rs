@@ -105,7 +105,7 @@ pub(super) fn health(
     } else if let Some((_, message)) = &found.progress {
         (Unknown, TargetReadyReason::Progressing, message.clone())
     } else if matches!(rollout.service, Service::Starting) {
-        (Unknown, TargetReadyReason::Progressing, "its pods are starting".to_owned())
+        (Unknown, TargetReadyReason::Progressing, "its pods are not available yet".to_owned())
     } else {
         let settled = (!matches!(outcome, Outcome::Write(_))).then(|| settled(target, rollout));
         settled.flatten().unwrap_or((Unknown, TargetReadyReason::Progressing, String::new()))

@@ -23,6 +23,8 @@ pub(super) fn of(
     let begins_move = matches!(outcome, Outcome::Write(Step::Apply(_) | Step::CreateRollback(_)));
     let writes = matches!(outcome, Outcome::Write(_));
     let pods = begins_move || found.needs_pods || is_judging(target, rollout, writes);
+    let has_verdict =
+        matches!(rollout.state, Some(RolloutState::Healthy | RolloutState::Failed(_)));
     let demand = Demand {
         slot: slot(outcome, found),
         waits_for_slot: found.waits_at(Gate::ConcurrencyLimit),
@@ -31,7 +33,8 @@ pub(super) fn of(
             && !begins_move
             && target.history.rollbacks.is_empty()
             && target.annotated().is_none()
-            && !matches!(rollout.state, Some(RolloutState::Healthy | RolloutState::Failed(_))),
+            && !has_verdict,
+        is_after_verdict: pods && has_verdict && !writes && !target.history.has_pending(),
     };
     (pods, demand)
 }
