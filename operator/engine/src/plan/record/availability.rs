@@ -93,7 +93,7 @@ fn crash_loop(target: &Target<'_>, findings: &mut Findings) -> Option<CrashLoop>
         let found = health::crash_loops(pods, settle, target.now);
         findings.wake_at(found.wake);
         let facts = &target.workload.rollout;
-        let tolerated = facts.max_unavailable.min(facts.wanted - 1);
+        let tolerated = facts.max_unavailable.min(facts.wanted.saturating_sub(1));
         let is_outage = Some(found.pods.len() > tolerated.try_into().unwrap_or_default());
         CrashLoop { message: found.pods.into_iter().min()?, since, is_outage }
     } else {
