@@ -4,14 +4,13 @@ use std::fs;
 
 use anyhow::{Result, ensure};
 use belay_components::Binary;
-use belay_testkit::{Cluster, keda::Keda};
+use belay_testkit::Cluster;
 
 use super::session::top;
 
 #[tokio::test]
-async fn needs_keda_to_apply_every_example() -> Result<()> {
+async fn every_example_can_be_applied() -> Result<()> {
     let cluster = Cluster::shared().await?;
-    Keda::apply_crds(cluster).await?;
     let mut names = Vec::new();
     let entries = fs::read_dir(top("docs/examples"))?.collect::<Result<Vec<_>, _>>()?;
     for path in entries.iter().map(fs::DirEntry::path).filter(|path| path.is_file()) {
@@ -28,6 +27,6 @@ async fn needs_keda_to_apply_every_example() -> Result<()> {
         names.extend(path.file_name().map(|name| name.to_string_lossy().into_owned()));
     }
     names.sort();
-    assert_eq!(names, ["deployment.yaml", "keda.yaml", "private-registry.yaml"]);
+    assert_eq!(names, ["deployment.yaml", "private-registry.yaml"]);
     Ok(())
 }
