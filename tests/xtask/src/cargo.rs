@@ -155,10 +155,24 @@ impl Cargo {
     /// Runs sequences of the operator's model from this seed on, with the engine optimised.
     pub(crate) fn model(&self, first: u64, sequences: u64) -> Result<()> {
         println!("model: {sequences} sequences from seed {first}");
+        let optimised = [
+            "belay-engine",
+            "belay-workload",
+            "belay-api",
+            "jiff",
+            "jiff-core",
+            "serde_json",
+            "sha2",
+        ];
         let status = self
             .command()
             .args(["test", "--workspace", "--locked", "--test=model"])
-            .arg("--config=profile.dev.package.belay-engine.opt-level=2")
+            .args(optimised.map(|name| format!("--config=profile.dev.package.{name}.opt-level=2")))
+            .args(
+                optimised.map(|name| {
+                    format!("--config=profile.dev.package.{name}.debug-assertions=false")
+                }),
+            )
             .env("BELAY_MODEL_FIRST", first.to_string())
             .env("BELAY_MODEL_SEQUENCES", sequences.to_string())
             .status()

@@ -110,8 +110,9 @@ impl Sequence {
             let is_unchanged = match before.get(place) {
                 // A temporary block may have ended.
                 Some(before) => {
-                    (&after.version, &after.way_back, &after.hold)
-                        == (&before.version, &before.way_back, &before.hold)
+                    (&after.version, &after.hold) == (&before.version, &before.hold)
+// The chart's version may have proved itself meanwhile.
+&& (after.way_back == before.way_back || (accident == Accident::Reset && before.way_back.is_none()))
                         && after.blocked.iter().all(|tag| before.blocked.contains(tag))
                 }
                 // With no way back of its own, a rollback starts from an older member.

@@ -395,10 +395,18 @@ impl Namespace {
         // What ran by accident is no way back.
         if let Some(newcomer) = member.past.newcomer.take()
             && newcomer != version
-            && member.named.is_none()
             && matches!(intent.reason, Reason::Restore | Reason::Repair)
         {
-            member.past.line.retain(|ran| *ran != newcomer);
+            if member.named.is_none() {
+                member.past.line.retain(|ran| *ran != newcomer);
+            } else {
+                member.past.displaced.insert(newcomer);
+            }
+        }
+        if intent.reason == Reason::Restore
+            && let Some(place) = member.past.line.iter().position(|ran| *ran == version)
+        {
+            member.past.line.truncate(place + 1);
         }
         member.past.applied = Some((version.clone(), kind));
         if kind == Kind::Update {
@@ -450,6 +458,13 @@ impl Namespace {
             let was_active =
                 find(&old.conditions, "Active").is_some_and(|active| active.status == "True");
             self.note_activation(index, &version, was_active);
+            // Digests have no order, so the place of one is lost with its Release.
+            let member = &mut self.members[index];
+            let has_followed =
+                after.is_some_and(|run| run.initiator.as_deref() == Some("group shop"));
+            if has_followed && before.is_none() && member.named.is_some() {
+                member.past.line = vec![version.clone()];
+            }
         }
         let member = &mut self.members[index];
         if verdict(after) == Some(Verdict::Healthy) && verdict(before) != verdict(after) {
@@ -543,6 +558,7 @@ impl Namespace {
         let is_way_back = member.active().and_then(number).as_ref() == Some(running)
             && (member.named.is_some() || before < running)
             && member.truth.proven.contains(before)
+            && !member.past.displaced.contains(before)
             && !self.group(index).any(is_left);
         is_way_back.then_some(before)
     }

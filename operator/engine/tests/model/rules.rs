@@ -136,7 +136,9 @@ impl World {
             let live = version_of(&part.image);
             // A downgrade is allowed if it is the only way to leave a refused version.
             live.as_ref().zip(version_of(image)).is_some_and(|(live, new)| {
-                new < *live && !self.is_refused(&self.tag_of(&live.to_string()), Some(live))
+                // A version that ran before it was published is named after its image's tag.
+                let names = [self.tag_of(&live.to_string()), live.to_string()];
+                new < *live && !names.iter().any(|name| self.is_refused(name, Some(live)))
             })
         };
         if self.named.is_none() && deployment.containers.iter().all(is_lower) {
@@ -200,9 +202,8 @@ impl World {
         }
         let pattern = TagPattern::default();
         let version = pattern.version_of(tag).and_then(Version::parse);
-        // It may have followed its group back into the range of an earlier block.
+        // Its group or a person may have taken it into the range of an earlier block.
         let is_restored = intent.reason == Reason::Restore
-            && self.group().is_some()
             && verdict(last(release)) == Some(Verdict::Healthy)
             && block(release).is_none();
         if self.is_refused(tag, version.as_ref()) && !is_restored {

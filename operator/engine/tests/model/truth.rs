@@ -199,6 +199,11 @@ impl Namespace {
         }
 
         let Some(way_back) = self.way_back(index) else { return Ok(()) };
+        // Another member's rollback from the running digest may have skipped this one on purpose.
+        let running = number_of(member.image()).unwrap_or_default();
+        if member.named.is_some() && self.peers(index).any(|peer| peer.blocks(&running)) {
+            return Ok(());
+        }
         let foreseen =
             foresee_rollback(&member.seen, &member.settings, at(member.now), None, false);
         let mut ways = foreseen?.ways.into_iter().filter_map(|name| number(member.release(&name)?));

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     annotations::is_helm,
-    history::{has_failed, is_same, tag},
+    history::{has_failed, is_proven, is_same, tag},
     message::Message,
     plan::{
         findings::{Findings, Progress, Stall, gitops_message},
@@ -85,8 +85,14 @@ fn repair<'a>(
             || record_revert(target, replaced, manager, BARE_TAG_PERIOD, findings).is_some();
         return Continue(if is_due { ImageChange::Accepted } else { ImageChange::Contested });
     }
+    // Only an update tries a failed version again.
+    let is_in_doubt = has_failed(release) && !is_proven(release);
     // Writing a bare tag back would let the nodes choose the image.
-    if target.is_blocked(release) || group::has_left(target, release) || target.floats(release) {
+    if is_in_doubt
+        || target.is_blocked(release)
+        || group::has_left(target, release)
+        || target.floats(release)
+    {
         return accept(target, change, findings);
     }
     findings.want_release(release);

@@ -77,6 +77,9 @@ fn by_tool<'a>(target: &Target<'a>, replaced: Replaced<'a>, manager: &'a str) ->
     let replaced = unrepaired(target, &replaced).unwrap_or(replaced);
     let from = target.rank(replaced.release);
     let change = Change { replaced, manager, means: Means::Tool };
+    if repeats_a_persons_choice(target, &change.replaced) {
+        return Meaning::Choice(change);
+    }
     if is_marked(target) {
         return Meaning::Accident { change, is_certain: true };
     }
@@ -113,6 +116,18 @@ fn takes_back_its_choice(target: &Target<'_>, left: &Release) -> bool {
     let before = left.status.as_ref().and_then(|status| status.previous_release.as_ref());
     is_untried_choice(left)
         && before.map(|before| before.release_ref.name.as_str()) == target.active.map(name)
+}
+
+/// Whether a tool has only written again what a person had put in place of that Release.
+fn repeats_a_persons_choice(target: &Target<'_>, replaced: &Replaced<'_>) -> bool {
+    let Some(manager) = replaced.activation.changed_by() else { return false };
+    let writer = HeldBy { manager: manager.to_owned(), applies: false, time: None };
+    let mut runs = target.active.into_iter().flat_map(activations);
+    !target.is_tool(&writer)
+        && !target.is_unpinned()
+        && runs.any(|run| {
+            run.start_time.0 >= replaced.ended && run.initiator.as_deref() == Some(manager)
+        })
 }
 
 fn is_untried_choice(release: &Release) -> bool {

@@ -4,13 +4,13 @@
 //! So "back" is defined by what happened: an update adds a Release to the line, and a rollback cuts the
 //! line off after its destination.
 
-use belay_api::{Release, release::Activation};
+use belay_api::{Release, gates::Verdict, release::Activation};
 use jiff::Timestamp;
 
 use super::Target;
 use crate::{
     block::Block,
-    history::{activations, is_applied, is_same, is_update, name, tag, to_release},
+    history::{activations, is_applied, is_same, is_update, name, tag, to_release, verdict},
     stored::{REPAIR, RESTORE},
 };
 
@@ -54,6 +54,10 @@ impl<'a> Target<'a> {
                     }
                 }
                 Some(place) if is_rollback => line.truncate(place),
+                // A restore passes over the versions that the group has left meanwhile.
+                Some(place) if activation.initiator.as_deref() == Some(RESTORE) => {
+                    line.truncate(place);
+                }
                 // Helm reverted the image, or Belay repaired it afterwards. Neither changes the line.
                 Some(_) => continue,
                 // A member has followed its group back to a version that it never ran itself.
@@ -61,7 +65,7 @@ impl<'a> Target<'a> {
                     line.retain(|one| self.rank(one).is_below(&self.rank(release)));
                 }
                 None if !is_rollback && !is_applied(release, activation) => {
-                    newcomer = Some(release)
+                    newcomer = Some(release);
                 }
                 None => {}
             }
@@ -89,7 +93,9 @@ impl<'a> Target<'a> {
         // A later block of the same Release replaces the earlier one, and only counts it.
         let is_blocked = self.block(left).is_some_and(|block| {
             (block.ordinal == ended.ordinal && block.to.is_some())
-                || (block.ordinal > ended.ordinal && block.count > 1)
+                || (block.ordinal > ended.ordinal
+                    && block.count > 1
+                    && verdict(ended) != Some(Verdict::Failed))
         });
         // The Release that the Rollback left may have been deleted, so that `left` is an earlier one.
         let is_requested = || {
