@@ -568,6 +568,11 @@ impl Namespace {
         let Some(version) = self.members[index].release(name).and_then(number) else {
             return Ok(());
         };
+        let has_version = |release: &&Release| number(release).as_ref() == Some(&version);
+        // A rebuild that Belay could not recognise has a second Release.
+        if self.members[index].releases().filter(has_version).count() > 1 {
+            return Ok(());
+        }
         if self.way_back(index) == Some(&version) {
             return Err(format!("{version}, the way back, is deleted"));
         }

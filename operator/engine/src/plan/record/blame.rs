@@ -65,7 +65,11 @@ pub(super) fn take_back(target: &Target<'_>, findings: &mut Findings) -> Option<
             put(&mut status.conditions, reason, ConditionStatus::False, &message, target.now);
         });
     }
-    if block.until.is_some() || block.count > MAX_TEMPORARY {
+    // A person who goes back at the same time means it to stay.
+    let is_a_persons =
+        matches!(block.reason, BlockedReason::RolledBackByHelm | BlockedReason::RolledBackByPerson)
+            || !target.history.pending().all(is_system);
+    if is_a_persons || block.until.is_some() || block.count > MAX_TEMPORARY {
         return None;
     }
     let until = Some(time::after(target.now, target.settings.windows.temporary_block));
