@@ -69,7 +69,7 @@ async fn forward(mut client: TcpStream, upstream: String, mut silence: watch::Re
         _ = silence.changed() => {}
         _ = copy_bidirectional(&mut client, &mut server) => return,
     }
-    std::future::pending().await
+    std::future::pending::<()>().await;
 }
 
 #[tokio::test]
