@@ -129,7 +129,7 @@ impl Check<'_> {
             ));
         }
         if is_automatic {
-            report.warn(deployed().filter_map(|it| self.outdated_image(it)));
+            report.warn(deployed().filter_map(|object| self.outdated_image(object)));
         }
         Ok(())
     }

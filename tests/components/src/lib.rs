@@ -91,7 +91,7 @@ impl Components {
                 .into_iter()
                 .filter_map(|one| Package::of(one, DEFAULT_KUBERNETES));
             let is_available = self.installer.is_some()
-                || packages.all(|one| one.entry(&self.cache).is_complete());
+                || packages.all(|package| package.entry(&self.cache).is_complete());
             return Ok(is_available.then(|| DEFAULT_KUBERNETES.to_owned()));
         }
         let wanted = wanted.trim_start_matches('v');

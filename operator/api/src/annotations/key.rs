@@ -136,13 +136,14 @@ table! {
         /// On a workload, from the post-renderer: the outdated images that a running `helm upgrade`
         /// may bring back by accident, and until when.
         HelmUpgrade = "helm-upgrade", Place::Own,
-        /// On a workload, from `helmGuard=keep`: the resourceVersion at which it last kept an image.
+        /// On a workload, from `helmGuard=keep`: the resourceVersion at which it last kept an
+        /// image.
         Kept = "kept", Place::Own,
         /// On a workload and its active Release: a copy of `hold`, from which Belay restores a hold
         /// that an accident removed.
         Held = "held", Place::Own,
-        /// On a workload whose settings are only in its pod template: `lost` after an upgrade without
-        /// the post-renderer, or `left` after `kubectl release leave`.
+        /// On a workload whose settings are only in its pod template: `lost` after an upgrade
+        /// without the post-renderer, or `left` after `kubectl release leave`.
         Copies = "copies", Place::Own,
         /// On a Release: the range of versions that it blocks, the expiry, and a count.
         Blocked = "blocked", Place::Own,

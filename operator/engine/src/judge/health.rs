@@ -24,9 +24,9 @@ pub(crate) struct CrashLoops {
 
 /// Finds the pods whose restart the kubelet delays.
 ///
-/// Without a readiness probe, such a pod is Ready after each restart. So once a crash loop is known,
-/// pass `settle`: it then lasts until the container has run for that long, and twice as long as
-/// before its last crash.
+/// Without a readiness probe, such a pod is Ready after each restart. So once a crash loop is
+/// known, pass `settle`: it then lasts until the container has run for that long, and twice as long
+/// as before its last crash.
 pub(crate) fn crash_loops(
     all: &[PodFacts],
     settle: Option<Duration>,
@@ -66,8 +66,8 @@ fn stable_at(container: &ContainerFacts, settle: Duration) -> Option<Timestamp> 
     Some(time::plus(container.started?, twice.min(LONGEST_RUN).max(time::signed(settle))))
 }
 
-/// If pods are missing only because they are starting, the time at which the first is overdue. A pod
-/// from before `served` has been available, so it is not starting.
+/// If pods are missing only because they are starting, the time at which the first is overdue. A
+/// pod from before `served` has been available, so it is not starting.
 pub(crate) fn starting_until(
     all: &[PodFacts],
     served: Timestamp,

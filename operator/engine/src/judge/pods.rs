@@ -238,7 +238,7 @@ pub(super) fn own_pods_serve(pods: &[PodFacts]) -> bool {
 /// Whether a pod of an earlier version is still shutting down.
 pub(crate) fn old_pods_remain(pods: &[PodFacts]) -> bool {
     let is_ending = |pod: &&PodFacts| {
-        let has_ended = pod.disrupted && pod.containers.iter().all(|container| !container.running);
+        let has_ended = pod.disrupted && !pod.ready;
         !pod.is_new && pod.deleting && !has_ended
     };
     pods.iter().filter(is_ending).count() > before_change(pods).filter(is_ending).count()

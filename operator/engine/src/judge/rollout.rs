@@ -231,8 +231,8 @@ impl Judge<'_> {
             return self.baking(progress, succeeded);
         }
         let known = self.facts.pods.as_deref().unwrap_or_default();
-        // Only the pods of somebody else's change can be failing. A rollback would keep that change,
-        // and take the working pods away.
+        // Only the pods of somebody else's change can be failing. A rollback would keep that
+        // change, and take the working pods away.
         if pods::own_pods_serve(known) && !self.is_degraded(&progress) {
             let interrupted =
                 Progress { bake_since: None, bake_total: None, broken_since: None, ..progress };

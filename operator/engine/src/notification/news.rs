@@ -327,7 +327,8 @@ fn cause(message: &str) -> Option<String> {
     text::one_line(message, CAUSE_CHARS)
 }
 
-/// Takes the cause and the next command from the plan's message, which the condition has as one text.
+/// Takes the cause and the next command from the plan's message, which the condition has as one
+/// text.
 fn with_message(event: Event, message: Option<&Message>) -> Event {
     let Some(message) = message else { return event };
     let next = message.command.clone().unwrap_or(event.next);

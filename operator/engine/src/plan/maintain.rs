@@ -84,7 +84,10 @@ fn cull(target: &Target<'_>, wanted: &[String], findings: &mut Findings) -> Opti
         (was_tried(release) && *tried <= releases_to_keep(limit))
             || wanted.iter().any(|one| one == name(release))
             || way_back.is_some_and(|way_back| is_same(way_back, release))
-            || line.iter().rfind(|one| is_proven(one)).is_some_and(|one| is_same(one, release))
+            || line
+                .iter()
+                .rfind(|ran| is_proven(ran))
+                .is_some_and(|proven| is_same(proven, release))
             || own_way_back.is_some_and(|way_back| is_same(way_back, release))
             || is_blocking(release)
             || target.version(tag(release)).is_some_and(|named| named.pin.is_some())

@@ -78,6 +78,8 @@ pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan {
     }
     // These are idle steps, so that their failure delays neither the status nor a Rollback.
     let annotate = || match target.config.mode {
+        // A refused annotation must not stop the clocks of `min-age`.
+        _ if matches!(plan.idle_step, Some(Step::RecordSightings { .. })) => None,
         Mode::Apply => target.copy_hold().or_else(|| admit::forget_lost_copies(&target)),
         Mode::Observe => None,
     };

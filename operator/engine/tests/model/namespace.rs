@@ -71,8 +71,8 @@ impl Namespace {
         self.members.iter_mut().for_each(World::rebuild);
     }
 
-    /// The version gets another index, and a rejection names only the old one. Nothing links the two
-    /// if Belay has neither a Release of that index nor an answer about it, as after a restart.
+    /// The version gets another index, and a rejection names only the old one. Nothing links the
+    /// two if Belay has neither a Release of that index nor an answer about it, as after a restart.
     pub(crate) fn forget_unstored_rejection(&mut self, version: &str) {
         let followed = || self.members.iter().filter(|member| member.former_repo.is_none());
         let remembers = |member: &World| {

@@ -1,5 +1,5 @@
-//! The writes to a workload: a server-side apply of images and the `release` annotation, and a patch
-//! of Belay's other annotations.
+//! The writes to a workload: a server-side apply of images and the `release` annotation, and a
+//! patch of Belay's other annotations.
 
 use std::collections::{BTreeMap, BTreeSet};
 

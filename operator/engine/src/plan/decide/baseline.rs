@@ -101,8 +101,8 @@ fn first_seen(target: &Target<'_>) -> Timestamp {
     target.was.progress.filter(|_| is_this_workload).map_or(target.now, |was| was.since)
 }
 
-/// Creates the Release of what runs, and on a later call stores the live images in its status. The next
-/// reconcile recognises it as the active Release by those images.
+/// Creates the Release of what runs, and on a later call stores the live images in its status. The
+/// next reconcile recognises it as the active Release by those images.
 fn live_release(
     target: &Target<'_>,
     remark: Option<String>,

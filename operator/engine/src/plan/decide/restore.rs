@@ -21,7 +21,8 @@ use crate::{
     },
 };
 
-/// The Release that a new workload should run in place of its own image. It may be another member's.
+/// The Release that a new workload should run in place of its own image. It may be another
+/// member's.
 pub(super) fn standing<'a>(target: &Target<'a>) -> Option<&'a Release> {
     let own = of_predecessor(target);
     let floor = own.map_or_else(|| target.live_version().1, |own| target.rank(own));

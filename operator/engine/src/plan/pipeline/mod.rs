@@ -173,7 +173,7 @@ impl<'a> Pipeline<'a> {
                 let order = |one: &Release, other: &Release| {
                     age(one).cmp(&age(other)).then_with(|| by_age(one, other))
                 };
-                let healthy = history.releases.iter().filter(|one| is_proven(one));
+                let healthy = history.releases.iter().filter(|release| is_proven(release));
                 let healthy = healthy.max_by(|one, other| order(one, other)).map(|one| name(one));
                 let unfinished = self.unfinished().map(|(one, _)| name(one));
                 let needed = [way_back, healthy, Some(name(newest)), unfinished];

@@ -25,8 +25,8 @@ use crate::{
 
 pub(super) const OTHER_CHANGE: &str = "only the pods of a later change to the pod template failed";
 
-/// Whether the pods that are judged come from somebody else's change, and the release has not failed
-/// without it.
+/// Whether the pods that are judged come from somebody else's change, and the release has not
+/// failed without it.
 pub(super) fn is_other_change(target: &Target<'_>, active: &Release) -> bool {
     let pods = target.pods().unwrap_or_default();
     let was_seen = reason(active, AT_FAULT) == Some(AtFaultReason::TemplateChanged);
@@ -50,8 +50,8 @@ pub(super) fn store_other_change(
     put(&mut status.conditions, AtFaultReason::TemplateChanged, at_fault, message, target.now);
 }
 
-/// If the version that Belay went back to fails too, excuses the Release that it left, and then makes
-/// that Release's block temporary.
+/// If the version that Belay went back to fails too, excuses the Release that it left, and then
+/// makes that Release's block temporary.
 pub(super) fn take_back(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
     let active = target.active?;
     let rollback = target.history.rollback_to(active).filter(|rollback| is_system(rollback))?;
@@ -79,7 +79,8 @@ pub(super) fn take_back(target: &Target<'_>, findings: &mut Findings) -> Option<
     ))
 }
 
-/// How the way back fails. This does not wait for its verdict, because an outage may end before that.
+/// How the way back fails. This does not wait for its verdict, because an outage may end before
+/// that.
 fn failure(
     target: &Target<'_>,
     active: &Release,

@@ -277,7 +277,7 @@ fn helm(
     let is_unknown = |outcome: &&&Outcome| matches!(outcome, Outcome::Unknown(_));
     let level = if rendered.iter().any(|one| !one.is_good() && !is_unknown(&one)) {
         Level::Error
-    } else if guard.protects() || plain.iter().chain(&rendered).all(|one| one.is_good()) {
+    } else if guard.protects() || plain.iter().chain(&rendered).all(|forecast| forecast.is_good()) {
         Level::Ok
     } else {
         Level::Warning

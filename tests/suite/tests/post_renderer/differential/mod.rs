@@ -334,7 +334,8 @@ impl Game {
         Ok(())
     }
 
-    /// Every image of the operator that an automatic rollback has replaced is marked as an accident.
+    /// Every image of the operator that an automatic rollback has replaced is marked as an
+    /// accident.
     async fn require_marks(&self, before: &Objects) -> Result<()> {
         for (name, (kind, number)) in self.belay.live().await? {
             let is_reset = self.chart.get(&name).is_some_and(|(kind, _)| kind.is_followed())
