@@ -3,14 +3,14 @@
 
 use std::ops::ControlFlow::{Break, Continue};
 
-use belay_api::{Release, annotations::ImageCheck};
+use belay_api::{Release, annotations::ImageCheck, gates::Verdict};
 
 use super::{Decision, Known, Rule};
 use crate::{
     annotations::Hold,
     history::{
         Evidence, activations, is_applied, is_first_pin, is_same, last_activation, must_roll_back,
-        tag,
+        tag, verdict,
     },
     observed::ImageAnswer,
     plan::{
@@ -39,12 +39,15 @@ fn of_predecessor<'a>(target: &Target<'a>) -> Option<&'a Release> {
     };
     let line = target.line();
     let newest = line.iter().copied().rfind(|release| last_run(release).is_some())?;
+    let is_healthy = |run| verdict(run) == Some(Verdict::Healthy);
     let stood = |release: &&'a Release| {
         let Some(last) = last_run(release) else { return false };
         let is_good = match Evidence::of(release, false) {
-            Evidence::Proven => true,
+            Evidence::Proven if activations(release).iter().any(is_healthy) => true,
             // The workload went during the bake, or had no replicas.
-            Evidence::Unjudged => is_applied(release, last) && is_same(release, newest),
+            Evidence::Proven | Evidence::Unjudged => {
+                is_applied(release, last) && is_same(release, newest)
+            }
             Evidence::Excused | Evidence::Faulty => false,
         };
         is_good && is_wanted(target, release)
