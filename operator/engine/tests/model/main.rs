@@ -215,7 +215,7 @@ fn rare_faults_stay_fixed() {
             "BELAY_MODEL_CALM=1 BELAY_MODEL_SEED={seed}"
         );
     }
-    for seed in [188, 210, 514, 2671, 4620, 4768, 5286, 12797, 18620] {
+    for seed in [188, 210, 514, 2671, 4620, 4768, 5286, 11751, 12797, 18620] {
         assert_eq!(Sequence::new(seed, false, false).run(), Ok(()), "BELAY_MODEL_SEED={seed}");
     }
 }

@@ -90,12 +90,11 @@ impl<'a> Target<'a> {
     /// Belay treated as a rollback.
     fn is_rollback(&self, (left, ended): Run<'_>, (release, began): Run<'_>) -> bool {
         let was_replaced = ended.changed_by().is_some() || ended.workload != began.workload;
+        let has_only_failed = verdict(ended) == Some(Verdict::Failed) && began.ordinal == 1;
         // A later block of the same Release replaces the earlier one, and only counts it.
         let is_blocked = self.block(left).is_some_and(|block| {
             (block.ordinal == ended.ordinal && block.to.is_some())
-                || (block.ordinal > ended.ordinal
-                    && block.count > 1
-                    && verdict(ended) != Some(Verdict::Failed))
+                || (block.ordinal > ended.ordinal && block.count > 1 && !has_only_failed)
         });
         // The Release that the Rollback left may have been deleted, so that `left` is an earlier one.
         let is_requested = || {
