@@ -43,11 +43,10 @@ matchConstraints:
     resources: [{{ .resource }}]
   {{- end }}
 matchConditions:
+# belay and doctor find conflicts by dry runs under Helm's name. Under another, belay asks whether a rollback would be refused.
 - name: written-by-helm
-  expression: request.?options.?fieldManager.orValue('').matches('{{ $helm }}')
-# belay and doctor find conflicts by dry runs under Helm's name.
-- name: not-a-dry-run
-  expression: "!request.?dryRun.orValue(false)"
+  expression: >-
+    request.?options.?fieldManager.orValue('').matches(request.?dryRun.orValue(false) ? '^belay-rollback-check$' : '{{ $helm }}')
 # doctor finds the guard by name, and reads the annotation prefix from this condition.
 - name: followed
   expression: "'{{ $prefix }}/repo' in oldObject.metadata.?annotations.orValue({})"
@@ -72,30 +71,48 @@ variables:
     ['{{ $prefix }}/repo', '{{ $prefix }}/container'].filter(key, !(key in variables.upcoming)
       && ('{{ $prefix }}/release' in variables.upcoming || dyn(oldObject).metadata.?managedFields.orValue([]).exists(entry,
         entry.manager.matches('{{ $helm }}') && entry.?fieldsV1[?'f:metadata'][?'f:annotations'][?'f:' + key].hasValue())))
-# The containers that the annotation names before and after this write, or '' for all but init containers.
+# The containers that the annotation names before and after this write, or '' if they are chosen by their image.
 - name: named
   expression: >-
     [variables.annotations[?'{{ $prefix }}/container'].orValue(''), variables.upcoming[?'{{ $prefix }}/container']
       .or(variables.ofPods[?'{{ $prefix }}/container']).orValue(
       '{{ $prefix }}/container' in variables.dropped ? '' : variables.annotations[?'{{ $prefix }}/container'].orValue(''))]
+# The operator's entries in managedFields, from the pod's spec on.
+- name: applied
+  expression: >-
+    dyn(oldObject).metadata.?managedFields.orValue([]).filter(entry, entry.manager == {{ .Values.fieldManager | toJson }})
+      .map(entry, entry.?fieldsV1[?'f:spec'][?'f:jobTemplate'].or(entry.?fieldsV1)[?'f:spec'][?'f:template'][?'f:spec'].orValue({}))
+# The images that are followed without the annotation: the only container's, and those that the operator has applied.
+- name: followedImages
+  expression: >-
+    variables.before.containers.filter(c,
+      size(variables.before.containers) == 1 && !variables.applied.exists(pod, pod[?'f:initContainers'].hasValue())
+      || variables.applied.exists(pod, pod[?'f:containers'][?'k:{"name":"' + c.name + '"}'].hasValue())).map(c, string(c.image))
+    + variables.before.?initContainers.orValue([]).filter(c,
+      variables.applied.exists(pod, pod[?'f:initContainers'][?'k:{"name":"' + c.name + '"}'].hasValue())).map(c, string(c.image))
 # Before its first update Belay leaves the image to Helm. `helm upgrade --force` removes the annotation that
 # marks that update, but the operator still owns the image.
 - name: kept
   expression: >-
     ['containers', 'initContainers'].map(key, variables.before[?key].orValue([]).filter(c,
-      [variables.named.map(names, names == '' ? key == 'containers'
+      [variables.named.map(names, names == '' ? c.image in variables.followedImages
         : names.split(',').exists(name, name.trim() == (key == 'containers' ? '' : 'init:') + c.name))].exists(listed,
       '{{ $prefix }}/release' in variables.annotations && listed[0] && listed[1]
       || (listed[1] || !('{{ $prefix }}/release' in variables.annotations))
-      && dyn(oldObject).metadata.?managedFields.orValue([]).exists(entry, entry.manager == {{ .Values.fieldManager | toJson }}
-        && entry.?fieldsV1[?'f:spec'][?'f:jobTemplate'].or(entry.?fieldsV1)
-          [?'f:spec'][?'f:template'][?'f:spec'][?'f:' + key][?'k:{"name":"' + c.name + '"}'][?'f:image'].hasValue()))))
+      && variables.applied.exists(pod, pod[?'f:' + key][?'k:{"name":"' + c.name + '"}'][?'f:image'].hasValue()))))
 - name: written
   expression: variables.after.containers + variables.after.?initContainers.orValue([])
+# What `belay --accept-image` lets Helm write in this run.
+- name: unguarded
+  expression: >-
+    string(variables.annotations[?'{{ $prefix }}/helm-upgrade'].orValue('')).find('"unguarded":[^]]*')
+# Without the annotation, a container that gets another tag while its image stays in the pod is no longer followed.
 # Docker Hub's repositories have several spellings.
 - name: changed
   expression: >-
     (variables.kept[0] + variables.kept[1]).filter(old, variables.written.exists(new, new.name == old.name
+      && !variables.unguarded.contains(string(new.image).find('[^/]*$') + '"')
+      && (variables.named[1] != '' || !variables.after.containers.exists(other, other.image == old.image))
       && [[old.image, new.image].map(image, ('^' + image).replace('^index.docker.io/', '^').replace('^registry-1.docker.io/', '^')
         .replace('^docker.io/', '^').replace('^library/', '^'))].exists(pair,
           pair[0] != pair[1] && pair[0].find('^(.*/)?[^:@]*') == pair[1].find('^(.*/)?[^:@]*'))))

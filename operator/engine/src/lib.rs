@@ -7,7 +7,6 @@
 //! This crate is internal to Belay's programs. Its items may change in any version.
 
 pub mod analysis;
-pub mod annotations;
 pub mod approval;
 pub mod block;
 pub mod digests;
@@ -31,6 +30,6 @@ mod text;
 mod time;
 pub mod workload;
 
-pub use belay_workload::{image, placement, slim, version};
+pub use belay_workload::{annotations, image, placement, slim, version};
 /// The timestamp type that `k8s-openapi` uses.
 pub use jiff::Timestamp;

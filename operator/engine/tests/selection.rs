@@ -11,6 +11,7 @@ use belay_engine::{
     block::{Block, Mark},
     selection::{Context, ListedVersion, Missing, Running, Selection, Versions, select},
 };
+use belay_workload::Applied;
 use rstest::rstest;
 
 const HOUR: i64 = 3600;
@@ -33,6 +34,7 @@ fn settings(annotations: &[(&str, &str)]) -> TargetSettings {
         name: "web",
         annotations: &annotations,
         containers: &containers,
+        applied: &Applied::default(),
         progress_deadline: None,
     };
     match read(&AnnotationPrefix::default(), subject, Support::default()) {

@@ -1,10 +1,12 @@
 //! What the operator, the plugin and the post-renderer all read in a workload: its kind, its
-//! containers, their images and versions, and who wrote them. Every function here is pure.
+//! annotations, its containers, their images and versions, and who wrote them. Every function here
+//! is pure.
 //!
 //! This crate is internal to Belay's programs. Its items may change in any version.
 
-mod annotations;
+pub mod annotations;
 mod containers;
+mod followed;
 pub mod image;
 mod kind;
 mod managers;
@@ -16,7 +18,8 @@ pub mod version;
 
 pub use self::{
     annotations::{OWN_ANNOTATIONS, is_setting},
-    containers::{ContainerName, LiveContainer, followed_containers, may_be_followed},
+    containers::{ContainerName, LiveContainer},
+    followed::{Applied, ContainerChoice, ContainerError, listed_containers, may_be_followed},
     kind::{UnknownKind, WorkloadKind},
     managers::{is_gitops, is_helm, is_kubectl},
     spec::{PodSpec, Spec},

@@ -22,6 +22,13 @@ pub fn is_kubectl(manager: &str) -> bool {
     manager.starts_with("kubectl")
 }
 
+/// Whether a manager writes whole manifests, as opposed to a person who edits one field.
+pub(crate) fn writes_manifests(manager: &str) -> bool {
+    is_helm(manager)
+        || is_gitops(manager)
+        || matches!(manager, "kubectl" | "kubectl-client-side-apply")
+}
+
 #[cfg(test)]
 mod tests {
     use rstest::rstest;

@@ -1,6 +1,8 @@
 //! Decides when a workload gets an [`UpgradeMark`]: only while the running Helm may write another
 //! image than the live one. An ordinary upgrade therefore writes none.
 
+use std::collections::BTreeSet;
+
 use belay_workload::{ContainerName, LiveContainer, UpgradeMark};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -15,6 +17,14 @@ pub struct Stale {
     pub image: String,
     /// Whether the container ran it when the chart was rendered.
     pub was_live: bool,
+}
+
+/// An image of the chart that a person lets in.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Accepted {
+    pub image: String,
+    /// What a rollback of this upgrade may restore in its place.
+    pub earlier: Option<String>,
 }
 
 /// A live workload.
@@ -37,6 +47,7 @@ pub enum Edit {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Exposure {
     stale: Vec<Stale>,
+    accepted: Vec<Accepted>,
     release: Option<String>,
     has_moved: bool,
     /// The last mark of this run. Any other belongs to another run.
@@ -44,13 +55,17 @@ pub struct Exposure {
 }
 
 impl Exposure {
-    pub fn new(stale: Vec<Stale>, release: Option<&str>) -> Self {
-        Self { stale, release: release.map(str::to_owned), has_moved: false, own: None }
+    pub fn new(stale: Vec<Stale>, accepted: Vec<Accepted>, release: Option<&str>) -> Self {
+        Self { stale, accepted, release: release.map(str::to_owned), has_moved: false, own: None }
     }
 
-    /// Whether one of the images is known to be outdated.
+    pub fn has_accepted(&self) -> bool {
+        !self.accepted.is_empty()
+    }
+
+    /// Whether Helm is known to have an image that is not the live one.
     pub fn is_at_risk(&self) -> bool {
-        self.has_moved || self.stale.iter().any(|stale| !stale.was_live)
+        self.has_moved || self.has_accepted() || self.stale.iter().any(|stale| !stale.was_live)
     }
 
     pub fn while_helm_runs(&mut self, sight: &Sight<'_>, now: Timestamp) -> Option<Edit> {
@@ -64,23 +79,30 @@ impl Exposure {
             return None;
         }
         let until = Timestamp::from_second(now.as_second() + LIFETIME.as_secs()).ok()?;
-        self.own = Some(self.mark(until));
+        let images = self
+            .accepted
+            .iter()
+            .flat_map(|accepted| accepted.earlier.iter().chain([&accepted.image]));
+        self.own = Some(UpgradeMark { unguarded: images.cloned().collect(), ..self.mark(until) });
         self.own.clone().map(Edit::Set)
     }
 
-    /// The mark stays only for an accident that the operator has yet to repair, and then covers
-    /// no later write.
+    /// The mark stays only for an accident or an accepted image that the operator may not have seen
+    /// yet, and then covers no later write.
     pub fn after_helm(&mut self, sight: &Sight<'_>) -> Option<Edit> {
         self.notice(sight);
-        let accident = sight.containers.iter().find_map(|(live, written)| {
+        let news = sight.containers.iter().find_map(|(live, written)| {
             let is_outdated = self.stale.iter().any(|stale| {
                 stale.container == live.name
                     && UpgradeMark::is_same(&stale.image, &live.image)
                     && (self.has_moved || !stale.was_live)
             });
-            if is_outdated { *written } else { None }
+            let mut accepted = self.accepted.iter();
+            let is_accepted =
+                accepted.any(|accepted| UpgradeMark::is_same(&accepted.image, &live.image));
+            if is_outdated || is_accepted { *written } else { None }
         });
-        match accident {
+        match news {
             Some(written) => Some(Edit::Set(self.mark(written))),
             None if self.own.is_some() && sight.mark == self.own => Some(Edit::Remove),
             None => None,
@@ -93,7 +115,12 @@ impl Exposure {
     }
 
     fn mark(&self, until: Timestamp) -> UpgradeMark {
-        UpgradeMark { images: self.stale.iter().map(|stale| stale.image.clone()).collect(), until }
+        UpgradeMark {
+            images: self.stale.iter().map(|stale| stale.image.clone()).collect(),
+            accepted: self.accepted.iter().map(|accepted| accepted.image.clone()).collect(),
+            unguarded: BTreeSet::new(),
+            until,
+        }
     }
 }
 
@@ -134,7 +161,7 @@ mod tests {
         let name: ContainerName = "app".parse().unwrap();
         let stale =
             Stale { container: name.clone(), image: image.to_owned(), was_live: image == "till:2" };
-        let mut exposure = Exposure::new(vec![stale], Some("b"));
+        let mut exposure = Exposure::new(vec![stale], Vec::new(), Some("b"));
         let mut mark = None;
         for &(now, image, written, release, until) in looks {
             let live = LiveContainer { name: name.clone(), image: image.to_owned() };

@@ -57,6 +57,8 @@ pub struct FieldVerdict {
     pub memo: Option<Memo>,
     /// A warning for the user. It is the rest of a sentence whose subject is the field.
     pub warning: Option<String>,
+    /// Whether KEDA scales the workload, and so starts it from 0 replicas when there is work.
+    pub has_keda: bool,
 }
 
 impl FieldVerdict {
@@ -66,7 +68,17 @@ impl FieldVerdict {
         (chart, live): (Value, Value),
         reason: String,
     ) -> Self {
-        Self { decision, path, container: None, chart, live, reason, memo: None, warning: None }
+        Self {
+            decision,
+            path,
+            container: None,
+            chart,
+            live,
+            reason,
+            memo: None,
+            warning: None,
+            has_keda: false,
+        }
     }
 
     /// Formats the line in the report, such as `preserve Deployment shop/web .spec.replicas 2 -> 5
@@ -101,6 +113,7 @@ impl FieldVerdict {
         let stays_stopped = self.decision.keeps()
             && self.path == replicas::path()
             && self.live == 0
+            && !self.has_keda
             && self.chart != 0;
         let stopped = stays_stopped.then(|| {
             let start = replicas::how_to_start((kind, namespace, name), &self.chart, settings);

@@ -37,6 +37,11 @@ pub fn runs_first(object: &Value, is_upgrade: Option<bool>) -> bool {
     })
 }
 
+/// Whether Helm runs this object as a hook before or after an upgrade.
+pub(crate) fn runs_in_upgrade(object: &Value) -> bool {
+    phases(object).any(|phase| phase.ends_with("-upgrade"))
+}
+
 /// Whether Helm runs this object as a hook before it rolls back to its revision.
 pub fn runs_before_rollback(object: &Value) -> bool {
     phases(object).any(|phase| phase == "pre-rollback")

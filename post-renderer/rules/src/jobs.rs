@@ -1,6 +1,5 @@
-//! Gives hooks, Jobs and CronJobs the same image as their workload, so that a Helm release runs one version.
-//! They keep the chart's image where the workload's could do more harm, as when the workload runs a lower
-//! version.
+//! Gives hooks, Jobs and CronJobs the same image as their workload, so that a Helm release runs one
+//! version and no migration runs ahead of the pods.
 
 use std::cmp::Ordering;
 
@@ -13,7 +12,7 @@ use super::{
     field::kind_and_name,
     history::{Change, Previous},
     hooks::is_hook,
-    kept::{KeptImage, compare, is_pinned, leader},
+    kept::{ACCEPT, KeptImage, compare, is_pinned, leader},
     memo::Memo,
     reference,
 };
@@ -39,14 +38,22 @@ pub fn is_immutable(object: &Value) -> bool {
     object["kind"] == "Job" && !is_hook(object)
 }
 
-/// Returns the images in an object of a built-in kind.
+/// The fields that lead to the pod's spec, with dots between them.
+pub(crate) fn pod_spec(object: &Value) -> Option<&'static str> {
+    match (object["apiVersion"].as_str()?, object["kind"].as_str()?) {
+        ("v1", "Pod") => Some("spec"),
+        ("batch/v1", "CronJob") => Some("spec.jobTemplate.spec.template.spec"),
+        ("keda.sh/v1alpha1", "ScaledJob") => Some("spec.jobTargetRef.template.spec"),
+        ("batch/v1" | "apps/v1", _) | ("argoproj.io/v1alpha1", "Rollout") => {
+            Some("spec.template.spec")
+        }
+        _ => None,
+    }
+}
+
+/// Returns the images in an object of a known kind.
 pub fn images(object: &Value) -> Vec<Image<'_>> {
-    let pod = match (object["apiVersion"].as_str(), object["kind"].as_str()) {
-        (Some("v1"), Some("Pod")) => "spec",
-        (Some("batch/v1"), Some("CronJob")) => "spec.jobTemplate.spec.template.spec",
-        (Some("batch/v1" | "apps/v1"), _) => "spec.template.spec",
-        _ => return Vec::new(),
-    };
+    let Some(pod) = pod_spec(object) else { return Vec::new() };
     let mut images = Vec::new();
     for list in ["containers", "initContainers"] {
         let path = FieldPath::of_fields(pod.split('.').chain([list]));
@@ -145,22 +152,23 @@ impl Follower<'_> {
         let (live, workload) = (&leader.live, leader.workload());
         let change = self.revisions.first().map(|it| it.change_of(path, image));
         let change = change.as_ref().unwrap_or(&leader.change);
-        let pass = |reason: String| (FieldDecision::Pass, None, reason, None);
         let is_same = is_pinned(image, live) || image == live;
-        match compare(image, live) {
-            // A CronJob resolves its tag again for each run, whereas a digest would stay until the next Helm
-            // upgrade.
-            _ if is_pinned(image, live)
-                && self.object["kind"] == "CronJob"
-                && !is_hook(self.object) =>
-            {
-                return pass("a CronJob outside a group keeps its bare tag".to_owned());
-            }
-            Some(Ordering::Greater) => return pass(format!("{workload} runs the lower {live}")),
-            None if !is_same && *change == Change::Yes => {
-                return pass(format!("the chart changed it, and {workload} may run an older one"));
-            }
-            _ => {}
+        // A CronJob resolves its tag again for each run, whereas a digest would stay until the next
+        // Helm upgrade.
+        if is_pinned(image, live) && self.object["kind"] == "CronJob" && !is_hook(self.object) {
+            let reason = "a CronJob outside a group keeps its bare tag".to_owned();
+            return (FieldDecision::Pass, None, reason, None);
+        }
+        let may_be_newer =
+            compare(image, live).map_or(!is_same && *change == Change::Yes, Ordering::is_gt);
+        // Such a Job runs once for each version. With the old image it would count as done.
+        if may_be_newer && is_immutable(self.object) && is_named_after(self.object, image) {
+            let warning = format!(
+                "stays {image} while {workload} runs {live}, because the Job has that version in \
+                 its name. To run one version, set the chart's tag to the running one, or {ACCEPT}"
+            );
+            let reason = "the Job has the version in its name".to_owned();
+            return (FieldDecision::Pass, None, reason, Some(warning));
         }
         if let Some(other) = self.kept.iter().find(|it| it.chart == image && it.live != *live) {
             let other = format!("{} runs {}", other.workload(), other.live);
@@ -176,6 +184,19 @@ impl Follower<'_> {
         });
         (FieldDecision::Preserve, Some(live), format!("as {workload}"), warning)
     }
+}
+
+/// Whether an object's name has an image's tag in it, with or without the tag's punctuation.
+fn is_named_after(object: &Value, image: &str) -> bool {
+    let letters = |text: &str| text.to_lowercase().replace(['.', '-', '_'], "");
+    let Some(tag) = reference(image).and_then(|image| image.tag().map(letters)) else {
+        return false;
+    };
+    // Charts shorten a commit, and drop a `v` or a variant.
+    let tag = tag.trim_start_matches('v').trim_start_matches("sha");
+    let digits = tag.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(tag.len());
+    let name = letters(kind_and_name(object).1);
+    name.contains(tag.get(..7).unwrap_or(tag)) || (digits >= 3 && name.contains(&tag[..digits]))
 }
 
 /// A decision, the image to write, the reason and a warning.
@@ -218,7 +239,10 @@ mod tests {
             "hook" => metadata["annotations"] = json!({ "helm.sh/hook": "pre-upgrade" }),
             _ => {}
         }
-        let kind = if kind == "hook" { "Job" } else { kind };
+        if let Some(suffix) = kind.strip_prefix("Job ") {
+            metadata["name"] = format!("tidy-{suffix}").into();
+        }
+        let kind = if kind == "CronJob" { kind } else { "Job" };
         json!({ "apiVersion": "batch/v1", "kind": kind, "metadata": metadata, "spec": spec })
     }
 
@@ -232,9 +256,13 @@ mod tests {
     #[rstest]
     #[case::follows("hook", ["4.0.0", "4.0.0"], None, Some("4.3.0"), ("4.3.0", false))]
     #[case::a_lowered_chart("hook", ["4.1.0", "4.0.0"], None, Some("4.3.0"), ("4.3.0", true))]
-    #[case::never_lower("Job", ["4.0.0", "5.0.0"], None, Some("4.3.0"), ("5.0.0", false))]
-    #[case::never_lower_later("hook", ["5.0.0", "5.0.0"], None, Some("4.3.0"), ("5.0.0", false))]
-    #[case::a_new_commit("Job", ["9be01fa", "e1d07c3"], None, Some("c3d1e07"), ("e1d07c3", false))]
+    #[case::no_hook_runs_ahead("hook", ["4.0.0", "5.0.0"], None, Some("4.3.0"), ("4.3.0", true))]
+    #[case::nor_later("hook", ["5.0.0", "5.0.0"], None, Some("4.3.0"), ("4.3.0", false))]
+    #[case::nor_a_cron_job("CronJob", ["4.0.0", "5.0.0"], Some("4.2.0"), Some("4.3.0"), ("4.3.0", true))]
+    #[case::nor_a_job_of_each_revision("Job 7", ["4.0.0", "5.0.0"], None, Some("4.3.0"), ("4.3.0", true))]
+    #[case::a_job_of_each_version("Job 5-0-0", ["4.0.0", "v5.0.0-slim"], None, Some("v4.3.0-slim"), ("v5.0.0-slim", true))]
+    #[case::a_job_of_each_commit("Job e1d07c3", ["9be01fa", "e1d07c3aa"], None, Some("c3d1e07"), ("e1d07c3aa", true))]
+    #[case::a_new_commit("hook", ["9be01fa", "e1d07c3"], None, Some("c3d1e07"), ("c3d1e07", true))]
     #[case::the_same_commit("hook", ["9be01fa", "9be01fa"], None, Some("c3d1e07"), ("c3d1e07", false))]
     #[case::a_hook_is_pinned("hook", ["main", "main"], None, Some(PINNED), (PINNED, false))]
     #[case::a_cron_job_is_not("CronJob", ["main", "main"], Some(PINNED), Some(PINNED), ("main", false))]
@@ -242,8 +270,8 @@ mod tests {
     #[case::immutable("Job", ["4.0.0", "4.0.0"], Some("4.2.0"), Some("4.3.0"), ("4.2.0", false))]
     #[case::its_workload_is_gone("Job", ["4.0.0", "4.0.0"], Some("4.2.0"), None, ("4.2.0", false))]
     #[case::left_behind("Job", ["5.0.0", "5.0.0"], Some("4.2.0"), Some("5.0.0"), ("4.2.0", true))]
-    #[case::a_hook_may_delete_it("Job", ["4.0.0", "5.0.0"], Some("4.2.0"), Some("4.3.0"), ("5.0.0", false))]
-    fn a_job_is_never_worse_off_than_with_the_charts_image(
+    #[case::a_hook_may_delete_it("Job", ["4.0.0", "5.0.0"], Some("4.2.0"), Some("4.3.0"), ("4.3.0", true))]
+    fn a_job_runs_the_version_of_its_workload_or_is_named(
         #[case] kind: &str,
         #[case] chart: [&str; 2],
         #[case] own: Option<&str>,

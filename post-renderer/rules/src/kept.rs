@@ -1,5 +1,5 @@
-//! The consequences of keeping a live image: the warning that a change in the chart is not applied, and the
-//! image that a new member of a group starts with.
+//! The consequences of keeping a live image: the warning that a change in the chart is not applied,
+//! the option that applies it, and the image that a new container or a new member starts with.
 
 use std::cmp::Ordering;
 
@@ -25,15 +25,24 @@ pub struct KeptImage {
     pub change: Change,
 }
 
+/// The advice that lets the chart's images arrive.
+pub(crate) const ACCEPT: &str = "upgrade once with `--post-renderer-args=--accept-image`";
+
 impl KeptImage {
     /// For example `Deployment shop/web`.
     pub fn workload(&self) -> String {
         format!("{} {}/{}", self.kind, self.namespace, self.name)
     }
 
-    /// Returns a warning if the chart has changed the image and that change is not applied. There is none
-    /// for a placeholder that is not an image reference, which was never meant to run.
-    pub fn warning(&self, settings: &Settings) -> Option<String> {
+    /// Whether the chart names a higher version than the one that is kept.
+    pub fn is_behind_chart(&self) -> bool {
+        compare(&self.chart, &self.live) == Some(Ordering::Greater)
+    }
+
+    /// Returns a warning if the chart has changed the image and that change is not applied. There
+    /// is none for a placeholder that is not an image reference, which was never meant to run.
+    /// `unapproved` are the target's versions that wait for an approval.
+    pub fn warning(&self, unapproved: &[String], settings: &Settings) -> Option<String> {
         let doubt = match &self.change {
             Change::No => return None,
             Change::Yes => String::new(),
@@ -55,26 +64,31 @@ impl KeptImage {
             _ => format!("image {wanted} is overridden by the live {running}"),
         };
         let place = format!("-n {}{}", quote(&self.namespace), settings.cluster_flags);
-        let set = format!(
-            "To run the chart's image, use `kubectl set image {} {} {place}`",
-            quote(&format!("{}/{}", self.kind.to_lowercase(), self.name)),
-            quote(&format!("{}={wanted}", self.container)),
-        );
-        // `rollback --to` knows only the versions that have run under Belay.
-        let more = match &self.target {
-            None => String::new(),
-            Some(_) if order == Some(Ordering::Greater) => STOPS.to_owned(),
-            Some(target) => format!(
-                "{STOPS}. To go back to the last healthy version, use `kubectl release rollback {} \
-                 {place}`",
-                quote(target)
+        let waiting = unapproved.iter().find(|tag| {
+            let named = Version::find(tag);
+            chart.tag() == Some(tag)
+                || named.zip(version(wanted)).is_some_and(|(named, own)| named.cmp(&own).is_eq())
+        });
+        let mut advice = match (self.target.as_deref().map(quote), waiting) {
+            (Some(target), Some(tag)) => format!(
+                "That version waits for an approval: `kubectl release approve {target} {} {place}`",
+                quote(tag)
             ),
+            // `rollback --to` knows only the versions that have run under Belay.
+            (Some(target), None) if !self.is_behind_chart() => format!(
+                "To run the chart's image, {ACCEPT}. To go back to the last healthy version, use \
+                 `kubectl release rollback {target} {place}`"
+            ),
+            _ => format!("To run the chart's image, {ACCEPT}"),
         };
-        Some(format!("{}: the chart's {overridden}{doubt}. {set}{more}", self.workload()))
+        if settings.hides_hooks && self.is_behind_chart() {
+            advice.push_str(
+                ". Under Helm 3, a hook of this image gets the chart's version all the same",
+            );
+        }
+        Some(format!("{}: the chart's {overridden}{doubt}. {advice}", self.workload()))
     }
 }
-
-const STOPS: &str = ", which stops Belay's updates until you resume them";
 
 /// Compares the versions of two images. Commits, branches and digests have no order.
 pub fn compare(one: &str, other: &str) -> Option<Ordering> {
@@ -97,6 +111,11 @@ pub(crate) fn is_pinned(chart: &str, live: &str) -> bool {
             && live.digest().is_some()
             && live.tag() == Some(chart.tag().unwrap_or("latest"))
     })
+}
+
+/// Whether two images are the same, but for a digest that only one of them has.
+pub(crate) fn is_same_version(one: &str, other: &str) -> bool {
+    one == other || is_pinned(one, other) || is_pinned(other, one)
 }
 
 /// Among the workloads for which the chart renders `image`, returns the one whose live image hooks, Jobs and
@@ -126,6 +145,91 @@ pub fn joining(question: &Question<'_>, is_new: bool, leader: &KeptImage) -> Opt
     let (decision, reason) =
         (Decision::Preserve { image: image.clone() }, format!("{reason} {}", leader.workload()));
     is_writable(image).then(|| Verdict::new(question, decision, &reason))
+}
+
+/// Whether Belay follows a container after this upgrade, and why.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Following {
+    No,
+    ByImage,
+    /// The annotation `container` lists it.
+    ByName,
+}
+
+/// Decides the image of a container that would get the chart's, while its pod keeps `leader` in
+/// place of that image. The container may be new, renamed, or left behind by an earlier update.
+pub fn beside(
+    question: &Question<'_>,
+    following: Following,
+    is_init: bool,
+    leader: &str,
+) -> Option<Verdict> {
+    let chart = question.chart_image?;
+    let is_ahead = compare(chart, leader) == Some(Ordering::Greater);
+    let joins = match following {
+        Following::No => is_init && is_ahead,
+        // Otherwise the first upgrade with a newer `belay` would start a rollout.
+        Following::ByImage => is_ahead || question.live_image() != Some(chart),
+        Following::ByName => true,
+    };
+    let decision = Decision::Preserve { image: leader.to_owned() };
+    (joins && is_writable(leader))
+        .then(|| Verdict::new(question, decision, "as the rest of its pod"))
+}
+
+/// The verdict under `--accept-image`, if the chart's image is to replace another one. That is the
+/// image which `verdict` keeps, or else the live image of a followed container.
+pub fn accepted(
+    question: &Question<'_>,
+    verdict: &Verdict,
+    following: Following,
+) -> Option<Verdict> {
+    let chart = question.chart_image.filter(|chart| reference(chart).is_some())?.trim();
+    let running = match &verdict.decision {
+        Decision::Pass { .. } if following != Following::No => question.live_image()?,
+        decision => decision.image()?,
+    };
+    if verdict.is_accepted || chart == running || is_pinned(chart, running) {
+        return None;
+    }
+    let reason = format!("--accept-image lets it replace {running}");
+    Some(Verdict { is_accepted: true, ..Verdict::new(question, Decision::PASS, &reason) })
+}
+
+/// What to say of an accepted image that replaces `running`. `migration` is the CronJob that the
+/// workload, or a member of its group, names in the annotation `before`.
+pub fn acceptance(
+    question: &Question<'_>,
+    running: &str,
+    migration: Option<&str>,
+    settings: &Settings,
+) -> String {
+    let Question { kind, namespace, name, .. } = question;
+    let chart = question.chart_image.unwrap_or_default().trim();
+    let consequence = match (compare(chart, running), migration) {
+        (Some(Ordering::Less), _) => {
+            ". That counts as a rollback, so Belay blocks the version that ran".to_owned()
+        }
+        (_, Some(migration)) => format!(
+            ". Belay's migration, the CronJob {migration}, does not run for it. Unless a hook \
+             migrates, run `kubectl create job {} --from={} -n {}{}` after this upgrade",
+            job_name(migration, chart),
+            quote(&format!("cronjob/{migration}")),
+            quote(namespace),
+            settings.cluster_flags,
+        ),
+        _ => String::new(),
+    };
+    format!(
+        "{kind} {namespace}/{name}: the chart's {chart} is accepted in place of {running}{consequence}"
+    )
+}
+
+/// A valid name of a Job, such as `migrate-3-0-0`.
+fn job_name(cron_job: &str, image: &str) -> String {
+    let tag = image.rsplit(':').next().unwrap_or_default();
+    let name = format!("{cron_job:.40}-{tag:.20}").to_lowercase();
+    name.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-").trim_matches('-').to_owned()
 }
 
 #[cfg(test)]
@@ -159,7 +263,6 @@ mod tests {
         let [kind, namespace, name, container, target] =
             ["StatefulSet", "shop", "till", "app", "tills"].map(str::to_owned);
         let (chart, live, target) = (image(chart), image(live), Some(target));
-        let set = format!("`kubectl set image statefulset/till app={chart} -n shop --context=a`");
         let kept = KeptImage {
             kind,
             namespace,
@@ -172,8 +275,12 @@ mod tests {
             change,
         };
         let settings = Settings { cluster_flags: " --context=a".into(), ..Settings::default() };
-        let line = kept.warning(&settings);
-        assert!(line.as_ref().is_none_or(|line| line.contains(&set)), "{line:?}");
+        let line = kept.warning(&[], &settings);
+        assert!(line.as_ref().is_none_or(|line| line.contains(ACCEPT)), "{line:?}");
+        let approve = "`kubectl release approve tills v4.10.0 -n shop --context=a`";
+        let waiting = kept.warning(&["v4.10.0".to_owned()], &settings);
+        let is_waiting = line.is_some() && kept.is_behind_chart();
+        assert_eq!(waiting.is_some_and(|line| line.contains(approve)), is_waiting);
         let rollback = "`kubectl release rollback tills -n shop --context=a`";
         assert_eq!(line.map(|line| line.contains(rollback)), expected);
     }

@@ -7,14 +7,16 @@
 //!
 //! Other fields have their own rules: [`jobs`], [`replicas`], and [`Comparison::decide`] for any
 //! field. They use [`history`] to see whether the chart changed the field, and so does [`kept`] for
-//! an image.
+//! an image. [`review`] and [`skew`] look at a [`chart`] as a whole, and change nothing.
 //!
 //! Every function here is pure. This crate is internal to Belay's programs.
 
+pub mod chart;
 mod comparison;
 pub mod exposure;
 mod field;
 pub mod forecast;
+pub mod handover;
 pub mod history;
 pub mod hooks;
 pub mod jobs;
@@ -27,6 +29,8 @@ mod random;
 pub mod record;
 pub mod replicas;
 mod report;
+pub mod review;
+pub mod skew;
 pub mod way_back;
 
 use belay_workload::{
@@ -63,7 +67,10 @@ pub fn decide(question: &Question<'_>, settings: &Settings) -> Verdict {
     };
     let verdict = |warnings| match &object.container {
         Some(container) => with_container(question, settings, object, container, warnings),
-        None => warn(question, warnings, "the live object has no container of this name"),
+        None if object.followed == Followed::Yes => {
+            warn(question, warnings, "the live object has no container of this name")
+        }
+        None => pass("a new container"),
     };
     let own = verdict(Vec::new());
     let keeps = own.decision.image().is_some_and(|live| question.chart_image != Some(live));
@@ -143,7 +150,9 @@ fn with_container(
     let server_side = settings.apply == Apply::ServerSide;
     if followed && let Some(chart) = question.chart_image {
         match repository_change(question, settings, object, container, chart) {
-            Some(Ok(warning)) => return warn(question, warnings, &warning),
+            Some(Ok(warning)) => {
+                return Verdict { is_accepted: true, ..warn(question, warnings, &warning) };
+            }
             Some(Err(why)) => return fail(question, &why),
             None => {}
         }

@@ -24,6 +24,14 @@ pub struct Question<'a> {
     pub live: Live,
 }
 
+impl Question<'_> {
+    /// The image that the container runs, if it exists.
+    pub fn live_image(&self) -> Option<&str> {
+        let Live::Found(object) = &self.live else { return None };
+        Some(&object.container.as_ref()?.image)
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
     Workload,
@@ -59,13 +67,12 @@ pub struct LiveObject {
     pub container: Option<LiveContainer>,
 }
 
-/// Whether Belay follows a container, judging by the annotations `<prefix>/release`, `<prefix>/repo`
-/// and `<prefix>/container`.
+/// Whether Belay follows a container.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Followed {
     /// Belay has updated the workload, and follows the container before and after this upgrade.
     Yes,
-    /// `repo` is removed, or `container` leaves out an image that Belay has set.
+    /// `repo` is removed, or an image that Belay has set is no longer among the followed ones.
     Formerly,
     /// Belay has not updated it yet.
     No,
@@ -150,6 +157,9 @@ pub struct Settings {
     /// That release's namespace, if known.
     pub release_namespace: Option<String>,
     pub accept_repository: bool,
+    pub accept_image: bool,
+    /// Whether Helm runs hooks that the post-renderer never sees, as Helm 3 does.
+    pub hides_hooks: bool,
     /// Helm's `--take-ownership`.
     pub take_ownership: bool,
     pub offline: bool,
@@ -172,6 +182,8 @@ impl Default for Settings {
             release: None,
             release_namespace: None,
             accept_repository: false,
+            accept_image: false,
+            hides_hooks: false,
             take_ownership: false,
             offline: false,
             cluster_flags: String::new(),

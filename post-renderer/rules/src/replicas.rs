@@ -277,7 +277,7 @@ pub fn decide<'h>(
     let mut memo = Memo::new(kind, name, &path(), &replicas.chart);
     if let Err(why) = chart_decides {
         memo = memo.unknown();
-        // A count that stays at 0 has a warning of its own.
+        // A count that stays at 0 has a warning of its own, unless KEDA will raise it.
         warning = (live != 0).then(|| {
             format!(
                 "keeps its live value, because the chart's earlier one is unknown: {why}. To stop \
@@ -288,6 +288,7 @@ pub fn decide<'h>(
     Some(FieldVerdict {
         memo: decision.keeps().then_some(memo),
         warning,
+        has_keda: matches!(autoscaler, Ok(Some(found)) if found.is_keda),
         ..FieldVerdict::new(decision, path(), (replicas.chart.clone(), live.into()), reason)
     })
 }

@@ -48,6 +48,8 @@ pub struct Verdict {
     pub sentence: String,
     /// Warnings about an image that is kept.
     pub notes: Vec<String>,
+    /// Whether the chart's image replaces the running one because an option lets it.
+    pub is_accepted: bool,
 }
 
 impl Verdict {
@@ -67,7 +69,7 @@ impl Verdict {
         let sentence = format!(
             "{word} {kind} {namespace}{slash}{name} {container} {chart}{arrow} ({reason}{warning})"
         );
-        Self { decision, sentence: one_line(&sentence), notes: Vec::new() }
+        Self { decision, sentence: one_line(&sentence), notes: Vec::new(), is_accepted: false }
     }
 }
 

@@ -161,8 +161,12 @@ impl Upgrade<'_> {
             let elements = path.elements();
             let items = (0..elements.len()).filter(|&at| matches!(elements[at], Element::Key(_)));
             let mut items = items.map(|at| FieldPath::new(elements[..=at].to_vec()));
-            // A client-side patch removes a list's item whoever owns it.
-            let stays = |item: &FieldPath| settings.apply != Apply::ClientSide && is_shared(item);
+            // A client-side patch removes a list's item whoever owns it, and a container with a
+            // kept image is handed over to Helm.
+            let is_image = elements.last() == Some(&Element::field("image"));
+            let stays = |item: &FieldPath| {
+                settings.apply != Apply::ClientSide && !is_image && is_shared(item)
+            };
             items.any(|item| item.value_in(&comparison.body).is_none() && !stays(&item))
         };
         lost.retain(|path| match path.value_in(&comparison.body) {

@@ -9,7 +9,7 @@ use belay_render_rules::{
     exposure::Sight,
     replicas::{self, Replicas},
 };
-use belay_workload::{ContainerName, Spec, UpgradeMark, is_helm, may_be_followed};
+use belay_workload::{Applied, ContainerChoice, ContainerName, Spec, UpgradeMark, is_helm};
 use bytes::Bytes;
 use http::StatusCode;
 use serde::{Deserialize, Serialize};
@@ -40,6 +40,18 @@ impl ObjectKey {
 
 /// The result of reading one workload. `Ok(None)` means that it does not exist.
 pub type Fetched = Result<Option<Found>, FetchError>;
+
+/// What becomes of a container with the upgrade.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outlook {
+    /// Its workload will not be followed.
+    NoRepo,
+    /// Only other containers will be.
+    LeftOut,
+    Followed {
+        is_followed_now: bool,
+    },
+}
 
 /// A live workload.
 #[derive(Debug)]
@@ -177,6 +189,29 @@ impl Found {
         self.containers.iter().find(|live| live.name == *name).map(|live| live.image.as_str())
     }
 
+    pub(crate) fn containers(&self) -> &[belay_workload::LiveContainer] {
+        &self.containers
+    }
+
+    /// The field managers of a container as an item of its list.
+    pub(crate) fn container_owners(&self, name: &ContainerName) -> Vec<Owner> {
+        self.owners(&self.kind.container_path(name))
+    }
+
+    pub(crate) fn applied(&self) -> Applied {
+        let release = self.prefix.key(AnnotationKey::Release);
+        Applied::of(self.kind, &self.containers, &self.ownership, &release)
+    }
+
+    /// The containers that Belay may be following.
+    pub(crate) fn followed(&self) -> Vec<ContainerName> {
+        if self.annotation(AnnotationKey::Repo).is_none() {
+            return Vec::new();
+        }
+        let choice = ContainerChoice::of(|key| self.annotation(key));
+        choice.possibly_followed(&self.containers, &self.applied())
+    }
+
     pub(crate) fn sight(&self) -> Sight<'_> {
         let written_by_helm = |name| {
             let owners = self.ownership.at(&self.kind.image_path(name)).owners;
@@ -199,28 +234,26 @@ impl Found {
         self.owners(&FieldPath::of_fields(["metadata", "annotations", &self.prefix.key(key)]))
     }
 
-    /// Converts the workload and one of its containers into the engine's input. `upcoming` returns an
-    /// annotation as it is after this upgrade. `was_kept` says whether the deployed revision holds an image in
-    /// place of the chart's.
-    pub fn about<'a>(
+    /// Converts the workload and one of its containers into the input of the rules. `was_kept` says
+    /// whether the deployed revision holds an image in place of the chart's.
+    pub fn about(
         &self,
         name: &ContainerName,
-        upcoming: impl Fn(AnnotationKey) -> Option<&'a str>,
+        outlook: Outlook,
         was_kept: impl Fn(&str) -> bool,
     ) -> Live {
         let live = self.containers.iter().find(|live| live.name == *name);
         let own = |key: String| self.annotations.get(&key).cloned();
         let owners = self.owners(&self.kind.image_path(name));
-        let is_named = |annotation| may_be_followed(annotation, name);
         let has = |key| self.annotation(key).is_some();
-        let followed = if upcoming(AnnotationKey::Repo).is_none() {
+        let followed = if outlook == Outlook::NoRepo {
             let was = has(AnnotationKey::Release) || has(AnnotationKey::Repo);
             if was { Followed::Formerly } else { Followed::No }
-        } else if is_named(upcoming(AnnotationKey::Container)) {
+        } else if let Outlook::Followed { is_followed_now } = outlook {
             // A rollback that creates the workload again brings back the kept image, but neither the
             // operator's annotation nor its ownership.
             let was = has(AnnotationKey::Repo)
-                && is_named(self.annotation(AnnotationKey::Container))
+                && (is_followed_now || live.is_none())
                 && (has(AnnotationKey::Release) || live.is_some_and(|live| was_kept(&live.image)));
             if was { Followed::Yes } else { Followed::No }
         } else {

@@ -92,6 +92,11 @@ pub struct Cli {
     #[arg(long, value_name = "URL", env = "BELAY_EXPECT_SERVER", help_heading = PLACE)]
     pub expect_server: Option<String>,
 
+    /// Let the chart's images replace the running ones in this run, as plain Helm would. The
+    /// operator goes on from there, and takes a lower version for a rollback
+    #[arg(long, env = "BELAY_ACCEPT_IMAGE", help_heading = KEEP, value_parser = BoolishValueParser::new())]
+    pub accept_image: bool,
+
     /// Allow the chart to change the image's repository in this run
     #[arg(long, env = "BELAY_ACCEPT_REPOSITORY", help_heading = KEEP, value_parser = BoolishValueParser::new())]
     pub accept_repository: bool,
@@ -125,8 +130,8 @@ pub struct Cli {
     #[arg(long, env = "BELAY_QUIET", help_heading = RUN, value_parser = BoolishValueParser::new())]
     pub quiet: bool,
 
-    /// Turn each warning into a failure, before Helm changes anything. Use it with a tool that hides
-    /// the output of a Helm that succeeds
+    /// Turn each warning of a harm into a failure, before Helm changes anything. Use it with a tool
+    /// that hides the output of a Helm that succeeds
     #[arg(long, env = "BELAY_STRICT", help_heading = RUN, value_parser = BoolishValueParser::new())]
     pub strict: bool,
 

@@ -7,9 +7,11 @@ use belay_render_rules::{
 use crate::{
     helm::{Invocation, Parent, ParseProblem},
     program::{
-        Context, apply,
+        Context, apply, approval,
         cli::Fields,
         fields::{Decided, Facts, may_be_a_job},
+        followed::FollowedContainers,
+        handover,
         hooks::Hooks,
         images::{ContainerIndex, Images, Verdicts},
         observe::{Observed, is_always_read, observe},
@@ -25,6 +27,8 @@ pub(super) struct Decisions {
     pub(super) images: Verdicts,
     pub(super) fields: Vec<Decided>,
     pub(super) kept: Vec<KeptImage>,
+    /// One for each target of the manifest.
+    pub(super) followed: Vec<FollowedContainers>,
     /// The comments to add, each with the index of its document.
     pub(super) memos: Vec<(usize, Memo)>,
     pub(super) observed: Observed,
@@ -54,7 +58,15 @@ pub(super) fn decide(
     settings.release.clone_from(&live.release);
     settings.release_namespace = context.parent.helm().map(|_| live.namespace.clone());
     settings.cluster_flags.clone_from(&live.cluster_flags);
-    let containers = Images { context, manifest, observed: &live };
+    settings.hides_hooks = !is_helm_4
+        && context.is_deploying()
+        && !context.parent.helm().is_some_and(|helm| helm.no_hooks);
+    let followed: Vec<_> = manifest
+        .targets
+        .iter()
+        .map(|target| FollowedContainers::of(context, &live, target))
+        .collect();
+    let containers = Images { context, manifest, observed: &live, followed: &followed };
     let images = |settings: &Settings| {
         if cli.keeps(Fields::Image) { containers.decide(settings) } else { Vec::new() }
     };
@@ -67,7 +79,15 @@ pub(super) fn decide(
         facts = Facts::read(context, manifest, &live, &containers.kept(&trial), &settings)?;
     }
     let decide = |settings: &Settings| facts.decide(context, &live, settings);
-    if method.is_none() && (facts.has_shared_fields() || strips(&trial, &decide(&server_side))) {
+    let drops_container = |target: &&Target| {
+        live.found(target).is_some_and(|found| handover::unrendered(target, found).next().is_some())
+    };
+    let hands_over = || {
+        trial.iter().any(|(_, verdict)| verdict.is_accepted) || named.iter().any(drops_container)
+    };
+    if method.is_none()
+        && (facts.has_shared_fields() || hands_over() || strips(&trial, &decide(&server_side)))
+    {
         method = Some(apply::recorded_method(context, &live));
     }
     if let Some((method, from)) = method {
@@ -90,7 +110,10 @@ pub(super) fn decide(
     // A job's image has a warning of its own, so it is merged only after the others are collected.
     merge_image_verdicts(manifest, &mut verdicts, &mut fields, false);
     let kept = if has_failed { Vec::new() } else { containers.kept(&verdicts) };
-    warnings.extend(kept.iter().filter_map(|one| one.warning(&settings)));
+    warnings.extend(
+        kept.iter()
+            .filter_map(|image| image.warning(&approval::unapproved(&live, image), &settings)),
+    );
     merge_image_verdicts(manifest, &mut verdicts, &mut fields, true);
     let mut memos = containers.memos(&verdicts);
     memos.extend(fields.iter().filter_map(|one| Some((one.at.0, one.verdict.memo.clone()?))));
@@ -116,7 +139,7 @@ pub(super) fn decide(
         let line = line(target, &target.containers[*container], &live, verdict);
         let subject = subject(target, &live);
         warnings.extend(verdict.notes.iter().map(|note| format!("{subject}: {note}")));
-        if matches!(verdict.decision, Decision::Pass { warning: Some(_) }) {
+        if matches!(verdict.decision, Decision::Pass { warning: Some(_) }) && !verdict.is_accepted {
             report.alerts.push(line.sentence.clone());
         }
         report.decisions.push(line);
@@ -140,7 +163,7 @@ pub(super) fn decide(
         warnings.extend(helm.problem.filter(|_| reads).map(ParseProblem::explained));
     }
     report.warn(warnings);
-    Ok(Decisions { images: verdicts, fields, kept, memos, observed: live, settings })
+    Ok(Decisions { images: verdicts, fields, kept, followed, memos, observed: live, settings })
 }
 
 /// Connects for a chart without workloads, if the deployed revision or `--expect-server` matters.
@@ -217,6 +240,8 @@ fn settings(context: &Context) -> Settings {
         release: None,
         release_namespace: None,
         accept_repository: cli.accept_repository,
+        accept_image: cli.accept_image,
+        hides_hooks: false,
         take_ownership: helm.is_some_and(|helm| helm.take_ownership),
         offline: cli.offline,
         cluster_flags: String::new(),

@@ -6,13 +6,14 @@ use belay_api::{TargetName, annotations::AnnotationKey};
 use belay_render_rules::{
     Decision, Followed, Live, Question, Role, Settings, Verdict,
     history::Change,
-    kept::{self, KeptImage},
+    kept::{self, Following, KeptImage},
     memo::Memo,
 };
-use belay_workload::may_be_followed;
+use belay_workload::{ContainerName, image::ImageRef};
 
 use crate::{
-    program::{Context, observe::Observed, signature},
+    cluster::Outlook,
+    program::{Context, followed::FollowedContainers, observe::Observed, signature},
     scan::{Container, Manifest, Target},
 };
 
@@ -27,10 +28,12 @@ pub(super) struct Images<'a> {
     pub(super) context: &'a Context,
     pub(super) manifest: &'a Manifest<'a>,
     pub(super) observed: &'a Observed,
+    /// One for each target of the manifest.
+    pub(super) followed: &'a [FollowedContainers],
 }
 
 impl<'a> Images<'a> {
-    fn at(self, (target, container): ContainerIndex) -> (&'a Target, &'a Container) {
+    pub(super) fn at(self, (target, container): ContainerIndex) -> (&'a Target, &'a Container) {
         let target = &self.manifest.targets[target];
         (target, &target.containers[container])
     }
@@ -54,10 +57,84 @@ impl<'a> Images<'a> {
                 }
             }
         }
+        for pod in verdicts.chunk_by_mut(|(one, _), (next, _)| one.0 == next.0) {
+            self.align(pod);
+        }
+        if settings.accept_image {
+            for (at, verdict) in &mut verdicts {
+                if let Some(accepted) =
+                    kept::accepted(&self.question(*at), verdict, self.following(*at))
+                {
+                    *verdict = accepted;
+                }
+            }
+        }
         verdicts
     }
 
-    fn question(self, at: ContainerIndex) -> Question<'a> {
+    /// Gives the containers of one pod the image that is kept in place of theirs.
+    fn align(self, pod: &mut [(ContainerIndex, Verdict)]) {
+        let kept = |(at, verdict): &(ContainerIndex, Verdict)| {
+            let live = verdict.decision.image().filter(|_| self.following(*at) != Following::No)?;
+            Some((self.at(*at).1.image.as_deref()?, live.to_owned()))
+        };
+        let kept: Vec<_> = pod.iter().filter_map(kept).collect();
+        for (at, verdict) in pod {
+            if !matches!(verdict.decision, Decision::Pass { .. }) || verdict.is_accepted {
+                continue;
+            }
+            let container = self.at(*at).1;
+            let same = kept.iter().find(|(chart, _)| container.image.as_deref() == Some(chart));
+            let Some(leader) =
+                same.map(|(_, live)| live.as_str()).or_else(|| self.predecessor(*at))
+            else {
+                continue;
+            };
+            let is_init = container.full_name().is_init;
+            if let Some(beside) =
+                kept::beside(&self.question(*at), self.following(*at), is_init, leader)
+            {
+                *verdict = beside;
+            }
+        }
+    }
+
+    /// The live image of a followed container that the chart drops, and that has the repository and
+    /// variant of this one. That is how a renamed container looks.
+    pub(super) fn predecessor(self, at: ContainerIndex) -> Option<&'a str> {
+        let (target, container) = self.at(at);
+        let found = self.observed.found(target).filter(|_| self.following(at) != Following::No)?;
+        found.annotation(AnnotationKey::Release)?;
+        let chart: ImageRef = container.image.as_deref()?.trim().parse().ok()?;
+        let is_dropped = |name: &&ContainerName| {
+            target.containers.iter().all(|other| other.full_name() != **name)
+        };
+        let dropped = self.followed[at.0].now.iter().filter(is_dropped);
+        dropped.filter_map(|name| found.image(name)).find(|live| {
+            live.parse::<ImageRef>().is_ok_and(|live| {
+                live.repository().is_copy_of(chart.repository()) && !live.is_other_variant(&chart)
+            })
+        })
+    }
+
+    pub(super) fn following(self, at: ContainerIndex) -> Following {
+        self.followed[at.0].following(&self.at(at).1.full_name())
+    }
+
+    fn outlook(self, at: ContainerIndex) -> Outlook {
+        let (target, container) = self.at(at);
+        if self.following(at) != Following::No {
+            Outlook::Followed {
+                is_followed_now: self.followed[at.0].now.contains(&container.full_name()),
+            }
+        } else if self.observed.upcoming(self.context, target, AnnotationKey::Repo).is_some() {
+            Outlook::LeftOut
+        } else {
+            Outlook::NoRepo
+        }
+    }
+
+    pub(super) fn question(self, at: ContainerIndex) -> Question<'a> {
         let (target, container) = self.at(at);
         Question {
             kind: target.kind.as_str(),
@@ -71,21 +148,18 @@ impl<'a> Images<'a> {
             live: if target.hook || self.context.cli.offline {
                 Live::NotFound
             } else {
-                self.observed.live(self.context, target, container)
+                self.observed.live(self.context, target, container, self.outlook(at))
             },
         }
     }
 
     /// The group in which Belay follows this container after the upgrade.
     fn group(self, at: ContainerIndex) -> Option<&'a str> {
-        let (target, container) = self.at(at);
-        let upcoming = |key| self.observed.upcoming(self.context, target, key);
-        upcoming(AnnotationKey::Group).filter(|_| {
-            !target.hook
-                && upcoming(AnnotationKey::Repo).is_some()
-                && upcoming(AnnotationKey::Mode) != Some("observe")
-                && may_be_followed(upcoming(AnnotationKey::Container), &container.full_name())
-        })
+        let upcoming = |key| self.observed.upcoming(self.context, self.at(at).0, key);
+        if self.following(at) == Following::No || upcoming(AnnotationKey::Mode) == Some("observe") {
+            return None;
+        }
+        upcoming(AnnotationKey::Group)
     }
 
     fn is_new_member(self, at: ContainerIndex) -> bool {
@@ -110,11 +184,29 @@ impl<'a> Images<'a> {
         let (places, mut kept): (Vec<_>, Vec<_>) = all
             .filter_map(|(at, it)| Some((*at, self.keeping(*at, it.decision.image()?)?)))
             .unzip();
-        // A new member has no earlier image, and shares the news of its group.
+        // A new member or container has no earlier image, and shares the news of the others.
         for (index, at) in places.into_iter().enumerate() {
-            if self.observed.found(self.at(at).0).is_none() {
-                kept[index].change =
-                    self.leader(at, &kept).map(|it| it.change.clone()).unwrap_or_default();
+            let (target, container) = self.at(at);
+            match self.observed.found(target) {
+                None => {
+                    let leader = self.leader(at, &kept);
+                    kept[index].change =
+                        leader.map(|leader| leader.change.clone()).unwrap_or_default();
+                }
+                Some(found) if found.image(&container.full_name()).is_none() => {
+                    let previous =
+                        self.observed.previous(self.context, &self.observed.named(target));
+                    let was_rendered = |name: &ContainerName| {
+                        let path = target.kind.image_path(name);
+                        previous.as_ref().is_ok_and(|previous| {
+                            previous.change_of(&path, &kept[index].chart) == Change::No
+                        })
+                    };
+                    if self.followed[at.0].now.iter().any(was_rendered) {
+                        kept[index].change = Change::No;
+                    }
+                }
+                Some(_) => {}
             }
         }
         kept

@@ -2,13 +2,16 @@
 
 mod alert;
 mod apply;
+mod approval;
 pub mod cli;
 mod decide;
 mod empty;
 pub mod exit;
 mod exposure;
 mod fields;
+mod followed;
 mod guard;
+mod handover;
 mod hooks;
 mod images;
 mod input;
@@ -20,6 +23,7 @@ mod record_size;
 mod render;
 mod replacement;
 mod reporter;
+mod review;
 mod signature;
 mod way_back;
 mod witness;

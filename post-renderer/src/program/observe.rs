@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 use crate::{
-    cluster::{self, Cluster, Fetched, Located, ObjectKey, Reference},
+    cluster::{self, Cluster, Fetched, Located, ObjectKey, Outlook, Reference},
     locate::{self, Access, Source, Sourced},
     program::{Context, cli::Fields},
     report::{Fact, Report},
@@ -153,6 +153,11 @@ impl Observed {
         self.records(context)?.first().ok_or_else(|| format!("the release {release} has no record"))
     }
 
+    /// Returns the record that Helm diffs against.
+    pub(super) fn deployed_record(&self, context: &Context) -> Option<&Record> {
+        self.records(context).ok()?.last().map(|(_, record)| record)
+    }
+
     /// Parses the documents that `wanted` accepts, in the revision that Helm diffs against and then
     /// in a failed one after it.
     pub(super) fn history_of(
@@ -175,7 +180,7 @@ impl Observed {
             let has = |word: &str| document.contains(word);
             // A CRD can be megabytes long, and mentions all sorts of things.
             let may_matter = !has("\nkind: CustomResourceDefinition")
-                && ["apps/v1", "batch/v1", "scaleTargetRef"].into_iter().any(has);
+                && ["apps/v1", "batch/v1", "TargetRef", "kind: Rollout"].into_iter().any(has);
             context.cli.keeps(Fields::All) || has(MARK) || may_matter
         };
         self.history
@@ -293,7 +298,13 @@ impl Observed {
         (!is_dropped).then_some(value)
     }
 
-    pub(super) fn live(&self, context: &Context, target: &Target, container: &Container) -> Live {
+    pub(super) fn live(
+        &self,
+        context: &Context,
+        target: &Target,
+        container: &Container,
+        outlook: Outlook,
+    ) -> Live {
         let Some(key) = self.key(target) else { return Live::Unnamed };
         match self.objects.get(&key) {
             Some(Ok(Some(found))) => {
@@ -305,7 +316,7 @@ impl Observed {
                             previous.memos().contains_key(&path) && previous.stored(&path) == image
                         })
                 };
-                found.about(&name, |key| self.upcoming(context, target, key), was_kept)
+                found.about(&name, outlook, was_kept)
             }
             Some(Ok(None)) => Live::NotFound,
             Some(Err(error)) => Live::Unknown { why: error.to_string() },

@@ -10,9 +10,9 @@ use crate::{
     program::{
         Context, apply,
         decide::{Decisions, decide, failures, strips},
-        empty, exposure, newline,
+        empty, exposure, handover, newline,
         observe::is_always_read,
-        pod_annotations, record_size, replacement, signature, way_back,
+        pod_annotations, record_size, replacement, review, signature, way_back,
     },
     report::{FieldLine, Report, outcome_note},
     scan::{self, Manifest},
@@ -64,7 +64,8 @@ fn keep_fields<'i>(
     let Decisions { observed, settings, kept, memos, fields, .. } = &decided;
     if way_back::matters(context, observed, is_helm_4) {
         let strips = strips(&decided.images, fields);
-        way_back::Check { context, observed, settings, kept, memos, strips, is_helm_4 }
+        let accepts = decided.images.iter().any(|(_, verdict)| verdict.is_accepted);
+        way_back::Check { context, observed, settings, kept, memos, strips, accepts, is_helm_4 }
             .run(&output, report)?;
     }
     report.warn(record_size::warning(context, observed, fields, &output));
@@ -72,8 +73,10 @@ fn keep_fields<'i>(
         report.warn(newline::warnings(context, manifest, observed));
     }
     report.warn(replacement::warnings(context, manifest, &decided));
+    review::run(context, manifest, &decided, report);
     // A run that `--strict` refuses changes nothing.
     if !context.cli.strict || report.alerts.is_empty() {
+        handover::run(context, manifest, &decided, is_helm_4, report)?;
         report.warn(exposure::mark(context, manifest, &decided));
     }
     Ok(output)

@@ -70,7 +70,7 @@ impl Reporter {
     pub(super) fn succeed(&self, report: &Report) -> String {
         let text = self.format(report);
         self.save(&text);
-        self.alert(&report.alerts);
+        self.alert(&[&report.alerts[..], &report.hints].concat());
         text
     }
 

@@ -11,16 +11,21 @@ use belay_render_rules::{
     memo::Memo,
     way_back::{self, LeftBehind, Upgrade},
 };
+use belay_workload::WorkloadKind;
 use memchr::memmem::Finder;
+use serde_json::json;
 
 use crate::{
-    cluster::Reference,
+    cluster::{Located, Reference},
     helm::Command,
     program::{Context, observe::Observed},
     report::Report,
     scan::Manifest,
     split::split,
 };
+
+/// The field manager of a dry run that the chart's `helmGuard` judges as if Helm had written it.
+const ROLLBACK_CHECK: &str = "belay-rollback-check";
 
 /// Whether this run may upgrade a release that has a stripped revision. Only Helm 4 makes those, so
 /// Helm 3 is spared the read of the record unless something points to one.
@@ -44,6 +49,8 @@ pub(super) struct Check<'a> {
     pub(super) kept: &'a [KeptImage],
     pub(super) memos: &'a [(usize, Memo)],
     pub(super) strips: bool,
+    /// Whether a person lets an image of the chart in.
+    pub(super) accepts: bool,
     pub(super) is_helm_4: bool,
 }
 
@@ -111,11 +118,14 @@ impl Check<'_> {
             match upgrade.danger(settings) {
                 Some(danger) if danger.is_certain && is_automatic => refusals.push(danger.sentence),
                 Some(danger) => {
-                    report.warn([format!(
-                        "{}; {}",
-                        danger.sentence,
-                        way_back::advice(previous.record())
-                    )]);
+                    let line =
+                        format!("{}; {}", danger.sentence, way_back::advice(previous.record()));
+                    // An accepted image cannot arrive in any other way.
+                    if self.accepts {
+                        report.hint([line]);
+                    } else {
+                        report.warn([line]);
+                    }
                 }
                 None => {}
             }
@@ -142,6 +152,30 @@ impl Check<'_> {
         accepts(&left.with) == Some(false) && accepts(&left.without) == Some(true)
     }
 
+    /// Whether admission refuses a dry run of the image that the revision has in place of a kept one.
+    fn is_refused(&self, previous: Previous<'_>, kept: &KeptImage) -> bool {
+        let reference = Reference::of(previous.object(), &self.observed.namespace);
+        let Some(Ok(Some(Located { path: Some(path), .. }))) =
+            self.observed.objects(&[reference]).pop()
+        else {
+            return false;
+        };
+        let images = jobs::images(previous.object());
+        let stored = images.iter().find(|image| image.container == kept.container);
+        let (Some(stored), Some((cluster, runtime)), Ok(kind)) =
+            (stored, &self.observed.connection, reference.kind.parse::<WorkloadKind>())
+        else {
+            return false;
+        };
+        let pod = json!({ stored.list: [{ "name": stored.container, "image": stored.image }] });
+        let mut object =
+            kind.pod_spec_path().iter().rfold(pod, |inner, field| json!({ *field: inner }));
+        object["apiVersion"] = reference.api_version.into();
+        object["kind"] = reference.kind.into();
+        object["metadata"] = json!({ "name": reference.name });
+        runtime.block_on(cluster.accepts(&path, &object, ROLLBACK_CHECK)) == Some(false)
+    }
+
     /// Returns a warning if the revision has an image that is no longer the live one, unless
     /// Helm can write it and the operator then repairs that.
     fn outdated_image(&self, previous: Previous<'_>) -> Option<String> {
@@ -159,6 +193,11 @@ impl Check<'_> {
         let repo = self.context.cli.annotation_prefix.key(AnnotationKey::Repo);
         let is_repaired = outdated.target.is_some() || annotations.get(repo).is_some();
         let harm = match (is_repaired, conflicts) {
+            (true, false) if self.is_refused(previous, outdated) => {
+                "be refused by an admission policy, such as helmGuard=deny, and leave the new values \
+                 live. Install Belay's chart with helmGuard=keep, or make this upgrade without \
+                 --rollback-on-failure (--atomic)"
+            }
             (true, false) => return None,
             (true, true) => {
                 "conflict and leave the new values live. Add --force-conflicts: the rollback then \

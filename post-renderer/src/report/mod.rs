@@ -48,6 +48,9 @@ pub struct Report {
     /// The notes that are warnings, for Helm's standard error.
     #[serde(skip)]
     pub alerts: Vec<String>,
+    /// The notes that go there too, but that `--strict` does not refuse.
+    #[serde(skip)]
+    pub hints: Vec<String>,
 }
 
 /// The size of the input.
@@ -165,6 +168,7 @@ impl Report {
             fields: Vec::new(),
             notes: Vec::new(),
             alerts: Vec::new(),
+            hints: Vec::new(),
         }
     }
 
@@ -174,6 +178,16 @@ impl Report {
             if !self.alerts.contains(&warning) {
                 self.notes.push(warning.clone());
                 self.alerts.push(warning);
+            }
+        }
+    }
+
+    /// Adds notes that people must see, but that tell of no harm by this run.
+    pub fn hint(&mut self, hints: impl IntoIterator<Item = String>) {
+        for hint in hints {
+            if !self.hints.contains(&hint) {
+                self.notes.push(hint.clone());
+                self.hints.push(hint);
             }
         }
     }

@@ -45,7 +45,7 @@ table! {
         /// image repository, and all are updated in one write. On a migration's template, it names the
         /// containers that get the release's tag.
         Container = "container",
-            Workload(Derived("the only container; required if there are several")),
+            Workload(Derived("all that run the image which `image` or `oci://…` names, or else that of the only container")),
         /// The `targetName` of the workload's Releases and Rollbacks.
         Target = "target",
             Workload(Derived("a Deployment's name, or `statefulset.NAME` or `cronjob.NAME`")),
@@ -134,7 +134,7 @@ table! {
         /// On a workload, in the same write as the image: the name of the Release that runs.
         Release = "release", Place::Own,
         /// On a workload, from the post-renderer: the outdated images that a running `helm upgrade`
-        /// may bring back by accident, and until when.
+        /// may bring back by accident, those that `--accept-image` lets in, and until when.
         HelmUpgrade = "helm-upgrade", Place::Own,
         /// On a workload, from `helmGuard=keep`: the resourceVersion at which it last kept an
         /// image.

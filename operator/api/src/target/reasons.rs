@@ -195,7 +195,8 @@ named_values! {
         ListTruncated = "ListTruncated" => ["remove old releases"],
         /// The running tag now points to another image; Belay changes nothing.
         TagMoved = "TagMoved" => ["publish a new release instead of moving a tag"],
-        /// A container of the repository is not followed, because `container` leaves it out.
+        /// A container of the repository is not followed: `container` leaves it out, or it runs
+        /// another version.
         ContainerLeftOut = "ContainerLeftOut"
             => ["add it to the `container` annotation if it should move too"],
         /// The rollout continues without a pause, because the pause did not take effect.

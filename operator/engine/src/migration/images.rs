@@ -5,7 +5,7 @@
 
 use super::Template;
 use crate::{
-    annotations::LiveContainer, image::ImageRef, version::Version, workload::followed_containers,
+    annotations::LiveContainer, image::ImageRef, version::Version, workload::listed_containers,
 };
 
 /// What a migration knows about the release that it belongs to.
@@ -41,7 +41,7 @@ pub(super) fn of_release(
     let of_template = of_template.filter(|(old, _)| Version::find(old).is_some());
     let earlier: Vec<_> = tags.earlier.iter().copied().chain(of_template).collect();
     let named = template.named.as_deref();
-    let named = named.map(|named| followed_containers(Some(named), &template.containers));
+    let named = named.map(|named| listed_containers(named, &template.containers));
     let named = named.transpose().map_err(|error| format!("has an invalid {key}: {error}"))?;
 
     let (mut updated, mut stale) = (Vec::new(), Vec::new());

@@ -21,6 +21,7 @@ fn with<T>(name: &str, group: &str, facts: &MigrationFacts, ask: impl Fn(Migrati
     let annotations = [("belay.dev/repo", "acme/web"), ("belay.dev/group", group)];
     let annotations = annotations.iter().filter(|(_, value)| !value.is_empty());
     let subject = Subject {
+        applied: &belay_workload::Applied::default(),
         kind: "Deployment",
         name,
         annotations: &annotations.map(|&(key, value)| (key.into(), value.into())).collect(),

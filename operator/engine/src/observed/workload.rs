@@ -7,7 +7,7 @@ use belay_api::{
     annotations::{AnnotationKey, Mode},
 };
 use belay_ownership::{FieldPath, Ownership};
-use belay_workload::is_setting;
+use belay_workload::{Applied, is_setting};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -46,6 +46,8 @@ pub struct WorkloadFacts {
     pub annotation_held_by: Vec<HeldBy>,
     /// The containers of its pod template, init containers first.
     pub containers: Vec<ContainerState>,
+    #[serde(default)]
+    pub applied: Applied,
     /// The caller fills in `images_are_stored` and the pods later.
     pub rollout: Facts,
 }
@@ -97,6 +99,7 @@ impl WorkloadFacts {
         let prefix = release_key.trim_end_matches(AnnotationKey::Release.as_str());
         let lacks_copies = read_pod_settings(object, prefix, &mut annotations);
         let path = FieldPath::of_fields(["metadata", "annotations", release_key]);
+        let containers = object.containers();
         Self {
             api_version: object.kind.api_version().to_owned(),
             kind: object.kind.to_string(),
@@ -108,7 +111,8 @@ impl WorkloadFacts {
             annotations,
             lacks_copies,
             annotation_held_by: held_by(&ownership, &path),
-            containers: object.containers().into_iter().map(state).collect(),
+            applied: Applied::of(object.kind, &containers, &ownership, release_key),
+            containers: containers.into_iter().map(state).collect(),
             rollout: object.rollout(),
         }
     }
@@ -121,6 +125,7 @@ impl WorkloadFacts {
             name: &self.name,
             annotations: &self.annotations,
             containers: &live,
+            applied: &self.applied,
             progress_deadline: self.rollout.progress_deadline,
         };
         let support = Support {

@@ -4,7 +4,8 @@ mod object;
 mod rollout;
 
 pub use belay_workload::{
-    PodSpec, Spec, UnknownKind, WorkloadKind, followed_containers, may_be_followed,
+    Applied, ContainerChoice, PodSpec, Spec, UnknownKind, WorkloadKind, listed_containers,
+    may_be_followed,
 };
 
 pub use self::object::{Status, WorkloadObject};

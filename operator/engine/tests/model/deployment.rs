@@ -6,7 +6,7 @@ use belay_engine::{
     annotations::ContainerName,
     judge::{Availability, Facts, KindFacts, PodFacts, ProgressingFacts, StatefulSetFacts},
     observed::{ContainerState, WorkloadFacts},
-    workload::WorkloadKind,
+    workload::{Applied, WorkloadKind},
 };
 
 use crate::{
@@ -150,6 +150,7 @@ impl Deployment {
                 .map(|manager| held(manager, self.released_at))
                 .collect(),
             containers: self.containers.iter().map(state).collect(),
+            applied: Applied::default(),
             rollout: Facts {
                 max_unavailable: 0,
                 generation: self.generation,

@@ -28,6 +28,7 @@ use belay_engine::{
     },
     selection::{ListedVersion, Versions},
     settings::{Settings, Windows},
+    workload::Applied,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
 
@@ -130,6 +131,7 @@ impl Case {
             annotations,
             lacks_copies: false,
             annotation_held_by: Vec::new(),
+            applied: Applied::default(),
             containers: vec![ContainerState {
                 live: LiveContainer { name: "app".parse().unwrap(), image: image(version) },
                 held_by: vec![held_by("helm", false, now - 30 * DAY)],

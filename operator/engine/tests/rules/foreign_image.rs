@@ -544,3 +544,86 @@ fn an_image_that_admission_rewrote_is_followed() {
     case.publish("v1.2.0");
     assert_eq!(applies(&case.work(100)), [(image("1.2.0"), false)]);
 }
+
+/// An upgrade with `--accept-image` and `--atomic`, whose rollback would restore 1.0.0.
+fn accept(case: &mut Case, version: &str) {
+    let mark = serde_json::json!({
+        "images": [image("1.0.0")], "accepted": [image(version)], "until": at(case.now + 60),
+    });
+    case.annotate(AnnotationKey::HelmUpgrade, &mark.to_string());
+    case.write("helm", false, &image(version));
+}
+
+#[rstest]
+#[case::higher("2.0.0", false)]
+#[case::lower("1.0.0", true)]
+#[case::lower_and_new_here(OTHER, true)]
+fn an_accepted_version_stays_and_updates_go_on(#[case] version: &str, #[case] is_rollback: bool) {
+    let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
+    accept(&mut case, version);
+    assert!(!writes_workload(&case.work(HOUR)));
+    // A later upgrade outdates the mark.
+    case.write("helm", false, &image(version));
+    assert!(!writes_workload(&case.work(DAY)));
+    assert_eq!(case.block("v1.1.0").is_some(), is_rollback);
+    assert_eq!(case.stalled(), None);
+    case.publish("v2.0.1");
+    case.work(HOUR);
+    assert_eq!(case.live(), image("2.0.1"));
+}
+
+#[test]
+fn a_blocked_version_can_be_accepted() {
+    let mut case = Case::moved(120, Some(60));
+    case.write("helm", false, &image("1.0.0"));
+    case.work(HOUR);
+    assert_eq!(blocked(&mut case, "v1.1.0"), Some(BlockedReason::RolledBackByHelm));
+    accept(&mut case, "1.1.0");
+    assert!(!writes_workload(&case.work(HOUR)));
+    case.strip(AnnotationKey::HelmUpgrade);
+    assert!(!writes_workload(&case.work(DAY)));
+}
+
+#[rstest]
+fn the_rollback_of_an_accepting_upgrade_ends_on_the_version_before_it(
+    #[values(0, 30)] seconds: i64,
+) {
+    let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
+    accept(&mut case, "2.0.0");
+    case.work(seconds);
+    case.write("helm", false, &image("1.0.0"));
+    case.work(1);
+    assert_eq!(case.live(), image("1.1.0"));
+    assert!(!writes_workload(&case.work(DAY)));
+    assert!(case.status().blocked.is_empty());
+}
+
+#[rstest]
+#[case::on_an_earlier_release("1.0.0", "helm", None, true)]
+#[case::on_another_version(OTHER, "helm", None, false)]
+#[case::another_image("tools", "helm", None, false)]
+#[case::set_by_a_person("1.0.0", "kubectl-set", None, false)]
+#[case::left_out_on_purpose("1.0.0", "helm", Some("app"), false)]
+fn a_container_that_was_left_behind_joins_the_next_update(
+    #[case] version: &str,
+    #[case] manager: &str,
+    #[case] listed: Option<&str>,
+    #[case] joins: bool,
+) {
+    let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
+    let mut init = case.workload().containers[0].clone();
+    init.live.name = "init:copy".parse().unwrap();
+    init.live.image = image(version);
+    init.held_by = vec![held_by(manager, false, case.now - DAY)];
+    case.workload().containers.push(init);
+    if let Some(listed) = listed {
+        case.annotate(AnnotationKey::Container, listed);
+    }
+    assert!(!writes_workload(&case.work(DAY)));
+    case.publish("v1.2.0");
+    case.work(HOUR);
+    let images: Vec<_> =
+        case.workload().containers.iter().map(|state| state.live.image.clone()).collect();
+    assert_eq!(images, [image("1.2.0"), image(if joins { "1.2.0" } else { version })]);
+    assert_eq!(case.reason("Ready").as_deref(), Some("Ready"));
+}

@@ -11,7 +11,7 @@ use belay_engine::{
     annotations::{self, ContainerName, Source},
     image::ImageRef,
     version::VersionId,
-    workload::{WorkloadKind, WorkloadObject, followed_containers},
+    workload::{Applied, ContainerChoice, WorkloadKind, WorkloadObject},
 };
 use belay_ownership::{FieldPath, Identity, Operation, Ownership};
 use kube::{
@@ -31,6 +31,7 @@ pub struct Live {
     pub annotations: BTreeMap<String, String>,
     /// The containers of its pod template, init containers first.
     pub containers: Vec<LiveContainer>,
+    pub applied: Applied,
     /// Whether it has `managedFields`.
     pub has_owners: bool,
     /// The operator's field manager: the one that applied the `release` annotation, or else
@@ -81,13 +82,17 @@ impl Live {
             let version = version(&live.image, source.as_ref());
             LiveContainer { name: live.name, image: live.image, version, owners }
         };
-        let containers = workload.containers().into_iter().map(container).collect();
+        let pod = workload.containers();
+        let applied =
+            Applied::of(workload.kind, &pod, &ownership, &prefix.key(AnnotationKey::Release));
+        let containers = pod.into_iter().map(container).collect();
         let rollout = workload.rollout();
         Self {
             resource: object::name(&api_version, &kind, &name),
             kind,
             annotations: object.annotations().clone(),
             containers,
+            applied,
             has_owners: ownership.has_entries(),
             operator: operator(&ownership, prefix),
             replicas: Replicas {
@@ -124,16 +129,16 @@ impl Live {
     }
 
     /// Returns the containers in `names`, which come from the ReleaseTarget. If it is empty, the
-    /// annotation decides, and without that the only container is followed.
+    /// annotations decide.
     pub fn followed(&self, names: &[String], prefix: &AnnotationPrefix) -> Vec<&LiveContainer> {
-        let plain = |one: &LiveContainer| annotations::LiveContainer {
-            name: one.name.clone(),
-            image: String::new(),
+        let plain = |container: &LiveContainer| annotations::LiveContainer {
+            name: container.name.clone(),
+            image: container.image.clone(),
         };
         let names = if names.is_empty() {
             let all: Vec<_> = self.containers.iter().map(plain).collect();
-            followed_containers(self.annotation(prefix, AnnotationKey::Container), &all)
-                .unwrap_or_default()
+            let choice = ContainerChoice::of(|key| self.annotation(prefix, key));
+            choice.followed(&all, &self.applied).unwrap_or_default()
         } else {
             names.iter().filter_map(|name| name.parse().ok()).collect()
         };

@@ -196,7 +196,11 @@ pub fn misplaced(object: &DynamicObject, prefix: &AnnotationPrefix) -> Option<Pr
     })
 }
 
-pub fn pod_annotations(object: &DynamicObject) -> Option<&serde_json::Value> {
+pub fn pod_metadata(object: &DynamicObject) -> Option<&serde_json::Value> {
     let (_, template) = workload(object).kind.pod_spec_path().split_last()?;
-    Some(&template.iter().fold(&object.data, |at, key| &at[*key])["metadata"]["annotations"])
+    Some(&template.iter().fold(&object.data, |at, key| &at[*key])["metadata"])
+}
+
+pub fn pod_annotations(object: &DynamicObject) -> Option<&serde_json::Value> {
+    Some(&pod_metadata(object)?["annotations"])
 }

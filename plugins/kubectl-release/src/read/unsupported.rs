@@ -5,6 +5,7 @@ use std::collections::HashMap;
 
 use belay_api::{AnnotationPrefix, ReleaseTarget, annotations::AnnotationKey};
 use belay_engine::workload::WorkloadKind;
+use belay_render_rules::review::kind_limit;
 use futures::future::join_all;
 use kube::{
     ResourceExt as _,
@@ -42,17 +43,12 @@ impl Annotated {
     fn unsupported(self, prefix: &AnnotationPrefix) -> Unsupported {
         let Self { kind, namespace, name, .. } = self;
         let (key, word) = (prefix.key(AnnotationKey::Repo), &kind.kind);
-        let (why, fix) = if word.parse().is_ok_and(|one| WorkloadKind::FOLLOWABLE.contains(&one)) {
-            (
-                format!("Belay follows {word}s only if its chart's value `kinds` lists {word}"),
-                format!("add {word} to `kinds`; if it is there, check that the operator runs"),
-            )
+        let why = kind_limit(word).unwrap_or_default();
+        let fix = if word.parse().is_ok_and(|known| WorkloadKind::FOLLOWABLE.contains(&known)) {
+            format!("add {word} to `kinds`; if it is there, check that the operator runs")
         } else {
             let remove = format!("kubectl annotate {} {name} -n {namespace}", resource(&kind));
-            (
-                format!("Belay does not follow {word}s"),
-                format!("update its image yourself, and run: {remove} {key}-"),
-            )
+            format!("update its image yourself, and run: {remove} {key}-")
         };
         let message = format!("the {word} {name} has {key}, but is not followed: {why}");
         Unsupported { namespace, name, message, fix }
@@ -107,10 +103,11 @@ impl Cluster {
         name: Option<&str>,
         prefix: &AnnotationPrefix,
     ) -> (Vec<Annotated>, Vec<Error>) {
-        let rollout =
-            ApiResource::from_gvk(&GroupVersionKind::gvk("argoproj.io", "v1alpha1", "Rollout"));
+        let custom = [("argoproj.io", "Rollout"), ("keda.sh", "ScaledJob")].map(|(group, kind)| {
+            ApiResource::from_gvk(&GroupVersionKind::gvk(group, "v1alpha1", kind))
+        });
         let others = WorkloadKind::ALL.into_iter().filter(|kind| *kind != WorkloadKind::Deployment);
-        let kinds: Vec<_> = others.map(workload_resource).chain([rollout]).collect();
+        let kinds: Vec<_> = others.map(workload_resource).chain(custom.clone()).collect();
         let field_selector = name.map(|name| format!("metadata.name={name}"));
         let params = ListParams { field_selector, ..ListParams::default() };
         let lists = kinds.iter().map(async |kind| {
@@ -130,7 +127,7 @@ impl Cluster {
                 ),
                 // Authorization runs before routing, so a 403 does not show that the CRD is
                 // installed.
-                Err(error) if error.class == Class::NotFound || kind.kind == "Rollout" => {}
+                Err(error) if error.class == Class::NotFound || custom.contains(kind) => {}
                 Err(error) => errors.push(error),
             }
         }

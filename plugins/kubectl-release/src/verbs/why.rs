@@ -9,6 +9,7 @@ use belay_engine::{
     annotations,
     history::{last_activation, tag},
 };
+use belay_render_rules::review::Hint;
 use clap::Args;
 use serde_json::{Value, json};
 
@@ -20,7 +21,7 @@ use crate::{
         automation::{self, Row},
         chain::{Chain, ChainInputs, chain},
         explanation::Names,
-        helm::{SkippedHook, Source},
+        helm::{Source, review},
         history,
         live::Live,
         obstacle::{TroubledPod, selection_note},
@@ -71,7 +72,7 @@ pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Erro
         .or_else(|| rows.iter().find(|row| row.icon == Icon::Bad).map(|row| row.text.clone()));
     let warning = |label, text| Row { label, icon: Icon::Warn, text, explanation: None };
     if let Some(hook) = skipped_hook(&snapshot, session) {
-        rows.push(warning("Hook", hook.message));
+        rows.push(warning("Hook", hook.problem));
         chain.next.push(hook.fix);
     }
     let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
@@ -159,11 +160,11 @@ fn of(snapshot: &Snapshot, session: &Session<'_>) -> Chain {
     chain
 }
 
-fn skipped_hook(snapshot: &Snapshot, session: &Session<'_>) -> Option<SkippedHook> {
+fn skipped_hook(snapshot: &Snapshot, session: &Session<'_>) -> Option<Hint> {
     let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
     let live = Live::of(snapshot.workload()?, &prefix);
     let source = Source::of(&live, &snapshot.helm);
-    SkippedHook::of(&source, &live, &followed(snapshot, &live, &prefix), &prefix)
+    review::skipped_hook(&source, &live, &prefix)
 }
 
 /// Describes the release source: `GitHub acme/web, range ^1.9`.

@@ -39,7 +39,10 @@ fn found(annotations: &Value) -> Found {
 fn about(found: &Found, list: ContainerList, container: &str) -> LiveObject {
     let name =
         ContainerName { is_init: list == ContainerList::InitContainers, name: container.into() };
-    match found.about(&name, |key| found.annotation(key), |_| false) {
+    let is_followed_now = found.followed().contains(&name);
+    let outlook =
+        if is_followed_now { Outlook::Followed { is_followed_now } } else { Outlook::LeftOut };
+    match found.about(&name, outlook, |_| false) {
         Live::Found(object) => object,
         other => panic!("{other:?}"),
     }

@@ -1,132 +1,16 @@
 //! Helm's accidents with the real operator, for a chart that has its settings in `podAnnotations`.
 
 use anyhow::{Result, ensure};
-use belay_api::{conditions::find, target::StalledReason};
+use belay_api::target::StalledReason;
 use belay_suite::{
     guard::KEPT,
-    helms::{self, Major, suite},
-    operator::{
-        Bed, Running,
-        support::{kubectl, release, stalled, target, wired},
-    },
-    programs::beside_test,
+    operator::support::{release, stalled, target},
 };
-use belay_testkit::tool::Finished;
 use rstest::rstest;
 
-use crate::guard::guarded;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Way {
-    Helm3,
-    ClientSide,
-    ServerSide,
-}
-
-struct Story {
-    bed: Bed,
-    way: Way,
-    keeps: bool,
-    _operator: Running,
-}
+use crate::story::{Story, Way};
 
 impl Story {
-    /// The chart says 1.0.0, which runs.
-    async fn start(way: Way, guard: &str) -> Result<Self> {
-        let bed = guarded(guard).await?;
-        let keeps = guard == "keep";
-        // A repair that waits for the clock must not pass for one that knew the cause.
-        let wiring =
-            wired(|settings| settings.windows.reassert = belay_api::Duration::from_secs(3600));
-        let story = Self { _operator: Running::start(&bed, wiring)?, bed, way, keeps };
-        story.bed.push("1.0.0").await?;
-        story.helm("install web CHART BELAY").await?.ok()?;
-        story.rests_on("1.0.0").await?;
-        Ok(story)
-    }
-
-    /// Flags are in Helm 3's spelling.
-    async fn helm(&self, words: &str) -> Result<Finished> {
-        let repository = self.bed.image("");
-        let chart = format!(
-            "{} --disable-openapi-validation --set=repository={}",
-            suite("charts/accidents").display(),
-            repository.trim_end_matches(':')
-        );
-        let (major, method) = match self.way {
-            Way::Helm3 => (Major::Three, None),
-            Way::ClientSide => (Major::Four, Some("--server-side=false")),
-            Way::ServerSide => (Major::Four, Some("--force-conflicts")),
-        };
-        let method = if words.starts_with("uninstall") { None } else { method };
-        let words = words.replace("BELAY", "--post-renderer belay").replace("CHART", &chart);
-        let spelled = |word| match (major, word) {
-            (Major::Four, "--atomic") => "--rollback-on-failure",
-            (Major::Four, "--force") => "--force-replace",
-            _ => word,
-        };
-        let state = tempfile::tempdir()?;
-        // A replacement fails if the Deployment's status changes while Helm runs.
-        let run = self.bed.wait("Helm to meet no other write", || async {
-            let helm = helms::helm(self.bed.world.cluster, major, state.path()).await?;
-            let helm = helm.env("BELAY_QUIET", "false").args(words.split(' ').map(spelled));
-            let ended = helm.args(method).args(["-n", &self.bed.namespace]).run().await?;
-            ensure!(!ended.stderr.contains("the object has been modified"), "{ended:?}");
-            Ok(ended)
-        });
-        run.await
-    }
-
-    async fn plugin(&self, words: &str) -> Result<String> {
-        let mut plugin = tokio::process::Command::new(beside_test("kubectl-release")?);
-        plugin.args(words.split(' ')).args(["-n", &self.bed.namespace]);
-        let ended =
-            plugin.env("KUBECONFIG", self.bed.world.cluster.admin_kubeconfig()).output().await?;
-        // `doctor` finds that the chart's own operator does not run.
-        ensure!(matches!(ended.status.code(), Some(0 | 3)), "{words}: {ended:?}");
-        Ok(String::from_utf8(ended.stdout)?)
-    }
-
-    async fn kubectl(&self, words: &str) -> Result<String> {
-        kubectl(&self.bed, &words.split(' ').collect::<Vec<_>>()).await
-    }
-
-    async fn annotation(&self, name: &str) -> Result<String> {
-        self.kubectl(&format!(
-            r"get deploy/web -o=jsonpath={{.metadata.annotations.belay\.dev/{name}}}"
-        ))
-        .await
-    }
-
-    async fn update(&self, tag: &str) -> Result<()> {
-        self.bed.push(tag).await?;
-        self.rests_on(tag).await
-    }
-
-    async fn runs(&self, tag: &str) -> Result<()> {
-        let look = || async {
-            let live = self.bed.live("web").await?;
-            let status = target(&self.bed, "web").await?;
-            let current = status.current.unwrap_or_default();
-            ensure!(live.starts_with(&self.bed.image(tag)), "{live}");
-            ensure!(current.image == Some(live) && current.release.is_some());
-            ensure!(
-                find(&status.conditions, "Progressing")
-                    .is_some_and(|progress| progress.status == "False")
-            );
-            Ok(())
-        };
-        self.bed.wait(&format!("{tag} to run"), look).await?;
-        self.bed.wait_for_healthy("web", tag).await.map(drop)
-    }
-
-    async fn rests_on(&self, tag: &str) -> Result<()> {
-        self.runs(tag).await?;
-        let blocked = target(&self.bed, "web").await?.blocked;
-        ensure!(blocked.is_empty(), "{blocked:?}");
-        Ok(())
-    }
-
     async fn fails_atomically(&self, flags: &str, tag: &str) -> Result<()> {
         let ended =
             self.helm(&format!("upgrade web CHART BELAY --atomic --set=motd=new {flags}")).await?;
@@ -180,7 +64,7 @@ impl Story {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_automatic_rollback_is_repaired() -> Result<()> {
-    let story = Story::start(Way::Helm3, "warn").await?;
+    let story = Story::start("accidents", Way::Helm3, "warn").await?;
     story.update("1.0.1").await?;
     story.fails_atomically("--set=fails=post-upgrade", "1.0.1").await
 }
@@ -191,7 +75,7 @@ async fn exhaustive_only_a_person_changes_the_version(
     #[values(Way::Helm3, Way::ClientSide, Way::ServerSide)] way: Way,
     #[values("warn", "keep")] guard: &str,
 ) -> Result<()> {
-    let story = Story::start(way, guard).await?;
+    let story = Story::start("accidents", way, guard).await?;
     story.forgets_the_flag("1.0.0").await?;
     story.update("1.0.1").await?;
     story.fails_atomically("--set=fails=post-upgrade", "1.0.1").await?;
@@ -246,7 +130,7 @@ async fn exhaustive_only_a_person_changes_the_version(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn exhaustive_a_chosen_version_is_the_way_back_and_an_undo_ends_no_hold() -> Result<()> {
-    let story = Story::start(Way::Helm3, "warn").await?;
+    let story = Story::start("accidents", Way::Helm3, "warn").await?;
     story.bed.push("1.3.0").await?;
     story.bed.wait("the offer", || release(&story.bed, "web", "1.3.0")).await?;
     story.helm("upgrade web CHART BELAY --set=tag=1.3.0").await?.ok()?;

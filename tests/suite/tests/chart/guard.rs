@@ -104,6 +104,11 @@ async fn helm_is_refused_and_the_post_renderer_repairs_the_release(
 
     // Here the previous revision has an older image, so the automatic rollback is refused too.
     let atomic = if major == Major::Three { "--atomic" } else { "--rollback-on-failure" };
+    let forecast = format!(
+        "upgrade web CHART {atomic} --dry-run=server --post-renderer belay --post-renderer-args=--strict"
+    );
+    let forecast = helm(&bed, major, &forecast).await?;
+    ensure!(forecast.stderr.contains("helmGuard=keep") || major == Major::Four, "{forecast:?}");
     ensure!(!helm(&bed, major, &format!("upgrade web CHART {atomic}")).await?.status.success());
     helm(&bed, major, "upgrade web CHART --post-renderer belay").await?.ok()?;
     assert_eq!(bed.live("web").await?, bed.image("1.2.0"));

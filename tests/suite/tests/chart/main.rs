@@ -19,6 +19,8 @@ mod people;
 mod pod;
 mod rbac;
 mod rights;
+mod shapes;
+mod story;
 mod tenancy;
 mod upgrade;
 mod values;

@@ -81,6 +81,7 @@ macro_rules! update {
     };
 }
 const UPDATE: Step = update!("7.4.0");
+const ACCEPT: &str = "--post-renderer belay --post-renderer-args=--accept-image";
 const STRICT: &str = "--post-renderer belay --post-renderer-args=--strict";
 
 const POOL: Chart = (
@@ -123,18 +124,18 @@ const FROM_FIELD: &str = "valueFrom: {fieldRef: {fieldPath: metadata.name}}";
     Upgrade("7.1.0", DEFAULT, "scale:7.1.0"), UPDATE, Upgrade("7.1.0", STRICT, "scale:7.4.0"), Silent,
     Fails("7.3.2", STRICT, "scale:7.4.0"), Warns("--strict refuses"),
     Upgrade("7.3.2", DEFAULT, "scale:7.4.0"), Warns("`kubectl release rollback scale -n "),
-    Paste("kubectl set image"), Live("scale:7.3.2"), Upgrade("7.3.2", STRICT, "scale:7.3.2"),
+    Upgrade("7.3.2", ACCEPT, "scale:7.3.2"), Upgrade("7.3.2", STRICT, "scale:7.3.2"), Silent,
 ])]
 #[case::exhaustive_a_change_gets_one_line(IMAGES, &[
     Upgrade("9be01fa", "", "scale:9be01fa"), update!("c3d1e07"),
     Upgrade("e1d07c3", DEFAULT, "scale:c3d1e07"), Warns("is overridden by the live scale:c3d1e07"),
     Upgrade("e1d07c3", DEFAULT, "scale:c3d1e07"), Silent,
-    Upgrade("9be01fa", DEFAULT, "scale:c3d1e07"), Warns("app=scale:9be01fa"),
+    Upgrade("9be01fa", DEFAULT, "scale:c3d1e07"), Warns("image scale:9be01fa is overridden"),
 ])]
 #[case::exhaustive_after_a_belay_that_remembered_no_image(IMAGES, &[
     Upgrade("7.1.0", "", "scale:7.1.0"), UPDATE, Earlier("7.1.0", "/belay-chart-value/d"),
     Upgrade("7.1.0", DEFAULT, "scale:7.4.0"), Silent, Earlier("7.1.0", "/belay-chart-value/d"),
-    update!("7.5.0"), Upgrade("7.4.0", DEFAULT, "scale:7.5.0"), Warns("app=scale:7.4.0"),
+    update!("7.5.0"), Upgrade("7.4.0", DEFAULT, "scale:7.5.0"), Warns("version 7.4.0 is overridden"),
 ])]
 #[case::the_chart_stops_following(IMAGES, &[
     Upgrade("7.1.0", DEFAULT, "scale:7.1.0"), UPDATE, Conflicts("7.2.0 free", DEFAULT, "scale:7.2.0"), Silent,
@@ -146,7 +147,7 @@ const FROM_FIELD: &str = "valueFrom: {fieldRef: {fieldPath: metadata.name}}";
 #[case::exhaustive_a_container_is_left_out(IMAGES, &[
     Upgrade("7.1.0 side", DEFAULT, "scale:7.1.0 scale:7.1.0"), update!("7.4.0", "7.4.0"),
     Conflicts("7.2.0 side narrow", DEFAULT, "scale:7.4.0 scale:7.2.0"),
-    Upgrade("7.3.0 side narrow", DEFAULT, "scale:7.4.0 scale:7.3.0"), Warns("app=scale:7.3.0"),
+    Upgrade("7.3.0 side narrow", DEFAULT, "scale:7.4.0 scale:7.3.0"), Warns("`belay.dev/container: app,side`"),
 ])]
 #[case::a_new_member(IMAGES, &[
     Upgrade("7.1.0", DEFAULT, "scale:7.1.0"), UPDATE, Upgrade("7.1.0 pair", DEFAULT, "scale:7.4.0 scale:7.4.0"), Silent,
@@ -166,6 +167,7 @@ const FROM_FIELD: &str = "valueFrom: {fieldRef: {fieldPath: metadata.name}}";
 ])]
 #[case::exhaustive_a_job_named_after_its_version(JOBS, &[
     Upgrade("7.1.0 named", DEFAULT, "scale:7.1.0"), UPDATE, Upgrade("8.0.0 named", DEFAULT, "scale:8.0.0"),
+    Warns("has that version in its name"),
 ])]
 #[case::exhaustive_a_job_outlives_its_workload(JOBS, &[
     Upgrade("7.1.0", DEFAULT, ""), UPDATE, Upgrade("7.1.0 job", DEFAULT, "scale:7.4.0"), Silent,
@@ -173,7 +175,7 @@ const FROM_FIELD: &str = "valueFrom: {fieldRef: {fieldPath: metadata.name}}";
     Upgrade("7.1.0 job gone", DEFAULT, "scale:7.4.0"), Silent,
 ])]
 #[case::exhaustive_a_hook_deletes_a_job(JOBS, &[
-    Upgrade("7.1.0 job", DEFAULT, "scale:7.1.0"), UPDATE, Hooked("8.0.0 job", DEFAULT, "delete job/schema", "scale:8.0.0"),
+    Upgrade("7.1.0 job", DEFAULT, "scale:7.1.0"), UPDATE, Hooked("8.0.0 job", DEFAULT, "delete job/schema", "scale:7.4.0"),
 ])]
 #[case::exhaustive_a_cron_job_keeps_its_fixed_tag((TEMPLATE, "cronjobs {.items[*].spec..image}"), &[
     Upgrade("beta cron", DEFAULT, "scale:beta"),

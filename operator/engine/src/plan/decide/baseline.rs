@@ -160,13 +160,16 @@ pub(super) fn record_foreign(
     if target.config.group.is_some() && !is_named {
         return None;
     }
+    // An accepted image may be the running version in another repository.
+    let is_accepted = target.is_accepted();
     let runs_everywhere = target.config.containers.iter().all(|container| {
         let before = target.image_in(replaced, container);
         target.version_of_image(target.live(container)).0 == version
-            && before.is_none_or(|before| target.is_of_repository(container, &before.asked))
+            && (is_accepted
+                || before.is_none_or(|before| target.is_of_repository(container, &before.asked)))
     });
     let is_free = target.history.release(&name).is_some() || !target.is_name_taken(&name);
-    if !is_version || !runs_everywhere || !is_free || version == tag(replaced) {
+    if !is_version || !runs_everywhere || !is_free || (version == tag(replaced) && !is_accepted) {
         return None;
     }
     live_release(target, None, findings)

@@ -1,16 +1,17 @@
 //! Names what an image means that Belay did not write. Every rule about such an image starts here.
 
-use belay_api::{Release, annotations::AnnotationKey, gates::Verdict, reasons::ActiveReason};
+use belay_api::{Release, gates::Verdict, reasons::ActiveReason};
 use belay_workload::{UpgradeMark, is_helm};
 use jiff::Timestamp;
 
 use crate::{
     history::{
-        activations, condition, is_applied, is_same, is_update, last_activation, name,
+        activations, condition, images, is_applied, is_same, is_update, last_activation, name,
         open_activation, reason, verdict,
     },
     observed::HeldBy,
     plan::target::{NOBODY, Replaced, Target},
+    stored::ACCEPTED,
     time,
 };
 
@@ -80,8 +81,14 @@ fn by_tool<'a>(target: &Target<'a>, replaced: Replaced<'a>, manager: &'a str) ->
     if repeats_a_persons_choice(target, &change.replaced) {
         return Meaning::Choice(change);
     }
-    if is_marked(target) {
-        return Meaning::Accident { change, is_certain: true };
+    if target.is_accepted() {
+        let is_lower = target.live_version().1.is_below(&from);
+        return if is_lower { Meaning::Rollback(change) } else { Meaning::Choice(change) };
+    }
+    if target.is_marked(UpgradeMark::covers) {
+        let replaced =
+            before_failed_acceptance(target, &change.replaced).unwrap_or(change.replaced);
+        return Meaning::Accident { change: Change { replaced, ..change }, is_certain: true };
     }
     // A rollback would have brought back the copies of its revision.
     let is_certain = target.workload.lacks_copies;
@@ -132,7 +139,8 @@ fn repeats_a_persons_choice(target: &Target<'_>, replaced: &Replaced<'_>) -> boo
 
 fn is_untried_choice(release: &Release) -> bool {
     activations(release).iter().all(|run| {
-        run.initiator.as_deref().is_some_and(is_helm) && verdict(run) == Some(Verdict::Superseded)
+        run.initiator.as_deref().is_some_and(|by| is_helm(by) || by == ACCEPTED)
+            && verdict(run) == Some(Verdict::Superseded)
     })
 }
 
@@ -148,17 +156,18 @@ fn unrepaired<'a>(target: &Target<'a>, last: &Replaced<'a>) -> Option<Replaced<'
     is_unrepaired.then_some(Replaced { release, activation, ended: last.ended })
 }
 
-/// Whether the post-renderer has announced an image that Helm then wrote.
-fn is_marked(target: &Target<'_>) -> bool {
-    let Some(mark) = target.annotation(AnnotationKey::HelmUpgrade).and_then(UpgradeMark::parse)
-    else {
-        return false;
-    };
-    target.config.containers.iter().any(|container| {
-        let helms = target.owners(container).iter().filter(|owner| is_helm(&owner.manager));
-        let written = helms.filter_map(|owner| owner.time).max();
-        written.is_some_and(|written| mark.covers(target.live(container), written))
-    })
+/// The Release that ran before an upgrade which accepted an image, and which Helm has rolled back.
+/// The accepted version may need the settings that the rollback has removed.
+fn before_failed_acceptance<'a>(target: &Target<'a>, last: &Replaced<'a>) -> Option<Replaced<'a>> {
+    let accepted = target.upgrade_mark()?.accepted;
+    let is_of_this_upgrade = images(last.release)
+        .iter()
+        .any(|image| accepted.iter().any(|marked| UpgradeMark::is_same(marked, &image.asked)));
+    if !is_of_this_upgrade {
+        return None;
+    }
+    let release = target.line().into_iter().rfind(|release| !is_same(release, last.release))?;
+    Some(Replaced { release, activation: last_activation(release)?, ended: last.ended })
 }
 
 /// Whether the live image ran before the Release that it has replaced.

@@ -56,13 +56,18 @@ pub(super) fn check(target: &Target<'_>, change: &Move<'_>) -> Result<Intent, Ob
         None => false,
     };
     let workload = target.workload;
+    // Server-side apply would put the containers into the order of the request.
+    let mut images = change.images.clone();
+    images.sort_by_key(|image| {
+        workload.containers.iter().position(|container| container.live.name == image.container)
+    });
     Ok(Intent {
         from: Precondition {
             uid: workload.uid.clone(),
             resource_version: workload.resource_version.clone(),
         },
         generation: workload.rollout.generation,
-        images: change.images.clone(),
+        images,
         release: name(change.release).to_owned(),
         force,
         reason: change.reason(),
@@ -127,7 +132,9 @@ pub(super) fn retry(
 }
 
 fn is_replaceable(target: &Target<'_>, manager: &str) -> bool {
-    let (of_images, of_annotation) = (target.other_owners(), &target.workload.annotation_held_by);
+    let mut of_images = target.other_owners();
+    of_images.extend(target.joining().into_iter().flat_map(|container| target.owners(container)));
+    let of_annotation = &target.workload.annotation_held_by;
     let is_manager = |owner: &&HeldBy| owner.manager == manager;
     // After `kubectl rollout undo`, kubectl may still share Belay's own annotation, but no image.
     if target.owns_images() && !of_images.iter().any(is_manager) {

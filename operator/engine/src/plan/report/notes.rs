@@ -36,8 +36,7 @@ pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
         findings.note(Note::UnknownAnnotation, unknown_annotations(target));
     }
     if !target.config.left_out.is_empty() {
-        let names: Vec<_> = target.config.left_out.iter().map(ToString::to_string).collect();
-        findings.note(Note::ContainerLeftOut, format!("not followed: {}", names.join(", ")));
+        findings.note(Note::ContainerLeftOut, left_out(target));
     }
     let limitations = &target.observed.limitations;
     if let Some(why) = &limitations.pods_listed {
@@ -55,6 +54,17 @@ pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
             findings.note(Note::ChangedByAdmission, format!("asked for {asked}, stored {stored}"));
         }
     }
+}
+
+fn left_out(target: &Target<'_>) -> String {
+    let joining = target.joining();
+    let staying = target.config.left_out.iter().filter(|name| !joining.contains(name)).collect();
+    let clause = |(state, names): (&str, &Vec<_>)| {
+        let names: Vec<_> = names.iter().map(ToString::to_string).collect();
+        (!names.is_empty()).then(|| format!("{state}: {}", names.join(", ")))
+    };
+    let clauses = [("not followed", &staying), ("joins the next update", &joining)];
+    clauses.into_iter().filter_map(clause).collect::<Vec<_>>().join("; ")
 }
 
 fn unknown_annotations(target: &Target<'_>) -> String {

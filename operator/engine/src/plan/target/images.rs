@@ -5,7 +5,7 @@ use belay_api::{Release, annotations::AnnotationKey, release::ContainerImage};
 use super::Target;
 use crate::{
     annotations::ContainerName,
-    history::{images, name, tag},
+    history::{images, last_activation, name, tag},
     image::{ImageRef, Repository},
     plan::{IntendedImage, findings::Stall},
 };
@@ -93,6 +93,28 @@ impl<'a> Target<'a> {
         self.config.digest.unwrap_or_else(|| asked().is_ok_and(|image| image.digest().is_some()))
     }
 
+    /// The containers that were left on an earlier Release, and that the next apply takes along.
+    /// Moving them sooner would start a rollout that nobody has asked for.
+    pub(crate) fn joining(&self) -> Vec<&ContainerName> {
+        if self.annotation(AnnotationKey::Container).is_some() {
+            return Vec::new();
+        }
+        let joins = |container: &&ContainerName| {
+            let Ok(live) = self.live(container).parse::<ImageRef>() else { return false };
+            let has_live_tag = |earlier: &ContainerImage| {
+                earlier.asked.parse::<ImageRef>().is_ok_and(|earlier| earlier.tag() == live.tag())
+            };
+            let ran = self.releases().filter(|release| last_activation(release).is_some());
+            let mut owners = self.owners(container).iter();
+            ran.flat_map(images).any(has_live_tag)
+                && self.leader(container) != *container
+                && owners.all(|owner| {
+                    self.is_belay(owner) || self.is_tool(owner) || owner.is_kubectl_apply()
+                })
+        };
+        self.config.left_out.iter().filter(joins).collect()
+    }
+
     /// The images that deploy a Release.
     pub(crate) fn images_of(&self, release: &Release) -> Vec<IntendedImage> {
         let image = |container: &ContainerName| {
@@ -100,7 +122,7 @@ impl<'a> Target<'a> {
             let image = self.replacement(tag(release), &written).unwrap_or(written);
             Some(IntendedImage { container: container.clone(), image })
         };
-        self.config.containers.iter().filter_map(image).collect()
+        self.config.containers.iter().chain(self.joining()).filter_map(image).collect()
     }
 
     /// What a Release records for a fixed tag's digest, which all followed containers share.

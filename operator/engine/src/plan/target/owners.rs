@@ -1,11 +1,15 @@
 //! The field managers of the followed images.
 
+use belay_api::annotations::AnnotationKey;
+use belay_workload::UpgradeMark;
 use jiff::Timestamp;
 
 use super::Target;
 use crate::{
-    annotations::{Adopt, ContainerName, is_gitops},
+    annotations::{Adopt, ContainerName, is_gitops, is_helm},
+    history::open_activation,
     observed::HeldBy,
+    stored::ACCEPTED,
 };
 
 /// Stands for the manager of a field that has none.
@@ -55,6 +59,28 @@ impl<'a> Target<'a> {
         self.other_owners().first().map_or(NOBODY, |owner| &owner.manager)
     }
 
+    pub(crate) fn upgrade_mark(&self) -> Option<UpgradeMark> {
+        UpgradeMark::parse(self.annotation(AnnotationKey::HelmUpgrade)?)
+    }
+
+    /// Whether the post-renderer's mark says something of a live image that Helm then wrote.
+    pub(crate) fn is_marked(&self, says: fn(&UpgradeMark, &str, Timestamp) -> bool) -> bool {
+        let Some(mark) = self.upgrade_mark() else { return false };
+        self.config.containers.iter().any(|container| {
+            let helms = self.owners(container).iter().filter(|owner| is_helm(&owner.manager));
+            let written = helms.filter_map(|owner| owner.time).max();
+            written.is_some_and(|written| says(&mark, self.live(container), written))
+        })
+    }
+
+    /// Whether a person has let the live image in through the post-renderer. The activation
+    /// remembers that, because the next run of Helm outdates the mark.
+    pub(crate) fn is_accepted(&self) -> bool {
+        let run = self.active.and_then(open_activation);
+        run.is_some_and(|run| run.initiator.as_deref() == Some(ACCEPTED))
+            || self.is_marked(UpgradeMark::accepts)
+    }
+
     /// The GitOps controller that owns an image, if one does.
     pub(crate) fn gitops(&self) -> Option<&'a str> {
         self.other_owners().into_iter().map(|one| &*one.manager).find(|one| is_gitops(one))
@@ -63,7 +89,7 @@ impl<'a> Target<'a> {
     /// Whether a manager is a deployment tool, whose image Belay replaces without asking.
     pub(crate) fn is_tool(&self, owner: &HeldBy) -> bool {
         let manager = owner.manager.as_str();
-        crate::annotations::is_helm(manager)
+        is_helm(manager)
             // A server-side apply under this name does not come from `kubectl apply`.
             || (manager == "kubectl-client-side-apply" && !owner.applies)
             || self.settings.migrate_from.as_deref() == Some(manager)

@@ -1,6 +1,7 @@
 //! The checks of `doctor` and their findings. A check's id never changes.
 
 mod guard;
+mod labels;
 mod target;
 mod upgrade;
 
@@ -104,6 +105,8 @@ checks! {
     Stuck = "RL113",
     /// The operator has what the target needs, and the target's annotations are on the workload.
     Setup = "RL114",
+    /// No label of the pods names another version than the one that they run.
+    VersionLabel = "RL115",
     /// Every annotated workload is followed.
     Unfollowed = "RL201",
     /// The next `helm upgrade` will not conflict on a field or reset one.
@@ -112,6 +115,8 @@ checks! {
     Hooks = "RL302",
     /// No Helm hook that Belay's updates skip, such as a migration, uses a followed image.
     SkippedHook = "RL303",
+    /// A chart's settings are valid, reach only the application, and group the workloads of one image.
+    Chart = "RL304",
 }
 
 /// The result of one check on one object.
@@ -199,8 +204,8 @@ mod tests {
             ids,
             [
                 "RL001", "RL002", "RL003", "RL004", "RL005", "RL006", "RL101", "RL102", "RL103",
-                "RL104", "RL105", "RL106", "RL110", "RL111", "RL112", "RL113", "RL114", "RL201",
-                "RL301", "RL302", "RL303"
+                "RL104", "RL105", "RL106", "RL110", "RL111", "RL112", "RL113", "RL114", "RL115",
+                "RL201", "RL301", "RL302", "RL303", "RL304"
             ]
         );
         for check in Check::ALL {

@@ -12,14 +12,15 @@ use belay_ownership::{BEFORE_FIRST_APPLY, FieldPath, Operation, Ownership};
 use jiff::Timestamp;
 use kube::{ResourceExt as _, api::DynamicObject};
 
-use super::{Check, Finding, Guard, Guards, Level};
+use super::{Check, Finding, Guard, Guards, Level, labels};
 use crate::{
     facts::{
         explanation::Explanation,
-        helm::{Forecast, Outcome, SkippedHook, Source},
+        helm::{Forecast, Outcome, Source, review},
         live::{Live, LiveContainer, owner},
         obstacle::{Stuck, TroubledPod, is_listed, trouble},
         plan::followed,
+        setup::pod_metadata,
         summary::Summary,
     },
     read::{Fact, Snapshot},
@@ -91,16 +92,38 @@ pub fn check_target(target: &TargetInputs<'_>, now: Timestamp) -> Vec<Finding> {
         findings.push(target.finding(Check::Tracking, Level::Warning, message));
     }
     let source = Source::of(&live, &target.snapshot.helm);
-    if let Some(hook) = SkippedHook::of(&source, &live, &containers, target.prefix) {
-        let finding = target.finding(Check::SkippedHook, Level::Warning, hook.message);
+    if let Some(hook) = review::skipped_hook(&source, &live, target.prefix) {
+        let finding = target.finding(Check::SkippedHook, Level::Warning, hook.problem);
         findings.push(finding.fix(hook.fix));
     }
+    findings.extend(
+        containers.iter().find_map(|container| version_labels(target, workload, container)),
+    );
     for container in containers {
         findings.extend(owners(target, &live, container));
         findings.extend(overwritten(target, &live, workload, container));
         findings.extend(helm(target, &source, &live, container));
     }
     findings
+}
+
+fn version_labels(
+    target: &TargetInputs<'_>,
+    workload: &DynamicObject,
+    container: &LiveContainer,
+) -> Option<Finding> {
+    let outdated = labels::outdated(&pod_metadata(workload)?["labels"], &container.image);
+    if outdated.is_empty() {
+        return None;
+    }
+    let message = format!(
+        "its pods run {}, but have the label {}, so monitoring may blame the wrong version",
+        container.tag(),
+        outdated.join(" and "),
+    );
+    let fix = "take the version from the image's tag in your monitoring, or remove the label from the \
+               chart's pod template";
+    Some(target.finding(Check::VersionLabel, Level::Warning, message).fix(fix))
 }
 
 fn summary(target: &TargetInputs<'_>, status: &TargetStatus) -> Finding {

@@ -7,19 +7,22 @@ use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote};
 use belay_ownership::Identity;
 use belay_render_rules::{
     Apply, Settings,
+    chart::Chart,
     forecast::Drift,
     history::History,
     is_secret, jobs,
     memo::Memo,
     owners::{KeepField, is_controller},
-    replicas, shown,
+    replicas,
+    review::Topic,
+    shown,
 };
 use serde_json::{Value, json};
 
 use super::{Check, Finding, Level};
 use crate::{
     facts::{
-        helm::{ApplyMethod, ChartImage, Record, chart},
+        helm::{ApplyMethod, ChartImage, Record, chart, review},
         live::{Live, LiveContainer},
     },
     read::helm_release::Installed,
@@ -146,7 +149,26 @@ impl<'a> Upgrade<'a> {
             );
             findings.push(self.finding(Check::Fields, Level::Ok, message));
         }
+        findings.extend(self.review(installed));
         findings
+    }
+
+    /// What `belay` says at an install. Other checks know better whether a kind is followed, and
+    /// report a skipped hook with its target.
+    fn review(&self, installed: &[Result<Option<Installed>, String>]) -> Vec<Finding> {
+        let live = installed.iter().flatten().flatten();
+        let live: Vec<_> = live.map(|object| Live::of(&object.live, self.prefix)).collect();
+        let workloads = review::workloads(self.record, &Vec::from_iter(&live), self.prefix);
+        let chart =
+            Chart { workloads: &workloads, prefix: self.prefix, release: Some(&self.record.name) };
+        let hints = chart.hints().into_iter();
+        hints
+            .filter(|hint| !matches!(hint.topic, Topic::Kind | Topic::SkippedHook))
+            .map(|hint| {
+                let message = format!("{}: {}", hint.workload, hint.problem);
+                self.finding(Check::Chart, Level::Warning, message).fix(hint.fix)
+            })
+            .collect()
     }
 
     fn finding(&self, check: Check, level: Level, message: String) -> Finding {

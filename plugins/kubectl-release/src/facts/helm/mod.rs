@@ -2,14 +2,13 @@
 
 pub mod chart;
 pub mod forecast;
-mod hooks;
 pub mod predict;
 pub mod record;
+pub mod review;
 
 pub use self::{
     chart::ChartImage,
     forecast::{Forecast, Source},
-    hooks::SkippedHook,
     predict::{Major, Outcome, Question, Renderer, predict},
     record::{ApplyMethod, Record},
 };

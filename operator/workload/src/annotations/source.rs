@@ -30,6 +30,13 @@ impl Source {
         !matches!(self, Self::Github(_))
     }
 
+    pub fn repository(&self) -> Option<&Repository> {
+        match self {
+            Self::Registry(repository) | Self::FixedTag(repository, _) => Some(repository),
+            Self::Github(_) => None,
+        }
+    }
+
     pub fn fixed_tag(&self) -> Option<&str> {
         match self {
             Self::FixedTag(_, tag) => Some(tag),

@@ -1,9 +1,9 @@
-//! Writes the annotation `helm-upgrade` of a workload.
+//! The two writes to a workload: its annotation `helm-upgrade`, and its `managedFields`.
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_render_rules::{FetchError, exposure::Edit};
 use http::{Request, header};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::cluster::{
     Cluster, ObjectKey,
@@ -14,7 +14,7 @@ use crate::cluster::{
 impl Cluster {
     pub(crate) async fn mark(
         &self,
-        ObjectKey { kind, namespace, name }: &ObjectKey,
+        workload: &ObjectKey,
         prefix: &AnnotationPrefix,
         edit: &Edit,
     ) -> Result<(), FetchError> {
@@ -24,10 +24,27 @@ impl Cluster {
         };
         let key = prefix.key(AnnotationKey::HelmUpgrade);
         let patch = json!({ "metadata": { "annotations": { key: value } } });
+        self.patch(workload, "application/merge-patch+json", &patch).await
+    }
+
+    pub(crate) async fn json_patch(
+        &self,
+        workload: &ObjectKey,
+        operations: &Value,
+    ) -> Result<(), FetchError> {
+        self.patch(workload, "application/json-patch+json", operations).await
+    }
+
+    async fn patch(
+        &self,
+        ObjectKey { kind, namespace, name }: &ObjectKey,
+        content_type: &str,
+        patch: &Value,
+    ) -> Result<(), FetchError> {
         let workloads = collection(kind.api_version(), kind.plural(), Some(namespace))?;
         let request = Request::patch(format!("{workloads}/{}?fieldManager=belay", segment(name)?))
             .header(header::ACCEPT, JSON)
-            .header(header::CONTENT_TYPE, "application/merge-patch+json");
+            .header(header::CONTENT_TYPE, content_type);
         let (status, body) = self.send(request, patch.to_string().into_bytes().into()).await?;
         if status.is_success() {
             return Ok(());

@@ -8,7 +8,8 @@ use belay_api::{
     AnnotationPrefix, Duration, NamedValue, TargetName,
     annotations::{AnnotationKey, ImageCheck, Mode, OnFailure, PauseMode},
 };
-use belay_engine::annotations::{
+use belay_workload::Applied;
+use belay_workload::annotations::{
     Adopt, Hold, LiveContainer, ParsedAnnotations, Problem, Subject, Support, TargetSettings, read,
     target_name,
 };
@@ -39,6 +40,7 @@ fn read_with(
         name: "web",
         annotations: &annotations,
         containers: &containers,
+        applied: &Applied::default(),
         progress_deadline: deadline,
     };
     read(&AnnotationPrefix::default(), subject, support)
@@ -372,6 +374,7 @@ fn another_prefix_has_annotations_of_its_own() {
         name: "web",
         annotations: &annotations,
         containers: &containers,
+        applied: &Applied::default(),
         progress_deadline: None,
     };
     let reading = read(&"release.example.com".parse().unwrap(), subject, Support::default());

@@ -3,7 +3,6 @@
 //! Annotations are parsed only here. An invalid one gives a [`Problem`] with its key and value, and
 //! stops the target's updates.
 
-mod containers;
 mod managers;
 mod nearest;
 mod problem;
@@ -16,9 +15,6 @@ use belay_api::{
     AnnotationPrefix, Duration, NamedValue as _, TargetName,
     annotations::{AnnotationKey, Approval, ImageCheck, Mode, OnFailure, PauseMode},
 };
-pub use belay_workload::{
-    ContainerName, LiveContainer, OWN_ANNOTATIONS, is_gitops, is_helm, is_kubectl,
-};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 pub use self::{
@@ -30,6 +26,7 @@ pub use self::{
     source::{InvalidSource, Source},
     window::Windows,
 };
+pub use crate::{ContainerName, LiveContainer, is_gitops, is_helm, is_kubectl};
 use crate::{
     image::Repository,
     version::{Range, TagPattern, TagTemplate},
@@ -40,9 +37,25 @@ pub const COPIES_LOST: &str = "lost";
 /// The value of `copies` after `kubectl release leave`, which removes the copies on purpose.
 pub const COPIES_LEFT: &str = "left";
 
+/// The annotations that Belay's programs write on a workload.
+pub const OWN_ANNOTATIONS: [AnnotationKey; 5] = [
+    AnnotationKey::Release,
+    AnnotationKey::HelmUpgrade,
+    AnnotationKey::Kept,
+    AnnotationKey::Held,
+    AnnotationKey::Copies,
+];
+
+/// Whether users write the annotation of this name on a workload. An unknown name counts too, so
+/// that the operator can report a misspelt `approval`.
+pub fn is_setting(name: &str) -> bool {
+    let Ok(key) = name.parse() else { return true };
+    AnnotationKey::of_workloads().any(|setting| setting == key)
+}
+
 /// Returns one of Belay's annotations on an object. A plan asks this of every Release many times, and a
 /// Release has few annotations, so comparing them all is quicker than building the key.
-pub(crate) fn annotation<'m>(
+pub fn annotation<'m>(
     metadata: &'m ObjectMeta,
     prefix: &AnnotationPrefix,
     key: AnnotationKey,
@@ -57,7 +70,7 @@ pub struct TargetSettings {
     pub repo: Source,
     /// The image repository. If absent, Belay uses the one it last applied, or else the live one.
     pub image: Option<Repository>,
-    /// The containers to update, in the annotation's order.
+    /// The containers to update. The image of the first one gives the running version.
     pub containers: Vec<ContainerName>,
     /// Containers that use the same image repository but are not updated.
     pub left_out: Vec<ContainerName>,

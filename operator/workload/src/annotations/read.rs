@@ -8,18 +8,15 @@ use belay_api::{
     limits,
     names::is_dns1123_subdomain,
 };
-use belay_workload::OWN_ANNOTATIONS;
 
 use super::{
-    Hold, LiveContainer, Problem, Source, TargetSettings, Windows,
-    containers::{self, Followed},
-    managers,
+    Hold, OWN_ANNOTATIONS, Problem, Source, TargetSettings, Windows, managers,
     nearest::nearest_gate,
 };
 use crate::{
+    Applied, ContainerChoice, ContainerName, LiveContainer, WorkloadKind,
     image::Repository,
     version::{Range, TagPattern, TagTemplate, VersionId},
-    workload::WorkloadKind,
 };
 
 /// Kubernetes' default for `progressDeadlineSeconds`, also used for kinds without that field.
@@ -33,6 +30,7 @@ pub struct Subject<'a> {
     pub annotations: &'a BTreeMap<String, String>,
     /// The containers of the pod template.
     pub containers: &'a [LiveContainer],
+    pub applied: &'a Applied,
     /// `progressDeadlineSeconds`.
     pub progress_deadline: Option<i32>,
 }
@@ -195,7 +193,7 @@ impl<'a> Reader<'a> {
 
         let repo = self.parsed::<Source>(Key::Repo, |error| error.to_string());
         let image = self.parsed::<Repository>(Key::Image, |error| error.problem().to_owned());
-        let followed = self.containers(subject.containers);
+        let followed = self.containers(subject);
         let target = self.target(subject);
         let scaled_object = self.scaled_object(support);
         let lists_releases = self.value(Key::TagPattern).is_some();
@@ -263,7 +261,7 @@ impl<'a> Reader<'a> {
             let problem = "expected the name of a CronJob in the same namespace";
             is_dns1123_subdomain(text).then(|| text.to_owned()).ok_or_else(|| problem.to_owned())
         });
-        let Followed { containers, left_out } = followed?;
+        let (containers, left_out) = followed?;
         Some(TargetSettings {
             repo: repo?,
             image,
@@ -298,11 +296,19 @@ impl<'a> Reader<'a> {
         })
     }
 
-    fn containers(&mut self, live: &[LiveContainer]) -> Option<Followed> {
-        match containers::follow(self.value(AnnotationKey::Container), live) {
-            Ok(followed) => Some(followed),
+    /// Returns the followed containers, and those that are left out.
+    fn containers(
+        &mut self,
+        subject: Subject<'_>,
+    ) -> Option<(Vec<ContainerName>, Vec<ContainerName>)> {
+        let choice = ContainerChoice::of(|key| self.value(key));
+        match choice.followed(subject.containers, subject.applied) {
+            Ok(followed) => {
+                let left_out = choice.left_out(subject.containers, &followed);
+                Some((followed, left_out))
+            }
             Err(problem) => {
-                self.refuse(AnnotationKey::Container, problem);
+                self.refuse(AnnotationKey::Container, problem.to_string());
                 None
             }
         }

@@ -1,7 +1,8 @@
 //! Parses the annotations that allow overwriting the images of other field managers.
 
 use belay_api::limits;
-use belay_workload::{is_gitops, is_kubectl};
+
+use crate::{is_gitops, is_kubectl};
 
 /// Limit on the managers in `take-over`.
 const MAX_MANAGERS: usize = 20;

@@ -1,0 +1,60 @@
+//! Gives a Helm release's record to the checks that `belay` makes at an install.
+
+use belay_api::{AnnotationPrefix, NamedValue as _, annotations::AnnotationKey};
+use belay_engine::annotations::LiveContainer;
+use belay_render_rules::{
+    chart::{Chart, Workload},
+    history::History,
+    review::Hint,
+};
+
+use super::{Record, Source, chart};
+use crate::facts::live::Live;
+
+/// The record's workloads and upgrade hooks. Those that are in `live` get their settings from there,
+/// because somebody may have set them with kubectl.
+pub fn workloads(record: &Record, live: &[&Live], prefix: &AnnotationPrefix) -> Vec<Workload> {
+    let history =
+        History::new(&record.namespace, [record.clone()], |document| chart::objects(document).0);
+    let mut workloads: Vec<_> = history
+        .current()
+        .filter_map(|previous| Workload::of_revision(previous, None, prefix))
+        .collect();
+    for workload in &mut workloads {
+        let Some(live) =
+            live.iter().find(|live| live.kind == workload.kind && live.name == workload.name)
+        else {
+            continue;
+        };
+        for key in AnnotationKey::of_workloads() {
+            if let Some(value) = live.annotation(prefix, key) {
+                workload.settings.insert(key.as_str().to_owned(), value.to_owned());
+            }
+        }
+        // An image that an earlier `belay` stripped is in no comment.
+        for container in &live.containers {
+            if workload.containers.iter().all(|known| known.name != container.name) {
+                workload.containers.push(LiveContainer {
+                    name: container.name.clone(),
+                    image: container.image.clone(),
+                });
+            }
+        }
+    }
+    let hooks = record.upgrade_hooks.iter().flat_map(|hook| chart::objects(hook).0);
+    workloads.extend(hooks.filter_map(|hook| Workload::of(&hook, &record.namespace, prefix)));
+    workloads
+}
+
+/// The hint about a hook that `helm upgrade` runs with a followed image, and that updates skip.
+pub fn skipped_hook(source: &Source, live: &Live, prefix: &AnnotationPrefix) -> Option<Hint> {
+    let Source::Release(record) = source else { return None };
+    if record.upgrade_hooks.is_empty() {
+        return None;
+    }
+    let workloads = workloads(record, &[live], prefix);
+    let own = workloads
+        .iter()
+        .find(|workload| workload.kind == live.kind && workload.name == live.name)?;
+    Chart { workloads: &workloads, prefix, release: Some(&record.name) }.skipped_hook(own)
+}

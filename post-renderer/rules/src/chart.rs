@@ -1,0 +1,266 @@
+//! The objects of a chart that run images, reduced to what [`review`](crate::review) and
+//! [`skew`](crate::skew) compare.
+
+use std::{collections::BTreeMap, fmt};
+
+use belay_api::{
+    AnnotationPrefix, NamedValue as _,
+    annotations::{AnnotationKey, Mode},
+};
+use belay_ownership::FieldPath;
+use belay_workload::{
+    Applied, ContainerChoice, ContainerName, LiveContainer, WorkloadKind, is_setting,
+    version::Version,
+};
+use serde_json::Value;
+
+use super::{field::kind_and_name, forecast::put, history::Previous, hooks, jobs, reference};
+
+/// The settings that a member of a group takes from the workload that is already followed.
+const GROUP_SETTINGS: [AnnotationKey; 10] = [
+    AnnotationKey::Repo,
+    AnnotationKey::Image,
+    AnnotationKey::Range,
+    AnnotationKey::Prereleases,
+    AnnotationKey::TagPattern,
+    AnnotationKey::TagTemplate,
+    AnnotationKey::MinAge,
+    AnnotationKey::Approval,
+    AnnotationKey::Window,
+    AnnotationKey::Bake,
+];
+
+/// When an object's pods run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Runs {
+    /// As long as the object exists, be it on a schedule.
+    Always,
+    /// As a hook of each upgrade.
+    AtUpgrades,
+    /// As a Job, a Pod, or a hook of another phase.
+    Once,
+}
+
+/// An object with a pod template, as the chart renders it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Workload {
+    pub kind: String,
+    pub namespace: String,
+    pub name: String,
+    pub runs: Runs,
+    /// Belay's annotations, without the prefix.
+    pub settings: BTreeMap<String, String>,
+    pub containers: Vec<LiveContainer>,
+}
+
+impl Workload {
+    /// `namespace` is the default for an object that does not set one.
+    pub fn of(object: &Value, namespace: &str, prefix: &AnnotationPrefix) -> Option<Self> {
+        let template = jobs::pod_spec(object)?.strip_suffix("spec")?;
+        let (kind, name) = kind_and_name(object);
+        let runs = if hooks::runs_in_upgrade(object) {
+            Runs::AtUpgrades
+        } else if hooks::is_hook(object) || matches!(kind, "Job" | "Pod") {
+            Runs::Once
+        } else {
+            Runs::Always
+        };
+        let mut sources = vec![&object["metadata"]["annotations"]];
+        // `belay` has copied the pod's settings to the kinds that it edits.
+        if kind.parse::<WorkloadKind>().is_err() {
+            let path = FieldPath::of_fields(
+                template.split_terminator('.').chain(["metadata", "annotations"]),
+            );
+            sources.extend(path.value_in(object));
+        }
+        let annotations = sources.into_iter().rev().filter_map(Value::as_object).flatten();
+        let settings = annotations.filter_map(|(key, value)| {
+            let name = prefix.strip(key).filter(|name| is_setting(name))?;
+            Some((name.to_owned(), value.as_str()?.to_owned()))
+        });
+        let containers = jobs::images(object).into_iter().map(|image| LiveContainer {
+            name: ContainerName {
+                is_init: image.list == "initContainers",
+                name: image.container.to_owned(),
+            },
+            image: image.image.to_owned(),
+        });
+        let own = object["metadata"]["namespace"].as_str().filter(|own| !own.is_empty());
+        Some(Self {
+            kind: kind.to_owned(),
+            namespace: own.unwrap_or(namespace).to_owned(),
+            name: name.to_owned(),
+            runs,
+            settings: settings.collect(),
+            containers: containers.collect(),
+        })
+    }
+
+    /// An object of an earlier revision, with the chart's images in place of the kept ones. A comment
+    /// has only the digest of a long image, which is therefore looked for in `next`.
+    pub fn of_revision(
+        previous: Previous<'_>,
+        next: Option<&Self>,
+        prefix: &AnnotationPrefix,
+    ) -> Option<Self> {
+        let mut object = previous.object().clone();
+        for (path, memo) in previous.memos() {
+            let images = next.into_iter().flat_map(|next| &next.containers);
+            let mut images = images.map(|container| Value::from(container.image.as_str()));
+            let rendered =
+                memo.value().ok().cloned().or_else(|| images.find(|image| memo.is(image)));
+            if let Some(rendered) = rendered.filter(Value::is_string) {
+                put(&mut object, path.elements(), rendered);
+            }
+        }
+        Self::of(&object, &previous.record().namespace, prefix)
+    }
+
+    pub fn setting(&self, key: AnnotationKey) -> Option<&str> {
+        self.settings.get(key.as_str()).map(String::as_str)
+    }
+
+    pub(crate) fn choice(&self) -> ContainerChoice<'_> {
+        ContainerChoice::of(|key| self.setting(key))
+    }
+
+    /// Whether the operator can follow this kind.
+    pub(crate) fn is_followable(&self) -> bool {
+        self.runs == Runs::Always
+            && self.kind.parse().is_ok_and(|kind| WorkloadKind::FOLLOWABLE.contains(&kind))
+    }
+
+    /// The containers that the operator will update, the leading one first.
+    pub(crate) fn followed(&self) -> Vec<&LiveContainer> {
+        if !self.is_followable()
+            || self.setting(AnnotationKey::Repo).is_none()
+            || self.setting(AnnotationKey::Mode) == Some(Mode::Observe.as_str())
+        {
+            return Vec::new();
+        }
+        let names =
+            self.choice().followed(&self.containers, &Applied::default()).unwrap_or_default();
+        let named = |name| self.containers.iter().find(|container| container.name == name);
+        names.into_iter().filter_map(named).collect()
+    }
+
+    /// Whether a container runs this image, in whichever version and from whichever mirror. A tag
+    /// such as `tools` is another image.
+    pub(crate) fn runs_a_version_of(&self, image: &str) -> bool {
+        let Some(image) = reference(image) else { return false };
+        self.containers.iter().filter_map(|container| reference(&container.image)).any(|own| {
+            own.repository().is_copy_of(image.repository())
+                && (own.tag() == image.tag()
+                    || own.tag().is_none_or(|tag| tag == "latest" || Version::find(tag).is_some()))
+        })
+    }
+
+    pub(crate) fn is_in_group_with(&self, other: &Self) -> bool {
+        let group = self.setting(AnnotationKey::Group);
+        group.is_some()
+            && group == other.setting(AnnotationKey::Group)
+            && self.namespace == other.namespace
+            && other.setting(AnnotationKey::Repo).is_some()
+    }
+}
+
+/// For example `Deployment shop/web`.
+impl fmt::Display for Workload {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}/{}", self.kind, self.namespace, self.name)
+    }
+}
+
+/// The workloads of one Helm release.
+#[derive(Debug, Clone, Copy)]
+pub struct Chart<'a> {
+    pub workloads: &'a [Workload],
+    pub prefix: &'a AnnotationPrefix,
+    /// The name of the Helm release, which serves as the name of a new group.
+    pub release: Option<&'a str>,
+}
+
+impl<'a> Chart<'a> {
+    /// The template of the migration that runs before the updates of a workload or its group.
+    pub fn migration(self, workload: &'a Workload) -> Option<&'a str> {
+        let members = self.workloads.iter().filter(|other| workload.is_in_group_with(other));
+        [workload]
+            .into_iter()
+            .chain(members)
+            .find_map(|member| member.setting(AnnotationKey::Before))
+    }
+
+    /// An annotation as a line of a values file, between backticks.
+    pub(crate) fn line(self, key: AnnotationKey, value: &str) -> String {
+        let is_plain = value.starts_with(|first: char| first.is_ascii_lowercase() || first == '^')
+            && value.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"^./:,-_".contains(&byte))
+            && !value.ends_with(':')
+            && !["true", "false", "yes", "no", "y", "n", "on", "off", "null"].contains(&value);
+        let value = if is_plain { value.to_owned() } else { Value::from(value).to_string() };
+        format!("`{}: {value}`", self.prefix.key(key))
+    }
+
+    /// Advice on the annotations that make `others` move with the followed workload `leader`.
+    pub(crate) fn how_to_group(self, leader: &Workload, others: &[&Workload]) -> String {
+        let default = self.release.unwrap_or(&leader.name).replace('.', "-");
+        let group = self
+            .line(AnnotationKey::Group, leader.setting(AnnotationKey::Group).unwrap_or(&default));
+        let mut advice = format!("To move them together, give each the annotation {group}");
+        let unfollowed = others.iter().filter(|other| other.setting(AnnotationKey::Repo).is_none());
+        let unfollowed: Vec<_> = unfollowed.map(|other| other.name.as_str()).collect();
+        if !unfollowed.is_empty() {
+            let lines = GROUP_SETTINGS
+                .iter()
+                .filter_map(|key| Some(self.line(*key, leader.setting(*key)?)));
+            let lines: Vec<_> = lines.collect();
+            advice =
+                format!("{advice}, and {} also {}", unfollowed.join(" and "), lines.join(", "));
+        }
+        advice
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use serde_json::{Map, json};
+
+    use super::*;
+
+    /// Parses objects that are separated by `;`. Each has a kind or `hook`, a name, settings as
+    /// `@KEY=VALUE`, and containers as `NAME=IMAGE`. An image that starts with `:` is of the
+    /// repository that `FOLLOW` follows.
+    pub(crate) fn workloads(chart: &str) -> Vec<Workload> {
+        let chart = chart.replace("FOLLOW", "@repo=oci://r.example/till @range=^4");
+        let chart = chart.replace("=:", "=r.example/till:");
+        chart.split("; ").map(workload).collect()
+    }
+
+    fn workload(text: &str) -> Workload {
+        let words: Vec<_> = text.split(' ').collect();
+        let mut annotations = Map::new();
+        let mut pod = json!({ "containers": [], "initContainers": [] });
+        for (key, value) in words.iter().filter_map(|word| word.split_once('=')) {
+            if let Some(setting) = key.strip_prefix('@') {
+                annotations.insert(format!("belay.dev/{setting}"), value.into());
+            } else {
+                let name: ContainerName = key.parse().unwrap();
+                let list = pod[name.list()].as_array_mut().unwrap();
+                list.push(json!({ "name": name.name, "image": value }));
+            }
+        }
+        let spec = json!({ "template": { "spec": pod } });
+        let (api_version, kind, spec) = match words[0] {
+            "hook" => {
+                annotations.insert(hooks::ANNOTATION.to_owned(), "pre-upgrade".into());
+                ("batch/v1", "Job", spec)
+            }
+            "CronJob" => ("batch/v1", "CronJob", json!({ "jobTemplate": { "spec": spec } })),
+            "ScaledJob" => ("keda.sh/v1alpha1", "ScaledJob", json!({ "jobTargetRef": spec })),
+            kind => ("apps/v1", kind, spec),
+        };
+        let metadata = json!({ "name": words[1], "annotations": annotations });
+        let object =
+            json!({ "apiVersion": api_version, "kind": kind, "metadata": metadata, "spec": spec });
+        Workload::of(&object, "shop", &AnnotationPrefix::default()).unwrap()
+    }
+}

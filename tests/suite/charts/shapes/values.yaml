@@ -1,0 +1,15 @@
+# The ways in which charts give one image to several places.
+repository: ghcr.io/acme/web
+tag: 1.0.0
+main: app
+# A second container of the image.
+timer: false
+# Another Deployment of the image.
+worker: false
+hook: false
+# A hook that makes the upgrade fail after Helm has written the workloads.
+fails: false
+exporter: "1"
+tools: false
+podAnnotations: {}
+workerAnnotations: {}

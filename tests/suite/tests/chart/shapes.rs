@@ -1,0 +1,143 @@
+//! Charts that give one image to several places, with the real operator.
+
+use anyhow::{Context as _, Result, ensure};
+use belay_suite::operator::support::{release, target};
+use rstest::rstest;
+
+use crate::story::{Story, Way};
+
+impl Story {
+    /// Returns `belay`'s lines.
+    async fn upgrade(&self, flags: &str) -> Result<String> {
+        let words = format!("upgrade web CHART BELAY --reuse-values {flags}");
+        let ended = self.helm(words.trim_end()).await?;
+        ensure!(ended.status.success(), "{ended:?}");
+        let lines = ended.stderr.lines().filter(|line| line.starts_with("belay: "));
+        Ok(lines.collect::<Vec<_>>().join("\n"))
+    }
+
+    /// Waits until an object's containers have these tags, init containers first.
+    async fn has(&self, object: &str, tags: &str) -> Result<()> {
+        let paths = "{.spec..initContainers[*].image}{'\\t'}{.spec..containers[*].image}";
+        let look = || async {
+            let images = self.kubectl(&format!("get {object} -o=jsonpath={paths}")).await?;
+            let found: Vec<_> =
+                images.split_whitespace().filter_map(|image| image.rsplit(':').next()).collect();
+            ensure!(found.join(" ") == tags, "{images}");
+            Ok(())
+        };
+        self.bed.wait(&format!("{object} to have {tags}"), look).await
+    }
+
+    async fn moves_to(&self, tag: &str, tags: &str) -> Result<()> {
+        self.bed.push(tag).await?;
+        self.is_healthy_on(tag, tags).await
+    }
+
+    async fn is_healthy_on(&self, tag: &str, tags: &str) -> Result<()> {
+        self.has("deploy/web", tags).await?;
+        self.bed.wait_for_healthy("web", tag).await.map(drop)
+    }
+}
+
+const ACCEPT: &str = "--post-renderer-args=--accept-image";
+const STRICT: &str = "--post-renderer-args=--strict";
+
+#[rstest]
+#[case::server_side(Way::Unforced, "deny")]
+#[case::exhaustive_helm_3(Way::Helm3, "keep")]
+#[case::exhaustive_client_side(Way::ClientSide, "deny")]
+#[tokio::test(flavor = "multi_thread")]
+async fn the_containers_of_one_image_move_together(
+    #[case] way: Way,
+    #[case] guard: &str,
+) -> Result<()> {
+    let story = Story::start("shapes", way, guard).await?;
+    story.moves_to("1.0.1", "1.0.1 1 1.0.1").await?;
+    ensure!(story.plugin("doctor web").await?.contains("app.kubernetes.io/version=1.0.0"));
+
+    assert_eq!(
+        story
+            .upgrade(&format!("{STRICT} --set-string=exporter=2 --set=timer=true,tools=true"))
+            .await?,
+        ""
+    );
+    story.has("deploy/web", "1.0.1 2 1.0.1 1.0.1 tools").await?;
+    story.moves_to("1.0.2", "1.0.2 2 1.0.2 1.0.2 tools").await?;
+    assert_eq!(story.upgrade("").await?, "");
+
+    story.upgrade("--set=timer=false,tools=false,main=server").await?;
+    story.has("deploy/web", "1.0.2 2 1.0.2").await?;
+    story.moves_to("1.0.3", "1.0.3 2 1.0.3").await?;
+
+    story.bed.push("2.0.0").await?;
+    ensure!(story.upgrade("--set=tag=2.0.0").await?.contains(ACCEPT));
+    story.has("deploy/web", "1.0.3 2 1.0.3").await?;
+    ensure!(story.upgrade(&format!("{STRICT} {ACCEPT}")).await?.contains("is accepted"));
+    story.is_healthy_on("2.0.0", "2.0.0 2 2.0.0").await?;
+    ensure!(story.plugin("history web").await?.contains("helm (accepted)"));
+
+    ensure!(story.upgrade(&format!("{ACCEPT} --set=tag=1.0.2")).await?.contains("as a rollback"));
+    let is_blocked = || async {
+        let blocked = target(&story.bed, "web").await?.blocked;
+        ensure!(blocked.iter().any(|block| block.from == "2.0.0"), "{blocked:?}");
+        Ok(())
+    };
+    story.bed.wait("the block", is_blocked).await?;
+    story.is_healthy_on("1.0.2", "1.0.2 2 1.0.2").await?;
+    assert_eq!(story.upgrade("").await?, "");
+    Ok(())
+}
+
+#[rstest]
+#[case::server_side(Way::Unforced)]
+#[case::exhaustive_helm_3(Way::Helm3)]
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_runs_ahead_unnamed_and_the_log_has_the_remedy(#[case] way: Way) -> Result<()> {
+    let story = Story::start("shapes", way, "warn").await?;
+    let said = story.upgrade(&format!("{STRICT} --set=worker=true,hook=true")).await?;
+    ensure!(said.contains("hook Job schema") == (way != Way::Helm3), "{said}");
+    ensure!(story.plugin("doctor").await?.contains("RL304"));
+    story.moves_to("1.0.1", "1.0.1 1 1.0.1").await?;
+
+    story.bed.push("1.1.0").await?;
+    story.bed.wait("the offer", || release(&story.bed, "web", "1.1.0")).await?;
+    let said = story.upgrade("--set=tag=1.1.0").await?;
+    story.has("job/schema", if way == Way::Helm3 { "1.1.0" } else { "1.0.1" }).await?;
+    ensure!(
+        said.contains("Job") && said.contains("schema") && said.contains("/worker: it runs"),
+        "{said}"
+    );
+
+    let quoted = || said.split('`').skip(1).step_by(2);
+    let lines: Vec<_> = quoted().filter(|line| line.starts_with("belay.dev/")).collect();
+    let values = tempfile::NamedTempFile::new()?;
+    let (group, all) = (lines.first().context("no line of values")?, lines.join("\n  "));
+    std::fs::write(&values, format!("podAnnotations:\n  {group}\nworkerAnnotations:\n  {all}\n"))?;
+    story.upgrade(&format!("--values={}", values.path().display())).await?;
+    story.has("deploy/worker", "1.0.1").await?;
+
+    let approve = quoted().find_map(|line| line.strip_prefix("kubectl release approve "));
+    let approve = approve.and_then(|words| words.split(" -n ").next()).context("no approval")?;
+    story.plugin(&format!("approve {approve} --yes")).await?;
+    story.is_healthy_on("1.1.0", "1.1.0 1 1.1.0").await?;
+    story.has("deploy/worker", "1.1.0").await?;
+    assert_eq!(story.upgrade(STRICT).await?, "");
+    Ok(())
+}
+
+#[rstest]
+#[tokio::test(flavor = "multi_thread")]
+async fn exhaustive_an_accepting_upgrade_that_fails_changes_nothing(
+    #[values("warn", "deny", "keep")] guard: &str,
+) -> Result<()> {
+    let story = Story::start("shapes", Way::Helm3, guard).await?;
+    story.moves_to("1.0.1", "1.0.1 1 1.0.1").await?;
+    story.bed.push("2.0.0").await?;
+    let words = format!("upgrade web CHART BELAY {ACCEPT} --atomic --set=tag=2.0.0,fails=true");
+    let ended = story.helm(&words).await?;
+    ensure!(ended.stderr.contains("has been rolled back"), "{ended:?}");
+    story.is_healthy_on("1.0.1", "1.0.1 1 1.0.1").await?;
+    ensure!(target(&story.bed, "web").await?.blocked.is_empty());
+    Ok(())
+}

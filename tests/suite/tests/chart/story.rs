@@ -1,0 +1,131 @@
+//! A Helm release with the real operator, for stories that follow a team through its week.
+
+use anyhow::{Result, ensure};
+use belay_api::conditions::find;
+use belay_suite::{
+    helms::{self, Major, suite},
+    operator::{
+        Bed, Running,
+        support::{kubectl, target, wired},
+    },
+    programs::beside_test,
+};
+use belay_testkit::tool::Finished;
+
+use crate::guard::guarded;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Way {
+    Helm3,
+    ClientSide,
+    ServerSide,
+    /// Server-side, without `--force-conflicts`.
+    Unforced,
+}
+
+pub(crate) struct Story {
+    pub(crate) bed: Bed,
+    chart: &'static str,
+    way: Way,
+    pub(crate) keeps: bool,
+    _operator: Running,
+}
+
+impl Story {
+    /// Installs a folder of `tests/suite/charts`. It says 1.0.0, which then runs.
+    pub(crate) async fn start(chart: &'static str, way: Way, guard: &str) -> Result<Self> {
+        let bed = guarded(guard).await?;
+        let keeps = guard == "keep";
+        // A repair that waits for the clock must not pass for one that knew the cause.
+        let wiring =
+            wired(|settings| settings.windows.reassert = belay_api::Duration::from_secs(3600));
+        let story = Self { _operator: Running::start(&bed, wiring)?, bed, chart, way, keeps };
+        story.bed.push("1.0.0").await?;
+        assert_eq!(story.helm("install web CHART BELAY").await?.stderr, "");
+        story.bed.wait_for_healthy("web", "1.0.0").await?;
+        Ok(story)
+    }
+
+    /// Flags are in Helm 3's spelling.
+    pub(crate) async fn helm(&self, words: &str) -> Result<Finished> {
+        let repository = self.bed.image("");
+        let chart = format!(
+            "{} --disable-openapi-validation --set=repository={}",
+            suite(&format!("charts/{}", self.chart)).display(),
+            repository.trim_end_matches(':')
+        );
+        let (major, method) = match self.way {
+            Way::Helm3 => (Major::Three, None),
+            Way::ClientSide => (Major::Four, Some("--server-side=false")),
+            Way::ServerSide => (Major::Four, Some("--force-conflicts")),
+            Way::Unforced => (Major::Four, None),
+        };
+        let method = if words.starts_with("uninstall") { None } else { method };
+        let words = words.replace("BELAY", "--post-renderer belay").replace("CHART", &chart);
+        let spelled = |word| match (major, word) {
+            (Major::Four, "--atomic") => "--rollback-on-failure",
+            (Major::Four, "--force") => "--force-replace",
+            _ => word,
+        };
+        let state = tempfile::tempdir()?;
+        // A replacement fails if the Deployment's status changes while Helm runs.
+        let run = self.bed.wait("Helm to meet no other write", || async {
+            let helm = helms::helm(self.bed.world.cluster, major, state.path()).await?;
+            let helm = helm.env("BELAY_QUIET", "false").args(words.split(' ').map(spelled));
+            let ended = helm.args(method).args(["-n", &self.bed.namespace]).run().await?;
+            ensure!(!ended.stderr.contains("the object has been modified"), "{ended:?}");
+            Ok(ended)
+        });
+        run.await
+    }
+
+    pub(crate) async fn plugin(&self, words: &str) -> Result<String> {
+        let mut plugin = tokio::process::Command::new(beside_test("kubectl-release")?);
+        plugin.args(words.split(' ')).args(["-n", &self.bed.namespace]);
+        let ended =
+            plugin.env("KUBECONFIG", self.bed.world.cluster.admin_kubeconfig()).output().await?;
+        // `doctor` finds that the chart's own operator does not run.
+        ensure!(matches!(ended.status.code(), Some(0 | 3)), "{words}: {ended:?}");
+        Ok(String::from_utf8(ended.stdout)?)
+    }
+
+    pub(crate) async fn kubectl(&self, words: &str) -> Result<String> {
+        kubectl(&self.bed, &words.split(' ').collect::<Vec<_>>()).await
+    }
+
+    pub(crate) async fn annotation(&self, name: &str) -> Result<String> {
+        self.kubectl(&format!(
+            r"get deploy/web -o=jsonpath={{.metadata.annotations.belay\.dev/{name}}}"
+        ))
+        .await
+    }
+
+    pub(crate) async fn update(&self, tag: &str) -> Result<()> {
+        self.bed.push(tag).await?;
+        self.rests_on(tag).await
+    }
+
+    pub(crate) async fn runs(&self, tag: &str) -> Result<()> {
+        let look = || async {
+            let live = self.bed.live("web").await?;
+            let status = target(&self.bed, "web").await?;
+            let current = status.current.unwrap_or_default();
+            ensure!(live.starts_with(&self.bed.image(tag)), "{live}");
+            ensure!(current.image == Some(live) && current.release.is_some());
+            ensure!(
+                find(&status.conditions, "Progressing")
+                    .is_some_and(|progress| progress.status == "False")
+            );
+            Ok(())
+        };
+        self.bed.wait(&format!("{tag} to run"), look).await?;
+        self.bed.wait_for_healthy("web", tag).await.map(drop)
+    }
+
+    pub(crate) async fn rests_on(&self, tag: &str) -> Result<()> {
+        self.runs(tag).await?;
+        let blocked = target(&self.bed, "web").await?.blocked;
+        ensure!(blocked.is_empty(), "{blocked:?}");
+        Ok(())
+    }
+}
