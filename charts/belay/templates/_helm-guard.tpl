@@ -82,14 +82,22 @@ variables:
   expression: >-
     dyn(oldObject).metadata.?managedFields.orValue([]).filter(entry, entry.manager == {{ .Values.fieldManager | toJson }})
       .map(entry, entry.?fieldsV1[?'f:spec'][?'f:jobTemplate'].or(entry.?fieldsV1)[?'f:spec'][?'f:template'][?'f:spec'].orValue({}))
-# The images that are followed without the annotation: the only container's, and those that the operator has applied.
+- name: appliedImages
+  expression: >-
+    ['containers', 'initContainers'].map(key, variables.before[?key].orValue([]).filter(c,
+      variables.applied.exists(pod, pod[?'f:' + key][?'k:{"name":"' + c.name + '"}'].hasValue())).map(c, string(c.image)))
+# The containers of the image that the annotations name, by the last part of its repository.
+- name: ofNamedImage
+  expression: >-
+    [string(variables.annotations[?'{{ $prefix }}/image'].orValue(string(variables.annotations['{{ $prefix }}/repo']).find('^oci://.*')))]
+      .map(named, variables.before.containers.filter(c,
+        string(c.image).find('[^/]*$').find('^[^:@]*') == named.find('[^/]*$').find('^[^:]*')))[0]
+# What is followed without the annotation `container`. After a restore from backup, managedFields no longer tell.
 - name: followedImages
   expression: >-
-    variables.before.containers.filter(c,
-      size(variables.before.containers) == 1 && !variables.applied.exists(pod, pod[?'f:initContainers'].hasValue())
-      || variables.applied.exists(pod, pod[?'f:containers'][?'k:{"name":"' + c.name + '"}'].hasValue())).map(c, string(c.image))
-    + variables.before.?initContainers.orValue([]).filter(c,
-      variables.applied.exists(pod, pod[?'f:initContainers'][?'k:{"name":"' + c.name + '"}'].hasValue())).map(c, string(c.image))
+    size(variables.appliedImages[0] + variables.appliedImages[1]) > 0 ? variables.appliedImages[0] + variables.appliedImages[1]
+    : size(variables.ofNamedImage) > 0 ? variables.ofNamedImage.map(c, string(c.image))
+    : variables.before.containers.map(c, string(c.image))
 # Before its first update Belay leaves the image to Helm. `helm upgrade --force` removes the annotation that
 # marks that update, but the operator still owns the image.
 - name: kept

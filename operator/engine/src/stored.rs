@@ -34,8 +34,9 @@ pub const FIRST_PIN: &str = "first pin";
 pub const RESTORE: &str = "restore";
 pub const REPAIR: &str = "repair";
 
-/// Initiator of an activation whose image a person let in through the post-renderer.
+/// Initiators of an activation whose image a person let in through the post-renderer.
 pub const ACCEPTED: &str = "helm (accepted)";
+pub const ACCEPTED_REPOSITORY: &str = "helm (new repository)";
 
 /// Message of a Release's `Active`, if its update has passed the gates of a group.
 pub fn updated_with(group: &str) -> String {

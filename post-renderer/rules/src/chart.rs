@@ -213,8 +213,7 @@ impl<'a> Chart<'a> {
                 .iter()
                 .filter_map(|key| Some(self.line(*key, leader.setting(*key)?)));
             let lines: Vec<_> = lines.collect();
-            advice =
-                format!("{advice}, and {} also {}", unfollowed.join(" and "), lines.join(", "));
+            advice = format!("{advice}, and {} also {}", unfollowed.join(", "), lines.join(", "));
         }
         advice
     }

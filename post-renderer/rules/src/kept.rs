@@ -206,7 +206,10 @@ pub fn acceptance(
 ) -> String {
     let Question { kind, namespace, name, .. } = question;
     let chart = question.chart_image.unwrap_or_default().trim();
+    let repository = |image| reference(image).map(|image| image.repository().clone());
     let consequence = match (compare(chart, running), migration) {
+        // The operator brings another repository up to date.
+        (Some(Ordering::Less), _) if repository(chart) != repository(running) => String::new(),
         (Some(Ordering::Less), _) => {
             ". That counts as a rollback, so Belay blocks the version that ran".to_owned()
         }

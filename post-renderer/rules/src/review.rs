@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use belay_api::annotations::AnnotationKey;
 use belay_workload::{
     Applied, WorkloadKind,
-    annotations::{self, ParsedAnnotations, Source, Subject, Support},
+    annotations::{self, ParsedAnnotations, Subject, Support},
     image::ImageRef,
     version::Version,
 };
@@ -68,7 +68,7 @@ pub fn kind_limit(kind: &str) -> Option<String> {
 impl<'a> Chart<'a> {
     pub fn hints(self) -> Vec<Hint> {
         let mut hints = Vec::new();
-        let mut leaders = BTreeMap::new();
+        let mut versions: BTreeMap<_, Vec<&Workload>> = BTreeMap::new();
         let originals = self.originals();
         for workload in self.workloads.iter().filter(|workload| workload.runs == Runs::Always) {
             if workload.setting(AnnotationKey::Repo).is_none() {
@@ -78,22 +78,31 @@ impl<'a> Chart<'a> {
             } else {
                 hints.extend(self.kind(workload));
                 hints.extend(self.invalid_settings(workload));
-                if let Some(first) = workload.followed().first() {
-                    leaders.entry(first.image.as_str()).or_insert(workload);
+                if let Some(image) = followed_image(workload) {
+                    let repo = workload.setting(AnnotationKey::Repo);
+                    let version = (repo, image.tag().map(str::to_owned));
+                    versions.entry(version).or_default().push(workload);
                 }
             }
         }
         let mut by_image: BTreeMap<&str, Vec<&Workload>> = BTreeMap::new();
         for workload in self.workloads.iter().filter(|workload| workload.is_followable()) {
-            let images: BTreeSet<_> =
-                workload.containers.iter().map(|container| &*container.image).collect();
-            for image in images {
-                by_image.entry(image).or_default().push(workload);
+            for container in &workload.containers {
+                by_image.entry(&container.image).or_default().push(workload);
             }
         }
-        for (image, leader) in leaders {
-            hints.extend(self.skipped_hook(leader));
-            hints.extend(self.ungrouped(leader, by_image.get(image).map_or(&[], Vec::as_slice)));
+        // Helm 3 and Helm 4 order a chart's documents differently.
+        for mut followed in versions.into_values() {
+            followed.sort_by_key(|workload| {
+                (workload.kind == WorkloadKind::CronJob.as_str(), &workload.name)
+            });
+            hints.extend(followed.iter().find_map(|workload| self.skipped_hook(workload)));
+            let images = followed.iter().flat_map(|workload| workload.followed());
+            let images: BTreeSet<_> = images.map(|container| container.image.as_str()).collect();
+            let same_image = images.into_iter().filter_map(|image| by_image.get(image)).flatten();
+            hints.extend(
+                followed.first().and_then(|leader| self.ungrouped(leader, same_image.copied())),
+            );
         }
         hints
     }
@@ -121,7 +130,7 @@ impl<'a> Chart<'a> {
         let kind = &workload.kind;
         let problem = kind_limit(kind)?;
         let fix = if workload.is_followable() {
-            format!("Unless it does, add {kind} there, as in `kinds: [Deployment, {kind}]`")
+            format!("Unless it does, add {kind} to that list")
         } else {
             format!(
                 "It gets only the chart's image, so remove {} from it",
@@ -181,15 +190,22 @@ impl<'a> Chart<'a> {
         hints
     }
 
-    /// For each GitHub repository, the followed image that is most likely built from it.
+    /// For each source, the followed image that is most likely built from it.
     fn originals(self) -> BTreeMap<&'a str, ImageRef> {
         let mut originals = BTreeMap::new();
         for workload in self.workloads {
-            let Some((repo, image)) = github_image(workload) else { continue };
+            let Some(repo) = workload.setting(AnnotationKey::Repo) else { continue };
+            let Some(image) = followed_image(workload) else { continue };
             let is_named = |image: &ImageRef| is_named_like(repo, image);
-            let known = originals.entry(repo).or_insert_with(|| image.clone());
-            if is_named(&image) && !is_named(known) {
-                *known = image;
+            if workload
+                .choice()
+                .repository()
+                .is_none_or(|named| named.is_copy_of(image.repository()))
+            {
+                let known = originals.entry(repo).or_insert_with(|| image.clone());
+                if is_named(&image) && !is_named(known) {
+                    *known = image;
+                }
             }
         }
         originals
@@ -201,35 +217,35 @@ impl<'a> Chart<'a> {
         originals: &BTreeMap<&str, ImageRef>,
     ) -> Option<Hint> {
         let repo = workload.setting(AnnotationKey::Repo)?;
-        let images: Vec<_> = workload
-            .containers
-            .iter()
-            .filter_map(|container| reference(&container.image))
-            .collect();
-        let other = if let Some(named) = workload.choice().repository() {
-            let is_there = images.iter().any(|image| image.repository().is_copy_of(named));
-            images.first().filter(|_| !is_there)?.clone()
-        } else {
-            // One repository may build several images, but then they have the same version.
-            let (_, image) = github_image(workload)?;
-            let original = originals.get(repo)?;
-            let version = |image: &ImageRef| {
-                image.tag().and_then(Version::find).map(|found| found.semantic())
-            };
-            let numbers = |image: &ImageRef| {
-                version(image).map(|found| (found.major, found.minor, found.patch))
-            };
-            if image.repository() == original.repository() || numbers(&image) == numbers(original) {
-                return None;
-            }
-            image
+        let original = originals.get(repo);
+        let choice = workload.choice();
+        let own = choice.repository().or(original.map(ImageRef::repository))?;
+        let images = workload.containers.iter().filter_map(|container| reference(&container.image));
+        let numbers = |image: &ImageRef| {
+            let version = Version::find(image.tag()?)?;
+            Some([0, 1, 2].map(|place| version.number(place)))
         };
+        // One source may build several images, but then they have the same version.
+        let is_of_source = |image: ImageRef| {
+            image.repository().is_copy_of(own)
+                || original.is_some_and(|original| numbers(original) == numbers(&image))
+        };
+        if images.clone().any(is_of_source) {
+            return None;
+        }
+        let other = followed_image(workload).or_else(|| images.clone().next())?;
         let problem = format!("its settings follow {repo}, but it runs {other}");
-        let fix = format!(
-            "If that is another product, put the settings where they reach only the application, \
-             such as its podAnnotations. Otherwise set {}",
-            self.line(AnnotationKey::Image, other.repository().spelled())
-        );
+        // Pasted into annotations that all workloads share, a line for this one would break the others.
+        let fix = if original.is_some() {
+            "It would get the application's tags, or hold up its group. Give the settings only to \
+             the application's workloads, each in its own podAnnotations"
+                .to_owned()
+        } else {
+            let line = self.line(AnnotationKey::Image, other.repository().spelled());
+            format!(
+                "If that is a copy of the same product, set {line}. Otherwise remove the settings"
+            )
+        };
         Some(Hint::new(Topic::OtherProduct, workload, problem, fix))
     }
 
@@ -244,23 +260,32 @@ impl<'a> Chart<'a> {
         if hooks.is_empty() || self.migration(workload).is_some() {
             return None;
         }
+        let (hook, uses, them) =
+            if hooks.len() == 1 { ("hook", "uses", "it") } else { ("hooks", "use", "them") };
         let problem = format!(
-            "the Helm hook {} uses the followed image, and Belay does not run hooks: a new version \
-             starts without it",
-            hooks.join(" and the hook "),
+            "the Helm {hook} {} {uses} the followed image, and Belay does not run hooks: a new \
+             version starts without {them}",
+            hooks.join(" and "),
         );
         let fix = format!(
-            "If the hook migrates data, copy its Job into a suspended CronJob, and name that in the \
-             annotation {}. Or let only patches deploy by themselves, with {}, and ship the other \
-             versions with Helm and --accept-image",
+            "If a hook migrates data, copy its Job into a suspended CronJob, and name that in the \
+             annotation {}. Or deploy only patches by themselves ({}), and the other versions with \
+             Helm and --accept-image, which runs the hooks",
             self.prefix.key(AnnotationKey::Before),
             self.line(AnnotationKey::Approval, "minor"),
         );
         Some(Hint::new(Topic::SkippedHook, workload, problem, fix))
     }
 
-    /// `same_image` are all workloads with the leader's image.
-    fn ungrouped(self, leader: &'a Workload, same_image: &[&'a Workload]) -> Option<Hint> {
+    /// `same_image` are the workloads with an image that follows the leader's source and version.
+    fn ungrouped(
+        self,
+        leader: &'a Workload,
+        same_image: impl Iterator<Item = &'a Workload>,
+    ) -> Option<Hint> {
+        let mut same_image: Vec<_> = same_image.collect();
+        same_image.sort_by_key(|other| (&other.kind, &other.name));
+        same_image.dedup();
         let templates: BTreeSet<_> =
             same_image.iter().filter_map(|other| other.setting(AnnotationKey::Before)).collect();
         let is_outside = |other: &&Workload| {
@@ -274,26 +299,18 @@ impl<'a> Chart<'a> {
         if outside.is_empty() {
             return None;
         }
-        let mut names: Vec<_> =
+        let names: Vec<_> =
             outside.iter().map(|other| format!("{} {}", other.kind, other.name)).collect();
-        names.sort();
         let problem = format!(
-            "it has the same image as {}, but they are not in a group",
-            names.join(" and ")
+            "the chart gives it the same version as {}, but they are not in a group",
+            names.join(", ")
         );
         Some(Hint::new(Topic::Ungrouped, leader, problem, self.how_to_group(leader, &outside)))
     }
 }
 
-/// The GitHub repository and the followed image of a workload whose settings name no image.
-fn github_image(workload: &Workload) -> Option<(&str, ImageRef)> {
-    let repo = workload.setting(AnnotationKey::Repo)?;
-    if workload.setting(AnnotationKey::Image).is_some()
-        || repo.parse::<Source>().ok()?.is_registry()
-    {
-        return None;
-    }
-    Some((repo, reference(&workload.followed().first()?.image)?))
+fn followed_image(workload: &Workload) -> Option<ImageRef> {
+    reference(&workload.followed().first()?.image)
 }
 
 /// Whether an image has the name of a source in it, as `ghcr.io/acme/web-ui` has that of `acme/web`.
@@ -334,17 +351,22 @@ mod tests {
         "Deployment web @repo=acme/till stats=stats:1.0 app=:4.0 init:copy=:4.0",
         &[(Topic::InvalidSetting, "`belay.dev/container: app,init:copy`")],
     )]
-    #[case::needs_a_value("StatefulSet web FOLLOW app=:4.0", &[(Topic::Kind, "`kinds: [Deployment, StatefulSet]`")])]
+    #[case::needs_a_value("StatefulSet web FOLLOW app=:4.0", &[(Topic::Kind, "`kinds` lists StatefulSet")])]
     #[case::never("ScaledJob web FOLLOW app=:4.0", &[(Topic::Kind, "does not follow ScaledJobs")])]
     #[case::a_database(
         "Deployment web FOLLOW app=:4.0; StatefulSet db FOLLOW db=postgres:17",
         &[(Topic::OtherProduct, "StatefulSet shop/db: its settings follow oci://r.example/till, but it runs postgres:17")],
     )]
+    #[case::a_renamed_copy("Deployment web FOLLOW app=m.example/pos:4.0", &[(Topic::OtherProduct, "`belay.dev/image: m.example/pos`")])]
     #[case::a_database_and_github(
         "Deployment cache @repo=acme/till c=redis:8.2; Deployment web @repo=acme/till app=:4.0",
         &[(Topic::OtherProduct, "but it runs redis:8.2")],
     )]
     #[case::two_images_of_one_release("Deployment ui @repo=acme/till c=ui:v4.0; Deployment web @repo=acme/till app=:4.0", &[])]
+    #[case::a_companion_image(
+        "Deployment web FOLLOW app=:4.0; Deployment stream FOLLOW app=till-stream:4.0",
+        &[(Topic::Ungrouped, "give each the annotation `belay.dev/group: till`")],
+    )]
     #[case::a_hook("Deployment web FOLLOW app=:4.0; hook schema run=:4.0", &[(Topic::SkippedHook, "hook Job schema")])]
     #[case::a_hook_of_another_image("Deployment web FOLLOW app=:4.0; hook wait run=:tools", &[])]
     #[case::a_migration("Deployment web FOLLOW @before=schema app=:4.0; CronJob schema run=:4.0; hook schema run=:4.0", &[])]

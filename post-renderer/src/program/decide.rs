@@ -7,7 +7,8 @@ use belay_render_rules::{
 use crate::{
     helm::{Invocation, Parent, ParseProblem},
     program::{
-        Context, apply, approval,
+        Context, apply,
+        approval::Unapproved,
         cli::Fields,
         fields::{Decided, Facts, may_be_a_job},
         followed::FollowedContainers,
@@ -110,10 +111,8 @@ pub(super) fn decide(
     // A job's image has a warning of its own, so it is merged only after the others are collected.
     merge_image_verdicts(manifest, &mut verdicts, &mut fields, false);
     let kept = if has_failed { Vec::new() } else { containers.kept(&verdicts) };
-    warnings.extend(
-        kept.iter()
-            .filter_map(|image| image.warning(&approval::unapproved(&live, image), &settings)),
-    );
+    let unapproved = Unapproved::read(&live, &kept);
+    warnings.extend(kept.iter().filter_map(|image| image.warning(unapproved.of(image), &settings)));
     merge_image_verdicts(manifest, &mut verdicts, &mut fields, true);
     let mut memos = containers.memos(&verdicts);
     memos.extend(fields.iter().filter_map(|one| Some((one.at.0, one.verdict.memo.clone()?))));

@@ -43,10 +43,14 @@ pub(super) fn mark(context: &Context, manifest: &Manifest<'_>, decided: &Decisio
         let mut stale = Vec::new();
         let mut accepted = Vec::new();
         for (at, verdict) in pod.iter().filter(|(at, _)| images.following(*at) != Following::No) {
+            // With `--accept-image` the operator has let go of the image.
+            if !(overwrites || (verdict.is_accepted && settings.accept_image)) {
+                continue;
+            }
             if verdict.is_accepted {
                 accepted.extend(accepted_image(images, *at));
             }
-            if helm_id.is_some() && (overwrites || verdict.is_accepted) {
+            if helm_id.is_some() {
                 stale.extend(stale_images(images, *at, verdict));
             }
         }

@@ -57,8 +57,11 @@ pub(super) fn run(
     }
     let images = Images { context, manifest, observed, followed };
     report.hint(acceptances(images, decided, chart));
-    let hints = chart.new_hints(|| deployed(context, manifest, decided, &workloads));
-    report.hint(hints.iter().map(Hint::sentence));
+    // The operator reports on settings that are all from kubectl.
+    if is_mentioned {
+        let hints = chart.new_hints(|| deployed(context, manifest, decided, &workloads));
+        report.hint(hints.iter().map(Hint::sentence));
+    }
 }
 
 /// The objects of this run that have a pod template.

@@ -266,6 +266,7 @@ impl World {
         for part in &mut deployment.containers {
             part.image.clone_from(&image);
             part.owners = [("helm".to_owned(), now)].into();
+            part.is_applied = false;
         }
         deployment.release = None;
         deployment.release_by.clear();

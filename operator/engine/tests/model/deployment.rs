@@ -12,7 +12,7 @@ use belay_engine::{
 use crate::{
     kubelet::{Application, Pod},
     namespace::HOUR,
-    world::{World, at, held, live, origin},
+    world::{US, World, at, held, live, origin},
 };
 
 /// A container of the pod template, with its image's field managers and their timestamps.
@@ -21,6 +21,8 @@ pub(crate) struct Part {
     pub(crate) name: ContainerName,
     pub(crate) image: String,
     pub(crate) owners: BTreeMap<String, i64>,
+    /// Whether Belay's entry in `managedFields` has the container.
+    pub(crate) is_applied: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -71,6 +73,7 @@ impl Deployment {
             name: name.parse().unwrap(),
             image: (*image).to_owned(),
             owners: BTreeMap::from([("helm".to_owned(), created)]),
+            is_applied: false,
         };
         let annotations = BTreeMap::from([
             ("belay.dev/repo".to_owned(), "acme/web".to_owned()),
@@ -130,6 +133,18 @@ impl Deployment {
         if let Some(release) = &self.release {
             annotations.insert("belay.dev/release".to_owned(), release.clone());
         }
+        // Until its first apply, Belay could not tell a person's edit from another image.
+        if self.containers.iter().all(|part| part.is_applied) {
+            annotations.remove("belay.dev/container");
+        }
+        let applied_with = |manager: &str| {
+            let parts = self.containers.iter();
+            let parts = parts.filter(|part| part.is_applied && part.owners.contains_key(manager));
+            parts.map(|part| part.name.clone()).collect::<Vec<_>>()
+        };
+        let owned = applied_with(US);
+        let mut edited = applied_with("kubectl-edit");
+        edited.retain(|name| !owned.contains(name));
         let state = |part: &Part| ContainerState {
             live: live(&part.name, &part.image),
             held_by: part.owners.iter().map(|(manager, time)| held(manager, *time)).collect(),
@@ -150,7 +165,7 @@ impl Deployment {
                 .map(|manager| held(manager, self.released_at))
                 .collect(),
             containers: self.containers.iter().map(state).collect(),
-            applied: Applied::default(),
+            applied: Applied { owned, edited },
             rollout: Facts {
                 max_unavailable: 0,
                 generation: self.generation,

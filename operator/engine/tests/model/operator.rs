@@ -348,6 +348,7 @@ impl World {
                 part.image = image;
             }
             part.owners.insert(US.to_owned(), self.now);
+            part.is_applied = true;
         }
         self.deployment.release = Some(intent.release.clone());
         self.deployment.release_by = [US.to_owned()].into();

@@ -120,7 +120,10 @@ impl World {
         // The controller, not the plan, ends the pause of a workload that has left.
         if self.keda.objects.iter().all(|one| one.claim.is_none()) {
             self.former_repo = self.annotation("repo").map(str::to_owned);
-            self.deployment.containers.iter_mut().for_each(|one| _ = one.owners.remove(US));
+            for part in &mut self.deployment.containers {
+                part.owners.remove(US);
+                part.is_applied = false;
+            }
             self.deployment.release = None;
             self.deployment.release_by.clear();
             self.annotate("repo", None);

@@ -627,3 +627,22 @@ fn a_container_that_was_left_behind_joins_the_next_update(
     assert_eq!(images, [image("1.2.0"), image(if joins { "1.2.0" } else { version })]);
     assert_eq!(case.reason("Ready").as_deref(), Some("Ready"));
 }
+
+#[rstest]
+fn an_accepted_repository_is_recorded_and_brought_up_to_date(
+    #[values("ghcr.io/acme/store", "mirror.example/acme/web")] repository: &str,
+    #[values("1.0.0", "1.1.0")] version: &str,
+) {
+    let mut case = Case::moved(120, Some(60));
+    let moved = format!("{repository}:{version}");
+    let latest = format!("{repository}:1.1.0");
+    let answer = case.registry[&image("1.1.0")].clone();
+    case.registry.insert(latest.clone(), answer);
+    let mark = serde_json::json!({ "images": [], "accepted": [moved], "until": at(case.now) });
+    case.annotate(AnnotationKey::HelmUpgrade, &mark.to_string());
+    case.write("helm", false, &moved);
+    case.work(HOUR);
+    assert_eq!(case.live(), latest);
+    assert_eq!(case.reason("Ready").as_deref(), Some("Ready"));
+    assert!(case.status().blocked.is_empty());
+}

@@ -150,6 +150,9 @@ async fn only_helms_change_of_an_image_that_belay_keeps_is_refused() -> Result<(
     let elsewhere = bed.world.cluster.namespace("unguarded").await?;
     let updated = json!({ "belay.dev/repo": "a/b", "belay.dev/release": "r" });
     let named = json!({ "belay.dev/repo": "a/b", "belay.dev/release": "r", "belay.dev/container": "app, init:setup" });
+    let by_image = json!({ "belay.dev/repo": "oci://host:5000/web", "belay.dev/release": "r" });
+    let accepted = json!({ "belay.dev/repo": "a/b", "belay.dev/release": "r",
+        "belay.dev/helm-upgrade": r#"{"images":["web:0"],"unguarded":["host:5000/web:1"]}"# });
     let not_updated = json!({ "belay.dev/repo": "a/b" });
     let (by_digest, other_namespace) =
         (format!("app=host:5000/web:2@{DIGEST}"), format!("app=host:5000/web:1 -n {elsewhere}"));
@@ -168,6 +171,10 @@ async fn only_helms_change_of_an_image_that_belay_keeps_is_refused() -> Result<(
         (&json!({ "belay.dev/release": "r" }), OPERATOR, "helm", "app=host:5000/web:1", false),
         (&json!({}), "helm", "helm", "app=host:5000/web:1", false),
         (&named, "helm", "helm", "proxy=envoy:1", false),
+        (&by_image, "helm", "helm", "app=host:5000/web:1", true),
+        (&by_image, "helm", "helm", "proxy=envoy:1", false),
+        (&accepted, "helm", "helm", "app=host:5000/web:1", false),
+        (&accepted, "helm", "helm", "app=host:5000/web:0", true),
         (&updated, "helm", "helm", "setup=host:5000/web:1", false),
         (&updated, "helm", "helm", "proxy=docker.io/library/envoy:2", false),
         (&updated, "helm", "helm", "app=host:5000/web2:1", false),

@@ -21,8 +21,10 @@ impl Story {
         let paths = "{.spec..initContainers[*].image}{'\\t'}{.spec..containers[*].image}";
         let look = || async {
             let images = self.kubectl(&format!("get {object} -o=jsonpath={paths}")).await?;
+            let without_digests =
+                images.split_whitespace().filter_map(|image| image.split('@').next());
             let found: Vec<_> =
-                images.split_whitespace().filter_map(|image| image.rsplit(':').next()).collect();
+                without_digests.filter_map(|image| image.rsplit(':').next()).collect();
             ensure!(found.join(" ") == tags, "{images}");
             Ok(())
         };
@@ -96,18 +98,15 @@ async fn the_containers_of_one_image_move_together(
 async fn nothing_runs_ahead_unnamed_and_the_log_has_the_remedy(#[case] way: Way) -> Result<()> {
     let story = Story::start("shapes", way, "warn").await?;
     let said = story.upgrade(&format!("{STRICT} --set=worker=true,hook=true")).await?;
-    ensure!(said.contains("hook Job schema") == (way != Way::Helm3), "{said}");
+    ensure!(said.contains("hook Job db-migrate-hook") == (way != Way::Helm3), "{said}");
     ensure!(story.plugin("doctor").await?.contains("RL304"));
     story.moves_to("1.0.1", "1.0.1 1 1.0.1").await?;
 
     story.bed.push("1.1.0").await?;
     story.bed.wait("the offer", || release(&story.bed, "web", "1.1.0")).await?;
     let said = story.upgrade("--set=tag=1.1.0").await?;
-    story.has("job/schema", if way == Way::Helm3 { "1.1.0" } else { "1.0.1" }).await?;
-    ensure!(
-        said.contains("Job") && said.contains("schema") && said.contains("/worker: it runs"),
-        "{said}"
-    );
+    story.has("job/db-migrate-hook", if way == Way::Helm3 { "1.1.0" } else { "1.0.1" }).await?;
+    ensure!(said.contains("db-migrate-hook") && said.contains("/worker: it runs"), "{said}");
 
     let quoted = || said.split('`').skip(1).step_by(2);
     let lines: Vec<_> = quoted().filter(|line| line.starts_with("belay.dev/")).collect();
@@ -119,7 +118,8 @@ async fn nothing_runs_ahead_unnamed_and_the_log_has_the_remedy(#[case] way: Way)
 
     let approve = quoted().find_map(|line| line.strip_prefix("kubectl release approve "));
     let approve = approve.and_then(|words| words.split(" -n ").next()).context("no approval")?;
-    story.plugin(&format!("approve {approve} --yes")).await?;
+    let approve = format!("approve {approve} --yes");
+    story.bed.wait("the new member to see the version", || story.plugin(&approve)).await?;
     story.is_healthy_on("1.1.0", "1.1.0 1 1.1.0").await?;
     story.has("deploy/worker", "1.1.0").await?;
     assert_eq!(story.upgrade(STRICT).await?, "");

@@ -22,8 +22,7 @@ use crate::{
 };
 
 const WARNING: &str = "belay: Deployment shop/web: the chart's version 2.0.0 is overridden by the live \
-    1.4.2. To run the chart's image, use `kubectl set image deployment/web app=registry.example/web:2.0.0 \
-    -n shop`, which stops Belay's updates until you resume them\n";
+    1.4.2. To run the chart's image, upgrade once with `--post-renderer-args=--accept-image`\n";
 
 /// A shell with Helm's name. It takes the command `template` for a script, which runs `belay` on a
 /// chart whose tag is too high.

@@ -16,8 +16,8 @@ use crate::{
     story::{
         ALL, Chart, DEFAULT,
         Step::{
-            self, Client, Conflicts, Earlier, Fails, Hooked, Kubectl, Live, Paste, Plain, Server,
-            Silent, Upgrade, Warns,
+            self, Client, Conflicts, Earlier, Fails, Hooked, Kubectl, Paste, Plain, Server, Silent,
+            Upgrade, Warns,
         },
         tell,
     },

@@ -285,7 +285,7 @@ data:
     Kubectl("apply --server-side --force-conflicts -f charts/scaledobjects.yaml"),
     Kubectl("wait --for=condition=Established crd/scaledobjects.keda.sh"),
     Upgrade("2 keda", DEFAULT, "kiosk/2/kiosk:1.0.0"), Kubectl("scale deployment/kiosk --replicas=0"),
-    Upgrade("2 keda", DEFAULT, "kiosk/0/kiosk:1.0.0"), Warns("stays at 0"), Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.0.0"),
+    Upgrade("2 keda", DEFAULT, "kiosk/0/kiosk:1.0.0"), Silent, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.0.0"),
 ])]
 #[case::exhaustive_a_reinstall_that_keeps_the_history(KIOSK, &[
     Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),

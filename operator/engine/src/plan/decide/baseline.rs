@@ -161,7 +161,7 @@ pub(super) fn record_foreign(
         return None;
     }
     // An accepted image may be the running version in another repository.
-    let is_accepted = target.is_accepted();
+    let is_accepted = target.acceptance().is_some();
     let runs_everywhere = target.config.containers.iter().all(|container| {
         let before = target.image_in(replaced, container);
         target.version_of_image(target.live(container)).0 == version

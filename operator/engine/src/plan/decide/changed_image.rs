@@ -118,7 +118,7 @@ fn block<'a>(
     let Replaced { release, activation, ended } = change.replaced;
     let (to, _) = target.live_version();
     let believed = time::plus(ended, MARK_DELAY);
-    if is_helm(change.manager) && !target.is_accepted() && target.now < believed {
+    if is_helm(change.manager) && target.acceptance().is_none() && target.now < believed {
         findings.progress(Progress::ImageReverted, format!("{} put {to} back", change.manager));
         findings.wake(believed);
         return Continue(ImageChange::Contested);

@@ -81,8 +81,9 @@ fn by_tool<'a>(target: &Target<'a>, replaced: Replaced<'a>, manager: &'a str) ->
     if repeats_a_persons_choice(target, &change.replaced) {
         return Meaning::Choice(change);
     }
-    if target.is_accepted() {
-        let is_lower = target.live_version().1.is_below(&from);
+    if let Some(acceptance) = target.acceptance() {
+        // A chart that moves to another repository brings its old tag along, unasked.
+        let is_lower = acceptance == ACCEPTED && target.live_version().1.is_below(&from);
         return if is_lower { Meaning::Rollback(change) } else { Meaning::Choice(change) };
     }
     if target.is_marked(UpgradeMark::covers) {

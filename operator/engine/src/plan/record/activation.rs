@@ -30,9 +30,7 @@ use crate::{
         findings::Findings,
         target::Target,
     },
-    stored::{
-        ACCEPTED, FIRST_PIN, REPAIR, RESTORE, github_initiator, registry_initiator, updated_with,
-    },
+    stored::{FIRST_PIN, REPAIR, RESTORE, github_initiator, registry_initiator, updated_with},
 };
 
 /// Ends an activation before it begins the next, so that at most one Release is ever active.
@@ -151,7 +149,7 @@ fn cause(target: &Target<'_>, release: &Release) -> Cause {
     if !target.has_applied(release) {
         let is_first = target.releases().all(|one| activations(one).is_empty());
         let reason = if is_first { ActiveReason::Baseline } else { ActiveReason::WrittenByOther };
-        return cause(reason, if target.is_accepted() { ACCEPTED } else { target.owner() });
+        return cause(reason, target.acceptance().unwrap_or_else(|| target.owner()));
     }
     let mut attempted = target.history.pending().filter(|one| attempts(one).is_some());
     if let Some(rollback) = attempted.find(|one| to_release(one) == Some(name(release))) {

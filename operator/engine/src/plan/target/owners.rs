@@ -7,9 +7,10 @@ use jiff::Timestamp;
 use super::Target;
 use crate::{
     annotations::{Adopt, ContainerName, is_gitops, is_helm},
-    history::open_activation,
+    history::{images, open_activation},
+    image::ImageRef,
     observed::HeldBy,
-    stored::ACCEPTED,
+    stored::{ACCEPTED, ACCEPTED_REPOSITORY},
 };
 
 /// Stands for the manager of a field that has none.
@@ -73,12 +74,23 @@ impl<'a> Target<'a> {
         })
     }
 
-    /// Whether a person has let the live image in through the post-renderer. The activation
-    /// remembers that, because the next run of Helm outdates the mark.
-    pub(crate) fn is_accepted(&self) -> bool {
-        let run = self.active.and_then(open_activation);
-        run.is_some_and(|run| run.initiator.as_deref() == Some(ACCEPTED))
-            || self.is_marked(UpgradeMark::accepts)
+    /// The initiator of the live image, if a person has let it in through the post-renderer. The
+    /// activation remembers that, because the next run of Helm outdates the mark.
+    pub(crate) fn acceptance(&self) -> Option<&'a str> {
+        let recorded =
+            self.active.and_then(open_activation).and_then(|run| run.initiator.as_deref());
+        if matches!(recorded, Some(ACCEPTED | ACCEPTED_REPOSITORY)) {
+            return recorded;
+        }
+        if !self.is_marked(UpgradeMark::accepts) {
+            return None;
+        }
+        let repository = |image: &str| Some(image.parse::<ImageRef>().ok()?.repository().clone());
+        let live = repository(self.live_image());
+        let mut replaced = self.last_active().into_iter().flat_map(images);
+        let stays =
+            replaced.any(|image| repository(image.stored.as_ref().unwrap_or(&image.asked)) == live);
+        Some(if stays { ACCEPTED } else { ACCEPTED_REPOSITORY })
     }
 
     /// The GitOps controller that owns an image, if one does.

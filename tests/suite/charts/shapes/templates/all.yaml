@@ -48,7 +48,7 @@ spec:
 ---
 apiVersion: batch/v1
 kind: Job
-metadata: {name: schema, annotations: {helm.sh/hook: pre-upgrade}}
+metadata: {name: db-migrate-hook, annotations: {helm.sh/hook: pre-upgrade}}
 spec:
   template:
     spec:
