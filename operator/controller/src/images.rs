@@ -66,7 +66,14 @@ impl PullIdentity {
 pub(crate) fn refused_host(host: &str, why: &Refusal) {
     let list =
         if matches!(why, Refusal::Notifications { .. }) { "registry.allow" } else { "allowHosts" };
-    tracing::warn!("{why}; to permit that, add {host} to {list}");
+    if matches!(host.split(':').next(), Some("localhost" | "127.0.0.1")) {
+        tracing::warn!(
+            "{why}; in a pod, {host} is not the nodes' registry: set registry.mirrors to an \
+             address at which pods reach it, and add that to {list}"
+        );
+    } else {
+        tracing::warn!("{why}; to permit that, add {host} to {list}");
+    }
 }
 
 impl Images {
@@ -150,7 +157,9 @@ impl Images {
                 refused_host(&host, &why);
                 Ok(ImageAnswer::NotAllowed)
             }
-            Err(RegistryError::Throttled { until, .. }) => Ok(ImageAnswer::Throttled { until }),
+            Err(RegistryError::Throttled { until, anonymous, .. }) => {
+                Ok(ImageAnswer::Throttled { until, anonymous })
+            }
             Err(error) => Err(error_chain(&error)),
         }
     }

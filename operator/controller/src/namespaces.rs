@@ -66,7 +66,7 @@ impl Namespaces {
     }
 
     /// Asks the API server, and queues the namespace's targets if a freeze has begun or ended. Without
-    /// permission to read the namespace, the defaults apply.
+    /// permission to read the namespace, its last known settings apply, or else the defaults.
     pub(crate) async fn read(&self, namespace: &str) -> NamespaceSettings {
         let answer = self.api.get_metadata_opt(namespace).await;
         let mut known = self.known();
@@ -84,7 +84,12 @@ impl Namespaces {
                     is_frozen: take(AnnotationKey::Hold).is_some_and(|value| value != "false"),
                 }
             }
-            Err(kube::Error::Api(status)) if status.code == 403 => NamespaceSettings::default(),
+            Err(kube::Error::Api(status)) if status.code == 403 => {
+                if was_frozen {
+                    tracing::warn!(namespace, "may not read the namespace, so its freeze stays");
+                }
+                forbidden(known.get(namespace).map(|(_, last)| last))
+            }
             Err(error) => {
                 let why = error_chain(&error);
                 tracing::warn!(
@@ -121,5 +126,30 @@ impl Namespaces {
                 let _ = tokio::time::timeout(POLL_INTERVAL, self.read(&namespace)).await;
             }
         }
+    }
+}
+
+/// An API server that is starting may answer 403, which must not end a freeze.
+fn forbidden(last: Option<&NamespaceSettings>) -> NamespaceSettings {
+    match last {
+        Some(last) if !last.is_unknown() => last.clone(),
+        // An installation that may never read namespaces must not wait for that.
+        Some(last) => NamespaceSettings { release_limit: ReleaseLimit::Unset, ..*last },
+        None => NamespaceSettings::default(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_403_keeps_a_freeze_and_ends_the_wait_for_an_answer() {
+        let frozen = |release_limit| NamespaceSettings { release_limit, is_frozen: true };
+        let known = frozen(ReleaseLimit::Set("5".to_owned()));
+        let unknown = frozen(ReleaseLimit::Unknown { why: "no answer".to_owned() });
+        assert_eq!(forbidden(Some(&known)), known);
+        assert_eq!(forbidden(Some(&unknown)), frozen(ReleaseLimit::Unset));
+        assert_eq!(forbidden(None), NamespaceSettings::default());
     }
 }

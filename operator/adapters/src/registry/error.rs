@@ -40,6 +40,8 @@ pub enum RegistryError {
         until: Timestamp,
         /// Whether a request was sent. It is not while an earlier delay lasts.
         asked: bool,
+        /// Whether the limit is that of the operator's address, which others may use up.
+        anonymous: bool,
     },
     /// The registry rejected the credential, or anonymous access.
     #[error("ask {host} for {stage}: it answered {status}")]

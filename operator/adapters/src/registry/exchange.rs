@@ -14,9 +14,15 @@ use oci_client::secrets::RegistryAuth;
 use reqwest::Url;
 
 use super::{
-    HostPolicy, Identity, Lookup, PullCredential, Refusal, RegistryError, Stage, content::Contents,
-    error::TOO_LARGE, hosts::host_and_port, identity::Tokens, pace::FIRST_GAP,
-    resolver::CheckedResolver, sessions::Sessions, throttles::Throttles,
+    HostPolicy, Identity, Lookup, PullCredential, Refusal, RegistryError, Stage,
+    content::Contents,
+    error::TOO_LARGE,
+    hosts::host_and_port,
+    identity::Tokens,
+    pace::FIRST_GAP,
+    resolver::CheckedResolver,
+    sessions::Sessions,
+    throttles::{Scope, Throttles},
 };
 use crate::{
     body::{self, BodyError},
@@ -207,14 +213,26 @@ impl Registry {
             return Err(RegistryError::NotAllowed { host, stage, why });
         }
         let (bucket, is_list) = ((host.clone(), ask.access.credential_id), stage == Stage::Tags);
+        let scope = match stage {
+            Stage::Tags => Scope::Lists,
+            Stage::Manifest if ask.method == Method::GET => Scope::Pulls,
+            _ => Scope::All,
+        };
+        let anonymous = ask.access.credential_id.is_none();
         let mut waited = Duration::ZERO;
         loop {
             let pace = self.throttles().pace(&bucket);
             if let Some(pace) = &pace {
                 pace.turn(is_list).await;
             }
-            if let Some(until) = self.throttles().closed(&bucket, is_list, self.clock.now()) {
-                return Err(RegistryError::Throttled { host, stage, until, asked: false });
+            if let Some(until) = self.throttles().closed(&bucket, scope, self.clock.now()) {
+                return Err(RegistryError::Throttled {
+                    host,
+                    stage,
+                    until,
+                    asked: false,
+                    anonymous,
+                });
             }
             let reply = self.timed(&host, self.send(ask, &host)).await?;
             let now = self.clock.now();
@@ -241,10 +259,15 @@ impl Registry {
                     continue;
                 }
             }
-            // Lists often have a lower limit of their own. Only a delay that the host named is for all.
+            let delayed = match scope {
+                // Lists often have a lower limit of their own, unless the host names a delay.
+                Scope::Lists if named.is_none() => scope,
+                Scope::Pulls if reply.status == StatusCode::TOO_MANY_REQUESTS => scope,
+                _ => Scope::All,
+            };
             let until = after(now, named.unwrap_or(DEFAULT_RETRY_AFTER));
-            self.throttles().note(bucket, is_list && named.is_none(), until, now);
-            return Err(RegistryError::Throttled { host, stage, until, asked: true });
+            self.throttles().note(bucket, delayed, until, now);
+            return Err(RegistryError::Throttled { host, stage, until, asked: true, anonymous });
         }
     }
 

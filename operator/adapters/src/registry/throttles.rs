@@ -10,14 +10,23 @@ use super::pace::Pace;
 /// anonymous requests.
 pub(super) type Bucket = (String, Option<[u8; 32]>);
 
+/// The requests that a delay is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum Scope {
+    All,
+    Lists,
+    /// GETs of manifests. Docker Hub counts only these, and answers the rest when they are used up.
+    Pulls,
+}
+
 /// The maximum number of entries.
 const MAX_ENTRIES: usize = 10_000;
 
 /// When each throttled host may be called again, and how fast.
 #[derive(Debug, Default)]
 pub(super) struct Throttles {
-    /// With whether the delay is only for lists. Each entry expires within a day.
-    until: HashMap<(Bucket, bool), Timestamp>,
+    /// Each entry expires within a day.
+    until: HashMap<(Bucket, Scope), Timestamp>,
     paces: HashMap<Bucket, Arc<Pace>>,
 }
 
@@ -26,26 +35,20 @@ impl Throttles {
     pub(super) fn closed(
         &self,
         bucket: &Bucket,
-        is_list: bool,
+        scope: Scope,
         now: Timestamp,
     ) -> Option<Timestamp> {
-        let until = |only_lists| self.until.get(&(bucket.clone(), only_lists)).copied();
-        until(false).max(until(is_list)).filter(|until| now < *until)
+        let until = |scope| self.until.get(&(bucket.clone(), scope)).copied();
+        until(Scope::All).max(until(scope)).filter(|until| now < *until)
     }
 
     /// Records a delay.
-    pub(super) fn note(
-        &mut self,
-        bucket: Bucket,
-        only_lists: bool,
-        until: Timestamp,
-        now: Timestamp,
-    ) {
+    pub(super) fn note(&mut self, bucket: Bucket, scope: Scope, until: Timestamp, now: Timestamp) {
         if self.until.len() >= MAX_ENTRIES {
             self.until.retain(|_, until| now < *until);
         }
         if self.until.len() < MAX_ENTRIES {
-            let entry = self.until.entry((bucket, only_lists)).or_insert(until);
+            let entry = self.until.entry((bucket, scope)).or_insert(until);
             *entry = until.max(*entry);
         }
     }

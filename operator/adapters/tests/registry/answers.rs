@@ -234,3 +234,31 @@ async fn a_registry_that_is_not_there_is_a_transport_failure() {
     let image = image.on(&gone.to_string());
     assert_eq!(word(&client.head(&image, None).await), "transport");
 }
+
+#[rstest]
+#[case::pull_limit(429, &[], true)]
+#[case::pull_limit_with_a_delay(429, &[("retry-after", "600")], true)]
+#[case::outage(503, &[("retry-after", "600")], false)]
+#[tokio::test]
+async fn a_pull_limit_delays_only_pulls(
+    #[case] status: u16,
+    #[case] headers: &'static [(&str, &str)],
+    #[case] head_works: bool,
+) {
+    let fake =
+        Fake::start(
+            move |seen| {
+                if seen.method == "GET" { answer(status, headers, "") } else { found() }
+            },
+        )
+        .await;
+    let client = fake.client();
+    let image = fake.image();
+    let (digest, access) = crate::fake::access(client.head(&image, None).await);
+    for expected in ["throttled Manifest true", "throttled Manifest false"] {
+        let trouble = client.content(&image, &digest, &access, false).await.unwrap_err();
+        assert_eq!(trouble_word(&trouble), expected);
+        assert!(matches!(trouble, RegistryError::Throttled { anonymous: true, .. }));
+    }
+    assert_eq!(client.head(&image, None).await.is_ok(), head_works);
+}

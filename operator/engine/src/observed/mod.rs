@@ -213,6 +213,9 @@ pub enum ImageAnswer {
     /// The registry's rate limit forbids requests until this time.
     Throttled {
         until: Timestamp,
+        /// Whether the request had no credential.
+        #[serde(default)]
+        anonymous: bool,
     },
 }
 

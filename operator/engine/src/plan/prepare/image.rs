@@ -19,7 +19,7 @@ use crate::{
         findings::{Findings, Stall},
         source::{
             passed_over,
-            registry::{self, THROTTLED},
+            registry::{self, throttled},
         },
         target::Target,
     },
@@ -130,9 +130,9 @@ fn ask_registry(
             findings.stall(Stall::NotAllowed, &message);
             (Gate::RegistryDenied, message)
         }
-        Ok(ImageAnswer::Throttled { until }) => {
+        Ok(ImageAnswer::Throttled { until, anonymous }) => {
             findings.wait_until(WaitReason::RegistryThrottled, *until);
-            (Gate::RegistryUnavailable, THROTTLED.to_owned())
+            (Gate::RegistryUnavailable, throttled(*anonymous).to_owned())
         }
         Err(why) => (Gate::RegistryUnavailable, why.to_owned()),
     };
@@ -160,7 +160,9 @@ fn check_age(
     let unknown = |why| format!("its image is old, and the running one's date is unknown: {why}");
     let (gate, message) = match running.get() {
         Err(why) => (Gate::RegistryUnavailable, unknown(why)),
-        Ok(ImageAnswer::Throttled { .. }) => (Gate::RegistryUnavailable, unknown(THROTTLED)),
+        Ok(ImageAnswer::Throttled { anonymous, .. }) => {
+            (Gate::RegistryUnavailable, unknown(throttled(*anonymous)))
+        }
         Ok(_) => match passed_over::flaw(target, container, &candidate.tag, answer) {
             Some(Flaw::Older(message)) => (Gate::Pattern, message),
             _ => return Continue(()),

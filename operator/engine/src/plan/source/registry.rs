@@ -12,7 +12,6 @@ use crate::{
     time,
 };
 
-pub(crate) const THROTTLED: &str = "the registry is rate-limiting requests";
 const MAX_POLL_INTERVAL: SignedDuration = SignedDuration::from_mins(5);
 const FIRST_LOOK_AGAIN: SignedDuration = SignedDuration::from_secs(30);
 /// How often to ask again about a tag that is not an image. Somebody may later push an image to a tag
@@ -36,7 +35,7 @@ pub(crate) fn lookup<'a>(
     let is_present = matches!(answer.value(), Some(ImageAnswer::Present { .. }));
     let stale_at = match answer.value() {
         Some(ImageAnswer::Present { .. }) => time::after(answer.read(), windows.image_answer),
-        Some(ImageAnswer::Throttled { until }) => *until,
+        Some(ImageAnswer::Throttled { until, .. }) => *until,
         Some(ImageAnswer::NoImage { .. }) => time::plus(answer.read(), NO_IMAGE_INTERVAL),
         _ => next_poll(target, answer, waiting_since),
     };
@@ -119,11 +118,20 @@ pub(crate) fn head<'a>(
 pub(crate) fn verdict(answer: &Fact<ImageAnswer>) -> Result<&ImageAnswer, String> {
     let why = match answer.get() {
         Ok(ImageAnswer::Denied { .. } | ImageAnswer::NotAllowed) => "access to the image is denied",
-        Ok(ImageAnswer::Throttled { .. }) => THROTTLED,
+        Ok(ImageAnswer::Throttled { anonymous, .. }) => throttled(*anonymous),
         Ok(answer) => return Ok(answer),
         Err(why) => why,
     };
     Err(why.to_owned())
+}
+
+pub(crate) fn throttled(anonymous: bool) -> &'static str {
+    if anonymous {
+        "the registry is rate-limiting anonymous requests; see the chart's registry.credentials \
+         and registry.mirrors"
+    } else {
+        "the registry is rate-limiting requests"
+    }
 }
 
 /// The labels of an image that has been checked.

@@ -235,7 +235,7 @@ fn an_old_image_waits_while_the_running_ones_date_cannot_be_read() {
     let mut case = following("1.2.2", &[("range", "^1")]);
     let (built, until) = (case.now - 400 * DAY, at(case.now + DAY));
     serve_built(&mut case, "1.8.0", Some(built));
-    case.registry.insert(image("1.2.2"), ImageAnswer::Throttled { until });
+    case.registry.insert(image("1.2.2"), ImageAnswer::Throttled { until, anonymous: false });
     list(&mut case, "1.2.2 1.8.0");
     assert_eq!(case.live(), image("1.2.2"));
     assert_eq!(case.gate("1.8.0"), Some(belay_api::target::Gate::RegistryUnavailable));
