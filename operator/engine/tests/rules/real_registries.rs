@@ -247,6 +247,33 @@ fn a_migration_of_another_build_does_not_run(
 }
 
 #[rstest]
+fn an_inherited_revision_waits_for_a_new_migration_or_a_person(
+    #[values(false, true)] by_person: bool,
+) {
+    let mut case = Case::with_own_migration_image();
+    case.push_migration('1', Some("base"));
+    case.push_with('b', of_revision(Some("base")));
+    case.work(60);
+    case.jobs.end(JobState::Succeeded);
+    assert_eq!(case.moves(HOUR), [pinned('b')]);
+    case.push_with('c', of_revision(Some("base")));
+    case.work(HOUR);
+    assert_eq!((case.jobs.starts, case.live()), (1, pinned('b')));
+    assert!(case.waits_with().contains("may be an earlier migration"), "{}", case.waits_with());
+    if by_person {
+        case.annotate(AnnotationKey::Approval, "all");
+        case.work(60);
+        case.approve(&version('c'), false);
+    } else {
+        case.push_migration('2', Some("base"));
+    }
+    case.work(360);
+    assert_eq!(case.jobs.starts, 2);
+    case.jobs.end(JobState::Succeeded);
+    assert_eq!(case.moves(HOUR), [pinned('c')]);
+}
+
+#[rstest]
 fn an_approval_covers_the_migration_s_digest(#[values(false, true)] is_dropped: bool) {
     let mut case = Case::with_own_migration_image();
     case.annotate(AnnotationKey::Approval, "all");

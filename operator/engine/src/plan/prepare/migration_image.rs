@@ -6,13 +6,14 @@
 
 use std::ops::ControlFlow::{Break, Continue};
 
-use belay_api::{Release, target::Gate};
+use belay_api::{Release, annotations::AnnotationKey, target::Gate};
 
 use super::{Check, image};
 use crate::{
     annotations::LiveContainer,
+    approval::Approved,
     digests::Digests,
-    history::images,
+    history::{images, is_digest_called},
     image::ImageRef,
     migration::JobWrite,
     plan::{
@@ -63,6 +64,15 @@ pub(super) fn record_for_offer(
     }
 }
 
+/// Whether the candidate last waited for an image. Its Release may then have its own images
+/// already, but not those of the migration.
+pub(super) fn was_waiting(target: &Target<'_>, candidate: &Candidate) -> bool {
+    let mut stored = target.stored.into_iter().flat_map(|status| &status.candidates);
+    stored.any(|shown| {
+        shown.tag == candidate.tag && shown.known_gate() == Some(Gate::WaitingForImage)
+    })
+}
+
 /// The migration of one candidate.
 struct Job<'t, 'a> {
     target: &'t Target<'a>,
@@ -106,6 +116,25 @@ impl Job<'_, '_> {
         image::check(self.target, self.candidate, image, findings)
     }
 
+    /// Images inherit their base's labels, so a revision that the active Release has too ties
+    /// nothing together. Then only a digest that differs from that Release's shows a new migration.
+    fn may_be_earlier(&self, image: &str, pinned: &str, revision: &str) -> bool {
+        let active = self.target.active.filter(|active| is_digest_called(active, revision));
+        active.is_some_and(|active| {
+            let ran = Digests::of(active, &self.target.settings.prefix).migration;
+            let prefix = format!("{image}@");
+            ran.iter()
+                .find(|earlier| earlier.starts_with(&prefix))
+                .is_none_or(|earlier| earlier == pinned)
+        })
+    }
+
+    /// Whether a person approves these digests before they run.
+    fn has_person(&self) -> bool {
+        self.candidate.gate == Some(Gate::Approval)
+            || Approved::valid(self.release, &self.target.settings.prefix).is_some()
+    }
+
     /// Pins `image` to the build that matches the candidate: to the recorded digest while the registry
     /// has it, or else to the tag's current digest.
     fn pin(&self, image: &str, recorded: &[String], findings: &mut Findings) -> Check<String> {
@@ -125,8 +154,17 @@ impl Job<'_, '_> {
             text::one_line(details.revision.as_ref()?, 40).zip(details.revision.as_ref())
         };
         let message = match (revision(image), revision(asked.as_deref().unwrap_or(application))) {
-            (Some((_, its)), Some((_, ours))) if its == ours => {
-                return Continue(digest.map_or(image.to_owned(), |it| format!("{image}@{it}")));
+            (Some((shown, its)), Some((_, ours))) if its == ours => {
+                let pinned = digest.map_or(image.to_owned(), |digest| format!("{image}@{digest}"));
+                if !self.may_be_earlier(image, &pinned, ours) || self.has_person() {
+                    return Continue(pinned);
+                }
+                format!(
+                    "its revision {shown} is also the running one's, perhaps from a base image, so \
+                     {image} may be an earlier migration; build both images with their own label \
+                     {REVISION}, or set {} to all and approve it",
+                    target.settings.prefix.key(AnnotationKey::Approval)
+                )
             }
             (Some((its, _)), Some((ours, _))) => format!(
                 "its image has the revision {ours}, but the migration's image {image} has {its}"

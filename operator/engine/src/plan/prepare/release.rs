@@ -174,7 +174,9 @@ fn store<'a>(
         return Break(Outcome::Idle);
     }
     want(findings);
-    if candidate.gate.is_some() && self::images(release).is_empty() {
+    if candidate.gate.is_some()
+        && (self::images(release).is_empty() || migration_image::was_waiting(target, candidate))
+    {
         let own: Vec<_> = checked.iter().map(|one| one.image.as_str()).collect();
         migration_image::record_for_offer(target, candidate, release, &own, findings)?;
     }
