@@ -1,6 +1,7 @@
 # Values of the chart. Unknown keys are rejected (values.schema.json).
 
 # The operator's image. Set the repository to where you pushed it. An empty tag means the chart's appVersion; a digest pins it.
+# A packaged chart pins the image that was pushed with it, unless you set one of the three.
 image:
   repository: localhost/belay-operator
   tag: ""
@@ -57,6 +58,7 @@ rbac:
   # Lets the role edit freeze a namespace. It needs the admission policies, which keep it from changing anything else there.
   editCanFreeze: false
   # With aggregateToPeople: the groups that may read the operator's Lease, from which `kubectl release` learns whether it runs.
+  # null: none. On GKE, system:authenticated is every Google account, and is left out.
   leaseReaders: ["system:authenticated"]
 
 admissionPolicy:

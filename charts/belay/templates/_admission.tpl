@@ -63,3 +63,36 @@ k in ['kyverno.io/verify-images', 'kyverno.io/verify-images-scoped', 'kyverno.io
 {{- end -}}
 {{- $own -}}
 {{- end -}}
+
+{{/* CEL: the keys at which the maps `a` and `b` differ, except allowed ones, joined by commas. */}}
+{{- define "belay.differingKeys" -}}
+({{ .a }}.filter(k, !({{ .allowed }}) && !(k in {{ .b }} && {{ .a }}[k] == {{ .b }}[k])) + {{ .b }}.filter(k, !({{ .allowed }}) && !(k in {{ .a }}))).map(k, string(k)).join(',')
+{{- end -}}
+
+{{/*
+CEL: a message that names the changed `keys`, and the command that adds them to the `list` of allowMutations. Without keys it
+is empty, and the API server shows the fixed message. The operator recognises the words before the command.
+*/}}
+{{- define "belay.refusal" -}}
+{{- $allowed := get (.root.Values.admissionPolicy.allowMutations | default dict) .list | default list -}}
+{{- $command := printf "helm upgrade %s \"${CHART:?set it to the chart of Belay}\" -n %s --reset-then-reuse-values" .root.Release.Name .root.Release.Namespace -}}
+{{- $set := printf "; to allow that: %s --set 'admissionPolicy.allowMutations.%s={%s" $command .list (join "," (append $allowed "")) -}}
+[{{ .keys }}].map(keys, keys == '' ? '' : {{ printf "%s, but a mutating webhook seems to change " .rule | toJson }} + keys.replace(',', ', ') + {{ toJson $set }} + keys + "}'")[0]
+{{- end -}}
+
+{{/* A validation: the map at `of` is unchanged, except at `allowed` keys. */}}
+{{- define "belay.mutableMap" -}}
+{{- $keys := include "belay.differingKeys" (dict "a" (print "variables.after" .of) "b" (print "variables.before" .of) "allowed" .allowed) -}}
+- message: {{ .rule }}
+  messageExpression: {{ include "belay.refusal" (dict "root" .root "rule" .rule "list" .list "keys" $keys) | quote }}
+  expression: {{ printf "request.operation != 'UPDATE' || (%s)" (include "belay.unchanged" .) | quote }}
+{{- end -}}
+
+{{/* A validation: the containers at `of` are unchanged, except for some `keys`. */}}
+{{- define "belay.mutableContainers" -}}
+{{- $ofPair := include "belay.differingKeys" (dict "a" "a" "b" "b" "allowed" (printf "k in ['%s']" (join "', '" .keys))) -}}
+{{- $keys := printf "variables.after%[1]s.?%[2]s.orValue([]).map(a, variables.before%[1]s.?%[2]s.orValue([]).filter(b, a.name == b.name).map(b, %[3]s).join(',')).filter(keys, keys != '').join(',')" .pod .of $ofPair -}}
+- message: {{ .rule }}
+  messageExpression: {{ include "belay.refusal" (dict "root" .root "rule" .rule "list" "containerFields" "keys" $keys) | quote }}
+  expression: {{ include "belay.equalContainers" . | quote }}
+{{- end -}}

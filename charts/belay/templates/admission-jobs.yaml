@@ -9,8 +9,6 @@ suspended and starts them once. A policy cannot compare a Job with the CronJob t
 {{- $unchanged := list
   (include "belay.equalBut" (dict "of" "" "keys" (list "metadata" "spec")))
   (include "belay.equalBut" (dict "of" ".metadata" "keys" (list "annotations" "labels" "managedFields" "generation" "resourceVersion")))
-  (include "belay.unchanged" (dict "of" ".metadata.?labels.orValue({})" "allowed" (include "belay.hasPrefix" $mutations.labels)))
-  (include "belay.equalAnnotations" (dict "allowed" (print (include "belay.verifierAnnotations" .) " || " (include "belay.hasPrefix" $mutations.annotations))))
   (include "belay.equalBut" (dict "of" ".spec" "keys" (list "suspend")))
 }}
 apiVersion: admissionregistration.k8s.io/v1
@@ -47,8 +45,14 @@ spec:
     expression: request.operation != 'CREATE' || (variables.after.spec.suspend && !variables.after.spec.?manualSelector.orValue(false))
   - message: the operator starts a Job once, and never suspends it
     expression: request.operation != 'UPDATE' || (!variables.after.spec.suspend && (variables.before.metadata.generation == 1 || !variables.before.spec.suspend))
-  - message: the operator changes only spec.suspend of a Job; if a mutating webhook changed more, set admissionPolicy.allowMutations
+  - message: the operator changes only spec.suspend of a Job
     expression: {{ printf "request.operation != 'UPDATE' || (%s)" (join " && " $unchanged) | quote }}
+  {{- range $list, $allowed := dict
+    "labels" (include "belay.hasPrefix" $mutations.labels)
+    "annotations" (print (include "belay.verifierAnnotations" .) " || " (include "belay.hasPrefix" $mutations.annotations))
+  }}
+  {{- include "belay.mutableMap" (dict "root" $ "rule" (printf "the operator changes no %s of a Job" $list) "list" $list "of" (printf ".metadata.?%s.orValue({})" $list) "allowed" $allowed) | nindent 2 }}
+  {{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -13,7 +13,6 @@ a later Kubernetes adds is refused as well. Nobody else is concerned.
 {{- $labels := include "belay.hasPrefix" $mutations.labels }}
 {{- $podFields := concat (list "containers" "initContainers") ($mutations.podFields | default list) }}
 {{- $containerFields := concat (list "image") ($mutations.containerFields | default list) }}
-{{- $hint := "if a mutating webhook changed more, set admissionPolicy.allowMutations" }}
 {{- range include "belay.workloads" . | fromJsonArray }}
 {{- $policy := printf "%s.%s" $name (ternary "images" (print .resource "-images") (eq .resource "deployments")) }}
 {{- $spec := ternary ".spec.jobTemplate.spec" ".spec" (eq .resource "cronjobs") }}
@@ -52,10 +51,8 @@ spec:
     expression: {{ include "belay.equalBut" (dict "of" "" "keys" (list "metadata" "spec")) | quote }}
   - message: in metadata the operator may change only annotations
     expression: {{ include "belay.equalBut" (dict "of" ".metadata" "keys" $metadata) | quote }}
-  - message: the operator changes no labels; {{ $hint }}
-    expression: {{ include "belay.unchanged" (dict "of" ".metadata.?labels.orValue({})" "allowed" $labels) | quote }}
-  - message: the operator may change only the annotations {{ $prefix }}/*; {{ $hint }}
-    expression: {{ include "belay.equalAnnotations" (dict "allowed" (printf "k.startsWith('%s/') || %s || %s" $prefix (include "belay.verifierAnnotations" $) $annotations)) | quote }}
+  {{- include "belay.mutableMap" (dict "root" $ "rule" "the operator changes no labels" "list" "labels" "of" ".metadata.?labels.orValue({})" "allowed" $labels) | nindent 2 }}
+  {{- include "belay.mutableMap" (dict "root" $ "rule" (printf "the operator may change only the annotations %s/*" $prefix) "list" "annotations" "of" ".metadata.?annotations.orValue({})" "allowed" (printf "k.startsWith('%s/') || %s || %s" $prefix (include "belay.verifierAnnotations" $) $annotations)) | nindent 2 }}
   {{- if eq .resource "cronjobs" }}
   - message: the operator changes nothing in the spec but the job template
     expression: {{ include "belay.equalBut" (dict "of" ".spec" "keys" (list "jobTemplate")) | quote }}
@@ -66,16 +63,11 @@ spec:
     expression: {{ include "belay.equalBut" (dict "of" $spec "keys" (list "template")) | quote }}
   - message: in the template the operator may change only the pod's spec
     expression: {{ include "belay.equalBut" (dict "of" (print $spec ".template.metadata") "keys" (list "annotations" "labels")) | quote }}
-  - message: the operator changes no annotations of the template; {{ $hint }}
-    expression: {{ include "belay.unchanged" (dict "of" (print $spec ".template.metadata.?annotations.orValue({})") "allowed" $annotations) | quote }}
-  - message: the operator changes no labels of the template; {{ $hint }}
-    expression: {{ include "belay.unchanged" (dict "of" (print $spec ".template.metadata.?labels.orValue({})") "allowed" $labels) | quote }}
-  - message: in the pod's spec the operator may change only containers; {{ $hint }}
-    expression: {{ include "belay.equalBut" (dict "of" (print $spec ".template.spec") "keys" $podFields) | quote }}
-  - message: in containers the operator may change only the image; {{ $hint }}
-    expression: {{ include "belay.equalContainers" (dict "pod" (print $spec ".template.spec") "of" "containers" "keys" $containerFields) | quote }}
-  - message: in init containers the operator may change only the image; {{ $hint }}
-    expression: {{ include "belay.equalContainers" (dict "pod" (print $spec ".template.spec") "of" "initContainers" "keys" $containerFields) | quote }}
+  {{- include "belay.mutableMap" (dict "root" $ "rule" "the operator changes no annotations of the template" "list" "annotations" "of" (print $spec ".template.metadata.?annotations.orValue({})") "allowed" $annotations) | nindent 2 }}
+  {{- include "belay.mutableMap" (dict "root" $ "rule" "the operator changes no labels of the template" "list" "labels" "of" (print $spec ".template.metadata.?labels.orValue({})") "allowed" $labels) | nindent 2 }}
+  {{- include "belay.mutableMap" (dict "root" $ "rule" "in the pod's spec the operator may change only containers" "list" "podFields" "of" (print $spec ".template.spec") "allowed" (printf "k in ['%s']" (join "', '" $podFields))) | nindent 2 }}
+  {{- include "belay.mutableContainers" (dict "root" $ "rule" "in containers the operator may change only the image" "pod" (print $spec ".template.spec") "of" "containers" "keys" $containerFields) | nindent 2 }}
+  {{- include "belay.mutableContainers" (dict "root" $ "rule" "in init containers the operator may change only the image" "pod" (print $spec ".template.spec") "of" "initContainers" "keys" $containerFields) | nindent 2 }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -117,10 +109,8 @@ spec:
     expression: {{ include "belay.equalBut" (dict "of" "" "keys" (list "metadata")) | quote }}
   - message: in metadata the operator may change only annotations
     expression: {{ include "belay.equalBut" (dict "of" ".metadata" "keys" $metadata) | quote }}
-  - message: the operator changes no labels; {{ $hint }}
-    expression: {{ include "belay.unchanged" (dict "of" ".metadata.?labels.orValue({})" "allowed" $labels) | quote }}
-  - message: the operator may change only KEDA's pause and the annotations {{ $prefix }}/*; {{ $hint }}
-    expression: {{ include "belay.equalAnnotations" (dict "allowed" (print (include "belay.pauseAnnotations" .) " || " $annotations)) | quote }}
+  {{- include "belay.mutableMap" (dict "root" $ "rule" "the operator changes no labels" "list" "labels" "of" ".metadata.?labels.orValue({})" "allowed" $labels) | nindent 2 }}
+  {{- include "belay.mutableMap" (dict "root" $ "rule" (printf "the operator may change only KEDA's pause and the annotations %s/*" $prefix) "list" "annotations" "of" ".metadata.?annotations.orValue({})" "allowed" (print (include "belay.pauseAnnotations" .) " || " $annotations)) | nindent 2 }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -16,6 +16,10 @@ rules:
 - apiGroups: [belay.dev]
   resources: [releases, rollbacks, releasetargets, automatedrollbackpolicies]
   verbs: [get, list, watch]
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  resourceNames: [{{ include "belay.fullname" . | quote }}]
+  verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -45,8 +49,11 @@ rules:
   verbs: [patch, freeze]
 {{- end }}
 {{- end }}
-{{- /* `helm upgrade --reuse-values` from a chart without this value brings no default for it. */}}
-{{- $readers := ternary .Values.rbac.leaseReaders (list "system:authenticated") (hasKey .Values.rbac "leaseReaders") }}
+{{- $readers := .Values.rbac.leaseReaders | default list }}
+{{- /* On GKE that group is every Google account, and hardened clusters refuse a binding to it. */}}
+{{- if contains "-gke" .Capabilities.KubeVersion.Version }}
+{{- $readers = without $readers "system:authenticated" }}
+{{- end }}
 {{- if and .Values.rbac.aggregateToPeople $readers }}
 ---
 # A status counts only while its operator runs. Those who read one may have no role in this namespace.

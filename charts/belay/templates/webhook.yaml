@@ -7,8 +7,9 @@ metadata:
   labels:
     {{- include "belay.labels" . | nindent 4 }}
 spec:
+  # AKS's safeguards refuse two Services with one selector. Only the operator's pod has this port.
   selector:
-    {{- include "belay.selectorLabels" . | nindent 4 }}
+    {{- include "belay.podLabels" . | nindent 4 }}
   ports:
   - name: webhook
     port: {{ include "belay.webhookPort" . }}

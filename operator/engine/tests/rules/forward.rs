@@ -241,6 +241,26 @@ fn an_apply_that_admission_denies_is_tried_again_now_and_then() {
     assert_eq!((case.live(), case.stalled()), (image("1.1.0"), None));
 }
 
+#[rstest]
+#[case::own_policy("ValidatingAdmissionPolicy 'belay'", "}'", true)]
+#[case::clipped("ValidatingAdmissionPolicy 'belay'", "…", false)]
+#[case::webhook("admission webhook", "}'", false)]
+fn a_refusal_by_the_chart_s_policy_gives_the_next_command(
+    #[case] refuser: &str,
+    #[case] end: &str,
+    #[case] has_command: bool,
+) {
+    let mut case = Case::new();
+    case.publish("v1.1.0");
+    let command = format!("helm upgrade belay --set 'a={{b{end}");
+    let message = format!("web is forbidden: {refuser} denied request; to allow that: {command}");
+    case.refusals = vec![Refusal::Denied { message: message.clone() }; 9];
+    case.work(700);
+    assert!(case.message("Stalled").contains(&message));
+    let next = case.status().conditions.iter().find(|note| note.type_ == "NextCommand").cloned();
+    assert_eq!(next.map(|note| note.message), has_command.then_some(command));
+}
+
 #[test]
 fn an_apply_that_failed_is_tried_again_more_and_more_slowly() {
     let mut case = Case::new();

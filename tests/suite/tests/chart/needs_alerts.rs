@@ -26,9 +26,14 @@ async fn rules(cluster: &Cluster, namespace: &str) -> Result<Value> {
 }
 
 async fn program(cluster: &Cluster, name: &str) -> Result<Command> {
-    let folder =
-        debian::unpacked(cluster.components().cache(), "prometheus", &["prometheus"]).await?;
-    Ok(Command::new(folder.join("usr/bin").join(name)))
+    let cache = cluster.components().cache();
+    let path = format!("usr/bin/{name}");
+    let mut folder = debian::unpacked(cache, "prometheus", &["prometheus"]).await?;
+    // From Debian 13 on, promtool has a package of its own.
+    if !folder.join(&path).exists() {
+        folder = debian::unpacked(cache, name, &[name]).await?;
+    }
+    Ok(Command::new(folder.join(path)))
 }
 
 const LEADER: &str = r#"belay_leader{namespace="belay-system"}"#;

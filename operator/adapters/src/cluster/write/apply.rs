@@ -27,7 +27,7 @@ use crate::cluster::{
 };
 
 /// Longer messages from the API server are truncated.
-const MAX_MESSAGE: usize = 1000;
+const MAX_MESSAGE: usize = 2500;
 
 impl Writer {
     /// Sends an apply through admission without storing it.

@@ -167,7 +167,7 @@ pub(super) fn report(target: &Target<'_>, obstacle: Obstacle, findings: &mut Fin
         }
         Obstacle::Denied { message, retry } => {
             findings.wake(retry);
-            findings.stall(Stall::ApplyRefused, message);
+            findings.stall(Stall::ApplyRefused, denial(&message));
         }
         Obstacle::Failed { message, retry } => {
             findings.progress(Progress::ApplyFailed, message);
@@ -178,10 +178,26 @@ pub(super) fn report(target: &Target<'_>, obstacle: Obstacle, findings: &mut Fin
     Outcome::Idle
 }
 
+/// A refusal by the chart's own policy ends with the command that allows the change. Only the chart
+/// knows its release and its values.
+fn denial(message: &str) -> Message {
+    const PURPOSE: &str = "to allow that";
+    let is_of_policy = message.contains("is forbidden: ValidatingAdmissionPolicy '");
+    match message.split_once(&format!("; {PURPOSE}: ")) {
+        // A message that was clipped has no whole command.
+        Some((cause, command))
+            if is_of_policy && command.starts_with("helm upgrade ") && command.ends_with("}'") =>
+        {
+            Message::with_command(cause, PURPOSE, command.to_owned())
+        }
+        _ => message.into(),
+    }
+}
+
 /// The status keeps showing a refusal while Belay retries the apply.
 pub(super) fn keep_refusal(target: &Target<'_>, release: &str, findings: &mut Findings) {
     if let Some((stall, message)) = target.refusal(release) {
-        findings.stall(stall, message);
+        findings.stall(stall, denial(message));
     } else if let Some(Refusal::Failed { message }) =
         last_refusal(target, release, None).map(|refused| &refused.cause)
     {

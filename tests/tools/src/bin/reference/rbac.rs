@@ -136,7 +136,7 @@ const PEOPLE: [Purpose; 9] = [
         "leases.coordination.k8s.io",
         "get",
         true,
-        "see whether the operator runs: for the groups in `rbac.leaseReaders`, by default everyone who has signed in",
+        "see whether the operator runs: also for the groups in `rbac.leaseReaders`, by default everyone who has signed in, except on GKE",
     ),
     ("releases.belay.dev", "get list watch", false, "see what runs and ran"),
     ("rollbacks.belay.dev", "get list watch", false, "see who rolled back, and how it ended"),
