@@ -43,7 +43,11 @@ pub(crate) fn checks(cargo: &Cargo) -> Result<[(&'static str, Command); 2]> {
         check.arg(format!("{script}.rustc-cfg=['{}']", target.replace('-', "_")));
         check.arg(format!("{script}.include='unused'")).arg(format!("--target={target}"));
     }
-    let actionlint = cargo.child(components.binary(Binary::Actionlint)?);
+    let mut actionlint = cargo.child(components.binary(Binary::Actionlint)?);
+    for workflow in fs::read_dir(cargo.root().join(".github/workflows"))? {
+        actionlint.arg(workflow?.path());
+    }
+    actionlint.arg("docs/examples/ci/github.yaml");
     Ok([("actionlint", actionlint), ("type check for macOS and Windows", check)])
 }
 

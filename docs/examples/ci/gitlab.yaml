@@ -1,0 +1,23 @@
+# A job for GitLab CI that gets `belay` and deploys with it. Its image or runner needs Helm 3 or 4, curl, and access to your cluster.
+deploy:
+  rules:
+  - if: $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
+  variables:
+    # The folder that serves the files of `cargo xtask dist`.
+    BELAY_DOWNLOADS: https://downloads.example/belay
+    BELAY_VERSION: 0.1.1
+    # The archive's line in SHA256SUMS. Kept here, it also reveals a download that was replaced.
+    BELAY_ARCHIVE_SHA256: copy-it-from-SHA256SUMS
+  before_script:
+  # Program and plugin go into a folder of this job, so jobs on one runner share nothing.
+  - |
+    tools=$(mktemp -d)
+    trap 'rm -rf "$tools"' EXIT
+    archive="belay-v$BELAY_VERSION-linux-amd64.tar.gz"
+    curl --fail --silent --show-error --location --retry 3 --output "$tools/$archive" "$BELAY_DOWNLOADS/$archive"
+    echo "$BELAY_ARCHIVE_SHA256  $tools/$archive" | sha256sum -c -
+    tar -xzf "$tools/$archive" -C "$tools" belay
+    export PATH="$tools:$PATH" HELM_PLUGINS="$tools/plugins"
+    belay install-plugin
+  script:
+  - helm upgrade --install web ./chart --namespace shop --post-renderer belay
