@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use belay_post_renderer::{install_plugin, program};
 
 fn main() -> ExitCode {
+    belay_connect::build::set_commit(belay_commit::commit!());
     belay_connect::use_built_in_name_lookup();
     if install_plugin::is_requested() { install_plugin::main() } else { program::main() }
 }

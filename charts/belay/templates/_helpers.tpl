@@ -71,10 +71,19 @@ helm.sh/hook-weight: {{ . | quote }}
 helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 {{- end -}}
 
+{{/*
+`cargo xtask dist` records its image in the chart's annotations. That is no default of image.digest, which would silently
+win over a tag or a repository that the user sets.
+*/}}
 {{- define "belay.image" -}}
+{{- $packed := .Chart.Annotations | default dict -}}
+{{- $digest := .Values.image.digest -}}
+{{- if and (not $digest) (not .Values.image.tag) (eq .Values.image.repository (index $packed "pushed-to" | default "")) -}}
+{{- $digest = index $packed "image-digest" -}}
+{{- end -}}
 {{- $image := printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) -}}
-{{- if .Values.image.digest -}}
-{{- printf "%s@%s" $image .Values.image.digest -}}
+{{- if $digest -}}
+{{- printf "%s@%s" $image $digest -}}
 {{- else -}}
 {{- $image -}}
 {{- end -}}

@@ -27,6 +27,10 @@ spec:
         {{- end }}
       annotations:
         kubectl.kubernetes.io/default-container: operator
+        {{- /* A loaded image keeps its name, so only this restarts the operator after an upgrade. */}}
+        {{- with index (.Chart.Annotations | default dict) "image-digest" }}
+        checksum/image: {{ . | quote }}
+        {{- end }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

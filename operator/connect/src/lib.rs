@@ -5,6 +5,7 @@
 //!
 //! This crate is internal to Belay's programs. Its items may change in any version.
 
+pub mod build;
 mod credentials;
 pub mod dialect;
 mod endpoint;

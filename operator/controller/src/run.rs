@@ -17,6 +17,7 @@ use belay_adapters::{
     notify::{self, Notifier},
     registry::Registry,
 };
+use belay_api::annotations::AnnotationKey;
 use belay_api::{AutomatedRollbackPolicy, ReleaseTarget, Rollback};
 use belay_connect::error_chain;
 use belay_engine::{
@@ -191,9 +192,12 @@ pub async fn operate(
     let instance = parts.settings.instance.clone();
     let (namespace, name) = instance.split_once('/').unwrap_or_default();
     let interval = belay_api::Duration::from_secs(parts.poll.interval.as_secs().max(1));
-    let key = parts.settings.prefix.key(belay_api::annotations::AnnotationKey::PollInterval);
+    let annotations = [
+        (AnnotationKey::PollInterval, interval.to_string()),
+        (AnnotationKey::Build, belay_connect::build::name()),
+    ];
     let terms = LeaseSettings {
-        annotations: [(key, interval.to_string())].into(),
+        annotations: annotations.map(|(key, value)| (parts.settings.prefix.key(key), value)).into(),
         namespace: namespace.to_owned(),
         name: name.to_owned(),
         holder: parts.options.holder.clone(),

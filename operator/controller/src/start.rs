@@ -40,7 +40,7 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> anyhow::Resu
     };
     tracing::info!(
         health = %health.local_addr()?, admin = %admin.local_addr()?,
-        version = env!("CARGO_PKG_VERSION"), "serving",
+        version = env!("CARGO_PKG_VERSION"), commit = belay_connect::build::commit(), "serving",
     );
     let metrics = Arc::new(Metrics::new());
     let handle = Handle::default();

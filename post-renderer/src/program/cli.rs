@@ -36,6 +36,7 @@ const RUN: &str = "The run and its report";
 /// if a script loses the exit code.
 #[derive(Debug, Parser)]
 #[command(name = "belay", version, max_term_width = 100, override_usage = USAGE)]
+#[command(long_version = belay_connect::build::long_version())]
 pub struct Cli {
     /// What to do with an image that an operator owns
     #[arg(long, value_enum, default_value_t = Mode::Auto, env = "BELAY_MODE", help_heading = KEEP)]

@@ -6,9 +6,16 @@ use anyhow::{Result, ensure};
 use flate2::Compression;
 use glob::Pattern;
 
-use super::{Archive, LOCAL_REPOSITORY, VERSION, files_below, read, root};
+use super::{Archive, Image, LOCAL_REPOSITORY, VERSION, files_below, read, root};
 
-pub(super) fn pack(name: &str, url: Option<&str>, repository: Option<&str>) -> Result<Vec<u8>> {
+/// Packs `charts/NAME`. `image` is the operator that it installs, and `repository` where that is
+/// pushed.
+pub fn pack(
+    name: &str,
+    url: Option<&str>,
+    image: Option<&Image>,
+    repository: Option<&str>,
+) -> Result<Vec<u8>> {
     let folder = root().join("charts").join(name);
     let templates = files_below(&folder.join("templates"))?;
     ensure!(!templates.is_empty(), "cannot pack charts/{name}: it has no templates");
@@ -33,6 +40,12 @@ pub(super) fn pack(name: &str, url: Option<&str>, repository: Option<&str>) -> R
     }
     if let Some(url) = url {
         writeln!(chart, "home: {url}\nsources:\n  - {url}")?;
+    }
+    if let Some(image) = image {
+        writeln!(chart, "annotations:\n  image-digest: {}", image.index.digest)?;
+        if let Some(repository) = repository {
+            writeln!(chart, "  pushed-to: {repository}")?;
+        }
     }
     archive.file(top.join("Chart.yaml"), chart);
     if let Some(repository) = repository {

@@ -8,13 +8,16 @@ use std::{
 
 use anyhow::{Context as _, Result};
 
-use super::Platform;
+use super::{PROGRAMS, Platform, image};
 
-/// Copies both tools from `programs` into `folder`, and registers `belay` with Helm 4. Helm is optional,
-/// so if that last step fails, the result is a note for the user.
+/// Copies the `programs` into `folder`, and registers `belay` with Helm 4. Helm is optional, so if
+/// that last step fails, the result is a note for the user.
 pub fn install(programs: &Path, folder: &Path) -> Result<Option<String>> {
     let platform = Platform::here()?;
-    for name in ["belay", "kubectl-release"].map(|name| platform.program(name)) {
+    // The operator has the command `explain`, but is built only for Linux.
+    let names =
+        PROGRAMS.into_iter().filter(|name| *name != image::PROGRAM || platform.os == "linux");
+    for name in names.map(|name| platform.program(name)) {
         let (new, file) = (folder.join(format!(".{name}.new")), folder.join(&name));
         // A program that is running can be replaced, but not overwritten.
         fs::create_dir_all(folder)

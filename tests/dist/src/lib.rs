@@ -1,7 +1,7 @@
 //! The packages of a release. They are put together in memory, and written once nothing else can fail.
 
 pub mod archive;
-mod chart;
+pub mod chart;
 mod image;
 mod install;
 pub mod krew;
@@ -69,10 +69,15 @@ impl Packages {
                 }
             }
         }
-        for (name, repository) in [("belay", repository), ("belay-image", None)] {
-            files.insert(format!("{name}-{VERSION}.tgz"), chart::pack(name, url, repository)?);
-        }
         let image = Image::of(&files, url)?;
+        for (name, image, repository) in
+            [("belay", image.as_ref(), repository), ("belay-image", None, None)]
+        {
+            files.insert(
+                format!("{name}-{VERSION}.tgz"),
+                chart::pack(name, url, image, repository)?,
+            );
+        }
         if let Some(image) = &image {
             let archive = image.archive(repository.unwrap_or(LOCAL_REPOSITORY), here)?;
             files.insert(format!("{}-{TAG}-image.tar", image::PROGRAM), archive);

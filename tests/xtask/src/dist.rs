@@ -3,7 +3,7 @@
 use std::{
     env, fs,
     path::{self, PathBuf},
-    process::ExitCode,
+    process::{Command, ExitCode},
 };
 
 use anyhow::{Context as _, Result, ensure};
@@ -24,8 +24,8 @@ pub(crate) struct Options {
     /// Where the packages go, instead of `dist` in cargo's target folder.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
-    /// Also installs `belay` and `kubectl release` into cargo's `bin` folder, and the Helm 4 plugin.
-    /// Optimises less, to finish sooner.
+    /// Also installs the programs into cargo's `bin` folder, and the Helm 4 plugin. Optimises less,
+    /// to finish sooner.
     #[arg(long)]
     install: bool,
     /// Uploads the image to HOST/PATH, and makes that the packaged chart's default. Logs in with
@@ -111,6 +111,9 @@ pub(crate) fn programs(cargo: &Cargo, given: Option<PathBuf>, profile: Profile) 
     if let Some(folder) = given {
         return path::absolute(folder).context("find the folder of the programs");
     }
+    if cfg!(all(target_os = "linux", target_env = "gnu")) {
+        check_c_library(cargo)?;
+    }
     // The operator is released only for Linux.
     let mut others = vec!["kubectl-release"];
     others.extend(cfg!(target_os = "linux").then_some("belay-operator"));
@@ -119,9 +122,50 @@ pub(crate) fn programs(cargo: &Cargo, given: Option<PathBuf>, profile: Profile) 
     Ok(folder)
 }
 
+/// Checked here, so that the long build does not end in a linker error, or in programs without DNS.
+fn check_c_library(cargo: &Cargo) -> Result<()> {
+    if let Ok(getconf) = Command::new("getconf").arg("GNU_LIBC_VERSION").output() {
+        check_glibc(String::from_utf8_lossy(&getconf.stdout).trim())?;
+    }
+    let folder = cargo.xtask().with_file_name("static-probe");
+    let source = folder.join("empty.rs");
+    fs::create_dir_all(&folder)
+        .and_then(|()| fs::write(&source, "fn main() {}"))
+        .with_context(|| format!("write {}", source.display()))?;
+    let mut rustc = cargo.child(env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));
+    rustc.args(["-C", "target-feature=+crt-static", "--out-dir"]).arg(&folder).arg(&source);
+    let linked = rustc.output().context("start rustc")?;
+    ensure!(
+        linked.status.success(),
+        "{}cannot link a static program: install the static C library, which is glibc-static on \
+         Fedora and its relatives, and glibc-devel-static on SUSE",
+        String::from_utf8_lossy(&linked.stderr)
+    );
+    Ok(())
+}
+
+/// `name` is as in `glibc 2.36`. One that cannot be read passes.
+fn check_glibc(name: &str) -> Result<()> {
+    let numbers = name.split([' ', '.']).filter_map(|part| part.parse().ok()).collect::<Vec<u32>>();
+    ensure!(
+        numbers.is_empty() || numbers >= vec![2, 34],
+        "cannot build static programs with {name}: they resolve host names only from 2.34 on. \
+         Build on a newer system, or use `cargo install` and operator/Dockerfile, as \
+         docs/guide/install.md shows"
+    );
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn glibc_must_resolve_names_in_a_static_program() {
+        let names = ["glibc 2.4", "glibc 2.31", "glibc 2.34", "glibc 2.41.9000", "glibc 3.0", ""];
+        let passes = names.map(|name| check_glibc(name).is_ok());
+        assert_eq!(passes, [false, false, true, true, true, true]);
+    }
 
     #[test]
     fn the_docker_command_gives_the_name_that_the_chart_expects() {

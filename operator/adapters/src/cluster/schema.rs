@@ -37,8 +37,7 @@ pub enum SchemaProblem {
     Unread { name: String, source: WriteError },
 }
 
-const ADVICE: &str =
-    "run `helm upgrade belay charts/belay` with the chart of this operator's version";
+const ADVICE: &str = "run `helm upgrade` with the chart of this operator's version";
 
 fn version(found: Option<u32>) -> String {
     found.map_or_else(|| "no schema version".to_owned(), |found| format!("schema version {found}"))

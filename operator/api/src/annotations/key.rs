@@ -170,6 +170,8 @@ table! {
         /// On the operator's Lease: how often it polls. `kubectl release status --for` learns from it when
         /// a push must have been seen.
         PollInterval = "poll-interval", Place::Own,
+        /// On the operator's Lease: the version and the commit of its holder.
+        Build = "build", Place::Own,
     }
 }
 

@@ -37,6 +37,7 @@ pub use self::{
 /// 1 failed; 2 wrong usage.
 #[derive(Debug, Parser)]
 #[command(name = "belay-operator", version, max_term_width = 100)]
+#[command(long_version = belay_connect::build::long_version())]
 pub struct Cli {
     #[command(subcommand)]
     pub command: Command,

@@ -73,6 +73,7 @@ fn after_help() -> String {
 #[command(
     name = "kubectl-release",
     version,
+    long_version = belay_connect::build::long_version(),
     after_help = after_help(),
     subcommand_required = true,
     arg_required_else_help = true,

@@ -2,7 +2,6 @@
 //! annotations in the wrong place.
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote, target::TargetStatus};
-use belay_engine::image::ImageRef;
 use kube::{ResourceExt as _, api::DynamicObject};
 
 use super::live::workload;
@@ -11,8 +10,10 @@ use crate::read::{
     slim::{Container, Deployment},
 };
 
-/// The operator's image in `charts/belay`.
-const DEFAULT_REPOSITORY: &str = "localhost/belay-operator";
+/// No cluster records where a chart came from, so commands take it from the guide's variable.
+const CHART: &str = r#""${CHART:?set it to the chart of Belay}""#;
+
+pub const INSTALL: &str = r#"helm install belay "${CHART:?set it to the chart of Belay}" -n belay-system --create-namespace"#;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
@@ -53,15 +54,8 @@ impl<'d> Installed<'d> {
         let release =
             self.0.labels().get("app.kubernetes.io/instance").map_or("belay", String::as_str);
         let namespace = self.0.namespace().unwrap_or_default();
-        // A packaged chart has the pushed image as its default, which `charts/belay` would reset.
-        let image = self.container().and_then(|one| one.image.as_ref()?.parse::<ImageRef>().ok());
-        let repository = image.map(|image| image.repository().to_string());
-        let keep = match repository.filter(|it| it != DEFAULT_REPOSITORY) {
-            Some(repository) => format!(" --set image.repository={}", quote(&repository)),
-            None => String::new(),
-        };
         format!(
-            "helm upgrade {release} charts/belay -n {namespace} --reset-then-reuse-values{keep} --set {value}=true"
+            "helm upgrade {release} {CHART} -n {namespace} --reset-then-reuse-values --set {value}=true"
         )
     }
 }

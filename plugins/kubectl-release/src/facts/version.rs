@@ -1,5 +1,7 @@
 //! Detects version skew between the plugin and the operator.
 
+use std::fmt;
+
 use belay_engine::image::ImageRef;
 use kube::ResourceExt as _;
 
@@ -28,6 +30,38 @@ pub fn skew(plugin: &str, operator: &str) -> Skew {
         std::cmp::Ordering::Less => Skew::PluginIsOlder,
         std::cmp::Ordering::Equal => Skew::None,
         std::cmp::Ordering::Greater => Skew::PluginIsNewer,
+    }
+}
+
+/// A version, and the commit if it is known.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Build {
+    pub version: String,
+    pub commit: Option<String>,
+}
+
+impl Build {
+    /// `announced` is what the operator's Lease says: `VERSION+COMMIT`. It counts only for the
+    /// Deployment's version, because an older operator leaves it in place.
+    pub fn of_operator(version: String, announced: Option<&str>) -> Self {
+        let commit = announced.and_then(|build| build.strip_prefix(&version)?.strip_prefix('+'));
+        let commit = commit.filter(|hash| hash.bytes().all(|byte| byte.is_ascii_hexdigit()));
+        Self { commit: commit.map(str::to_owned), version }
+    }
+
+    /// Whether the two are known to be different builds.
+    pub fn differs_from(&self, other: &Self) -> bool {
+        let commits = self.commit.as_ref().zip(other.commit.as_ref());
+        let are_versions = minor(&self.version).and(minor(&other.version)).is_some();
+        (are_versions && self.version != other.version)
+            || commits.is_some_and(|(ours, theirs)| ours != theirs)
+    }
+}
+
+impl fmt::Display for Build {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "v{}", self.version)?;
+        self.commit.iter().try_for_each(|commit| write!(f, ", commit {commit}"))
     }
 }
 
@@ -70,6 +104,24 @@ mod tests {
         #[case] expected: Skew,
     ) {
         assert_eq!(skew(plugin, operator), expected);
+    }
+
+    #[rstest]
+    #[case::same("0.3.2", Some("0.3.2+aa"), false)]
+    #[case::another_commit("0.3.2", Some("0.3.2+bb"), true)]
+    #[case::another_patch("0.3.1", None, true)]
+    #[case::built_without_git("0.3.2", Some("0.3.2"), false)]
+    #[case::left_by_another_version("0.3.2", Some("0.3.20+bb"), false)]
+    #[case::no_hash("0.3.2", Some("0.3.2+\u{1b}[2J"), false)]
+    #[case::no_version("main", None, false)]
+    fn builds_differ_only_if_that_is_known(
+        #[case] version: &str,
+        #[case] announced: Option<&str>,
+        #[case] differs: bool,
+    ) {
+        let plugin = Build { version: "0.3.2".to_owned(), commit: Some("aa".to_owned()) };
+        let operator = Build::of_operator(version.to_owned(), announced);
+        assert_eq!(plugin.differs_from(&operator), differs);
     }
 
     #[rstest]

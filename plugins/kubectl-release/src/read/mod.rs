@@ -2,6 +2,7 @@
 //! [`Fact::Unknown`] with the reason, never absent.
 
 pub mod api;
+mod build;
 pub mod collect;
 pub mod fact;
 pub mod fleet;

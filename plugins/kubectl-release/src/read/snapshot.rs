@@ -184,5 +184,5 @@ pub fn installed(error: Error) -> Error {
 fn not_installed(words: &str) -> Error {
     Error::new(Class::NotFound, "Belay is not installed in this cluster")
         .cause(words)
-        .hint("helm install belay charts/belay")
+        .hint(crate::facts::setup::INSTALL)
 }

@@ -5,9 +5,9 @@ use kube::ResourceExt as _;
 use serde_json::json;
 
 use crate::{
-    Error, Exit, Session,
+    Cluster, Error, Exit, Session,
     cli::output::OutputArgs,
-    facts::version::{Skew, of_operator, skew},
+    facts::version::{Build, Skew, of_operator, skew},
     print::object,
     read::{Fact, slim::Deployment},
 };
@@ -31,15 +31,21 @@ pub async fn run(args: &VersionArgs, session: &mut Session<'_>) -> Result<Exit, 
         let cluster = session.cluster()?;
         futures::join!(cluster.operators(), cluster.server_version())
     };
+    let mut builds = Vec::new();
+    for operator in operators.items() {
+        builds.push((operator, operator_build(&session.cluster()?, operator).await));
+    }
     if let Some(format) = args.output.machine_format() {
         let report = json!({
             "apiVersion": "cli.belay.dev/v1",
             "kind": "Version",
             "plugin": PLUGIN,
-            "operators": operators.value().map(|all| all.iter().map(|one| json!({
-                "namespace": one.namespace(),
-                "name": one.name_any(),
-                "version": of_operator(one),
+            "pluginCommit": plugin_build().commit,
+            "operators": operators.value().map(|_| builds.iter().map(|(operator, build)| json!({
+                "namespace": operator.namespace(),
+                "name": operator.name_any(),
+                "version": build.as_ref().map(|build| &build.version),
+                "commit": build.as_ref().and_then(|build| build.commit.as_ref()),
             })).collect::<Vec<_>>()),
             "kubernetes": server.value(),
         });
@@ -47,12 +53,17 @@ pub async fn run(args: &VersionArgs, session: &mut Session<'_>) -> Result<Exit, 
         return Ok(Exit::Done);
     }
     session.out.line(format!("Plugin:      v{PLUGIN}"))?;
+    print_commit(&plugin_build(), session)?;
     if args.client {
         return Ok(Exit::Done);
     }
     match &operators {
         Fact::Known(all) if all.is_empty() => session.out.line("Operator:    not found")?,
-        Fact::Known(all) => print(all, session)?,
+        Fact::Known(_) => {
+            for (operator, build) in &builds {
+                print(operator, build.as_ref(), session)?;
+            }
+        }
         Fact::Unknown(why) => {
             session.out.line(format!("Operator:    unknown: {}", why.describe()))?;
         }
@@ -65,16 +76,42 @@ pub async fn run(args: &VersionArgs, session: &mut Session<'_>) -> Result<Exit, 
     Ok(Exit::Done)
 }
 
-fn print(all: &[Deployment], session: &mut Session<'_>) -> Result<(), Error> {
-    for one in all {
-        let version = of_operator(one);
-        let shown =
-            version.as_deref().map_or("of an unknown version".to_owned(), |it| format!("v{it}"));
-        let place = format!("{}/{}", one.namespace().unwrap_or_default(), one.name_any());
-        session.out.line(format!("Operator:    {shown} ({place})"))?;
-        warn(version.as_deref(), session)?;
+pub(crate) fn plugin_build() -> Build {
+    Build { version: PLUGIN.to_owned(), commit: belay_connect::build::commit().map(str::to_owned) }
+}
+
+pub(crate) async fn operator_build(cluster: &Cluster, operator: &Deployment) -> Option<Build> {
+    let version = of_operator(operator)?;
+    Some(Build::of_operator(version, cluster.build_of(operator).await.as_deref()))
+}
+
+/// On a line of its own, because scripts read the one above.
+fn print_commit(build: &Build, session: &mut Session<'_>) -> Result<(), Error> {
+    if let Some(commit) = &build.commit {
+        session.out.line(format!("  commit:    {commit}"))?;
     }
     Ok(())
+}
+
+fn print(
+    operator: &Deployment,
+    build: Option<&Build>,
+    session: &mut Session<'_>,
+) -> Result<(), Error> {
+    let place = format!("{}/{}", operator.namespace().unwrap_or_default(), operator.name_any());
+    let Some(build) = build else {
+        return Ok(session.out.line(format!("Operator:    of an unknown version ({place})"))?);
+    };
+    session.out.line(format!("Operator:    v{} ({place})", build.version))?;
+    print_commit(build, session)?;
+    let plugin = plugin_build();
+    if skew(PLUGIN, &build.version) == Skew::None && plugin.differs_from(build) {
+        session.out.note(format!(
+            "warning: the plugin ({plugin}) and the operator ({build}) are different builds; \
+             upgrade the older one"
+        ))?;
+    }
+    warn(Some(&build.version), session)
 }
 
 /// Warns on standard error if the plugin and the operator have different minor versions.

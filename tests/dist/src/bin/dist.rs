@@ -72,7 +72,7 @@ async fn run(
     }
     if let Some(folder) = install {
         let note = belay_dist::install(&programs, &folder)?;
-        writeln!(io::stdout(), "installed belay and kubectl-release in {}", folder.display())?;
+        writeln!(io::stdout(), "installed the programs in {}", folder.display())?;
         write!(io::stderr(), "{}", note.unwrap_or_default())?;
     }
     Ok(())

@@ -1,10 +1,12 @@
 //! Upgrades from the first published chart to the current one.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use belay_api::{AnnotationPrefix, crd};
 use belay_components::Binary;
+use belay_dist::{Image, Platform, archive::Archive};
 use belay_suite::helms::suite;
 use belay_testkit::{Cluster, cluster::Options, operator::chart};
+use flate2::Compression;
 use k8s_openapi::{
     api::{apps::v1::Deployment, rbac::v1::ClusterRole},
     apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition,
@@ -76,5 +78,45 @@ async fn its_crds_and_cluster_roles_become_the_present_ones(#[case] helm: Binary
     let mut resources = rules.iter().flat_map(|rule| rule.resources.iter().flatten());
     // The first chart had no KEDA support.
     ensure!(resources.any(|resource| resource == "scaledobjects"), "{rules:?}");
+    Ok(())
+}
+
+/// A chart that is packed with an operator of this content.
+fn packed(operator: &str, repository: Option<&str>) -> Result<tempfile::NamedTempFile> {
+    let mut layer = Archive::default();
+    layer.program("belay-operator", operator.into());
+    let name = Platform::ALL.into_iter().find(|platform| platform.os == "linux");
+    let name = name.context("no Linux")?.archive("belay-operator");
+    let image = Image::of(&[(name, layer.pack(Compression::none())?)].into(), None)?;
+    let file = tempfile::Builder::new().suffix(".tgz").tempfile()?;
+    std::fs::write(&file, belay_dist::chart::pack("belay", None, image.as_ref(), repository)?)?;
+    Ok(file)
+}
+
+#[rstest]
+#[case::loaded(None, "replicas=1", false)]
+#[case::pushed(Some("registry.example/op"), "replicas=1", true)]
+#[case::same_repository(Some("registry.example/op"), "image.repository=registry.example/op", true)]
+#[case::own_repository(Some("registry.example/op"), "image.repository=own.example/op", false)]
+#[case::own_tag(Some("registry.example/op"), "image.tag=own", false)]
+#[tokio::test]
+async fn another_build_changes_the_pod(
+    #[case] repository: Option<&str>,
+    #[case] value: &str,
+    #[case] is_pinned: bool,
+    #[values(Binary::Helm3, Binary::Helm4)] helm: Binary,
+) -> Result<()> {
+    let mut digests = Vec::new();
+    for operator in ["old", "new"] {
+        let chart = packed(operator, repository)?;
+        let tool = Cluster::shared().await?.tool(helm)?.args(["template", RELEASE, "--set", value]);
+        let objects = bed::parse(&tool.arg(chart.path()).ok().await?)?;
+        let pod = &bed::deployment(&objects)?["spec"]["template"];
+        let digest = pod["metadata"]["annotations"]["checksum/image"].as_str().context("none")?;
+        let image = pod["spec"]["containers"][0]["image"].as_str().context("no image")?;
+        assert_eq!(image.split_once('@').map(|(_, pin)| pin), is_pinned.then_some(digest));
+        digests.push(digest.to_owned());
+    }
+    assert_ne!(digests[0], digests[1]);
     Ok(())
 }

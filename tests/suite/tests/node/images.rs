@@ -9,7 +9,6 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 use belay_dist::{Image, LOCAL_REPOSITORY, Platform, archive::Archive};
-use belay_suite::programs::beside_test;
 use belay_testkit::{
     cluster::real_node::{PAUSE, RealNode},
     fate::Fate,
@@ -44,9 +43,10 @@ impl<'n> Images<'n> {
         Ok(images)
     }
 
-    /// Loads the operator that was built beside this test, from the archive that `dist` would write.
-    pub(crate) async fn load_operator(&self) -> Result<()> {
-        let mut layer = layer(&[beside_test("belay-operator")?], "usr/local/bin")?;
+    /// Loads this operator from the archive that `dist` would write.
+    /// Returns the chart that it would pack with it.
+    pub(crate) async fn load_operator(&self, program: PathBuf) -> Result<PathBuf> {
+        let mut layer = layer(&[program], "usr/local/bin")?;
         // The operator does not start without a certificate authority.
         layer
             .file("etc/ssl/certs/ca-certificates.crt", self.node.cluster.authority().certificate());
@@ -55,7 +55,10 @@ impl<'n> Images<'n> {
         let image = Image::of(&files, None)?.context("no image")?;
         let archive = self.node.cluster.run().folder().join("image.tar");
         fs::write(&archive, image.archive(LOCAL_REPOSITORY, here)?)?;
-        self.node.import(&archive).await
+        self.node.import(&archive).await?;
+        let chart = archive.with_file_name("belay.tgz");
+        fs::write(&chart, belay_dist::chart::pack("belay", None, Some(&image), None)?)?;
+        Ok(chart)
     }
 
     /// Pushes an application that meets `fate`. The pod's probes read `LIVE` and `READY`.

@@ -8,17 +8,20 @@ mod approval;
 mod cleanup;
 mod evidence;
 mod images;
+mod upgrade;
 
-use std::{fmt::Write as _, fs};
+use std::{fmt::Write as _, fs, path::PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
-use belay_suite::rollouts::node::{SCENARIOS, Scenario};
+use belay_suite::{
+    programs::beside_test,
+    rollouts::node::{SCENARIOS, Scenario},
+};
 use belay_testkit::{
     cluster::real_node::{self, GITHUB, OTHER_REGISTRY, REGISTRY, RealNode},
     fate::Fate,
     github::Rights,
-    operator::chart,
 };
 use futures::future::join_all;
 use kube::api::{DeleteParams, EvictParams, ListParams};
@@ -130,10 +133,32 @@ async fn a_crash_loop_without_a_probe_is_never_ready() -> Result<()> {
     .await
 }
 
+#[tokio::test]
+async fn an_upgrade_to_another_build_continues_the_bake() -> Result<()> {
+    real_node::isolated("an_upgrade_to_another_build_continues_the_bake", async |node| {
+        let images = Images::new(node).await?;
+        let repositories = [app::repository(upgrade::NAME)];
+        let earlier = upgrade::earlier_build(node)?;
+        let namespace = install_build(node, &images, earlier, &repositories, &[]).await?;
+        upgrade::play(node, &images, &namespace).await
+    })
+    .await
+}
+
 /// Returns the operator's namespace.
 async fn install(
     node: &RealNode,
     images: &Images<'_>,
+    repositories: &[String],
+    options: &[&str],
+) -> Result<String> {
+    install_build(node, images, beside_test("belay-operator")?, repositories, options).await
+}
+
+async fn install_build(
+    node: &RealNode,
+    images: &Images<'_>,
+    operator: PathBuf,
     repositories: &[String],
     options: &[&str],
 ) -> Result<String> {
@@ -146,14 +171,14 @@ async fn install(
     let kubectl = node.cluster.tool(Binary::Kubectl)?;
     let webhook = format!("--from-literal=secret={}", cleanup::WEBHOOK_SECRET);
     kubectl.args(secret).args([&webhook, "--namespace", &namespace]).input(token).ok().await?;
-    images.load_operator().await?;
+    let chart = images.load_operator(operator).await?;
     let values = json!({
         "github": { "url": format!("http://{GITHUB}"), "tokenSecret": { "name": "github" } },
         "allowHosts": [format!("http://{GITHUB}"), format!("http://{REGISTRY}")],
         "pollInterval": "3s",
         "maxConcurrentRollouts": repositories.len().max(10),
     });
-    let helm = node.cluster.tool(Binary::Helm4)?.args(["install", "belay"]).arg(chart());
+    let helm = node.cluster.tool(Binary::Helm4)?.args(["install", "belay"]).arg(chart);
     let helm = helm.args(["--namespace", &namespace, "--values=-", "--wait", "--timeout=4m"]);
     helm.args(options).input(values.to_string()).ok().await?;
     Ok(namespace)

@@ -51,6 +51,14 @@ async fn cargo_installs_both_programs_for_both_helms() -> Result<()> {
         "belay measures CPU jitter when it starts"
     );
 
+    let mut git = Command::new("git");
+    let commit = ok(git.env("GIT_DIR", kept.join("belay.git")).args(["rev-parse", "HEAD"])).await?;
+    for program in ["belay", "kubectl-release"] {
+        let said =
+            ok(Command::new(installed.path().join("bin").join(program)).arg("--version")).await?;
+        assert_eq!(said, format!("{program} {}\ncommit {commit:.12}", belay_dist::VERSION));
+    }
+
     for major in [Major::Three, Major::Four] {
         let home = Home::new(cluster, major)?;
         fs::create_dir(home.path().join(".local"))?;

@@ -98,6 +98,10 @@ async fn without_a_working_helm_the_packer_installs_the_rest_and_says_what_is_le
     let said = String::from_utf8([output.stdout, output.stderr].concat())?;
     assert!(output.status.success() && said.contains("run `belay install-plugin`"), "{said}");
     assert!(said.contains("the operator's image runs on linux/"), "{said}");
-    assert!(["belay", "kubectl-release"].iter().all(|name| home.path().join(name).is_file()));
+    assert!(
+        ["belay", "belay-operator", "kubectl-release"]
+            .iter()
+            .all(|name| home.path().join(name).is_file())
+    );
     Ok(())
 }

@@ -27,6 +27,7 @@ const UPGRADE: &str = "helm upgrade belay charts/belay -n belay-system --reset-t
 
 /// Runs a line of `kubectl` or `helm` as the administrator, in the folder that has `charts`.
 async fn admin(bed: &Bed, line: &str) -> Result<String> {
+    let line = line.replace(r#""${CHART:?set it to the chart of Belay}""#, "charts/belay");
     let (program, words) = line.split_once(' ').context("no command")?;
     let program = if program == "helm" { Binary::Helm4 } else { Binary::Kubectl };
     let tool = bed.world.cluster.tool(program)?.current_dir(&chart().join("../.."));

@@ -13,8 +13,9 @@ use super::{
 const CHECK: &str = "layers";
 
 /// The crates outside tests/, each with the workspace crates that it may use.
-const LAYERS: [(&str, &[&str]); 10] = [
+const LAYERS: [(&str, &[&str]); 11] = [
     ("belay-api", &[]),
+    ("belay-commit", &[]),
     ("belay-connect", &[]),
     ("belay-ownership", &["belay-api"]),
     ("belay-workload", &["belay-api", "belay-ownership"]),
@@ -23,15 +24,36 @@ const LAYERS: [(&str, &[&str]); 10] = [
     ("belay-adapters", &["belay-api", "belay-connect", "belay-ownership", "belay-engine"]),
     (
         "belay-operator",
-        &["belay-api", "belay-connect", "belay-ownership", "belay-engine", "belay-adapters"],
+        &[
+            "belay-api",
+            "belay-commit",
+            "belay-connect",
+            "belay-ownership",
+            "belay-engine",
+            "belay-adapters",
+        ],
     ),
     (
         "belay-post-renderer",
-        &["belay-api", "belay-connect", "belay-ownership", "belay-workload", "belay-render-rules"],
+        &[
+            "belay-api",
+            "belay-commit",
+            "belay-connect",
+            "belay-ownership",
+            "belay-workload",
+            "belay-render-rules",
+        ],
     ),
     (
         "kubectl-release",
-        &["belay-api", "belay-connect", "belay-ownership", "belay-engine", "belay-render-rules"],
+        &[
+            "belay-api",
+            "belay-commit",
+            "belay-connect",
+            "belay-ownership",
+            "belay-engine",
+            "belay-render-rules",
+        ],
     ),
 ];
 

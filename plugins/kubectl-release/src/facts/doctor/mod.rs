@@ -77,7 +77,7 @@ checks! {
     Schema = "RL002",
     /// The operator is ready.
     Operator = "RL003",
-    /// The plugin and the operator have the same minor version.
+    /// The plugin and the operator are the same build.
     Skew = "RL004",
     /// You have the permissions for all of the plugin's commands.
     Permissions = "RL005",

@@ -20,14 +20,15 @@ use crate::{
     Cluster,
     facts::{
         doctor::{Check, Finding, Level},
-        version::{Skew, of_operator, skew},
+        setup::INSTALL,
+        version::{Build, Skew, skew},
     },
     read::{
         Fact, Why,
         api::{kind_of, resource},
         slim::Deployment,
     },
-    verbs::version::PLUGIN,
+    verbs::version::{PLUGIN, operator_build, plugin_build},
 };
 
 /// The findings, and the versions for the heading.
@@ -66,6 +67,9 @@ pub(super) async fn findings(
     let mut findings = vec![served];
     findings.extend(schema);
     findings.extend(operator(&operators));
+    for operator in operators.items() {
+        findings.extend(operator_build(cluster, operator).await.as_ref().and_then(other_build));
+    }
     findings.push(permissions);
     for operator in operators.items() {
         findings.extend(super::notifications::findings(cluster, operator).await);
@@ -92,8 +96,7 @@ async fn served(cluster: &Cluster) -> Finding {
     }
     if !missing.is_empty() {
         let message = format!("not served in {VERSION}: {}", missing.join(", "));
-        return Finding::new(Check::Served, Level::Error, "", message)
-            .fix("helm install belay charts/belay");
+        return Finding::new(Check::Served, Level::Error, "", message).fix(INSTALL);
     }
     if !unknown.is_empty() {
         return warning(Check::Served, unknown.join("; "));
@@ -175,16 +178,20 @@ fn operator(operators: &Fact<Vec<Deployment>>) -> Vec<Finding> {
         } else {
             finding.fix(format!("kubectl logs deploy/{name} -n {space}"))
         });
-        let Some(version) = of_operator(one) else { continue };
-        let (age, fix) = match skew(PLUGIN, &version) {
-            Skew::None => continue,
-            Skew::PluginIsOlder => ("older", "update the plugin"),
-            Skew::PluginIsNewer => ("newer", "update the operator"),
-        };
-        let message = format!("the plugin (v{PLUGIN}) is {age} than the operator (v{version})");
-        findings.push(warning(Check::Skew, message).fix(fix));
     }
     findings
+}
+
+fn other_build(operator: &Build) -> Option<Finding> {
+    let plugin = plugin_build();
+    let (relation, fix) = match skew(PLUGIN, &operator.version) {
+        Skew::PluginIsOlder => ("older", "update the plugin"),
+        Skew::PluginIsNewer => ("newer", "update the operator"),
+        Skew::None if plugin.differs_from(operator) => ("another build", "update the older one"),
+        Skew::None => return None,
+    };
+    let message = format!("the plugin ({plugin}) is {relation} than the operator ({operator})");
+    Some(warning(Check::Skew, message).fix(fix))
 }
 
 /// The permissions that the plugin needs: verb, group, resource, and whether it is optional.
