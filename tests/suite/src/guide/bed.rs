@@ -155,7 +155,10 @@ impl Bed {
                 ("kubectl", component(Binary::Kubectl)?),
                 ("kubectl-release", beside_test("kubectl-release")?),
             ],
-            variables: vec![("GITHUB_TOKEN", self.token.clone())],
+            variables: vec![
+                ("GITHUB_TOKEN", self.token.clone()),
+                ("CHART", "charts/belay".to_owned()),
+            ],
             kubeconfig: self.cluster.admin_kubeconfig(),
             work,
             folder,
