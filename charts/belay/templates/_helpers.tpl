@@ -98,6 +98,11 @@ win over a tag or a repository that the user sets.
 {{- toYaml $set -}}
 {{- end -}}
 
+{{/* "true" or empty. `helm template`, as in Argo CD, may know the cluster's APIs, but not its version's suffix. */}}
+{{- define "belay.isGKE" -}}
+{{- if or (contains "-gke" .Capabilities.KubeVersion.Version) (.Capabilities.APIVersions.Has "networking.gke.io/v1") -}}true{{- end -}}
+{{- end -}}
+
 {{/* Empty if the webhook is off. */}}
 {{- define "belay.webhookPort" -}}
 {{- if (.Values.webhook).secretName -}}{{ .Values.webhook.port | default 8082 }}{{- end -}}

@@ -51,7 +51,7 @@ rules:
 {{- end }}
 {{- $readers := .Values.rbac.leaseReaders | default list }}
 {{- /* On GKE that group is every Google account, and hardened clusters refuse a binding to it. */}}
-{{- if contains "-gke" .Capabilities.KubeVersion.Version }}
+{{- if include "belay.isGKE" . }}
 {{- $readers = without $readers "system:authenticated" }}
 {{- end }}
 {{- if and .Values.rbac.aggregateToPeople $readers }}

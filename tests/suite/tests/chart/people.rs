@@ -120,19 +120,24 @@ async fn those_who_view_see_and_those_who_edit_roll_back_where_that_is_granted()
 }
 
 #[rstest::rstest]
-#[case::default("1.34.1", "rbac.nodes=true", &["system:authenticated"])]
-#[case::none("1.34.1", "rbac.leaseReaders=null", &[])]
-#[case::gke("1.34.1-gke.1200", "rbac.nodes=true", &[])]
-#[case::gke_with_a_group("1.34.1-gke.1200", "rbac.leaseReaders={dev}", &["dev"])]
+#[case::default(Binary::Helm4, "", &["system:authenticated"])]
+#[case::none_3(Binary::Helm3, "--set=rbac.leaseReaders=null", &[])]
+#[case::none_4(Binary::Helm4, "--set=rbac.leaseReaders=null", &[])]
+#[case::gke_by_version(Binary::Helm4, "--kube-version=1.34.1-gke.1200", &[])]
+#[case::gke_by_api(Binary::Helm3, "--api-versions=networking.gke.io/v1", &[])]
+#[case::gke_with_a_group(
+    Binary::Helm4,
+    "--kube-version=1.34.1-gke.1200 --set=rbac.leaseReaders={dev}",
+    &["dev"]
+)]
 #[tokio::test]
 async fn the_groups_that_are_bound(
-    #[case] version: &str,
-    #[case] value: &str,
+    #[case] helm: Binary,
+    #[case] options: &str,
     #[case] expected: &[&str],
-    #[values(Binary::Helm3, Binary::Helm4)] helm: Binary,
 ) -> Result<()> {
     let tool = Cluster::shared().await?.tool(helm)?.args(["template", RELEASE]).arg(chart());
-    let objects = bed::parse(&tool.args(["--kube-version", version, "--set", value]).ok().await?)?;
+    let objects = bed::parse(&tool.args(options.split_whitespace()).ok().await?)?;
     let subjects = objects.iter().filter_map(|object| object["subjects"].as_array()).flatten();
     let groups = subjects.filter(|subject| subject["kind"] == "Group");
     assert_eq!(groups.filter_map(|group| group["name"].as_str()).collect::<Vec<_>>(), expected);
