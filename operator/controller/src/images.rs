@@ -66,14 +66,13 @@ impl PullIdentity {
 pub(crate) fn refused_host(host: &str, why: &Refusal) {
     let list =
         if matches!(why, Refusal::Notifications { .. }) { "registry.allow" } else { "allowHosts" };
-    if matches!(host.split(':').next(), Some("localhost" | "127.0.0.1")) {
-        tracing::warn!(
-            "{why}; in a pod, {host} is not the nodes' registry: set registry.mirrors to an \
-             address at which pods reach it, and add that to {list}"
-        );
+    let is_local = matches!(host.split(':').next(), Some("localhost" | "127.0.0.1"));
+    let mirror = if is_local {
+        "; a registry that has this name only on the nodes, as in kind, needs registry.mirrors"
     } else {
-        tracing::warn!("{why}; to permit that, add {host} to {list}");
-    }
+        ""
+    };
+    tracing::warn!("{why}; to permit that, add {host} to {list}{mirror}");
 }
 
 impl Images {
