@@ -92,6 +92,9 @@ fn alternative(text: &str) -> Result<VersionReq, String> {
     for comparator in &comparators {
         let is_wild = comparator.split(['.', '-', '+']).any(|part| matches!(part, "*" | "x" | "X"));
         if !comparator.starts_with(OPERATORS) && !is_wild {
+            if !comparator.starts_with(|first: char| first.is_ascii_digit()) {
+                return Err("expected versions, such as ^1 for 1.x or ~1.4 for 1.4.x".to_owned());
+            }
             return Err(format!("write ={comparator} for this version alone, or ^{comparator}"));
         }
     }
@@ -175,6 +178,8 @@ mod tests {
     fn a_bare_version_is_refused_with_what_to_write() {
         let error = "1.2.3".parse::<Range>().unwrap_err();
         assert_eq!(error.problem(), "write =1.2.3 for this version alone, or ^1.2.3");
+        let error = "minor".parse::<Range>().unwrap_err();
+        assert_eq!(error.problem(), "expected versions, such as ^1 for 1.x or ~1.4 for 1.4.x");
     }
 
     proptest! {
