@@ -8,6 +8,8 @@ pub(crate) const HISTORY: &str = "kubectl release history {t}";
 pub(crate) const OWNERS: &str = "kubectl release owners {t} --path image";
 pub(crate) const RESUME: &str = "kubectl release resume {t}";
 pub(crate) const ALLOW: &str = "kubectl release resume {t} --allow TAG";
+pub(crate) const NEWER_OR_ALLOW: &str =
+    "publish a newer release, or allow this one if it was not at fault";
 pub(crate) const APPROVE: &str = "kubectl release approve {t} TAG";
 pub(crate) const APPROVE_NOW: &str = "kubectl release approve {t} TAG --now";
 pub(crate) const REJECT: &str = "kubectl release reject {t} TAG";

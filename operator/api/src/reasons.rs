@@ -384,6 +384,16 @@ named_values! {
 }
 
 named_values! {
+    "reason of Ready";
+    /// Further reasons of a ReleaseTarget's `Ready`.
+    #[non_exhaustive]
+    pub enum PassiveReason {
+        /// Unknown: `mode` is `observe`, so Belay neither changes nor judges the workload.
+        Observed = "Observed" => [WHY],
+    }
+}
+
+named_values! {
     "reason of Held";
     /// Reasons of a ReleaseTarget's `Held`, which is present only while the target is on hold.
     pub enum HeldReason {

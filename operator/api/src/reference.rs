@@ -11,7 +11,7 @@ use crate::{
     gates::{ForgeBudget, Verdict, WaitReason},
     reasons::{
         AnalysisStartedReason, ApprovalRequestedReason, AtFaultReason, AvailableReason,
-        ContainersStartedReason, PolicyProblem, Rejection,
+        ContainersStartedReason, PassiveReason, PolicyProblem, Rejection,
     },
     target::{EventReason, Gate, Note, TargetState},
     values::NamedValue,
@@ -42,10 +42,12 @@ pub fn conditions_page() -> String {
     object::<PolicyCondition, PolicyState>(&mut page, "AutomatedRollbackPolicy", "arbp");
     values::<PolicyProblem>(&mut page, "Further reasons of a policy");
     object::<TargetCondition, TargetState>(&mut page, "ReleaseTarget", "rt");
+    values::<PassiveReason>(&mut page, "Further reasons of a target's `Ready`");
     values::<Note>(&mut page, "Notes");
     page.push_str(
         "\nNotes are warnings that do not stop updates. Each is a condition that is present only \
-         while true, with its type as its reason.\n",
+         while true, with its type as its reason. `kubectl release` adds `LeftBehind`: a \
+         workload that Belay does not follow still runs an earlier version of a target's image.\n",
     );
     values::<Gate>(&mut page, "Gates: `status.candidates[].gate`");
     values::<WaitReason>(&mut page, "Causes of waiting: `status.waiting.reason`");

@@ -8,7 +8,7 @@ use std::{
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_connect::error_chain;
-use belay_engine::observed::ReleaseLimit;
+use belay_engine::{hold::HoldRecord, observed::ReleaseLimit};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{Api, Client};
 use tokio::time::{Instant, interval};
@@ -29,6 +29,7 @@ pub(crate) struct NamespaceSettings {
     pub(crate) release_limit: ReleaseLimit,
     /// While the namespace cannot be read, the last known value.
     pub(crate) is_frozen: bool,
+    pub(crate) frozen_by: Option<HoldRecord>,
 }
 
 impl NamespaceSettings {
@@ -71,10 +72,12 @@ impl Namespaces {
         let answer = self.api.get_metadata_opt(namespace).await;
         let mut known = self.known();
         let was_frozen = known.get(namespace).is_some_and(|(_, old)| old.is_frozen);
+        let was_frozen_by = known.get(namespace).and_then(|(_, old)| old.frozen_by.clone());
         let settings = match answer {
             Ok(found) => {
-                let mut all =
-                    found.and_then(|found| found.metadata.annotations).unwrap_or_default();
+                let metadata = found.map(|found| found.metadata).unwrap_or_default();
+                let frozen_by = HoldRecord::of_namespace(&metadata, &self.prefix);
+                let mut all = metadata.annotations.unwrap_or_default();
                 let mut take = |key| all.remove(&self.prefix.key(key));
                 NamespaceSettings {
                     release_limit: take(AnnotationKey::ReleaseLimit)
@@ -82,6 +85,7 @@ impl Namespaces {
                     // Any value but `false` is a freeze, because someone who misspells `true` still wants
                     // one.
                     is_frozen: take(AnnotationKey::Hold).is_some_and(|value| value != "false"),
+                    frozen_by,
                 }
             }
             Err(kube::Error::Api(status)) if status.code == 403 => {
@@ -100,12 +104,13 @@ impl Namespaces {
                 NamespaceSettings {
                     release_limit: ReleaseLimit::Unknown { why },
                     is_frozen: was_frozen,
+                    frozen_by: was_frozen_by.clone(),
                 }
             }
         };
         known.insert(namespace.to_owned(), (Instant::now(), settings.clone()));
         drop(known);
-        if settings.is_frozen != was_frozen {
+        if settings.is_frozen != was_frozen || settings.frozen_by != was_frozen_by {
             self.stores.keys_in(namespace).iter().for_each(|key| self.queue.enqueue(key));
         }
         settings

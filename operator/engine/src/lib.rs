@@ -13,6 +13,7 @@ pub mod digests;
 pub mod driver;
 pub mod group;
 pub mod history;
+pub mod hold;
 mod intent;
 pub mod judge;
 pub mod message;

@@ -142,6 +142,9 @@ table! {
         /// On a workload and its active Release: a copy of `hold`, from which Belay restores a hold
         /// that an accident removed.
         Held = "held", Place::Own,
+        /// Beside `hold`, on a workload or a Namespace: who set it with `kubectl release`, when and
+        /// why.
+        HeldBy = "held-by", Place::Own,
         /// On a workload whose settings are only in its pod template: `lost` after an upgrade
         /// without the post-renderer, or `left` after `kubectl release leave`.
         Copies = "copies", Place::Own,

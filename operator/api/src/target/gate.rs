@@ -7,7 +7,8 @@ use self::{
 use super::UpdateStep::{self, Image, Policy, Release};
 use crate::{
     commands::{
-        ALLOW, APPROVE, APPROVE_NOW, DESCRIBE_JOB, HISTORY, JOB_LOGS, REJECT, RESUME, STATUS, WATCH,
+        ALLOW, APPROVE, APPROVE_NOW, DESCRIBE_JOB, HISTORY, JOB_LOGS, NEWER_OR_ALLOW, REJECT,
+        RESUME, STATUS, WATCH,
     },
     values::table,
 };
@@ -61,7 +62,7 @@ table! {
             => ["correct the `tag-template` annotation"],
         /// The release is blocked, because a person rejected it, or because it or a higher version
         /// failed or was rolled back.
-        Blocked = "Blocked", (Some(Release), Needed, Waits) => [ALLOW, "publish a newer release"],
+        Blocked = "Blocked", (Some(Release), Needed, Waits) => [NEWER_OR_ALLOW, ALLOW],
         /// The release is younger than `min-age`, or a fixed tag has only just returned to its digest.
         Age = "Age", (Some(Release), Mentioned, Waits),
         /// The target is on hold.
@@ -75,7 +76,8 @@ table! {
         /// A rollout, a Rollback or a restore from backup must finish first, or the workload is paused.
         InFlight = "InFlight", (Some(Release), Shown, Waits) => [WATCH],
         /// The release failed on another target of the namespace.
-        FailedElsewhere = "FailedElsewhere", (Some(Release), Needed, Waits) => [ALLOW],
+        FailedElsewhere = "FailedElsewhere", (Some(Release), Needed, Waits)
+            => [NEWER_OR_ALLOW, ALLOW],
         /// The registry does not have the image yet.
         WaitingForImage = "WaitingForImage", (Some(Image), Needed, Waits)
             => ["check that the build pushed the image"],

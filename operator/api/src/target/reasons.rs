@@ -113,7 +113,7 @@ table! {
         /// A rollout made no progress for the deadline and was left in place; a newer release may start.
         Broken = "Broken", Rollout => [ROLLBACK, STATUS],
         /// Two updates were rolled back within 24 hours, so no new one starts.
-        BreakerOpen = "BreakerOpen", Release => [ALLOW, HISTORY],
+        BreakerOpen = "BreakerOpen", Release => [HISTORY, ALLOW],
         /// The Rollback failed too.
         RollbackFailed = "RollbackFailed", Health => [STATUS, HISTORY, OTHER_RELEASE],
         /// A GitOps controller owns the image; Belay does not fight it.

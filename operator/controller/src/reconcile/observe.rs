@@ -183,6 +183,7 @@ impl Operator {
             rolled_back: take(&mut snapshot.rolled_back),
             group: snapshot.group.clone(),
             is_frozen: prefetched.namespace.is_frozen,
+            frozen_by: prefetched.namespace.frozen_by.clone(),
             release_limit: prefetched.namespace.release_limit.clone(),
             registries: self.registries(snapshot),
         }

@@ -84,6 +84,8 @@ fn summary(kind: Kind) -> &'static str {
         Kind::RollbackFailed => "could not be rolled back",
         Kind::Stalled => "stalled",
         Kind::Unavailable => "unavailable",
+        Kind::Held => "held",
+        Kind::Unheld => "no longer held",
         Kind::Offered => "can be updated",
         Kind::Resumed => "no longer stalled",
         Kind::Available => "available again",
@@ -112,6 +114,8 @@ fn line(event: &Event) -> String {
         Kind::Stalled if to.is_none() || from == to => format!("is stalled{}", part(" at", from)),
         Kind::Stalled => format!("is stalled on the way{way}"),
         Kind::Unavailable => format!("is unavailable{}", part(" at", to)),
+        Kind::Held => format!("is held{}", part(" at", from)),
+        Kind::Unheld => "is no longer held".to_owned(),
         Kind::Offered if event.reason == Gate::Approval.as_str() => {
             format!("needs an approval to update{way}")
         }

@@ -58,6 +58,10 @@ pub enum Kind {
     Stalled,
     #[serde(rename = "target.unavailable")]
     Unavailable,
+    #[serde(rename = "target.held")]
+    Held,
+    #[serde(rename = "target.unheld")]
+    Unheld,
     #[serde(rename = "release.available")]
     Offered,
     #[serde(rename = "target.resumed")]
@@ -109,7 +113,15 @@ fn urgency(events: &[Event]) -> Vec<bool> {
 
 impl Event {
     fn is_good_news(&self) -> bool {
-        matches!(self.kind, Kind::Succeeded | Kind::Offered | Kind::Resumed | Kind::Available)
+        matches!(
+            self.kind,
+            Kind::Succeeded
+                | Kind::Offered
+                | Kind::Resumed
+                | Kind::Available
+                | Kind::Held
+                | Kind::Unheld
+        )
     }
 
     #[cfg(test)]

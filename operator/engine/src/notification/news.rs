@@ -13,7 +13,7 @@ use belay_api::{
     },
     rollback::Driver,
     shell,
-    target::{Note, TargetStatus},
+    target::{Note, StalledReason, TargetStatus},
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
@@ -176,6 +176,7 @@ impl Subject<'_> {
         messages: &Messages,
     ) -> Vec<Event> {
         let observed = self.observed(before, after);
+        let hold = before.and_then(|before| self.hold(before, after));
         let before = before.map_or(&[][..], |status| &status.conditions);
         let from = after.current.as_ref().and_then(|current| current.tag.as_deref());
         let to = after.wanted.as_ref().and_then(|wanted| wanted.tag.as_deref());
@@ -192,7 +193,28 @@ impl Subject<'_> {
                 messages.withdrawn.as_ref(),
             )
         });
-        stall.into_iter().chain(withdrawn).chain(observed).collect()
+        stall.into_iter().chain(withdrawn).chain(hold).chain(observed).collect()
+    }
+
+    /// Announces that a hold or a freeze has begun or ended.
+    fn hold(&self, before: &TargetStatus, after: &TargetStatus) -> Option<Event> {
+        // Invalid annotations drop the condition, although the hold goes on.
+        let is_invalid = |status: &TargetStatus| {
+            find(&status.conditions, "Stalled")
+                .is_some_and(|stalled| is(stalled, StalledReason::InvalidConfig))
+        };
+        if is_invalid(before) || is_invalid(after) {
+            return None;
+        }
+        let running = after.current.as_ref().and_then(|current| current.tag.as_deref());
+        match (find(&before.conditions, "Held"), find(&after.conditions, "Held")) {
+            (None, Some(held)) => {
+                let event = self.event(Kind::Held, running, None, held);
+                Some(Event { cause: cause(&held.message), ..event })
+            }
+            (Some(held), None) => Some(self.event(Kind::Unheld, running, None, held)),
+            _ => None,
+        }
     }
 
     /// Announces that a policy should roll back but cannot, or can again. A pipeline's target has no
@@ -215,6 +237,8 @@ impl Subject<'_> {
             | Kind::Withdrawn
             | Kind::RollbackFailed
             | Kind::Unavailable
+            | Kind::Held
+            | Kind::Unheld
             | Kind::Resumed
             | Kind::Available => "status",
         };

@@ -286,6 +286,9 @@ pub struct Neighbours {
     /// Whether the namespace has the annotation `hold`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_frozen: bool,
+    /// Who froze it, if that is recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub frozen_by: Option<crate::hold::HoldRecord>,
     /// The namespace's `release-limit` annotation.
     #[serde(default)]
     pub release_limit: ReleaseLimit,

@@ -84,7 +84,7 @@ fn an_outage_during_the_bake_leaves_no_damage(
     assert_eq!(block(shop.web().release_of("1.0.0").unwrap()), None);
     let blocked = shop.condition_of("1.1.0", "Blocked");
     assert!(
-        blocked.starts_with("True/BlockedTemporarily: left for v1.0.0; v1.0.0 failed too"),
+        blocked.starts_with("True/BlockedTemporarily: rolled back to v1.0.0; v1.0.0 failed too"),
         "{blocked}"
     );
     shop.expect_after(2 * HOUR, "1.1.0", "Ready");

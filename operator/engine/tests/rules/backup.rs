@@ -20,6 +20,9 @@ fn objects_of_the_first_version_keep_history_blocks_and_holds(
     #[values(0, 1, 2, 3, 4)] number: usize,
 ) {
     let text = include_str!("stored-0.1.0.json").replace("{REGISTRY}", "registry.example");
+    // An upgrade rewords these two messages, and writes nothing else.
+    let text = text.replace("left for", "rolled back to");
+    let text = text.replace("no forward moves", "updates are held");
     let stored: Value = serde_json::from_str(&text).unwrap();
     let mut case = Case::bare("any");
     case.now = from_value::<Timestamp>(stored["saved"].clone()).unwrap().as_second();

@@ -3,6 +3,7 @@
 use belay_api::{
     annotations::AnnotationKey, gates::Verdict, rollback::InitiatorType, target::Gate,
 };
+use belay_engine::{hold::HoldRecord, plan::Step};
 use rstest::rstest;
 
 use crate::{
@@ -43,6 +44,62 @@ fn a_rollback_is_advised_only_to_a_version_that_ran(#[case] hold: &str, #[case] 
     case.work(HOUR);
     let command = format!("kubectl release rollback web -n shop --to {hold}");
     assert_eq!(case.message("Held").ends_with(&command), is_advised, "{}", case.message("Held"));
+}
+
+const RECORD: &str =
+    r#"{"hold":"true","by":"alice","time":"2026-01-02T00:00:00Z","reason":"year end"}"#;
+
+#[test]
+fn a_hold_names_its_person_through_an_accident_and_not_beyond_its_end() {
+    let mut case = Case::new();
+    let settle = |case: &mut Case| {
+        for _ in 0..10 {
+            case.work(1);
+            match case.plan().idle_step {
+                Some(Step::AnnotateWorkload { annotations: changes, .. }) => {
+                    let annotations = &mut case.workload().annotations;
+                    for (key, value) in changes {
+                        annotations.remove(&key);
+                        annotations.extend(value.map(|value| (key, value)));
+                    }
+                }
+                Some(step) => case.act(&step),
+                None => {}
+            }
+        }
+        case.message("Held")
+    };
+    case.annotate(AnnotationKey::Hold, "true");
+    case.annotate(AnnotationKey::HeldBy, RECORD);
+    assert_eq!(settle(&mut case), "updates are held by alice: year end");
+    for key in [AnnotationKey::Hold, AnnotationKey::Held, AnnotationKey::HeldBy] {
+        case.strip(key);
+    }
+    assert_eq!(settle(&mut case), "updates are held by alice: year end");
+    assert_eq!(case.workload().annotations["belay.dev/held-by"], RECORD);
+
+    case.strip(AnnotationKey::Hold);
+    settle(&mut case);
+    case.annotate(AnnotationKey::Hold, "true");
+    assert_eq!(settle(&mut case), "updates are held");
+}
+
+#[test]
+fn a_freeze_names_its_person() {
+    let mut case = Case::new();
+    case.neighbours().is_frozen = true;
+    case.neighbours().frozen_by = HoldRecord::parse(RECORD, "true");
+    case.work(1);
+    assert_eq!(case.message("Held"), "the namespace shop is frozen by alice: year end");
+}
+
+#[test]
+fn an_observed_target_is_not_progressing() {
+    let mut case = Case::new();
+    case.annotate(AnnotationKey::Mode, "observe");
+    case.publish("v1.1.0");
+    case.work(1);
+    assert_eq!(case.reason("Ready").as_deref(), Some("Observed"));
 }
 
 #[test]

@@ -96,6 +96,24 @@ fn adopting_is_no_news_and_an_update_is_told_once() {
 }
 
 #[test]
+fn a_hold_is_told_when_it_begins_and_ends_and_not_in_between() {
+    let mut case = Case::new();
+    assert_eq!(news(&mut case, HOUR), []);
+    case.annotate(AnnotationKey::Hold, "true");
+    let record = r#"{"hold":"true","by":"alice","time":"2026-01-02T00:00:00Z","reason":"audit"}"#;
+    case.annotate(AnnotationKey::HeldBy, record);
+    let events = news(&mut case, HOUR);
+    assert_eq!(brief(&events), ["Held 1.0.0 -"]);
+    assert_eq!(events[0].cause.as_deref(), Some("updates are held by alice: audit"));
+    case.annotate(AnnotationKey::Bake, "soon");
+    assert_eq!(brief(&news(&mut case, HOUR)), ["Stalled 1.0.0 1.0.0"]);
+    case.strip(AnnotationKey::Bake);
+    assert_eq!(brief(&news(&mut case, HOUR)), ["Resumed 1.0.0 1.0.0"]);
+    case.strip(AnnotationKey::Hold);
+    assert_eq!(brief(&news(&mut case, HOUR)), ["Unheld 1.0.0 -"]);
+}
+
+#[test]
 fn a_failure_is_told_with_its_block_and_its_rollback() {
     let mut case = Case::new();
     let events = fail(&mut case, "v1.1.0");

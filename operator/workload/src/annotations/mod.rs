@@ -38,11 +38,12 @@ pub const COPIES_LOST: &str = "lost";
 pub const COPIES_LEFT: &str = "left";
 
 /// The annotations that Belay's programs write on a workload.
-pub const OWN_ANNOTATIONS: [AnnotationKey; 5] = [
+pub const OWN_ANNOTATIONS: [AnnotationKey; 6] = [
     AnnotationKey::Release,
     AnnotationKey::HelmUpgrade,
     AnnotationKey::Kept,
     AnnotationKey::Held,
+    AnnotationKey::HeldBy,
     AnnotationKey::Copies,
 ];
 

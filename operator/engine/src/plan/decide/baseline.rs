@@ -90,7 +90,8 @@ fn await_first_rollout(target: &Target<'_>, findings: &mut Findings) -> bool {
     if target.workload.rollout.wanted != 0 {
         findings.watch_pods();
     }
-    findings.progress(Progress::FirstSight, "its own rollout is under way");
+    let message = "the workload is new to Belay, which waits for its rollout to finish";
+    findings.progress(Progress::FirstSight, message);
     findings.wake(deadline);
     target.failing_pod().is_some()
 }

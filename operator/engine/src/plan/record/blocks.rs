@@ -73,8 +73,8 @@ fn mirror(
         // because the notification is sent when this condition changes and should quote the error.
         (Some(Outcome::Running), _) if block.ordinal == MIGRATION => return None,
         (_, Some(to)) if block.ordinal != MIGRATION => match excuse(release) {
-            Some(excuse) => format!("left for {}; {}", to.tag, excuse.message),
-            None => format!("left for {}", to.tag),
+            Some(excuse) => format!("rolled back to {}; {}", to.tag, excuse.message),
+            None => format!("rolled back to {}", to.tag),
         },
         _ => String::new(),
     };

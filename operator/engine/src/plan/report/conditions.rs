@@ -2,11 +2,12 @@
 
 use belay_api::{
     NamedValue as _, Release,
+    annotations::Mode,
     conditions::{
         ConditionStatus::{self, False, True, Unknown},
         State as _, carry_transition_times, find,
     },
-    reasons::{HeldReason, TargetReadyReason},
+    reasons::{HeldReason, PassiveReason, TargetReadyReason},
     target::{Note, ProgressingReason, TargetState, TargetStatus},
 };
 use jiff::Timestamp;
@@ -15,6 +16,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use crate::{
     annotations::Hold,
     history::{is_system, must_roll_back, tag},
+    hold::HoldRecord,
     judge::RolloutState,
     message::Message,
     plan::{
@@ -33,6 +35,7 @@ pub(super) struct Health {
     /// A failed read or a stall overrides it.
     ready: Ready,
     held: Option<(HeldReason, String)>,
+    is_observed: bool,
 }
 
 pub(super) fn build(
@@ -42,6 +45,7 @@ pub(super) fn build(
     now: Timestamp,
 ) -> Vec<Condition> {
     let stall = found.stall.as_ref().map(|(stall, message)| (stall, message.to_string()));
+    let is_observed = health.as_ref().is_some_and(|health| health.is_observed);
     let (ready, held) = health.map(|health| (health.ready, health.held)).unzip();
     let (status, reason, message) = match (&found.unknown, &stall) {
         (Some(why), _) => (Unknown, TargetReadyReason::Unknown, why.clone()),
@@ -51,8 +55,14 @@ pub(super) fn build(
     let condition = |state: TargetState, status, message: &str| {
         state.condition(status, message, None, Time(now))
     };
+    let mut summary = condition(reason.into(), status, &message);
+    // Belay judges nothing in this mode, so the progress would never end.
+    if is_observed && reason == TargetReadyReason::Progressing {
+        summary.reason = PassiveReason::Observed.to_string();
+        "Belay does not change the workload".clone_into(&mut summary.message);
+    }
     let mut all = vec![
-        condition(reason.into(), status, &message),
+        summary,
         match &found.progress {
             Some((progress, message)) => condition(progress.reason().into(), True, message),
             None => condition(ProgressingReason::Idle.into(), False, ""),
@@ -110,7 +120,7 @@ pub(super) fn health(
         let settled = (!matches!(outcome, Outcome::Write(_))).then(|| settled(target, rollout));
         settled.flatten().unwrap_or((Unknown, TargetReadyReason::Progressing, String::new()))
     };
-    Health { ready, held }
+    Health { ready, held, is_observed: target.config.mode == Mode::Observe }
 }
 
 /// `Ready` of a target with nothing under way.
@@ -151,21 +161,30 @@ fn replaced_a_failure(target: &Target<'_>, active: &Release) -> bool {
 }
 
 fn held(target: &Target<'_>) -> Option<(HeldReason, String)> {
-    let Some(hold) = &target.config.hold else {
-        let message = || format!("the namespace {} is on hold", target.observed.namespace);
-        return target.config.is_frozen.then(|| (HeldReason::OnHold, message()));
+    let signed = |text: String, record: Option<&HoldRecord>| match record {
+        Some(record) => format!("{text} {record}"),
+        None => text,
     };
+    let Some(hold) = &target.config.hold else {
+        if !target.config.is_frozen {
+            return None;
+        }
+        let frozen = format!("the namespace {} is frozen", target.observed.namespace);
+        return Some((HeldReason::OnHold, signed(frozen, target.neighbours.frozen_by.as_ref())));
+    };
+    let record = target.hold_record();
     Some(match hold {
-        Hold::Here => (HeldReason::OnHold, "no forward moves".to_owned()),
+        Hold::Here => (HeldReason::OnHold, signed("updates are held".to_owned(), record.as_ref())),
         Hold::Tag(tag) if !target.is_held_elsewhere() => {
-            (HeldReason::OnHold, format!("held at {tag}"))
+            (HeldReason::OnHold, signed(format!("held at {tag}"), record.as_ref()))
         }
         Hold::Tag(tag) => {
             let advice = target.rollback_command(Some(tag)).map_or_else(
                 || "a hold moves nothing by itself".to_owned(),
                 |command| format!("to go there: {command}"),
             );
-            (HeldReason::Mismatch, format!("held at {tag}, which is not running; {advice}"))
+            let by = record.map(|record| format!(" ({record})")).unwrap_or_default();
+            (HeldReason::Mismatch, format!("held at {tag}{by}, which is not running; {advice}"))
         }
     })
 }

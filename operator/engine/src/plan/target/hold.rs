@@ -11,6 +11,7 @@ use super::Target;
 use crate::{
     annotations::{Hold, annotation},
     history::{is_same, name},
+    hold::HoldRecord,
     plan::{Precondition, RecordKind, Step},
 };
 
@@ -22,6 +23,9 @@ struct Held {
     workload: String,
     /// Tells this copy from that of an earlier hold, which an old ReplicaSet may bring back.
     version: String,
+    /// The annotation `held-by`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    by: Option<String>,
 }
 
 impl Held {
@@ -51,6 +55,19 @@ impl<'a> Target<'a> {
         Some(if held.hold == Hold::Here.as_str() { Hold::Here } else { Hold::Tag(held.hold) })
     }
 
+    /// The annotation `held-by`, or its copy if an accident has removed the hold.
+    fn held_by(&self) -> Option<String> {
+        if self.annotation(AnnotationKey::Hold).is_some() {
+            return self.annotation(AnnotationKey::HeldBy).map(str::to_owned);
+        }
+        self.hold_copies().find_map(|(_, copy)| Held::parse(copy))?.by
+    }
+
+    /// Who set the workload's hold, if that is recorded.
+    pub(crate) fn hold_record(&self) -> Option<HoldRecord> {
+        HoldRecord::parse(&self.held_by()?, self.config.hold.as_ref()?.as_str())
+    }
+
     /// The next write that brings a hold and its copies into line.
     pub(crate) fn copy_hold(&self) -> Option<Step> {
         let on_workload = |changes: &[_]| Step::annotate(self.workload, self.settings, changes);
@@ -59,24 +76,31 @@ impl<'a> Target<'a> {
             // The workload's copy goes last, because it shows that the hold was ended on purpose.
             return match self.hold_copies().next() {
                 Some((release, _)) => Some(on_release(release, "")),
-                None => beside.map(|_| on_workload(&[(AnnotationKey::Held, None)])),
+                // A record that stayed would name the wrong person for the next hold.
+                None => beside.or(self.annotation(AnnotationKey::HeldBy)).map(|_| {
+                    on_workload(&[(AnnotationKey::Held, None), (AnnotationKey::HeldBy, None)])
+                }),
             };
         };
         let is_lost = self.annotation(AnnotationKey::Hold).is_none();
+        let by = self.held_by();
         let is_current = |copy: &&str| {
-            Held::parse(copy)
-                .is_some_and(|held| held.hold == hold && held.workload == self.workload.uid)
+            Held::parse(copy).is_some_and(|held| {
+                held.hold == hold && held.workload == self.workload.uid && held.by == by
+            })
         };
         let Some(copy) = beside.filter(|copy| !is_lost && is_current(copy)) else {
             let held = Held {
                 hold: hold.to_owned(),
                 workload: self.workload.uid.clone(),
                 version: self.workload.resource_version.clone(),
+                by,
             };
             let mut changes =
                 vec![(AnnotationKey::Held, Some(serde_json::json!(held).to_string()))];
             if is_lost {
                 changes.push((AnnotationKey::Hold, Some(held.hold)));
+                changes.extend(held.by.map(|by| (AnnotationKey::HeldBy, Some(by))));
             }
             return Some(on_workload(&changes));
         };

@@ -1,0 +1,100 @@
+//! The annotation `held-by`, which says who set a hold or a freeze, when and why.
+
+use std::fmt;
+
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey, limits};
+use belay_ownership::{FieldPath, Ownership};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde::{Deserialize, Serialize};
+
+use crate::{annotations::annotation, text};
+
+/// The annotation's value, which is a stored format.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HoldRecord {
+    /// The value of `hold` that it is about.
+    pub hold: String,
+    pub by: String,
+    pub time: Timestamp,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+}
+
+impl HoldRecord {
+    /// `None` if the text cannot be parsed, or somebody has since given `hold` another value.
+    pub fn parse(text: &str, hold: &str) -> Option<Self> {
+        let record: Self = serde_json::from_str(text).ok()?;
+        if record.hold != hold {
+            return None;
+        }
+        let by = text::one_line(&record.by, limits::PRINCIPAL)?;
+        let reason = record.reason.as_deref();
+        let reason = reason.and_then(|reason| text::one_line(reason, limits::ROLLBACK_REASON));
+        Some(Self { by, reason, ..record })
+    }
+
+    /// The record of a namespace's freeze. The operator cannot remove the record of a freeze that
+    /// was ended by hand, so it does not count if another tool has written `hold` later.
+    pub fn of_namespace(metadata: &ObjectMeta, prefix: &AnnotationPrefix) -> Option<Self> {
+        let hold = annotation(metadata, prefix, AnnotationKey::Hold)?;
+        let record = Self::parse(annotation(metadata, prefix, AnnotationKey::HeldBy)?, hold)?;
+        let ownership = Ownership::decode(metadata.managed_fields.as_deref().unwrap_or_default());
+        let written = |key: AnnotationKey| {
+            let path = FieldPath::of_fields(["metadata", "annotations", prefix.key(key).as_str()]);
+            ownership.at(&path).owners.iter().filter_map(|owner| owner.entry.time()).min()
+        };
+        (written(AnnotationKey::Hold) <= written(AnnotationKey::HeldBy)).then_some(record)
+    }
+
+    pub fn to_annotation(&self) -> String {
+        // Serializing strings and a time cannot fail.
+        serde_json::to_string(self).unwrap_or_default()
+    }
+}
+
+/// For example `by alice: checkout is slow`.
+impl fmt::Display for HoldRecord {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.reason {
+            Some(reason) => write!(f, "by {}: {reason}", self.by),
+            None => write!(f, "by {}", self.by),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+    use serde_json::json;
+
+    use super::*;
+
+    #[rstest]
+    #[case::written_together("true", 2, Some("by alice: year end"))]
+    #[case::reason_added_later("true", 1, Some("by alice: year end"))]
+    #[case::frozen_again_by_hand("true", 3, None)]
+    #[case::another_value("yes", 2, None)]
+    fn a_record_counts_only_for_its_own_freeze(
+        #[case] hold: &str,
+        #[case] day_of_hold: u8,
+        #[case] expected: Option<&str>,
+    ) {
+        let record =
+            r#"{"hold":"true","by":"alice","time":"2026-01-02T00:00:00Z","reason":"year\nend"}"#;
+        let entry = |key: &str, day: u8| {
+            json!({
+                "manager": key, "operation": "Update", "apiVersion": "v1", "fieldsType": "FieldsV1",
+                "time": format!("2026-01-0{day}T00:00:00Z"),
+                "fieldsV1": { "f:metadata": { "f:annotations": { format!("f:belay.dev/{key}"): {} } } },
+            })
+        };
+        let metadata = json!({
+            "annotations": { "belay.dev/hold": hold, "belay.dev/held-by": record },
+            "managedFields": [entry("hold", day_of_hold), entry("held-by", 2)],
+        });
+        let metadata = serde_json::from_value(metadata).unwrap();
+        let record = HoldRecord::of_namespace(&metadata, &AnnotationPrefix::default());
+        assert_eq!(record.map(|record| record.to_string()).as_deref(), expected);
+    }
+}
