@@ -11,7 +11,7 @@ patch that is limited to one namespace. Whoever may also update Namespaces has t
 {{- $unchanged := list
   (include "belay.equalBut" (dict "of" "" "keys" (list "metadata")))
   (include "belay.equalBut" (dict "of" ".metadata" "keys" (list "annotations" "managedFields" "generation" "resourceVersion")))
-  (include "belay.equalAnnotations" (dict "allowed" (printf "k == '%s/hold'" .Values.annotationPrefix)))
+  (include "belay.equalAnnotations" (dict "allowed" (printf "k in ['%[1]s/hold', '%[1]s/held-by']" .Values.annotationPrefix)))
 }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -38,7 +38,7 @@ spec:
   - name: before
     expression: dyn(oldObject)
   validations:
-  - message: you may change only the annotation {{ .Values.annotationPrefix }}/hold of a namespace
+  - message: you may change only the annotation {{ .Values.annotationPrefix }}/hold of a namespace, and its held-by
     expression: {{ join " && " $unchanged | quote }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
