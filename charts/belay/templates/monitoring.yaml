@@ -42,8 +42,10 @@ spec:
 {{- /* Seconds: half an hour more than from one poll to the next. */}}
 {{- $now := now }}
 {{- $patience := sub (mustDateModify .Values.pollInterval $now | unixEpoch) (unixEpoch $now) | add 1800 }}
-{{- /* What Prometheus replaces with the namespace of an alert. */}}
-{{- $namespace := "{{ $labels.namespace }}" }}
+{{- /* `namespace` routes an alert, but OpenShift sets it to the operator's. Prometheus fills in the names. */}}
+{{- $eachTarget := "max by (namespace, workload_namespace, target)" }}
+{{- $target := "{{ $labels.workload_namespace }}/{{ $labels.target }}" }}
+{{- $arguments := "{{ $labels.target }} -n {{ $labels.workload_namespace }}" }}
 {{- $behind := ternary "-A" (print "-n " .Release.Namespace) (eq .Values.scope "cluster") | printf "`kubectl release status %s --behind`" }}
 ---
 apiVersion: monitoring.coreos.com/v1
@@ -61,20 +63,20 @@ spec:
   - name: {{ include "belay.fullname" . | quote }}
     rules:
     - alert: BelayTugOfWar
-      expr: max(belay_targets_stalled{reason="TugOfWar"}) > 0
+      expr: {{ $eachTarget }} (belay_target_info{stalled="TugOfWar"})
       labels: {severity: warning}
       annotations:
-        summary: Belay stopped updating an image, because another field manager keeps reverting it
-        description: "{{ $behind }} names the workload. With Helm, use the post-renderer."
+        summary: Belay stopped updating {{ $target }}, because another field manager keeps reverting its image
+        description: "Run `kubectl release why {{ $arguments }}`. With Helm, use the post-renderer."
     - alert: BelayImageReverted
-      expr: max(belay_targets_reverted) > 0
+      expr: {{ $eachTarget }} (belay_target_info{reverted="true"})
       for: 5m
       labels: {severity: warning}
       annotations:
-        summary: Helm or a person put an older image back, and the newer release is blocked
-        description: "{{ $behind }} names the workload. If that was an accident, allow the release again, and use the post-renderer with Helm."
+        summary: Helm or a person put an older image of {{ $target }} back, and the newer release is blocked
+        description: "Run `kubectl release status {{ $arguments }}`. If that was an accident, allow the release again, and use the post-renderer with Helm."
     - alert: BelayStalePause
-      expr: max(belay_pauses_overdue) > 0
+      expr: max by (namespace) (belay_pauses_overdue) > 0
       for: 5m
       labels: {severity: critical}
       annotations:
@@ -96,11 +98,11 @@ spec:
         summary: Belay cannot read any repository on GitHub
         description: "No new releases are deployed. The operator's log shows GitHub's response, and {{ $behind }} the workloads."
     - alert: BelayBreakerOpen
-      expr: max(belay_targets_stalled{reason="BreakerOpen"}) > 0
+      expr: {{ $eachTarget }} (belay_target_info{stalled="BreakerOpen"})
       labels: {severity: warning}
       annotations:
-        summary: Updates of a workload have stopped, because two were rolled back within a day
-        description: "{{ $behind }} names it, and its status shows how to try a release anyway."
+        summary: Updates of {{ $target }} have stopped, because two were rolled back within a day
+        description: "Run `kubectl release history {{ $arguments }}` to see why they failed."
     # An operator that is gone has no series at all. A scrape without the ServiceMonitor may add no namespace.
     - alert: BelayNoLeader
       expr: absent(belay_leader{namespace=~"{{ .Release.Namespace }}|"} == 1)
@@ -111,27 +113,19 @@ spec:
         description: "Or Prometheus cannot reach it. Run `kubectl get deployments,pods -n {{ .Release.Namespace }} -l app.kubernetes.io/name=belay`."
     # Without the reason, so that a stall that changes it still lasts.
     - alert: BelayTargetStalled
-      expr: sum by (namespace) (belay_namespace_targets_stalled) > 0
+      expr: {{ $eachTarget }} (belay_target_info{stalled!=""})
       for: 5m
       labels: {severity: warning}
       annotations:
-        summary: Updates of a workload in namespace {{ $namespace }} have stopped
-        description: "Run `kubectl release status -n {{ $namespace }} --behind -o wide`."
-    # The counter also covers pipelines, and an automatic rollback with no way back. Its series begin at 1, which
-    # `increase` misses. The stall outlasts it.
-    {{- $failures := list "status=~\"DeploymentFailed|DeadlineExceeded\"" "status=\"Rejected\",initiator_type=\"system\"" }}
+        summary: Updates of {{ $target }} have stopped
+        description: "Run `kubectl release why {{ $arguments }}`."
+    # The time also covers pipelines, and an automatic rollback with no way back. The stall outlasts it.
     - alert: BelayRollbackFailed
-      expr: >-
-        sum by (namespace) (
-        {{- range $failures }}
-        {{- $series := printf "belay_rollback_terminal_total{%s}" . }}
-        increase({{ $series }}[15m]) > 0 or ({{ $series }} unless last_over_time({{ $series }}[1d] offset 15m)) or
-        {{- end }}
-        belay_namespace_targets_stalled{reason="RollbackFailed"}) > 0
+      expr: {{ $eachTarget }} (belay_rollback_last_failure_timestamp_seconds > time() - 900 or belay_target_info{stalled="RollbackFailed"})
       labels: {severity: critical}
       annotations:
-        summary: A rollback in namespace {{ $namespace }} has failed, so a broken version may still run
-        description: "Run `kubectl get rollbacks.belay.dev -n {{ $namespace }}` to find the target, and `kubectl release status -n {{ $namespace }}`."
+        summary: A rollback of {{ $target }} has failed, so a broken version may still run
+        description: "Run `kubectl release status {{ $arguments }}`."
 {{- end }}
 {{- if .Values.dashboard.install }}
 ---

@@ -7,7 +7,6 @@ use belay_adapters::{
     cluster::{self, PauseKeys, ServerClock, WriterSettings},
     forge::{Forge, PollerSettings},
 };
-use belay_api::target::StalledReason;
 use belay_engine::settings::Settings;
 use futures::future::OptionFuture;
 use tokio::{net::TcpListener, sync::watch};
@@ -149,7 +148,8 @@ impl Handle {
         let mut sample = Sample {
             leads: operator.lead.holds(),
             targets: u64::try_from(operator.stores.workload_count()).unwrap_or(u64::MAX),
-            reverted: u64::try_from(operator.stores.reverted()).unwrap_or(u64::MAX),
+            statuses: operator.stores.all_targets(),
+            rollbacks: operator.stores.all_rollbacks(),
             forge: ForgeSample::of(&operator.poller, operator.clock.now()),
             ..Sample::default()
         };
@@ -160,11 +160,6 @@ impl Handle {
             sample.pauses += u64::from(is_ours);
             let is_over = held.expires.is_some_and(|expires| expires <= now);
             sample.pauses_overdue += u64::from(is_over);
-        }
-        for (namespace, reason) in operator.stores.stalled() {
-            if let Ok(reason) = reason.parse::<StalledReason>() {
-                *sample.stalled.entry((namespace, reason)).or_default() += 1;
-            }
         }
         sample
     }

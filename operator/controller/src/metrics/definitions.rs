@@ -122,6 +122,27 @@ pub(super) const BUILD: Definition =
 pub(super) const LEADER: Definition =
     gauge("belay_leader", &[], "1 while this replica holds the Lease and may write, otherwise 0");
 pub(super) const TARGETS: Definition = gauge("belay_targets", &[], "Followed targets");
+pub(super) const TARGET: Definition = gauge(
+    "belay_target_info",
+    &[
+        "namespace",
+        "workload_namespace",
+        "target",
+        "version",
+        "state",
+        "stalled",
+        "reverted",
+        "next",
+        "gate",
+    ],
+    "1 for each target that has a workload. Its newer version `next` waits at `gate`. \
+     `workload_namespace` repeats `namespace`, which a scrape may overwrite",
+);
+pub(super) const ROLLBACK_FAILURE: Definition = gauge(
+    "belay_rollback_last_failure_timestamp_seconds",
+    &["namespace", "workload_namespace", "target"],
+    "When a target's Rollback last failed or timed out, or an automatic one was rejected",
+);
 pub(super) const STALLED: Definition =
     gauge("belay_targets_stalled", &["reason"], "Stalled targets, by reason");
 pub(super) const STALLED_BY_NAMESPACE: Definition = gauge(
@@ -165,9 +186,11 @@ pub(super) const FORGE_SUCCESS: Definition = gauge(
 );
 
 /// All metrics, in the order of the reference.
-pub const ALL: [&Definition; 27] = [
+pub const ALL: [&Definition; 29] = [
+    &TARGET,
     &RELEASES,
     &ROLLBACKS,
+    &ROLLBACK_FAILURE,
     &ROLLBACK_DURATION,
     &ROLLBACK_RETRIES,
     &TARGETS,

@@ -1,12 +1,13 @@
 //! The operator's metrics.
 //!
 //! Counters and histograms are updated as things happen. Gauges, such as the number of targets, are
-//! sampled at scrape time. Every label has bounded cardinality: values come from fixed sets, and
-//! the number of namespaces is capped.
+//! sampled at scrape time. A counter's labels have bounded cardinality: values come from fixed
+//! sets, and the number of namespaces is capped. A gauge's series end with their objects.
 
 mod definitions;
 mod labels;
 mod sample;
+mod targets;
 
 use std::{
     fmt,

@@ -7,7 +7,7 @@ use std::{
 };
 
 use belay_adapters::forge::{Poller, Quota, Totals};
-use belay_api::{NamedValue as _, target::StalledReason};
+use belay_api::{NamedValue as _, ReleaseTarget, Rollback, target::StalledReason};
 use jiff::Timestamp;
 use prometheus_client::{
     collector::Collector,
@@ -15,18 +15,19 @@ use prometheus_client::{
     metrics::{MetricType, counter::ConstCounter, gauge::ConstGauge},
 };
 
-use super::definitions::{self, Definition};
+use super::{
+    definitions::{self, Definition},
+    targets::{TargetSeries, last_failures},
+};
 
 /// The operator's state at one moment.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default)]
 pub struct Sample {
     /// Whether this replica may write.
     pub leads: bool,
     pub targets: u64,
-    /// Stalled targets by namespace and reason.
-    pub stalled: BTreeMap<(String, StalledReason), u64>,
-    /// Targets on an older image that Helm or a person put back.
-    pub reverted: u64,
+    pub statuses: Vec<Arc<ReleaseTarget>>,
+    pub rollbacks: Vec<Arc<Rollback>>,
     /// Pauses that this operator claims.
     pub pauses: u64,
     /// Claimed pauses that should have ended by now.
@@ -64,11 +65,18 @@ pub(super) struct Collected(pub(super) Arc<OnceLock<Sampler>>);
 impl Collector for Collected {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let Some(Sampler(sample)) = self.0.get() else { return Ok(()) };
-        let Sample { leads, targets, stalled, reverted, pauses, pauses_overdue, forge } = sample();
+        let Sample { leads, targets, statuses, rollbacks, pauses, pauses_overdue, forge } =
+            sample();
+        let mut series: Vec<_> =
+            statuses.iter().map(Arc::as_ref).filter_map(TargetSeries::of).collect();
+        series.sort_unstable();
+        let reverted = series.iter().map(|target| u64::from(target.is_reverted)).sum();
         let mut out = Out(&mut encoder);
         out.gauge(&definitions::LEADER, leads.into())?;
         out.gauge(&definitions::TARGETS, targets)?;
-        out.stalled(&stalled)?;
+        out.family(&definitions::TARGET, series.iter().map(|target| (target.labels(), 1)))?;
+        out.stalled(&series)?;
+        out.rollback_failures(&rollbacks)?;
         out.gauge(&definitions::REVERTED, reverted)?;
         out.gauge(&definitions::PAUSES, pauses)?;
         out.gauge(&definitions::PAUSES_OVERDUE, pauses_overdue)?;
@@ -109,26 +117,43 @@ impl Out<'_, '_> {
         counter.encode(self.0.encode_descriptor(name, &help, None, counter.metric_type())?)
     }
 
-    /// Emits every reason, so that an alert sees a series go from 0 to 1 instead of appearing.
-    fn stalled(&mut self, stalled: &BTreeMap<(String, StalledReason), u64>) -> fmt::Result {
-        let definition = &definitions::STALLED;
-        let help = format!("{}.", definition.help);
-        let name = definition.stem();
-        let mut family = self.0.encode_descriptor(name, &help, None, MetricType::Gauge)?;
-        for reason in StalledReason::ALL.iter().copied() {
-            let value: u64 =
-                stalled.iter().filter(|(key, _)| key.1 == reason).map(|(_, it)| it).sum();
-            let labels = [("reason", reason.as_str())];
-            ConstGauge::new(value).encode(family.encode_family(&labels)?)?;
-        }
-        let definition = &definitions::STALLED_BY_NAMESPACE;
+    fn family<'l, const N: usize>(
+        &mut self,
+        definition: &Definition,
+        series: impl Iterator<Item = ([(&'static str, &'l str); N], u64)>,
+    ) -> fmt::Result {
         let help = format!("{}.", definition.help);
         let mut family =
-            self.0.encode_descriptor(definition.stem(), &help, None, MetricType::Gauge)?;
-        for ((namespace, reason), value) in stalled {
-            let labels = [("namespace", namespace.as_str()), ("reason", reason.as_str())];
-            ConstGauge::new(*value).encode(family.encode_family(&labels)?)?;
+            self.0.encode_descriptor(definition.name, &help, None, MetricType::Gauge)?;
+        for (labels, value) in series {
+            ConstGauge::new(value).encode(family.encode_family(&labels)?)?;
         }
         Ok(())
+    }
+
+    /// Emits every reason, so that an alert sees a series go from 0 to 1 instead of appearing.
+    fn stalled(&mut self, targets: &[TargetSeries<'_>]) -> fmt::Result {
+        let mut counts = BTreeMap::<_, u64>::new();
+        for target in targets.iter().filter(|target| !target.stalled.is_empty()) {
+            *counts.entry((target.namespace, target.stalled)).or_default() += 1;
+        }
+        let by_reason = StalledReason::ALL.iter().map(|reason| {
+            let matching = counts.iter().filter(|((_, stalled), _)| *stalled == reason.as_str());
+            ([("reason", reason.as_str())], matching.map(|(_, count)| count).sum())
+        });
+        self.family(&definitions::STALLED, by_reason)?;
+        let by_namespace = counts.iter().map(|(&(namespace, reason), &count)| {
+            ([("namespace", namespace), ("reason", reason)], count)
+        });
+        self.family(&definitions::STALLED_BY_NAMESPACE, by_namespace)
+    }
+
+    fn rollback_failures(&mut self, rollbacks: &[Arc<Rollback>]) -> fmt::Result {
+        let series = last_failures(rollbacks).into_iter().map(|((namespace, target), time)| {
+            let labels =
+                [("namespace", namespace), ("workload_namespace", namespace), ("target", target)];
+            (labels, seconds(time))
+        });
+        self.family(&definitions::ROLLBACK_FAILURE, series)
     }
 }

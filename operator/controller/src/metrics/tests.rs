@@ -3,9 +3,64 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use belay_adapters::forge::{Quota, Totals};
-use belay_api::target::StalledReason;
+use belay_api::{ReleaseTarget, Rollback};
+use serde_json::{Value, json};
 
 use super::*;
+
+fn condition(kind: &str, status: &str, reason: &str, day: u8) -> Value {
+    json!({
+        "type": kind, "status": status, "reason": reason, "message": "",
+        "lastTransitionTime": format!("1970-01-0{day}T00:00:00Z"),
+    })
+}
+
+fn target(namespace: &str, name: &str, status: &Value) -> Arc<ReleaseTarget> {
+    let target = json!({
+        "apiVersion": "belay.dev/v1alpha1", "kind": "ReleaseTarget",
+        "metadata": { "namespace": namespace, "name": name }, "status": status,
+    });
+    Arc::new(serde_json::from_value(target).unwrap())
+}
+
+fn statuses() -> Vec<Arc<ReleaseTarget>> {
+    let stalled = json!({ "conditions": [
+        condition("Ready", "False", "Stalled", 1), condition("Stalled", "True", "TugOfWar", 1),
+    ] });
+    let waiting = json!({
+        "current": { "tag": "1.0.0" },
+        "candidates": [
+            { "tag": "v3.0.0", "gate": "Range" },
+            { "tag": "v2.1.0", "gate": "Age" },
+            { "tag": "v2.0.0+\"", "gate": "Approval" },
+        ],
+        "conditions": [condition("Ready", "True", "Ready", 1)],
+    });
+    let reverted = json!({
+        "current": { "image": "acme/old:1.0.0", "tag": "1.0.0" },
+        "candidates": [{ "tag": "v1.1.0", "gate": "Blocked" }],
+        "blocked": [{ "from": "v1.1.0", "to": "v1.0.0", "reason": "RolledBackByHelm" }],
+    });
+    vec![
+        target("shop", "cart", &stalled),
+        target("pay", "api", &stalled),
+        target("pay", "jobs", &stalled),
+        target("shop", "web", &waiting),
+        target("shop", "old", &reverted),
+    ]
+}
+
+fn rollback(initiator: &str, result: &str, day: u8) -> Arc<Rollback> {
+    let rollback = json!({
+        "apiVersion": "belay.dev/v1alpha1", "kind": "Rollback", "metadata": { "namespace": "shop" },
+        "spec": {
+            "toReleaseRef": { "target": "web" }, "reason": "slow",
+            "initiatedBy": { "principal": "alice", "type": initiator },
+        },
+        "status": { "conditions": [condition("Succeeded", "False", result, day)] },
+    });
+    Arc::new(serde_json::from_value(rollback).unwrap())
+}
 
 /// Returns metrics in which every metric has at least one series.
 fn full() -> Metrics {
@@ -29,11 +84,12 @@ fn full() -> Metrics {
     metrics.sample_with(|| Sample {
         leads: true,
         targets: 7,
-        stalled: BTreeMap::from([
-            (("shop".to_owned(), StalledReason::TugOfWar), 1),
-            (("pay".to_owned(), StalledReason::TugOfWar), 2),
-        ]),
-        reverted: 4,
+        statuses: statuses(),
+        rollbacks: vec![
+            rollback("system", "Rejected", 3),
+            rollback("user", "DeploymentFailed", 2),
+            rollback("user", "Rejected", 4),
+        ],
         pauses: 2,
         pauses_overdue: 1,
         forge: ForgeSample {
@@ -98,6 +154,21 @@ fn values_are_those_that_were_told() {
         "belay_rollback_terminal_total{status=\"DeploymentSucceeded\",namespace=\"shop\",\
          driver=\"native\",initiator_type=\"user\"} 1",
         "belay_targets 7",
+        "belay_targets_reverted 1",
+        concat!(
+            r#"belay_target_info{namespace="shop",workload_namespace="shop",target="web","#,
+            r#"version="1.0.0",state="Ready",stalled="",reverted="",next="v2.0.0+\"","#,
+            r#"gate="Approval"} 1"#,
+        ),
+        concat!(
+            r#"belay_target_info{namespace="shop",workload_namespace="shop",target="old","#,
+            r#"version="1.0.0",state="Unknown",stalled="",reverted="true",next="v1.1.0","#,
+            r#"gate="Blocked"} 1"#,
+        ),
+        concat!(
+            r#"belay_rollback_last_failure_timestamp_seconds{namespace="shop","#,
+            r#"workload_namespace="shop",target="web"} 172800"#,
+        ),
         "belay_targets_stalled{reason=\"TugOfWar\"} 3",
         "belay_targets_stalled{reason=\"Broken\"} 0",
         "belay_namespace_targets_stalled{namespace=\"pay\",reason=\"TugOfWar\"} 2",

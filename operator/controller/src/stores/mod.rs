@@ -272,26 +272,12 @@ impl Stores {
         self.inner().workloads.len()
     }
 
-    /// The namespace and reason of each stalled target.
-    pub(crate) fn stalled(&self) -> Vec<(String, String)> {
-        let inner = self.inner();
-        let stalled = inner.targets.all().filter_map(|target| {
-            let conditions = &target.status.as_ref()?.conditions;
-            let stalled = belay_api::conditions::find(conditions, "Stalled")?;
-            let namespace = target.metadata.namespace.as_ref()?;
-            (stalled.status == "True").then(|| (namespace.clone(), stalled.reason.clone()))
-        });
-        stalled.collect()
+    pub(crate) fn all_targets(&self) -> Vec<Arc<ReleaseTarget>> {
+        self.inner().targets.all().cloned().collect()
     }
 
-    /// How many targets run an older image that Helm or a person put back.
-    pub(crate) fn reverted(&self) -> usize {
-        let inner = self.inner();
-        let blocks = inner.targets.all().filter_map(|target| {
-            let name = target.metadata.name.as_deref()?;
-            belay_engine::reverted::reverted(name, target.status.as_ref()?)
-        });
-        blocks.count()
+    pub(crate) fn all_rollbacks(&self) -> Vec<Arc<Rollback>> {
+        self.inner().rollbacks.all().cloned().collect()
     }
 
     /// The platforms of the nodes that pods can run on.

@@ -41,8 +41,23 @@ const LEADS: (&str, &str) = (LEADER, "1x60");
 const POLLS: (&str, &str) =
     (r#"belay_forge_polls_total{namespace="belay-system"}"#, "0+1x40 stale");
 const SUCCESS: &str = r#"belay_forge_last_success_timestamp_seconds{namespace="belay-system"}"#;
-const FAILED: &str = r#"belay_rollback_terminal_total{status="DeploymentFailed",namespace="shop"}"#;
-const BROKEN: &str = r#"belay_namespace_targets_stalled{namespace="shop",reason="Broken"}"#;
+
+/// A series of `shop/web`, as OpenShift stores it: `namespace` is the operator's.
+macro_rules! of_web {
+    ($name:literal, $labels:literal) => {
+        concat!(
+            $name,
+            r#"{namespace="belay-system",workload_namespace="shop",target="web","#,
+            $labels,
+            "}"
+        )
+    };
+}
+
+const FAILED: &str = of_web!("belay_rollback_last_failure_timestamp_seconds", "");
+const BROKEN: &str = of_web!("belay_target_info", r#"stalled="Broken""#);
+/// In place of a namespace: the alert names the target of these series.
+const WEB: &str = "shop/web";
 
 /// Series with one sample a minute, and the alerts that fire in minute 50, each with its namespace.
 type Case = (&'static [(&'static str, &'static str)], &'static [(&'static str, &'static str)]);
@@ -58,54 +73,49 @@ const CASES: &[Case] = &[
     ),
     (&[LEADS, POLLS, (SUCCESS, "0x60")], &[("BelayNoSuccessfulPoll", NAMESPACE)]),
     (&[LEADS, (BROKEN, "_x47 1x10")], &[]),
+    (&[LEADS, (of_web!("belay_target_info", r#"gate="Approval""#), "1x60")], &[]),
     (
         &[
             LEADS,
             (BROKEN, "_x42 1x5 stale"),
-            (r#"belay_namespace_targets_stalled{namespace="shop",reason="StuckPod"}"#, "_x48 1x10"),
+            (of_web!("belay_target_info", r#"stalled="StuckPod""#), "_x48 1x10"),
         ],
-        &[("BelayTargetStalled", "shop")],
+        &[("BelayTargetStalled", WEB)],
     ),
-    (&[LEADS, (FAILED, "_x49 1x10")], &[("BelayRollbackFailed", "shop")]),
-    (&[LEADS, (FAILED, "1x47 2x10")], &[("BelayRollbackFailed", "shop")]),
-    // An old failure, and a Prometheus that was down a quarter of an hour ago.
-    (&[LEADS, (FAILED, "1x20 _x20 1x20")], &[]),
+    (&[LEADS, (FAILED, "_x49 2940x10")], &[("BelayRollbackFailed", WEB)]),
+    (&[LEADS, (FAILED, "60x47 2880x10")], &[("BelayRollbackFailed", WEB)]),
+    // An old failure, and a Prometheus that has lost its data.
+    (&[LEADS, (FAILED, "_x49 60x10")], &[]),
     (
-        &[
-            LEADS,
-            (
-                r#"belay_rollback_terminal_total{status="Rejected",namespace="shop",initiator_type="system"}"#,
-                "_x49 1x10",
-            ),
-            (
-                r#"belay_rollback_terminal_total{status="Rejected",namespace="pay",initiator_type="user"}"#,
-                "_x49 1x10",
-            ),
-        ],
-        &[("BelayRollbackFailed", "shop")],
+        &[LEADS, (of_web!("belay_target_info", r#"stalled="RollbackFailed""#), "1x60")],
+        &[("BelayRollbackFailed", WEB), ("BelayTargetStalled", WEB)],
     ),
     (
-        &[
-            LEADS,
-            (
-                r#"belay_namespace_targets_stalled{namespace="shop",reason="RollbackFailed"}"#,
-                "1x60",
-            ),
-        ],
-        &[("BelayRollbackFailed", "shop"), ("BelayTargetStalled", "shop")],
+        &[LEADS, (of_web!("belay_target_info", r#"stalled="TugOfWar""#), "_x49 1x10")],
+        &[("BelayTugOfWar", WEB)],
     ),
-    (&[LEADS, (r#"belay_targets_stalled{reason="TugOfWar"}"#, "1x60")], &[("BelayTugOfWar", "")]),
     (
-        &[LEADS, (r#"belay_targets_stalled{reason="BreakerOpen"}"#, "1x60")],
-        &[("BelayBreakerOpen", "")],
+        &[LEADS, (of_web!("belay_target_info", r#"stalled="BreakerOpen""#), "_x49 1x10")],
+        &[("BelayBreakerOpen", WEB)],
     ),
-    (&[LEADS, ("belay_targets_reverted", "1x60")], &[("BelayImageReverted", "")]),
-    (&[LEADS, ("belay_pauses_overdue", "1x60")], &[("BelayStalePause", "")]),
+    (
+        &[LEADS, (of_web!("belay_target_info", r#"reverted="true""#), "1x60")],
+        &[("BelayImageReverted", WEB)],
+    ),
+    (
+        &[LEADS, (r#"belay_pauses_overdue{namespace="belay-system"}"#, "1x60")],
+        &[("BelayStalePause", NAMESPACE)],
+    ),
     (
         &[LEADS, ("belay_forge_budget_remaining", "9x60"), ("belay_forge_budget_limit", "100x60")],
         &[("BelayApiBudgetLow", "")],
     ),
 ];
+
+fn filled(template: &str) -> String {
+    let named = template.replace("{{ $labels.target }}", "web");
+    named.replace("{{ $labels.workload_namespace }}", "shop")
+}
 
 #[tokio::test]
 async fn each_rule_fires_for_its_own_trouble_and_no_other() -> Result<()> {
@@ -119,13 +129,15 @@ async fn each_rule_fires_for_its_own_trouble_and_no_other() -> Result<()> {
             let own = firing.iter().filter(|(name, _)| rule["alert"] == *name);
             let alerts = own.map(|(_, namespace)| {
                 let mut labels = rule["labels"].clone();
-                if !namespace.is_empty() {
+                if *namespace == WEB {
+                    labels["namespace"] = json!(NAMESPACE);
+                    labels["workload_namespace"] = json!("shop");
+                    labels["target"] = json!("web");
+                } else if !namespace.is_empty() {
                     labels["namespace"] = json!(namespace);
                 }
-                let text = |key: &str| {
-                    let template = rule["annotations"][key].as_str().unwrap_or_default();
-                    template.replace("{{ $labels.namespace }}", namespace)
-                };
+                let text =
+                    |key: &str| filled(rule["annotations"][key].as_str().unwrap_or_default());
                 let annotations =
                     json!({ "summary": text("summary"), "description": text("description") });
                 json!({ "exp_labels": labels, "exp_annotations": annotations })
@@ -153,7 +165,7 @@ async fn each_rule_fires_for_its_own_trouble_and_no_other() -> Result<()> {
         .flat_map(|text| text.split('`'))
         .filter_map(|it| it.strip_prefix("kubectl release "))
     {
-        let command = format!("release {}", command.replace("{{ $labels.namespace }}", "shop"));
+        let command = format!("release {}", filled(command));
         <kubectl_release::cli::Cli as clap::Parser>::try_parse_from(command.split(' '))?;
     }
     Ok(())

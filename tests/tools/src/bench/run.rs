@@ -61,6 +61,11 @@ pub const FIGURES: [Figure; 51] = [
         at_most: 5.0,
         measure: Measure::PerCent(operator::other_polls),
     },
+    Figure {
+        name: "operator/scrape",
+        at_most: 100.0,
+        measure: Measure::Milliseconds(operator::scrape),
+    },
     // Only groups, culling and more updates than can roll at once wait for this.
     Figure { name: "operator/ready", at_most: 45.0, measure: Measure::Seconds(operator::ready) },
     Figure {

@@ -10,6 +10,7 @@ mod moves;
 mod pauses;
 mod rest;
 mod scene;
+mod scrape;
 mod tags;
 mod window;
 
@@ -28,6 +29,7 @@ pub use self::{
         adoption_memory, can_deploy, can_roll_back, groups_memory, groups_writes, other_polls,
         ready, rest_cpu, rest_memory, rest_writes, restart_cpu, restart_growth,
     },
+    scrape::scrape,
     tags::{tags_memory, throttled_list},
     window::{window_rollouts, window_start, window_writes},
 };

@@ -1,0 +1,100 @@
+//! What the metrics say about single targets.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use belay_api::{
+    ReleaseTarget, Rollback,
+    conditions::find,
+    reasons::SucceededReason,
+    target::{Attention, CandidateStatus, TargetStatus, UpdateStep},
+};
+use belay_engine::{history::is_system, reverted::reverted};
+use jiff::Timestamp;
+
+/// The series of one target. What does not apply is empty, which Prometheus treats as absent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct TargetSeries<'a> {
+    pub(super) namespace: &'a str,
+    target: &'a str,
+    version: &'a str,
+    /// The reason of `Ready`.
+    state: &'a str,
+    /// The reason of `Stalled`.
+    pub(super) stalled: &'a str,
+    pub(super) is_reverted: bool,
+    next: &'a str,
+    gate: &'a str,
+}
+
+impl<'a> TargetSeries<'a> {
+    /// `None` until the target has a status.
+    pub(super) fn of(target: &'a ReleaseTarget) -> Option<Self> {
+        let status = target.status.as_ref()?;
+        let name = target.metadata.name.as_deref()?;
+        let version = status.current.as_ref().and_then(|current| current.tag.as_deref());
+        let stalled = find(&status.conditions, "Stalled").filter(|stall| stall.status == "True");
+        let next = next(status);
+        Some(Self {
+            namespace: target.metadata.namespace.as_deref()?,
+            target: name,
+            version: version.unwrap_or_default(),
+            state: find(&status.conditions, "Ready").map_or("Unknown", |ready| &ready.reason),
+            stalled: stalled.map_or("", |stall| &stall.reason),
+            is_reverted: reverted(name, status).is_some(),
+            next: next.map_or("", |next| &next.tag),
+            gate: next.and_then(|next| next.gate.as_ref()).map_or("", belay_api::Open::as_str),
+        })
+    }
+
+    pub(super) fn labels(&self) -> [(&'static str, &'a str); 9] {
+        [
+            ("namespace", self.namespace),
+            ("workload_namespace", self.namespace),
+            ("target", self.target),
+            ("version", self.version),
+            ("state", self.state),
+            ("stalled", self.stalled),
+            ("reverted", if self.is_reverted { "true" } else { "" }),
+            ("next", self.next),
+            ("gate", self.gate),
+        ]
+    }
+}
+
+/// The version that waits for a person, or else the best one that the target's settings select.
+fn next(status: &TargetStatus) -> Option<&CandidateStatus> {
+    let needs_person = |candidate: &&CandidateStatus| {
+        candidate.known_gate().is_some_and(|gate| gate.attention() == Attention::Requested)
+    };
+    let is_selected = |candidate: &&CandidateStatus| {
+        candidate.known_gate().is_none_or(|gate| gate.step() > Some(UpdateStep::Policy))
+    };
+    let candidates = &status.candidates;
+    candidates.iter().find(needs_person).or_else(|| candidates.iter().find(is_selected))
+}
+
+/// When a Rollback last failed, by namespace and target. The time comes from the stored object, so
+/// it stays the same when the operator or Prometheus restarts.
+pub(super) fn last_failures(rollbacks: &[Arc<Rollback>]) -> BTreeMap<(&str, &str), Timestamp> {
+    let mut failures = BTreeMap::new();
+    for rollback in rollbacks {
+        let Some(time) = failure(rollback) else { continue };
+        let namespace = rollback.metadata.namespace.as_deref().unwrap_or_default();
+        let target = rollback.spec.to_release_ref.target.as_str();
+        let last = failures.entry((namespace, target)).or_insert(time);
+        *last = time.max(*last);
+    }
+    failures
+}
+
+fn failure(rollback: &Rollback) -> Option<Timestamp> {
+    let status = rollback.status.as_ref()?;
+    let result = find(&status.conditions, "Succeeded")?;
+    let has_failed = match result.reason.parse().ok()? {
+        SucceededReason::DeploymentFailed | SucceededReason::DeadlineExceeded => true,
+        // A person sees the rejection in the terminal.
+        SucceededReason::Rejected => is_system(rollback),
+        _ => false,
+    };
+    has_failed.then_some(status.completion_time.as_ref().unwrap_or(&result.last_transition_time).0)
+}
