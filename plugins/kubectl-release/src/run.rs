@@ -2,7 +2,10 @@
 
 use std::{ffi::OsString, path::Path, process::ExitCode};
 
-use clap::{CommandFactory as _, FromArgMatches as _, error::ErrorKind};
+use clap::{
+    CommandFactory as _, FromArgMatches as _,
+    error::{ContextKind, ErrorKind},
+};
 
 use crate::{
     cli::{Cli, Verb, command_with_help},
@@ -84,6 +87,12 @@ async fn interrupted() {
 
 async fn dispatch(verb: &mut Verb, session: &mut Session<'_>) -> Result<Exit, Error> {
     Box::pin(verbs::names::resolve(verb, session)).await?;
+    match verb {
+        Verb::Status(args) if args.no_headers => args.output.omit_headers(),
+        Verb::History(args) if args.no_headers => args.output.omit_headers(),
+        Verb::Owners(args) if args.no_headers => args.output.omit_headers(),
+        _ => {}
+    }
     match &*verb {
         Verb::Status(args) => verbs::status::run(args, session).await,
         Verb::History(args) => verbs::history::run(args, session).await,
@@ -107,7 +116,11 @@ async fn dispatch(verb: &mut Verb, session: &mut Session<'_>) -> Result<Exit, Er
 /// Prints clap's message. Requested help goes to standard output and counts as success.
 fn usage(error: &clap::Error, out: &mut Out) -> Exit {
     let is_answer = matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);
-    let text = error.render().to_string();
+    let mut text = error.render().to_string();
+    // `kubectl rollout` has this verb, but Belay uses the word for KEDA.
+    if error.get(ContextKind::InvalidSubcommand).is_some_and(|verb| verb.to_string() == "pause") {
+        text.push_str("hint: the verb that stops updates is `hold`\n");
+    }
     let written = if is_answer {
         out.raw(&text)
     } else {

@@ -1,5 +1,6 @@
 //! Flags shared by all verbs that write.
 
+use belay_api::limits;
 use clap::{Args, ValueEnum};
 
 use super::output::OutputArgs;
@@ -37,4 +38,13 @@ pub(crate) fn pair(text: &str) -> Result<(String, String), &'static str> {
     let pair = text.split_once('=').filter(|(key, value)| !key.is_empty() && !value.is_empty());
     pair.map(|(key, value)| (key.to_owned(), value.to_owned()))
         .ok_or("expected KEY=VALUE, neither of them empty")
+}
+
+/// Parses the value of `--reason`.
+pub(crate) fn reason(text: &str) -> Result<String, String> {
+    let text = text.trim();
+    if text.is_empty() || text.chars().count() > limits::ROLLBACK_REASON {
+        return Err(format!("--reason must have 1 to {} characters", limits::ROLLBACK_REASON));
+    }
+    Ok(text.to_owned())
 }

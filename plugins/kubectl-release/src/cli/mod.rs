@@ -35,7 +35,7 @@ use crate::{
 const EXAMPLES: &str = "\
 Read:
   status       the running and desired versions, and any problem
-  history      the Releases of a target, newest first
+  history      the Releases of a target, or one timeline of all targets
   owners       who owns each field of an object
 Change:
   rollback     go back to an earlier Release
@@ -117,7 +117,7 @@ pub enum Verb {
     /// Show the running and desired versions, and any problem
     #[command(aliases = ["get", "ls"])]
     Status(StatusArgs),
-    /// List the Releases of a target, newest first
+    /// List the Releases of a target, or one timeline of all targets
     #[command(alias = "hist")]
     History(HistoryArgs),
     /// Roll back to an earlier Release; shows the plan and asks for confirmation
@@ -127,10 +127,10 @@ pub enum Verb {
     #[command(aliases = ["suspend", "freeze"])]
     #[command(after_help = "\
 Examples:
-  kubectl release hold web         stop updates of one target
-  kubectl release hold web 1.9.2   also record the version that you expect
-  kubectl release hold --all       freeze the namespace
-  kubectl release hold --all -A    freeze every namespace that has a target")]
+  kubectl release hold web --reason audit   stop updates of one target
+  kubectl release hold web 1.9.2            also record the version that you expect
+  kubectl release hold --all                freeze the namespace
+  kubectl release hold --all -A             freeze every namespace that has a target")]
     Hold(HoldArgs),
     /// Follow new releases again
     #[command(after_help = "\

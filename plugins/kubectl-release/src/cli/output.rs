@@ -17,6 +17,11 @@ pub enum Format {
     Name,
     /// A JSONPath template, as in kubectl.
     JsonPath(String),
+    /// kubectl's `custom-columns`: `HEADER:PATH`, separated by commas.
+    Columns {
+        columns: String,
+        has_headers: bool,
+    },
 }
 
 impl FromStr for Format {
@@ -31,15 +36,26 @@ impl FromStr for Format {
             ("jsonpath", Some(template)) if !template.is_empty() => {
                 Ok(Self::JsonPath(template.to_owned()))
             }
+            ("custom-columns", Some(columns))
+                if columns.split(',').all(|column| column.contains(':')) =>
+            {
+                Ok(Self::Columns { columns: columns.to_owned(), has_headers: true })
+            }
+            ("custom-columns", _) => {
+                Err("it needs columns: custom-columns=NAME:.metadata.name".to_owned())
+            }
             ("jsonpath", _) => Err("it needs a template: jsonpath='{.status.active}'".to_owned()),
-            _ => Err("expected one of json, yaml, name, wide, jsonpath=TEMPLATE".to_owned()),
+            _ => Err(
+                "expected one of json, yaml, name, wide, jsonpath=TEMPLATE, custom-columns=SPEC"
+                    .to_owned(),
+            ),
         }
     }
 }
 
 #[derive(Debug, Clone, Default, Args)]
 pub struct OutputArgs {
-    /// Format: json, yaml, name, wide or jsonpath=TEMPLATE
+    /// Format: json, yaml, name, wide, jsonpath=TEMPLATE or custom-columns=SPEC
     #[arg(short, long, value_name = "FORMAT")]
     pub output: Option<Format>,
 }
@@ -47,6 +63,13 @@ pub struct OutputArgs {
 impl OutputArgs {
     pub fn is_wide(&self) -> bool {
         self.output == Some(Format::Wide)
+    }
+
+    /// Applies a verb's `--no-headers` to custom columns.
+    pub fn omit_headers(&mut self) {
+        if let Some(Format::Columns { has_headers, .. }) = &mut self.output {
+            *has_headers = false;
+        }
     }
 
     /// Returns the requested format, if it is machine-readable.
@@ -94,7 +117,9 @@ mod tests {
     }
 
     #[rstest]
-    fn others_are_refused(#[values("", "xml", "jsonpath", "jsonpath=", "json=x")] text: &str) {
+    fn others_are_refused(
+        #[values("", "xml", "jsonpath", "jsonpath=", "json=x", "custom-columns=A")] text: &str,
+    ) {
         text.parse::<Format>().unwrap_err();
     }
 }

@@ -23,6 +23,9 @@ use jiff::{SignedDuration, Timestamp};
 use super::{live::short_as, plan::image_tag, summary::Summary};
 use crate::print::Paint;
 
+/// The reason of a Rollback for which the user gave none.
+pub const DEFAULT_REASON: &str = "rolled back with kubectl release";
+
 /// One row of `history`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
@@ -294,6 +297,36 @@ fn word(release: &Release, is_active: bool) -> String {
     .to_owned()
 }
 
+/// The Rollback that began this activation. `rollbacks` must be oldest first.
+pub fn rollback_to<'r>(
+    release: &Release,
+    activation: &Activation,
+    rollbacks: impl Iterator<Item = &'r Rollback>,
+) -> Option<&'r Rollback> {
+    let activated = activation.start_time.0;
+    let began = |rollback: &&Rollback| {
+        history::to_release(rollback) == Some(history::name(release))
+            && rollback.status.as_ref().is_some_and(|status| {
+                status.start_time.as_ref().is_some_and(|start| start.0 <= activated)
+                    && status.completion_time.as_ref().is_none_or(|end| end.0 >= activated)
+            })
+    };
+    rollbacks.filter(began).last()
+}
+
+pub fn given_reason(rollback: &Rollback) -> Option<&str> {
+    Some(rollback.spec.reason.as_str()).filter(|reason| *reason != DEFAULT_REASON)
+}
+
+/// Who asked for a Rollback, and why: `by alice: checkout is slow`.
+pub fn signature(rollback: &Rollback) -> String {
+    let principal = &rollback.spec.initiated_by.principal;
+    match given_reason(rollback) {
+        Some(reason) => format!("by {principal}: {}", reason.replace(char::is_control, " ")),
+        None => format!("by {principal}"),
+    }
+}
+
 fn note<'r>(
     release: &Release,
     last: Option<&Activation>,
@@ -320,21 +353,11 @@ fn note<'r>(
     if let Some(manager) = last.changed_by() {
         return Some(format!("changed by {manager}"));
     }
-    let name = release.metadata.name.as_deref()?;
-    let began = |rollback: &&Rollback| {
-        rollback.status.as_ref().is_some_and(|status| {
-            let to = status.to_release_ref.as_ref().is_some_and(|to| to.name == name);
-            let near = status.start_time.as_ref().is_some_and(|start| start.0 <= last.start_time.0);
-            let ended =
-                status.completion_time.as_ref().is_none_or(|end| end.0 >= last.start_time.0);
-            to && near && ended
-        })
-    };
-    let from = rollbacks
-        .filter(began)
-        .filter_map(|rollback| rollback.status.as_ref()?.from_release_ref.as_ref())
-        .map(|from| format!("rolled back from {}", from.name))
-        .last();
+    let from = rollback_to(release, last, rollbacks).and_then(|rollback| {
+        let from = history::from_release(rollback)?;
+        let reason = given_reason(rollback).map(|reason| format!(": {reason}"));
+        Some(format!("rolled back from {from}{}", reason.unwrap_or_default()))
+    });
     // While the activation is open, a block refers to an earlier one.
     let blocked = blocked.filter(|blocked| {
         blocked.status == "True" && !blocked.message.trim().is_empty() && last.end_time.is_some()

@@ -121,7 +121,7 @@ pub fn find(
             targets: targets.filter_map(|one| one.target.clone()).collect(),
             name: other.name.split_once('/').map(|(_, name)| name.to_owned()).unwrap_or_default(),
             text: format!(
-                "{} runs {old}, which {} has left for {new}; {}",
+                "{} runs {old}, but {} has moved on to {new}; {}",
                 other.name,
                 first.name,
                 advice(first, other, prefix)
@@ -212,7 +212,7 @@ mod tests {
         assert_eq!(found.iter().flat_map(|one| &one.targets).collect::<Vec<_>>(), told);
         for one in found {
             assert!(differ(&all));
-            let expected = "cronjob/tidy runs 3.0, which deployment/api has left for 3.1; to keep them \
+            let expected = "cronjob/tidy runs 3.0, but deployment/api has moved on to 3.1; to keep them \
                             on one version, give both belay.dev/group: pay";
             assert!(one.text.starts_with(expected), "{one}");
         }

@@ -9,6 +9,7 @@ use belay_api::{
 };
 use belay_engine::{
     annotations::{self, ContainerName, Source},
+    hold::HoldRecord,
     image::ImageRef,
     version::VersionId,
     workload::{Applied, ContainerChoice, WorkloadKind, WorkloadObject},
@@ -120,6 +121,12 @@ impl Live {
     /// Whether it has a hold of its own.
     pub fn is_held(&self, prefix: &AnnotationPrefix) -> bool {
         self.annotation(prefix, AnnotationKey::Hold).is_some_and(|hold| hold != "false")
+    }
+
+    /// Who set its own hold, if that is recorded.
+    pub fn hold_record(&self, prefix: &AnnotationPrefix) -> Option<HoldRecord> {
+        let hold = self.annotation(prefix, AnnotationKey::Hold)?;
+        HoldRecord::parse(self.annotation(prefix, AnnotationKey::HeldBy)?, hold)
     }
 
     /// Whether it is in `observe` mode.

@@ -18,4 +18,5 @@ pub mod plan;
 pub mod pods;
 pub mod setup;
 pub mod summary;
+pub mod timeline;
 pub mod version;

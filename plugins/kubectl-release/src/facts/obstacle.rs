@@ -60,11 +60,20 @@ impl Stuck {
         matches!(self.gated, Some((Gate::Blocked | Gate::FailedElsewhere, _)))
     }
 
-    /// Returns a suggested command, unless the line already says what to do.
+    /// Returns the next step, unless the line already says what to do. It never lifts a block.
     pub fn command(&self, name: &str, namespace: Option<&str>) -> Option<String> {
-        let (gate, tag) = self.gated.as_ref()?;
+        self.steps(name, namespace).into_iter().next()
+    }
+
+    /// The command that lifts its block. A block is deliberate, so this must not be shown as a fix.
+    pub fn retry(&self, name: &str, namespace: Option<&str>) -> Option<String> {
+        self.steps(name, namespace).pop().filter(|_| self.is_blocked())
+    }
+
+    pub fn steps(&self, name: &str, namespace: Option<&str>) -> Vec<String> {
+        let Some((gate, tag)) = &self.gated else { return Vec::new() };
         let names = Names { target: name, namespace, candidate: Some(tag), ..Names::default() };
-        Explanation::of(*gate).commands_for(&names).into_iter().next()
+        Explanation::of(*gate).commands_for(&names)
     }
 }
 

@@ -92,8 +92,9 @@ fn rollback(rollback: &Rollback) -> Row {
     let message = status.message.as_deref().unwrap_or("it has not started");
     let url = status.deployment_url.as_deref().unwrap_or_default();
     let text = format!("{} by {}: {message} {url}", rollback.name_any(), rollback.spec.driver);
+    let text = format!("{} (asked for {})", text.trim_end(), super::history::signature(rollback));
     let explanation = end.and_then(|end| explain::<SucceededReason>(&end.reason));
-    Row { label: "Rollback", icon, text: text.trim_end().to_owned(), explanation }
+    Row { label: "Rollback", icon, text, explanation }
 }
 
 /// Plans a rollback with the operator's own rules.

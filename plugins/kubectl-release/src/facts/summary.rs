@@ -3,7 +3,7 @@
 use belay_api::{
     NamedValue as _,
     conditions::{TargetCondition, find},
-    reasons::TargetReadyReason,
+    reasons::{PassiveReason, TargetReadyReason},
     target::{ProgressingReason, StalledReason, TargetStatus},
     values::parse,
 };
@@ -87,8 +87,20 @@ impl Summary {
                 | TargetReadyReason::Failed
                 | TargetReadyReason::RolledBack,
             ) => Icon::Bad,
+            None if self.is_observed() => Icon::Idle,
             Some(TargetReadyReason::Unknown) | None => Icon::Warn,
         }
+    }
+
+    /// Whether Belay only reports what it would deploy.
+    pub fn is_observed(&self) -> bool {
+        self.word == PassiveReason::Observed.as_str()
+    }
+
+    /// Whether Belay waits for a rollout that began before it knew the workload.
+    pub fn is_first_rollout(&self) -> bool {
+        let reason = self.progressing.as_ref().and_then(|cause| cause.reason);
+        reason == Some(ProgressingReason::FirstSight)
     }
 
     /// Whether the desired version is running and healthy.

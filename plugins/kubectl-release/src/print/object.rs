@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use super::{
     json::{escaped, go, sorted},
     jsonpath::Template,
+    width,
 };
 use crate::{cli::output::Format, error::Error, out::Out};
 
@@ -20,8 +21,35 @@ pub fn print(value: &Value, names: &[String], format: &Format, out: &mut Out) ->
             read.fill(value)
                 .map_err(|why| Error::other(format!("-o jsonpath={template}: {why}")))?
         }
+        Format::Columns { columns, has_headers } => custom_columns(value, columns, *has_headers)?,
     };
     Ok(out.raw(&text)?)
+}
+
+/// Formats a row for each item of a list, as kubectl does.
+fn custom_columns(value: &Value, columns: &str, has_headers: bool) -> Result<String, Error> {
+    const GAP: usize = 3;
+    const MIN_WIDTH: usize = 6;
+    let items = value["items"].as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+    let mut rows = vec![String::new(); items.len() + usize::from(has_headers)];
+    for (header, path) in columns.split(',').filter_map(|column| column.split_once(':')) {
+        let failed = |why| Error::usage(format!("-o custom-columns: {path}: {why}"));
+        let bare = path.trim_start_matches(['{', '.']).trim_end_matches('}');
+        let template = format!(r#"{{range .{bare}}}{{@}}{{"\n"}}{{end}}"#);
+        let template = Template::parse(&template).map_err(failed)?;
+        let mut cells: Vec<_> = has_headers.then(|| header.to_owned()).into_iter().collect();
+        for item in items {
+            let values = template.fill(item).map_err(failed)?;
+            let cell = values.trim_end().replace('\n', ",").replace(char::is_control, " ");
+            cells.push(if cell.is_empty() { "<none>".to_owned() } else { cell });
+        }
+        let longest = cells.iter().map(|cell| width(cell)).max().unwrap_or_default();
+        for (row, cell) in rows.iter_mut().zip(cells) {
+            row.push_str(&cell);
+            row.push_str(&" ".repeat((longest + GAP).max(MIN_WIDTH) - width(&cell)));
+        }
+    }
+    Ok(rows.iter().flat_map(|row| [row.trim_end(), "\n"]).collect())
 }
 
 /// Formats JSON with an indent of four spaces, as kubectl does.

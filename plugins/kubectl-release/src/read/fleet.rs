@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use belay_api::{AnnotationPrefix, ReleaseTarget, target::TargetStatus};
 use belay_engine::workload::WorkloadKind;
-use futures::future::join_all;
+use futures::{StreamExt as _, future::join_all, stream};
 use kube::{
     ResourceExt,
     api::{ApiResource, DynamicObject, ListParams},
@@ -19,7 +19,11 @@ use super::{
 use crate::{
     Cluster,
     error::Error,
-    facts::{live::Live, summary::Summary},
+    facts::{
+        helm::{Declared, RELEASE_NAME, RELEASE_NAMESPACE, Source},
+        live::Live,
+        summary::Summary,
+    },
 };
 
 /// The page size of lists.
@@ -29,12 +33,17 @@ const PAGE_SIZE: u32 = 500;
 /// ones.
 const MAX_SINGLE_GETS: usize = 8;
 
+/// How many Helm releases are read at once.
+const CONCURRENT_RELEASES: usize = 8;
+
 /// A target in a list.
 #[derive(Debug, Clone)]
 pub struct Member {
     pub target: Object<ReleaseTarget>,
     /// The workload, or `None` if it does not exist.
     pub live: Fact<Option<Live>>,
+    /// Set at [`Depth::Chart`], if Helm installed the workload.
+    pub chart: Option<Declared>,
 }
 
 impl Member {
@@ -76,6 +85,8 @@ pub enum Depth {
     Target,
     /// The ReleaseTarget and its workload.
     Workload,
+    /// Also the image in the workload's chart.
+    Chart,
 }
 
 impl Cluster {
@@ -93,12 +104,17 @@ impl Cluster {
         for one in listed {
             let name = format!("{}/{}", one.namespace().unwrap_or_default(), one.name_any());
             match Object::<ReleaseTarget>::read(one) {
-                Ok(target) => fleet.members.push(Member { target, live: Fact::default() }),
+                Ok(target) => {
+                    fleet.members.push(Member { target, live: Fact::default(), chart: None })
+                }
                 Err(error) => fleet.unread.push(format!("releasetarget {name}: {}", error.message)),
             }
         }
-        if depth == Depth::Workload {
+        if depth != Depth::Target {
             self.workloads(namespace, &mut fleet.members, prefix).await;
+        }
+        if depth == Depth::Chart {
+            self.charts(&mut fleet.members, prefix).await;
         }
         Ok(fleet)
     }
@@ -148,7 +164,7 @@ impl Cluster {
     }
 
     /// Lists a kind page by page.
-    async fn pages(
+    pub async fn pages(
         &self,
         kind: &ApiResource,
         namespace: Option<&str>,
@@ -201,6 +217,32 @@ impl Cluster {
                 };
             }
         }
+    }
+
+    /// Reads the record of each Helm release once.
+    async fn charts(&self, members: &mut [Member], prefix: Option<&AnnotationPrefix>) {
+        let mut releases: BTreeMap<(String, String), Vec<&mut Member>> = BTreeMap::new();
+        for member in members {
+            let Some(live) = member.live() else { continue };
+            let Some(name) = live.annotations.get(RELEASE_NAME).cloned() else { continue };
+            let namespace = live.annotations.get(RELEASE_NAMESPACE).cloned();
+            let namespace = namespace.or_else(|| member.target.value.namespace());
+            releases.entry((namespace.unwrap_or_default(), name)).or_default().push(member);
+        }
+        let mut reads = Vec::new();
+        for ((namespace, name), members) in releases {
+            reads.push(async move {
+                let records = Fact::from(self.helm_records(&namespace, &name).await);
+                for member in members {
+                    let prefix = prefix_of(&member.target.value, prefix);
+                    member.chart = member.live().and_then(|live| {
+                        let followed = live.followed(&member.status()?.containers, &prefix);
+                        Declared::of(&Source::of(live, &records), live, followed.first()?, &prefix)
+                    });
+                }
+            });
+        }
+        stream::iter(reads).buffer_unordered(CONCURRENT_RELEASES).collect::<()>().await;
     }
 
     async fn found(

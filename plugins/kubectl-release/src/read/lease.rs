@@ -86,6 +86,12 @@ impl Operators {
 }
 
 impl Outage {
+    fn new(namespace: &str, fact: String) -> Self {
+        let namespace = quote(namespace);
+        let command = format!("kubectl get pods -n {namespace} -l app.kubernetes.io/name=belay");
+        Self { fact, command }
+    }
+
     pub fn notes(&self) -> [String; 2] {
         let fact = format!("note: {}: nothing moves while no operator runs", self.fact);
         [fact, format!("hint: {}", self.command)]
@@ -95,9 +101,8 @@ impl Outage {
 impl Operator {
     /// `now` is the API server's time, which the operator writes too.
     fn of(instance: &str, lease: Option<&Lease>, now: Timestamp) -> Self {
-        let namespace = quote(instance.split('/').next().unwrap_or_default());
-        let command = format!("kubectl get pods -n {namespace} -l app.kubernetes.io/name=belay");
-        let outage = |fact| Some(Outage { fact, command });
+        let namespace = instance.split('/').next().unwrap_or_default();
+        let outage = |fact| Some(Outage::new(namespace, fact));
         let name = format!("the operator's Lease {instance}");
         let Some(lease) = lease else {
             return Self { outage: outage(format!("{name} does not exist")), poll_interval: None };
@@ -137,6 +142,17 @@ impl Cluster {
             (instance, operator.into())
         });
         Operators(join_all(reads).await.into_iter().collect())
+    }
+
+    /// For a pipeline's target, which names no Lease. Set if operators are known to be installed,
+    /// and none has a ready pod.
+    pub async fn outage_of_all(&self) -> Option<Outage> {
+        let operators = self.operators().await;
+        if operators.items().iter().any(|operator| operator.status.ready_replicas > 0) {
+            return None;
+        }
+        let namespace = operators.items().first()?.namespace()?;
+        Some(Outage::new(&namespace, "no pod of the operator is ready".to_owned()))
     }
 
     /// Sends the request itself to get the header `Date`, because this machine's clock may be wrong.

@@ -165,6 +165,12 @@ impl Cluster {
         if matches!(snapshot.target, Fact::Known(None)) {
             let (namespace, name) = (&snapshot.namespace, &snapshot.name);
             let prefix = snapshot.prefix(prefix);
+            // `daemonset/agent` has become the target's name `daemonset.agent`.
+            let is_kind = |word| WorkloadKind::ALL.iter().any(|kind| kind.singular() == word);
+            let name = match name.split_once('.') {
+                Some((kind, rest)) if is_kind(kind) => rest,
+                _ => name.as_str(),
+            };
             if let Some(one) = self.annotated(Some(namespace), Some(name), &prefix).await.0.pop() {
                 let (message, hint) = if let Some(target) = &one.target {
                     let message =
@@ -181,7 +187,7 @@ impl Cluster {
                 return Err(error.reason("NotFound").cause(one.message).hint(one.fix));
             }
             let mut behind = self.left_behind(namespace, &prefix).await.into_iter();
-            if let Some(one) = behind.find(|one| one.name == *name) {
+            if let Some(one) = behind.find(|one| one.name == name) {
                 let message = format!("Belay does not follow {name}");
                 return Err(Error::new(Class::NotFound, message)
                     .reason("NotFound")

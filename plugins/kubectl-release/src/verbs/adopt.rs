@@ -35,8 +35,9 @@ pub struct AdoptArgs {
 }
 
 pub async fn run(args: &AdoptArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let parts = Parts { helm: true, ..Parts::default() };
+    let parts = Parts { helm: true, lease: true, ..Parts::default() };
     let target = Target::read(&args.name, None, parts, session).await?;
+    target.warn_of_outage(session)?;
     let Some(adoption) = adoption(&target)? else {
         let operator = &target.live.operator;
         session.out.note(format!("unchanged: {operator} owns the image of {} alone", args.name))?;

@@ -56,9 +56,9 @@ pub struct ApproveArgs {
 type Move<'a> = (&'a Snapshot, &'a Release);
 
 pub async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let target =
-        Target::read(&args.name, None, Parts { rollbacks: true, ..approval::parts() }, session)
-            .await?;
+    let parts = Parts { rollbacks: true, lease: true, ..approval::parts() };
+    let target = Target::read(&args.name, None, parts, session).await?;
+    target.warn_of_outage(session)?;
     let version = match &args.tag {
         Some(text) => &target.candidate_called(text)?.tag,
         None => &only_waiting(&target)?.tag,

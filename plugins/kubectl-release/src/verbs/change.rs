@@ -4,17 +4,23 @@ use std::time::Duration;
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_engine::{annotations::Source, version::VersionId};
-use kube::api::{DynamicObject, Patch, PatchParams};
+use kube::{
+    ResourceExt,
+    api::{DynamicObject, Patch, PatchParams},
+};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::owners::{Kind, discover};
+use super::{
+    owners::{Kind, discover},
+    who,
+};
 use crate::{
     Cluster, Error, Exit, FIELD_MANAGER, Session,
     cli::change::{ChangeArgs, DryRun},
     facts::{history::find_digest, live::Live},
     print::{Line, Paint, object},
-    read::{Fact, Parts, Snapshot},
+    read::{Fact, Parts, Snapshot, lease::Outage, snapshot::installed},
 };
 
 /// A target to change, with its workload.
@@ -115,6 +121,24 @@ impl Target {
             .await
     }
 
+    /// Sets `hold`, and records the user and the reason beside it.
+    pub(super) async fn hold(
+        &self,
+        value: &str,
+        reason: Option<&str>,
+        dry_run: DryRun,
+        session: &Session<'_>,
+    ) -> Result<DynamicObject, Error> {
+        let record = who::hold_record(value, reason, &self.cluster, session).await;
+        let changes = [(AnnotationKey::Hold, Some(value)), (AnnotationKey::HeldBy, Some(&*record))];
+        self.annotate(&changes, dry_run).await
+    }
+
+    /// Warns that the change will wait, if no operator runs. The snapshot needs [`Parts::lease`].
+    pub(super) fn warn_of_outage(&self, session: &mut Session<'_>) -> Result<(), Error> {
+        warn_of_outages(self.snapshot.outage(), session)
+    }
+
     /// Patches the workload. A client-side dry run returns it unchanged.
     pub(super) async fn patch(
         &self,
@@ -160,6 +184,55 @@ impl Subject<'_> {
         let place = self.cluster.place();
         let Snapshot { namespace, name, .. } = self.snapshot;
         Line::new().with(Paint::Bold, format!("{what} {namespace}/{name} in {place}"))
+    }
+}
+
+pub(super) fn warn_of_outages<'o>(
+    outages: impl IntoIterator<Item = &'o Outage>,
+    session: &mut Session<'_>,
+) -> Result<(), Error> {
+    for Outage { fact, command } in outages {
+        let warning = Line::from((Paint::Warn, "warning: "));
+        session.out.note(warning.plain(format!("{fact}: this waits until an operator runs")))?;
+        session.out.note(format!("hint: {command}"))?;
+    }
+    Ok(())
+}
+
+/// The target of this name, or else those that the selector matches.
+pub(super) async fn selected(
+    name: Option<&str>,
+    selector: Option<&str>,
+    session: &mut Session<'_>,
+) -> Result<Vec<String>, Error> {
+    if let Some(name) = name {
+        return Ok(vec![name.to_owned()]);
+    }
+    let cluster = session.cluster()?;
+    let targets = cluster.targets(Some(&cluster.namespace), selector).await.map_err(installed)?;
+    if targets.is_empty() {
+        session.out.note("No targets found.")?;
+    }
+    Ok(targets.iter().map(ResourceExt::name_any).collect())
+}
+
+/// Returns the exit code of a target that did not succeed. Among several targets, an error is only
+/// printed, so that it does not stop the rest.
+pub(super) fn go_on(
+    result: Result<Exit, Error>,
+    has_others: bool,
+    session: &mut Session<'_>,
+) -> Result<Option<Exit>, Error> {
+    match result {
+        Ok(Exit::Done) => Ok(None),
+        Ok(exit) => Ok(Some(exit)),
+        Err(error) if has_others => {
+            for line in error.lines(session.global.verbosity > 0) {
+                session.out.note(line)?;
+            }
+            Ok(Some(error.exit()))
+        }
+        Err(error) => Err(error),
     }
 }
 

@@ -4,12 +4,12 @@ use belay_api::{annotations::AnnotationKey, shell::quote};
 use clap::Args;
 
 use super::{
-    change::{Target, print_result},
-    freeze,
+    change::{Target, go_on, print_result, selected},
+    freeze::{self, Action},
 };
 use crate::{
     Error, Exit, Session,
-    cli::change::ChangeArgs,
+    cli::change::{ChangeArgs, reason},
     facts::{chain::is_same, explanation::can_roll_back, plan::Destination},
     read::Parts,
 };
@@ -20,7 +20,7 @@ const NO_TAG: &str = "true";
 #[derive(Debug, Clone, Args)]
 pub struct HoldArgs {
     /// Name of the target
-    #[arg(required_unless_present = "all", conflicts_with = "all")]
+    #[arg(required_unless_present_any = ["all", "selector"], conflicts_with = "all")]
     pub name: Option<String>,
     /// The tag to stay at; default: the running version
     pub tag: Option<String>,
@@ -30,6 +30,12 @@ pub struct HoldArgs {
     /// With --all: in every namespace that has a target
     #[arg(short = 'A', long, requires = "all", conflicts_with = "name")]
     pub all_namespaces: bool,
+    /// All targets whose workloads have these labels
+    #[arg(short = 'l', long, value_name = "LABELS", conflicts_with_all = ["name", "all"])]
+    pub selector: Option<String>,
+    /// The reason to record
+    #[arg(long, value_name = "TEXT", value_parser = reason)]
+    pub reason: Option<String>,
     /// Accepted for scripts; this verb asks for no confirmation
     #[arg(short, long)]
     pub yes: bool,
@@ -38,9 +44,19 @@ pub struct HoldArgs {
 }
 
 pub async fn run(args: &HoldArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let Some(name) = &args.name else {
-        return freeze::run(true, args.all_namespaces, &args.change, session).await;
-    };
+    if args.all {
+        let action = Action::Freeze { reason: args.reason.as_deref() };
+        return freeze::run(action, args.all_namespaces, &args.change, session).await;
+    }
+    let mut exit = Exit::Done;
+    for name in selected(args.name.as_deref(), args.selector.as_deref(), session).await? {
+        let result = hold(&name, args, session).await;
+        exit = go_on(result, args.selector.is_some(), session)?.unwrap_or(exit);
+    }
+    Ok(exit)
+}
+
+async fn hold(name: &str, args: &HoldArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let value = args.tag.as_deref().unwrap_or(NO_TAG);
     if value.trim().is_empty() || value.chars().any(char::is_control) {
         return Err(Error::usage("the tag to hold is empty, or has control characters"));
@@ -52,13 +68,12 @@ pub async fn run(args: &HoldArgs, session: &mut Session<'_>) -> Result<Exit, Err
     let version = version.map(|text| target.version_called(text)).transpose()?;
     let value = version.as_deref().unwrap_or(NO_TAG);
     let said = target.subject().command_args();
-    if target.annotation(AnnotationKey::Hold) == Some(value) {
+    if target.annotation(AnnotationKey::Hold) == Some(value) && args.reason.is_none() {
         let words = if value == NO_TAG { "held".to_owned() } else { format!("held at {value}") };
         session.out.note(format!("unchanged: {name} is {words}"))?;
         return print_result(&target.workload, "unchanged", &args.change, session);
     }
-    let object =
-        target.annotate(&[(AnnotationKey::Hold, Some(value))], args.change.dry_run).await?;
+    let object = target.hold(value, args.reason.as_deref(), args.change.dry_run, session).await?;
     let exit = print_result(&object, "held", &args.change, session)?;
     if let Some(others) = target.others() {
         session.out.note(format!("note: this also stops updates of {others}"))?;

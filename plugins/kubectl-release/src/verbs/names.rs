@@ -52,7 +52,7 @@ pub async fn resolve(verb: &mut Verb, session: &mut Session<'_>) -> Result<(), E
         Verb::History(args) => {
             let pair = |text: &str| text.split(',').map(release).collect::<Vec<_>>().join(",");
             args.diff = args.diff.as_deref().map(pair);
-            (vec![&mut args.name], None)
+            (args.name.iter_mut().collect(), None)
         }
         Verb::Rollback(args) => {
             args.to = args.to.as_deref().map(release);

@@ -103,6 +103,7 @@ pub async fn run(args: &RecordArgs, session: &mut Session<'_>) -> Result<Exit, E
     };
     let written = written?;
     let exit = print_result(&written, "recorded", &args.change, session)?;
+    super::change::warn_of_outages(&cluster.outage_of_all().await, session)?;
     let stored: Release = written
         .try_parse()
         .map_err(|error| Error::other(format!("read releases.belay.dev \"{name}\": {error}")))?;

@@ -19,8 +19,8 @@ use kube::{
 
 use super::{
     adopt::{adoption, row},
-    change::{OPERATOR_TIMEOUT, Target, confirm_plan, print_result},
-    freeze,
+    change::{OPERATOR_TIMEOUT, Target, confirm_plan, go_on, print_result, selected},
+    freeze::{self, Action},
 };
 use crate::{
     Error, Exit, Session,
@@ -34,7 +34,7 @@ use crate::{
 #[derive(Debug, Clone, Args)]
 pub struct ResumeArgs {
     /// Name of the target
-    #[arg(required_unless_present = "all", conflicts_with = "all")]
+    #[arg(required_unless_present_any = ["all", "selector"], conflicts_with = "all")]
     pub name: Option<String>,
     /// Retry this blocked tag or digest once, or take one that Belay has passed over
     #[arg(long, value_name = "TAG", conflicts_with = "all")]
@@ -45,6 +45,9 @@ pub struct ResumeArgs {
     /// With --all: in every namespace that has a target
     #[arg(short = 'A', long, requires = "all", conflicts_with = "name")]
     pub all_namespaces: bool,
+    /// All targets whose workloads have these labels
+    #[arg(short = 'l', long, value_name = "LABELS", conflicts_with_all = ["name", "all", "allow"])]
+    pub selector: Option<String>,
     /// Skip the confirmation
     #[arg(short, long)]
     pub yes: bool,
@@ -53,16 +56,27 @@ pub struct ResumeArgs {
 }
 
 pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let Some(name) = &args.name else {
-        return freeze::run(false, args.all_namespaces, &args.change, session).await;
-    };
+    if args.all {
+        return freeze::run(Action::Thaw, args.all_namespaces, &args.change, session).await;
+    }
+    let mut exit = Exit::Done;
+    for name in selected(args.name.as_deref(), args.selector.as_deref(), session).await? {
+        let result = resume(&name, args, session).await;
+        exit = go_on(result, args.selector.is_some(), session)?.unwrap_or(exit);
+    }
+    Ok(exit)
+}
+
+async fn resume(name: &str, args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let parts = Parts {
         releases: true,
         members: args.allow.is_some(),
         surroundings: true,
+        lease: true,
         ..Parts::default()
     };
     let target = Target::read(name, None, parts, session).await?;
+    target.warn_of_outage(session)?;
     let allow = args.allow.as_deref().map(|text| target.version_called(text)).transpose()?;
     let args = &ResumeArgs { allow, ..args.clone() };
     let status = target.snapshot.status();
@@ -91,6 +105,8 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
     let mut lines = vec![target.subject().heading("Resume"), Line::new()];
     if let Some(held) = target.annotation(AnnotationKey::Hold) {
         lines.push(row("hold", format!("{held} is removed")));
+        let record = target.live.hold_record(&target.prefix);
+        lines.extend(record.map(|record| row("was held", record.to_string())));
     }
     if let Some(taken) = &taken {
         let words =
@@ -118,7 +134,7 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
         reset_allow(&target, tag, args.change.dry_run, session).await?;
     }
     let adopt = taken.as_ref().map(super::adopt::Adoption::value);
-    let mut changes = vec![(AnnotationKey::Hold, None)];
+    let mut changes = vec![(AnnotationKey::Hold, None), (AnnotationKey::HeldBy, None)];
     if let Some(tag) = &args.allow {
         changes.push((AnnotationKey::Allow, Some(tag.as_str())));
     }

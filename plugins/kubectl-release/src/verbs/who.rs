@@ -1,5 +1,7 @@
-//! Identifies the user for the record of a rollback, an approval or a rejection.
+//! Identifies the user for the record of a rollback, a hold, an approval or a rejection.
 
+use belay_api::limits;
+use belay_engine::hold::HoldRecord;
 use k8s_openapi::api::authentication::v1::SelfSubjectReview;
 use kube::{Api, api::PostParams};
 
@@ -17,5 +19,22 @@ pub(super) async fn principal(cluster: &Cluster, session: &Session<'_>) -> Strin
         let login = session.out.variable("USER").or_else(|| session.out.variable("USERNAME"));
         login.map_or_else(|| "unknown".to_owned(), |login| format!("{login} (not verified)"))
     });
-    belay_api::limits::clip(&user, belay_api::limits::PRINCIPAL)
+    limits::clip(&user, limits::PRINCIPAL)
+}
+
+/// Returns the annotation `held-by` for a hold that the user sets now.
+pub(super) async fn hold_record(
+    hold: &str,
+    reason: Option<&str>,
+    cluster: &Cluster,
+    session: &Session<'_>,
+) -> String {
+    let now = session.out.now();
+    let record = HoldRecord {
+        hold: hold.to_owned(),
+        by: principal(cluster, session).await,
+        time: now.round(jiff::Unit::Second).unwrap_or(now),
+        reason: reason.map(str::to_owned),
+    };
+    record.to_annotation()
 }

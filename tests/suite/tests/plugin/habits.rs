@@ -141,7 +141,7 @@ async fn a_freeze_is_one_annotation_and_its_end_leaves_single_holds() -> Result<
     shell.run("hold --all --dry-run=server").await?.ok()?;
     assert_eq!(kubectl(&scene, &annotations).await?, "");
     assert_eq!(shell.run("hold --all").await?.ok()?, format!("namespace/{namespace} held\n"));
-    assert_eq!(kubectl(&scene, &annotations).await?, r#"{"belay.dev/hold":"true"}"#);
+    has(&kubectl(&scene, &annotations).await?, &[r#""belay.dev/hold":"true""#, "/held-by"])?;
     for verb in ["status", "why"] {
         let [web, pay] =
             [shell.run(&format!("{verb} web")).await?, shell.run(&format!("{verb} pay")).await?];

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::{
     scene::{Scene, activation, condition, release_name},
-    shown::ago,
+    shown::{ago, has},
 };
 
 const DAY: i64 = 86_400;
@@ -105,6 +105,25 @@ async fn a_history_tells_what_became_of_each_release() -> Result<()> {
         .map(|name| format!("release.belay.dev/{name}\n"));
     assert_eq!(two.stdout, names.concat());
     assert_eq!(two.stderr, "note: 2 of 4 Releases (--limit)\n");
+    Ok(())
+}
+
+#[tokio::test]
+async fn without_a_name_it_is_one_timeline() -> Result<()> {
+    let scene = Scene::new("timeline").await?;
+    story(&scene).await?;
+    // The first deployment of a version stays visible after a return to it.
+    let mut again = activation(DAY, None, "kubectl-set", None)?;
+    again["ordinal"] = json!(2);
+    let first = activation(5 * DAY, Some(4 * DAY), "GitHub v0.4.0", Some("Healthy"))?;
+    scene.release("cart", "0.4.0", json!({ "activations": [first, again] })).await?;
+    let shell = scene.shell()?;
+    insta::assert_snapshot!(shell.run("history").await?.answer()?);
+    let all = shell.run("history cart -A -o jsonpath={.items[*].by}").await?.answer()?;
+    has(&all, &["kubectl-set", "GitHub v0.4.0"])?;
+    let two = shell.run("history --limit 2 -o jsonpath={.items[*].event}").await?;
+    assert_eq!(two.stdout, "failed deployed");
+    assert_eq!(two.stderr, "note: 2 of 8 changes (--limit)\n");
     Ok(())
 }
 

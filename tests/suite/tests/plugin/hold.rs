@@ -38,6 +38,44 @@ async fn a_hold_keeps_the_next_release_until_resume() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_rollback_a_hold_and_a_freeze_say_who_and_why() -> Result<()> {
+    let bed = Bed::new("hold-why").await?;
+    let operator = bed.following(Wiring::default()).await?;
+    let shows = async |words: &[&str], parts: &[&str]| {
+        bed.wait(parts[0], || async { has(&cli(&bed, words).run().await.stdout, parts) }).await
+    };
+    bed.release("v1.1.0").await?;
+    bed.wait_for_healthy("web", "v1.1.0").await?;
+    let never = cli(&bed, &["rollback", "web", "--to", "1.0.5", "--yes"]).run().await;
+    has(&never.stderr, &["kubectl set image", "hint: kubectl release hold web"])?;
+
+    let reason = "it's $(slow)";
+    let words = ["rollback", "web", "--hold", "--yes", "--wait=60s", "--reason", reason];
+    let created = cli(&bed, &[&words[..], &["--dry-run", "-o", "json"]].concat()).run().await;
+    let user = created.json()?["spec"]["initiatedBy"]["principal"].as_str().unwrap().to_owned();
+    cli(&bed, &words).run().await.ok()?;
+    let signed = format!("by {user}: {reason}");
+    let lines = [format!("Rollback:    {signed}"), format!("held at 1.0.0 {signed}")];
+    shows(&["status", "web"], &[&lines[0], &lines[1]]).await?;
+    shows(&["history", "web"], &[reason, "rolled back to v1.0.0"]).await?;
+
+    cli(&bed, &["hold", "--all", "--reason", "year end"]).run().await.ok()?;
+    let rows = r#"-ojsonpath={range .items[*]}{.event} by {.by}: {.note}{"\n"}{end}"#;
+    let frozen = format!("frozen by {user}: year end");
+    let back = format!("rolled-back by {user}: from v1.1.0; {reason}");
+    shows(&["history", rows], &[&frozen, &format!("held {signed}"), &back]).await?;
+
+    let labels = serde_json::json!({ "metadata": { "labels": { "team": "shop" } } });
+    bed.patch("web", "kubectl-label", &labels).await?;
+    cli(&bed, &["resume", "-l", "team=shop"]).run().await.ok()?;
+    shows(&["why", "web"], &[&frozen]).await?;
+    cli(&bed, &["hold", "-l", "team=shop", "--reason", "audit"]).run().await.ok()?;
+    shows(&["why", "web"], &[&format!("held by {user}: audit")]).await?;
+    has(&cli(&bed, &["pause", "web"]).run().await.stderr, &["`hold`"])?;
+    operator.stop().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_hold_at_another_tag_advises_a_rollback_only_if_one_can_go_there() -> Result<()> {
     let bed = Bed::new("hold-tag").await?;
     let operator = bed.following(Wiring::default()).await?;

@@ -1,6 +1,8 @@
 //! A status that no operator keeps is unknown. A watch says so once, and continues.
 
 use anyhow::{Result, ensure};
+use belay_components::Binary;
+use belay_suite::operator::{Bed, Wiring};
 use belay_testkit::wait;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{
@@ -89,6 +91,33 @@ async fn a_ready_target_of_a_stopped_operator_is_no_success() -> Result<()> {
         &reader.run("why web").await?.stderr,
         &["could not check whether the operator runs", "rbac.leaseReaders"],
     )
+}
+
+#[tokio::test]
+async fn a_verb_that_needs_the_operator_warns() -> Result<()> {
+    let (scene, _) = orphaned("orphan-verbs").await?;
+    for verb in ["resume web", "resume --all", "approve web --yes", "adopt web --yes"] {
+        let ran = scene.shell()?.run(verb).await?;
+        has(&ran.stderr, &["warning: the operator's Lease", "this waits until an operator runs"])?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rollback_without_the_operator_names_a_command_that_works() -> Result<()> {
+    let bed = Bed::new("orphan-rollback").await?;
+    let operator = bed.following(Wiring::default()).await?;
+    bed.release("v1.1.0").await?;
+    bed.wait_for_healthy("web", "v1.1.0").await?;
+    operator.stop().await?;
+    let shell = Shell::admin(bed.world.cluster, &bed.namespace)?;
+    let said = shell.run("rollback web --yes").await?.stderr;
+    has(&said, &["this waits until an operator runs"])?;
+    let (_, command) = said.split_once("to go back without it: kubectl ").unwrap();
+    let words = command.lines().next().unwrap().split(' ');
+    bed.world.cluster.tool(Binary::Kubectl)?.args(words).ok().await?;
+    assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
+    Ok(())
 }
 
 #[tokio::test]

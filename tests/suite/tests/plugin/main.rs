@@ -5,6 +5,7 @@ mod access;
 mod advice;
 mod applications;
 mod approve;
+mod chart_tag;
 mod completion;
 mod doctor;
 mod exits;

@@ -34,6 +34,9 @@ async fn a_field_a_summary_and_blame_agree_on_a_live_object() -> Result<()> {
     ensure!(owner["manager"] == OPERATOR && owner["via"] == "field", "{report:#}");
     ensure!(report["fields"][0]["parentClaims"][0]["manager"] == "helm", "{report:#}");
 
+    has(&run(&["owners", "web", "--path", "replicas"]).await.ok()?, &["spec.replicas = "])?;
+    has(&run(&["owners", "web", "--path", "paused"]).await.ok()?, &["has no such field"])?;
+
     let summary = run(&["owners", "web"]).await.ok()?;
     has(&summary, &["MANAGER", "Helm 4 (server-side)", "Belay's operator", "app.image"])?;
 

@@ -143,8 +143,12 @@ pub fn chain(inputs: &ChainInputs<'_>) -> Chain {
         cause: broken.as_ref().map(|broken| cause(broken, status, now)),
         next: explanation.map(|one| one.commands_for(&names)).unwrap_or_default(),
     };
-    let unstick = Stuck::of(status).and_then(|stuck| stuck.command(inputs.name, names.namespace));
-    chain.next.extend(unstick.filter(|command| !chain.next.contains(command)));
+    if let Some(stuck) = Stuck::of(status) {
+        // The way to lift a block must follow the sentence that says when to use it.
+        let steps = stuck.steps(inputs.name, names.namespace);
+        chain.next.retain(|step| !steps.contains(step));
+        chain.next.extend(steps);
+    }
     lead_with_next_command(status, &mut chain.next);
     if let Some(command) = end_observing {
         let update = selected.map_or("no update".to_owned(), |tag| format!("an update to {tag}"));

@@ -104,7 +104,8 @@ fn a_gate_breaks_its_link(#[case] gate: Gate, #[case] step: Step) {
         "selected v0.5.1 (GitHub acme/cart, range ^0.5; v0.6.0 ignored: Range)"
     );
     if gate == Gate::Blocked {
-        assert_eq!(chain.next[0], "kubectl release resume cart --allow v0.5.1");
+        let newer = "publish a newer release, or allow this one if it was not at fault";
+        assert_eq!(chain.next, [newer, "kubectl release resume cart --allow v0.5.1"]);
     }
 }
 

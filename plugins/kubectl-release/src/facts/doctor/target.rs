@@ -443,6 +443,17 @@ mod tests {
     }
 
     #[test]
+    fn no_fix_deploys_a_blocked_version() {
+        let status = json!({ "candidates": [{ "tag": "v1.2.0", "gate": "Blocked" }] });
+        let snapshot = &snapshot(&[], serde_json::from_value(status).unwrap());
+        let prefix = &AnnotationPrefix::default();
+        let target = TargetInputs { snapshot, prefix, namespace: None, guards: &Guards::default() };
+        let findings = format!("{:?}", check_target(&target, at(100)));
+        assert!(findings.contains("publish a newer release"), "{findings}");
+        assert!(!findings.contains("--allow"), "{findings}");
+    }
+
+    #[test]
     fn what_cannot_be_read_is_a_warning_and_no_error() {
         let mut blind = snapshot(&[], TargetStatus::default());
         blind.workload = Fact::Unknown(Why::Forbidden("no".to_owned()));

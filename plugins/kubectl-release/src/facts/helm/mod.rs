@@ -1,6 +1,7 @@
 //! Reads Helm's release records, and predicts what its next upgrade does to an image.
 
 pub mod chart;
+pub mod declared;
 pub mod forecast;
 pub mod predict;
 pub mod record;
@@ -8,6 +9,7 @@ pub mod review;
 
 pub use self::{
     chart::ChartImage,
+    declared::Declared,
     forecast::{Forecast, Source},
     predict::{Major, Outcome, Question, Renderer, predict},
     record::{ApplyMethod, Record},

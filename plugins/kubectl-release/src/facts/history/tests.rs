@@ -100,7 +100,7 @@ fn a_rollback_says_from_where() {
         "metadata": {"name": "rb"},
         "spec": {
             "toReleaseRef": {"target": "web", "name": "web-1"},
-            "reason": "x",
+            "reason": "slow",
             "initiatedBy": {"principal": "alice", "type": "user"},
         },
         "status": {
@@ -113,7 +113,7 @@ fn a_rollback_says_from_where() {
     .unwrap();
     let back = release("web-1", &json!({"activations": [activation(DAY_2, None, None)]}));
     let entry = Entry::of(&back, [&rollback].into_iter());
-    assert_eq!(entry.note.as_deref(), Some("rolled back from web-0"));
+    assert_eq!(entry.note.as_deref(), Some("rolled back from web-0: slow"));
 }
 
 #[test]
@@ -186,13 +186,13 @@ fn what_failed_before_the_active_one_is_told_with_its_cause() {
 
 #[rstest]
 #[case::active_again(None, "set again; first by GitHub v1.9.2")]
-#[case::left_again(Some(DAY_3), "left for v1.9.1")]
+#[case::left_again(Some(DAY_3), "rolled back to v1.9.1")]
 fn the_note_is_that_of_the_last_activation(#[case] end: Option<&str>, #[case] note: &str) {
     let mut again = activation(DAY_3, end, Some("Healthy"));
     again["initiator"] = json!("helm");
     let status = json!({
         "activations": [activation(DAY_2, Some(DAY_3), Some("Healthy")), again],
-        "conditions": [condition("Blocked", "True", "RolledBack", "left for v1.9.1")],
+        "conditions": [condition("Blocked", "True", "RolledBack", "rolled back to v1.9.1")],
     });
     let entry = Entry::of(&release("web-1", &status), [].into_iter());
     assert_eq!(entry.note.as_deref(), Some(note));

@@ -8,17 +8,20 @@ use crate::cli::output::OutputArgs;
 #[command(after_help = "\
 Examples:
   kubectl release history web
-  kubectl release history web --limit 5
+  kubectl release history -A --limit 20               who did what lately, in all namespaces
   kubectl release history web --diff -1,-2            compare the newest with the one before
   kubectl release history web --diff web-2b7e1f0,web-4f1c0a9")]
 pub struct HistoryArgs {
-    /// Name of the target
-    pub name: String,
+    /// Name of the target; default: one timeline of all
+    pub name: Option<String>,
+    /// A timeline of all namespaces
+    #[arg(short = 'A', long, conflicts_with = "diff")]
+    pub all_namespaces: bool,
     /// Compare the pod templates of two Releases, given by name, by tag, or as -N where -1 is the
     /// newest
-    #[arg(long, value_name = "A,B", allow_hyphen_values = true)]
+    #[arg(long, value_name = "A,B", allow_hyphen_values = true, requires = "name")]
     pub diff: Option<String>,
-    /// Maximum number of Releases
+    /// Maximum number of rows
     #[arg(long, value_name = "N")]
     pub limit: Option<usize>,
     /// Do not print headers

@@ -1,7 +1,8 @@
-//! `history`: the Releases of a target, newest first.
+//! `history`: the Releases of a target, newest first, or the timeline of several.
 
 pub mod args;
 mod diff;
+mod timeline;
 
 use kube::ResourceExt as _;
 
@@ -21,6 +22,9 @@ const COLUMNS: &[&str] = &["RELEASE", "IMAGE", "STATUS", "WHEN", "TOOK", "BY", "
 const WIDE_COLUMNS: &[&str] = &["DIGEST"];
 
 pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+    let Some(name) = args.name.as_ref().filter(|_| !args.all_namespaces) else {
+        return timeline::run(args, session).await;
+    };
     let cluster = session.cluster()?;
     let namespace = cluster.namespace.clone();
     let parts = Parts {
@@ -29,7 +33,7 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
         rollbacks: true,
         ..Parts::default()
     };
-    let snapshot = cluster.snapshot(&namespace, &args.name, parts).await;
+    let snapshot = cluster.snapshot(&namespace, name, parts).await;
     let releases = match snapshot.releases.get() {
         Ok(releases) => releases,
         Err(why) => {
@@ -40,7 +44,6 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
     };
     if releases.is_empty() {
         snapshot.required_target()?;
-        let name = &args.name;
         session.out.note(format!("No Releases of {name} found in {namespace} namespace."))?;
         return Ok(Exit::Done);
     }

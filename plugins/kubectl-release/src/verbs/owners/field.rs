@@ -46,6 +46,9 @@ pub(super) fn answers<'s>(subject: &'s Subject, path: &str) -> Result<Vec<Answer
 }
 
 fn expand(subject: &Subject, path: &str) -> Result<Vec<String>, Error> {
+    if path == "replicas" {
+        return Ok(vec!["spec.replicas".to_owned()]);
+    }
     if path != "image" {
         return Ok(vec![path.to_owned()]);
     }
@@ -100,6 +103,11 @@ pub(super) fn print(
                     ]);
                 }
                 table.print(session.out, headers)?;
+            }
+            State::Unowned if answer.value.is_none() => {
+                session
+                    .out
+                    .line("The object has no such field. A path starts at its top: .spec")?;
             }
             State::Unowned => session.out.line(unowned(subject))?,
             State::Untracked => session.out.line("The API server does not track this field.")?,

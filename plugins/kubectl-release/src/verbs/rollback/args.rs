@@ -6,7 +6,7 @@ use belay_api::rollback::Driver;
 use clap::Args;
 use serde_json::Value;
 
-use crate::cli::change::{ChangeArgs, pair};
+use crate::cli::change::{ChangeArgs, pair, reason};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
@@ -41,7 +41,7 @@ pub struct RollbackArgs {
     #[arg(long, value_name = "KEY=VALUE", value_parser = option)]
     pub option: Vec<(String, Value)>,
     /// The reason to record
-    #[arg(long, value_name = "TEXT")]
+    #[arg(long, value_name = "TEXT", value_parser = reason)]
     pub reason: Option<String>,
     /// Wait until the Rollback finishes, by default for up to 30m
     #[arg(

@@ -1,14 +1,17 @@
 //! Creates the Rollback. Its name derives from both Releases, so a second user's request collides
 //! with the first and joins it.
 
-use belay_api::{GROUP, Rollback, VERSION, limits, rollback::RollbackStatus};
+use belay_api::{GROUP, Rollback, VERSION, rollback::RollbackStatus};
 use kube::api::{DynamicObject, PostParams};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use super::{super::change::Subject, args::RollbackArgs, who};
 use crate::{
-    Error, FIELD_MANAGER, Session, cli::change::DryRun, facts::plan::Plan, read::api::kind_of,
+    Error, FIELD_MANAGER, Session,
+    cli::change::DryRun,
+    facts::{history::DEFAULT_REASON, plan::Plan},
+    read::api::kind_of,
 };
 
 /// A Rollback that this run created or joined.
@@ -19,8 +22,6 @@ pub(super) struct Started {
     /// Who started it, if this run joined it.
     pub(super) joined: Option<String>,
 }
-
-const DEFAULT_REASON: &str = "rolled back with kubectl release";
 
 /// Creates the Rollback, or joins one in progress to the same Release.
 pub(super) async fn create(
@@ -36,7 +37,7 @@ pub(super) async fn create(
     }
     let principal = who::principal(target.cluster, session).await;
     for name in &plan.names {
-        let body = body(target, plan, args, name, &principal)?;
+        let body = body(target, plan, args, name, &principal);
         if args.change.dry_run == DryRun::Client {
             return Ok(Started { name: name.clone(), object: body, joined: None });
         }
@@ -92,14 +93,8 @@ fn body(
     args: &RollbackArgs,
     name: &str,
     principal: &str,
-) -> Result<Value, Error> {
-    let reason = args.reason.as_deref().map_or(DEFAULT_REASON, str::trim);
-    if reason.is_empty() || reason.chars().count() > limits::ROLLBACK_REASON {
-        return Err(Error::usage(format!(
-            "--reason must have 1 to {} characters",
-            limits::ROLLBACK_REASON
-        )));
-    }
+) -> Value {
+    let reason = args.reason.as_deref().unwrap_or(DEFAULT_REASON);
     let mut spec = json!({
         "toReleaseRef": { "target": target.snapshot.name, "name": plan.to },
         "reason": reason,
@@ -112,10 +107,10 @@ fn body(
         spec["driver"] = json!(driver);
         spec["deploymentOptions"] = args.option.iter().cloned().collect();
     }
-    Ok(json!({
+    json!({
         "apiVersion": format!("{GROUP}/{VERSION}"),
         "kind": "Rollback",
         "metadata": { "name": name, "namespace": target.snapshot.namespace },
         "spec": spec,
-    }))
+    })
 }

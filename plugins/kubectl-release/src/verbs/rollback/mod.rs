@@ -4,13 +4,15 @@ pub mod args;
 mod create;
 mod follow;
 
-use belay_api::{NamedValue as _, annotations::AnnotationKey, rollback::Driver, shell::quote};
+use belay_api::{
+    NamedValue as _, annotations::AnnotationKey, reasons::Rejection, rollback::Driver, shell::quote,
+};
 use serde_json::Value;
 
 use self::{args::RollbackArgs, create::Started};
 use super::{
     adopt::row,
-    change::{self, Subject, Target, confirm_plan, suffix},
+    change::{self, Subject, Target, confirm_plan, go_on, suffix, warn_of_outages},
     who,
 };
 use crate::{
@@ -78,16 +80,8 @@ async fn several(
             print_line(format!("{name} goes back with its group"), args, session)?;
             continue;
         }
-        match Box::pin(one(args, to, name, &mut followers, session)).await {
-            Ok(Exit::Done) => {}
-            Ok(bad) => exit = bad,
-            Err(error) => {
-                exit = error.exit();
-                for line in error.lines(session.global.verbosity > 0) {
-                    session.out.note(line)?;
-                }
-            }
-        }
+        let result = Box::pin(one(args, to, name, &mut followers, session)).await;
+        exit = go_on(result, true, session)?.unwrap_or(exit);
     }
     Ok(exit)
 }
@@ -100,8 +94,14 @@ async fn one(
     followers: &mut Vec<String>,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
-    let parts =
-        Parts { releases: true, rollbacks: true, helm: true, members: true, ..Parts::default() };
+    let parts = Parts {
+        releases: true,
+        rollbacks: true,
+        helm: true,
+        members: true,
+        lease: true,
+        ..Parts::default()
+    };
     let cluster = session.cluster()?;
     let snapshot = cluster.snapshot(&cluster.namespace, name, parts).await;
     let request = RollbackRequest { to, force: args.force, hold: args.hold };
@@ -132,8 +132,20 @@ async fn one(
             }
             return Ok(Exit::Done);
         }
+        Err(
+            why @ PlanError::Rejected(Rejection::NoReleaseToGoTo | Rejection::ReleaseNotFound, _),
+        ) if matches!(to, Destination::Named(_)) => {
+            let subject = target.subject();
+            return Err(refused(subject, why)
+                .hint("to run a version that never ran, hold updates and use `kubectl set image`")
+                .hint(format!("kubectl release hold {}", subject.command_args())));
+        }
         Err(why) => return Err(refused(target.subject(), why)),
     };
+    if target.snapshot.outage().is_some() {
+        target.warn_of_outage(session)?;
+        session.out.note(format!("hint: to go back without it: {}", set_image(&target, &plan)))?;
+    }
     if !confirm_plan(lines(&target, &plan), !args.yes, REFUSAL, &args.change, session)? {
         return Ok(Exit::Done);
     }
@@ -150,6 +162,16 @@ async fn one(
         })?;
     }
     finish(target.subject(), &started, "-w", args, session).await
+}
+
+/// The command that writes the plan's images by hand.
+fn set_image(target: &Target, plan: &Plan) -> String {
+    let images = plan.changes.iter().map(|change| {
+        let container = change.container.trim_start_matches("init:");
+        quote(&format!("{container}={}", change.to)).into_owned()
+    });
+    let images = images.collect::<Vec<_>>().join(" ");
+    format!("kubectl set image {} {images} -n {}", target.live.resource, target.snapshot.namespace)
 }
 
 /// Rolls back a target that a pipeline deploys. The driver defaults to that of its policy.
@@ -184,6 +206,7 @@ async fn of_pipeline(
         Err(PlanError::Unchanged(tag)) => return print_line(unchanged(name, &tag), &args, session),
         Err(why) => return Err(refused(target, why)),
     };
+    warn_of_outages(&target.cluster.outage_of_all().await, session)?;
     let lines = [
         target.heading("Roll back"),
         row(
@@ -306,7 +329,7 @@ async fn hold(
     args: &RollbackArgs,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
-    target.annotate(&[(AnnotationKey::Hold, Some(tag))], args.change.dry_run).await?;
+    target.hold(tag, args.reason.as_deref(), args.change.dry_run, session).await?;
     let line = format!("{} held at {tag}{}", target.live.resource, suffix(args.change.dry_run));
     print_line(line, args, session)
 }

@@ -17,6 +17,8 @@ use crate::{
     print::{Line, Paint},
 };
 
+const NEW_RELEASE: &str = "publish a release that corrects the cause";
+
 impl TargetView<'_> {
     /// Returns the cause and the suggested commands.
     pub(super) fn advice(&self, options: &Options) -> Vec<Line> {
@@ -85,22 +87,23 @@ impl TargetView<'_> {
         commands.retain(|command| *command != own);
         let is_rolled_back = summary.reason == Some(TargetReadyReason::RolledBack);
         if is_rolled_back {
-            let remedy = self.remedy().unwrap_or("publish a release that corrects the cause");
+            let remedy = self.remedy().unwrap_or(NEW_RELEASE);
             commands = vec![remedy.to_owned()];
         }
         let migration_failed = (summary.stalled.as_ref())
             .is_some_and(|cause| cause.word.parse() == Ok(StalledReason::MigrationFailed));
         let is_news = summary.stalled.is_none();
-        if let Some(stuck) = Stuck::of(&self.status).filter(|_| is_news || migration_failed) {
-            if is_news {
-                say("Newer", &stuck.line);
-            }
-            match stuck.command(name, namespace) {
-                // A block is deliberate, so lifting it is not presented as a fix.
-                Some(allow) if stuck.is_blocked() => {
-                    say("To retry", &allow);
-                }
-                fix => commands.extend(fix),
+        let stuck = Stuck::of(&self.status);
+        let mut retry = stuck.as_ref().and_then(|stuck| stuck.retry(name, namespace));
+        let offers_retry = retry.as_ref().is_some_and(|retry| commands.contains(retry));
+        commands.retain(|command| Some(command) != retry.as_ref());
+        retry = retry.filter(|_| is_news || migration_failed || offers_retry);
+        if let Some(stuck) = stuck.filter(|_| is_news) {
+            say("Newer", &stuck.line);
+            if !stuck.is_blocked() {
+                commands.extend(stuck.command(name, namespace));
+            } else if commands.is_empty() {
+                commands.push(NEW_RELEASE.to_owned());
             }
         }
         // A group's table shows this for every member.
@@ -120,6 +123,7 @@ impl TargetView<'_> {
             say(label, command);
             label = "";
         }
+        say("To retry", &retry.unwrap_or_default());
         if summary.is_bad() {
             let first = if is_rolled_back || migration_failed {
                 format!("kubectl release history {target}")

@@ -5,7 +5,10 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 
 use super::list::StatusSelector;
-use crate::{cli::output::OutputArgs, read::fleet::Depth};
+use crate::{
+    cli::output::{Format, OutputArgs},
+    read::fleet::Depth,
+};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
@@ -79,9 +82,23 @@ impl StatusArgs {
             || self.behind
     }
 
+    /// Whether the output has the chart's image, which costs two requests for each Helm release.
+    pub(super) fn shows_chart(&self) -> bool {
+        match &self.output.output {
+            None | Some(Format::Name) => false,
+            Some(Format::Wide) => true,
+            Some(Format::Json | Format::Yaml) => !self.watch,
+            Some(Format::JsonPath(text) | Format::Columns { columns: text, .. }) => {
+                text.contains("chart")
+            }
+        }
+    }
+
     /// `--behind` needs the workloads' annotations, whatever the format.
     pub(super) fn depth(&self) -> Depth {
-        if self.output.machine_format().is_none() || self.behind {
+        if self.shows_chart() {
+            Depth::Chart
+        } else if self.output.machine_format().is_none() || self.behind {
             Depth::Workload
         } else {
             Depth::Target

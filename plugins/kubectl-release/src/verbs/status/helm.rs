@@ -4,7 +4,9 @@
 use super::view::{Options, TargetView, unknown};
 use crate::{
     facts::{
-        helm::{ApplyMethod, ChartImage, Forecast, Outcome, Record, Source, chart::Container},
+        helm::{
+            ApplyMethod, ChartImage, Declared, Forecast, Outcome, Record, Source, chart::Container,
+        },
         live::{LiveContainer, tag},
     },
     print::{Icon, Line, Paint},
@@ -37,6 +39,26 @@ pub(super) fn line(view: &TargetView<'_>, is_at_rest: bool, options: &Options) -
         ),
     };
     Some(options.line("Helm", first.into(), second))
+}
+
+/// The image that a new install of the chart would start.
+pub(super) fn chart(view: &TargetView<'_>, options: &Options) -> Option<Line> {
+    let image = match view.declared()?.image {
+        Ok(image) => image.into(),
+        Err(why) => unknown(&why),
+    };
+    Some(options.line("Chart", image, Line::new()))
+}
+
+impl TargetView<'_> {
+    pub(super) fn declared(&self) -> Option<Declared> {
+        if matches!(self.snapshot.helm, Fact::Unknown(Why::NotAsked)) {
+            return None;
+        }
+        let live = self.live.as_ref()?;
+        let source = Source::of(live, &self.snapshot.helm);
+        Declared::of(&source, live, self.first_followed()?, &self.prefix)
+    }
 }
 
 fn next_upgrade(view: &TargetView<'_>, source: &Source, record: &Record) -> Option<Line> {

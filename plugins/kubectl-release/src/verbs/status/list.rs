@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use belay_api::{
     NamedValue as _,
-    reasons::TargetReadyReason,
+    reasons::{PassiveReason, TargetReadyReason},
     target::{Attention, Gate, Note, UpdateStep},
 };
 use belay_ownership::Identity;
@@ -13,7 +13,7 @@ use kube::ResourceExt as _;
 use super::{args::StatusArgs, view::Options};
 use crate::{
     facts::{
-        live::{Live, LiveContainer, short_as},
+        live::{Live, LiveContainer, short_as, tag},
         obstacle::{Newer, Stuck, outside_range, selection_note, trouble, waiting},
         summary::Summary,
     },
@@ -26,7 +26,8 @@ use crate::{
 
 const COLUMNS: &[&str] =
     &["NAMESPACE", "NAME", "STATUS", "IMAGE", "WANTED", "READY", "OWNER", "SINCE"];
-const WIDE_COLUMNS: &[&str] = &["TARGET", "CONTAINER", "DIGEST", "HELM-RELEASE", "MESSAGE"];
+const WIDE_COLUMNS: &[&str] =
+    &["TARGET", "CONTAINER", "DIGEST", "HELM-RELEASE", "CHART-TAG", "MESSAGE"];
 
 /// Marks a value that could not be read. The reason goes to standard error.
 const UNKNOWN: &str = "?";
@@ -46,7 +47,7 @@ const SHRINK: &[Shrink] = &[
 /// The value of `--status-selector`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StatusSelector {
-    statuses: Vec<TargetReadyReason>,
+    statuses: Vec<&'static str>,
     is_excluding: bool,
 }
 
@@ -60,12 +61,15 @@ impl FromStr for StatusSelector {
             Some(("status", words)) => (false, words.trim_start_matches('=')),
             _ => return Err("expected status=WORD or status!=WORD".to_owned()),
         };
-        let all = || TargetReadyReason::ALL.iter().copied();
+        let mut all: Vec<_> = TargetReadyReason::ALL.iter().map(|reason| reason.as_str()).collect();
+        all.push(PassiveReason::Observed.as_str());
         let status = |word: &str| {
-            all().find(|one| one.as_str().eq_ignore_ascii_case(word.trim())).ok_or_else(|| {
-                let known = all().map(TargetReadyReason::as_str).collect::<Vec<_>>().join(", ");
-                format!("a status is one of {known}; --behind lists the targets that wait")
-            })
+            all.iter().copied().find(|known| known.eq_ignore_ascii_case(word.trim())).ok_or_else(
+                || {
+                    let known = all.join(", ");
+                    format!("a status is one of {known}; --behind lists the targets that wait")
+                },
+            )
         };
         Ok(Self { statuses: words.split(',').map(status).collect::<Result<_, _>>()?, is_excluding })
     }
@@ -73,7 +77,7 @@ impl FromStr for StatusSelector {
 
 impl StatusSelector {
     fn shows(&self, summary: &Summary) -> bool {
-        summary.reason.is_some_and(|reason| self.statuses.contains(&reason)) != self.is_excluding
+        self.statuses.contains(&summary.word.as_str()) != self.is_excluding
     }
 }
 
@@ -99,9 +103,19 @@ fn is_behind(member: &Member, summary: &Summary, options: &Options) -> bool {
     let is_urgent = |note: &Note| selection_note(status, *note).is_some();
     matches!(summary.icon(), Icon::Bad | Icon::Warn)
         || trouble(summary, None).is_some()
+        || unstarted(member, summary).is_some()
         || (summary.progressing.is_none() && wanted.is_some() && wanted != current)
         || [Note::NextReleaseUnclear, Note::Withdrawn, Note::PauseOverdue].iter().any(is_urgent)
         || !newer(member, options).is_empty()
+}
+
+/// Describes a first rollout that lacks pods. Belay has no Release to judge it by, and no earlier
+/// version may be serving.
+fn unstarted(member: &Member, summary: &Summary) -> Option<String> {
+    let replicas = member.live().filter(|live| live.has_replicas())?.replicas;
+    let running = replicas.available.min(replicas.updated);
+    (summary.is_first_rollout() && running < replicas.wanted)
+        .then(|| format!("its first rollout has {running} of {} pods", replicas.wanted))
 }
 
 /// Builds the table. `with_namespace` adds the column for `-A`.
@@ -138,8 +152,19 @@ fn awaited(
     options: &Options,
 ) -> Option<(Gate, String, String)> {
     let first = newer(member, options).into_iter().next();
-    let shows = |gate| summary.stalled.is_none() || gate == Gate::Approval;
-    first.filter(|(gate, ..)| summary.progressing.is_none() && shows(*gate))
+    first.filter(|(gate, ..)| match gate {
+        Gate::WaitingForMigration if summary.migrating().is_some() => summary.stalled.is_none(),
+        _ if summary.progressing.is_some() => false,
+        Gate::Range if observed_update(member, summary).is_some() => false,
+        Gate::Approval => true,
+        _ => summary.stalled.is_none(),
+    })
+}
+
+/// The tag that Belay would deploy, if it did not only observe the target.
+fn observed_update<'m>(member: &'m Member, summary: &Summary) -> Option<&'m str> {
+    let wanted = member.status()?.wanted.as_ref()?;
+    wanted.tag.as_deref().filter(|_| summary.is_observed() && wanted.release.is_none())
 }
 
 /// What a version waits for, in one word.
@@ -162,7 +187,8 @@ fn word(gate: Gate) -> &'static str {
 pub(super) fn notes(fleet: &Fleet, options: &Options) -> Vec<String> {
     let mut notes = Vec::new();
     for member in &fleet.members {
-        let shown = awaited(member, &fleet.summary(member), options);
+        let summary = fleet.summary(member);
+        let shown = awaited(member, &summary, options);
         let is_due = |one: &(Gate, String, String)| {
             matches!(one.0.attention(), Attention::Requested | Attention::Needed)
                 || shown.as_ref() != Some(one)
@@ -171,8 +197,11 @@ pub(super) fn notes(fleet: &Fleet, options: &Options) -> Vec<String> {
         let lines = newer(member, options).into_iter().filter(is_due).map(|(.., line)| line);
         let target = &member.target.value;
         let (namespace, name) = (target.namespace().unwrap_or_default(), target.name_any());
+        let unstarted = unstarted(member, &summary)
+            .map(|line| format!("{line}; run: kubectl release why {name} -n {namespace}"));
         notes.extend(
             lines
+                .chain(unstarted)
                 .chain(unclear.map(|it| it.line))
                 .map(|line| format!("note: {namespace}/{name}: {line}")),
         );
@@ -207,7 +236,10 @@ pub(super) fn row(fleet: &Fleet, member: &Member, options: &Options) -> Vec<Line
         short_as(&running, &version.unwrap_or_default()).into(),
         match &awaited {
             Some((gate, tag, _)) => Line::new().with(Paint::Warn, format!("{}:{tag}", word(*gate))),
-            None => wanted.tag.unwrap_or_default().into(),
+            None => match observed_update(member, &summary) {
+                Some(tag) => format!("observe:{tag}").into(),
+                None => wanted.tag.unwrap_or_default().into(),
+            },
         },
         or_unknown(live.map(ready)),
         or_unknown(live.zip(container).map(|(live, container)| owner(live, container))),
@@ -228,6 +260,10 @@ pub(super) fn row(fleet: &Fleet, member: &Member, options: &Options) -> Vec<Line
         or_unknown(live.map(|live| {
             let release = live.annotations.get(crate::facts::helm::RELEASE_NAME);
             release.cloned().unwrap_or_default().into()
+        })),
+        or_unknown(member.chart.as_ref().map(|chart| match &chart.image {
+            Ok(image) => tag(image).into(),
+            Err(_) => Line::from((Paint::Warn, UNKNOWN)),
         })),
         awaited
             .filter(|_| !summary.is_bad())
@@ -277,11 +313,12 @@ mod tests {
     #[rstest]
     #[case("status=Stalled", "Stalled", true)]
     #[case("status=stalled,Failed", "Failed", true)]
+    #[case("status=observed", "Observed", true)]
     #[case("status==Stalled", "Ready", false)]
     #[case("status!=Ready", "Ready", false)]
     #[case("status!=Ready", "Stalled", true)]
     fn statuses_are_selected(#[case] selector: &str, #[case] word: &str, #[case] shown: bool) {
-        let summary = Summary { reason: word.parse().ok(), ..Summary::unknown("") };
+        let summary = Summary { word: word.to_owned(), ..Summary::unknown("") };
         assert_eq!(selector.parse::<StatusSelector>().unwrap().shows(&summary), shown);
     }
 

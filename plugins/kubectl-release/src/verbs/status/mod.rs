@@ -25,11 +25,11 @@ use self::args::StatusArgs;
 use super::rows;
 use crate::{
     Error, Exit, Session,
-    facts::{automation, version::of_operator},
+    facts::{automation, helm::Declared, version::of_operator},
     print::object,
     read::{
         Parts, Snapshot, Why,
-        fleet::Fleet,
+        fleet::{Fleet, Member},
         lease::{Operators, Outage},
         snapshot::installed,
     },
@@ -85,9 +85,16 @@ pub fn options(args: &StatusArgs, session: &Session<'_>) -> Options {
 async fn one(args: &StatusArgs, name: &str, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
     let parts = if args.output.machine_format().is_some() {
-        Parts { lease: true, ..Parts::default() }
+        Parts { lease: true, helm: args.shows_chart(), ..Parts::default() }
     } else {
-        Parts { operator: true, policies: true, members: true, surroundings: true, ..PARTS }
+        Parts {
+            operator: true,
+            rollbacks: true,
+            policies: true,
+            members: true,
+            surroundings: true,
+            ..PARTS
+        }
     };
     let snapshot = cluster.snapshot(&cluster.namespace, name, parts).await;
     if snapshot.is_from_pipeline(session.global.annotation_prefix.as_ref()) {
@@ -98,7 +105,8 @@ async fn one(args: &StatusArgs, name: &str, session: &mut Session<'_>) -> Result
     if let Some(format) = args.output.machine_format() {
         let mut notes = snapshot.outage().into_iter().flat_map(Outage::notes);
         notes.try_for_each(|line| session.out.note(line))?;
-        object::print_one(raw_target(&snapshot), format, session.out)?;
+        let target = with_chart(raw_target(&snapshot), view.declared().as_ref());
+        object::print_one(target, format, session.out)?;
     } else {
         for line in view.lines(&options(args, session)) {
             session.out.line(line)?;
@@ -136,8 +144,9 @@ async fn all(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error
     }
     let pipelines = pipelines::table(args, &cluster, session).await?;
     if let Some(format) = args.output.machine_format() {
-        let items: Vec<_> = fleet.members.iter().map(|member| &member.target.raw).collect();
-        object::print_list(&items, format, session.out)?;
+        let item = |member: &Member| with_chart(member.target.raw.clone(), member.chart.as_ref());
+        let items: Vec<_> = fleet.members.iter().map(item).collect();
+        object::print_list(&items.iter().collect::<Vec<_>>(), format, session.out)?;
     } else if fleet.members.is_empty() && pipelines.is_empty() {
         session.out.note(nothing(args, scope))?;
     } else if !fleet.members.is_empty() {
@@ -183,8 +192,8 @@ fn warn_unchecked(
 fn nothing(args: &StatusArgs, namespace: Option<&str>) -> String {
     match namespace {
         _ if args.behind => "No target is behind or needs a person.".to_owned(),
-        Some(namespace) => format!("No releases found in {namespace} namespace."),
-        None => "No releases found.".to_owned(),
+        Some(namespace) => format!("No targets found in {namespace} namespace."),
+        None => "No targets found.".to_owned(),
     }
 }
 
@@ -194,6 +203,10 @@ fn notes(fleet: &Fleet, session: &mut Session<'_>) -> Result<(), Error> {
     let whys: BTreeSet<&str> = whys.filter(|why| why.should_report()).map(Why::describe).collect();
     for why in whys {
         session.out.note(format!("note: READY and OWNER are unknown (?): {why}"))?;
+    }
+    let charts = fleet.members.iter().filter_map(|member| member.chart.as_ref());
+    for why in charts.filter_map(|chart| chart.image.as_ref().err()).collect::<BTreeSet<_>>() {
+        session.out.note(format!("note: a chart's tag is unknown: {why}"))?;
     }
     for why in &fleet.unread {
         session.out.note(format!("note: skipped an object that cannot be parsed: {why}"))?;
@@ -210,6 +223,15 @@ fn warn_of_skew(snapshot: &Snapshot, session: &mut Session<'_>) -> Result<(), Er
     let own = operators.iter().find(|one| one.metadata.namespace.as_deref() == place);
     let version = own.and_then(of_operator);
     super::version::warn(version.as_deref(), session)
+}
+
+/// Adds what only Helm's record knows to a ReleaseTarget.
+fn with_chart(mut target: serde_json::Value, chart: Option<&Declared>) -> serde_json::Value {
+    let status = target.get_mut("status").and_then(serde_json::Value::as_object_mut);
+    if let (Some(status), Some(chart)) = (status, chart) {
+        status.insert("chart".to_owned(), chart.to_json());
+    }
+    target
 }
 
 /// Returns the ReleaseTarget as raw JSON.

@@ -18,7 +18,9 @@ impl TargetView<'_> {
             lines.extend(self.source(options));
         }
         lines.extend(helm::line(self, is_at_rest, options));
+        lines.extend(helm::chart(self, options).filter(|_| options.wide));
         lines.extend(self.group(options));
+        lines.extend(self.rollback(options));
         lines.extend(self.advice(options));
         lines.extend(self.notes(options));
         let tree = tree::lines(self, options);

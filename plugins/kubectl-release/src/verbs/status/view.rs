@@ -5,10 +5,14 @@ use belay_api::{
     AnnotationPrefix, Duration, Release,
     annotations::AnnotationKey,
     gates::WaitReason,
-    reasons::TargetReadyReason,
+    reasons::{HealthyReason, TargetReadyReason},
     target::{ProgressingReason, TargetStatus},
 };
-use belay_engine::{annotations::Source, version::VersionId};
+use belay_engine::{
+    annotations::Source,
+    history::{has_ended, is_system, last_activation, reason},
+    version::VersionId,
+};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
@@ -199,6 +203,11 @@ impl<'s> TargetView<'s> {
         let word = cause.map(|cause| cause.word.clone());
         let first = match cause.and_then(|cause| cause.reason) {
             Some(ProgressingReason::Rolling) => updated.or(word),
+            Some(ProgressingReason::FirstSight) => Some("new to Belay".to_owned()),
+            // The Rollback's timeout would look like the time that is left to bake.
+            Some(ProgressingReason::RollingBack) if self.is_baking() => {
+                return "RollingBack, baking".to_owned();
+            }
             Some(
                 ProgressingReason::ImagePullFailed
                 | ProgressingReason::Unschedulable
@@ -215,6 +224,13 @@ impl<'s> TargetView<'s> {
         parts.join(", ")
     }
 
+    /// Whether the wanted Release runs, and only its bake is left.
+    fn is_baking(&self) -> bool {
+        let wanted = self.status.wanted.as_ref().and_then(|wanted| wanted.release.as_ref());
+        let healthy = self.active().and_then(|active| reason(active, "Healthy"));
+        wanted == self.status.active.as_ref() && healthy == Some(HealthyReason::Baking)
+    }
+
     fn waiting(&self, options: &Options) -> Option<String> {
         let waiting = self.status.waiting.as_ref()?;
         let until = waiting.until.as_ref()?.0;
@@ -228,6 +244,9 @@ impl<'s> TargetView<'s> {
             return Some(format!("{gone} of {}", age::human(deadline)));
         }
         let left = until.duration_since(options.now).max(SignedDuration::ZERO);
+        if waiting.reason.known() == Some(WaitReason::RollbackTimeout) {
+            return Some(format!("times out in {}", age::human(left)));
+        }
         Some(format!("{} left", age::human(left)))
     }
 
@@ -378,6 +397,21 @@ impl<'s> TargetView<'s> {
         history::previous_failure(&self.releases(), self.active()?)
     }
 
+    /// Who asked for the Rollback that is under way or brought the active Release back, and why.
+    pub(super) fn rollback(&self, options: &Options) -> Option<Line> {
+        let rollbacks = &self.snapshot.rollbacks;
+        let pending = rollbacks.values().find(|rollback| !has_ended(rollback));
+        let rollback = pending.or_else(|| {
+            let active = self.active()?;
+            history::rollback_to(active, last_activation(active)?, rollbacks.values().rev())
+        })?;
+        // The cause says it already.
+        if is_system(rollback) && self.summary.is_bad() && self.previous_failure().is_some() {
+            return None;
+        }
+        Some(options.line("Rollback", history::signature(rollback).into(), Line::new()))
+    }
+
     pub(super) fn remedy(&self) -> Option<&'static str> {
         history::remedy(&self.releases(), self.active()?)
     }
@@ -414,7 +448,7 @@ impl<'s> TargetView<'s> {
 
     pub(super) fn last_change(&self, options: &Options) -> Vec<Line> {
         let Some(active) = self.active() else { return Vec::new() };
-        let Some(last) = belay_engine::history::last_activation(active) else { return Vec::new() };
+        let Some(last) = last_activation(active) else { return Vec::new() };
         let name = active.metadata.name.clone().unwrap_or_default();
         let entry = history::Entry::of(active, [].into_iter());
         let before = history::before(&self.releases(), active)

@@ -93,7 +93,7 @@ pub(super) async fn run(
         if verdict.is_some() && matches!(show, Show::Frames(_)) {
             // The final frame includes the parts that earlier frames skip. Its advice depends on the other
             // members and on a freeze.
-            let parts = Parts { members: true, surroundings: true, ..PARTS };
+            let parts = Parts { members: true, surroundings: true, rollbacks: true, ..PARTS };
             let whole = cluster.snapshot(&namespace, name, parts).await;
             if whole.target().is_some() {
                 snapshot = whole;
