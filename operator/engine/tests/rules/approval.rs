@@ -101,7 +101,8 @@ fn a_request_goes_out_once_and_its_approval_deploys_the_digest_that_was_shown() 
     case.work(HOUR);
     case.strip(AnnotationKey::Hold);
     case.observed.images.clear();
-    assert_eq!(news(&mut case, DAY), [], "neither a hold nor a restart asks again");
+    let told = brief(&news(&mut case, DAY));
+    assert_eq!(told, ["Unheld 1.0.0 -"], "neither a hold nor a restart asks again");
 
     case.approve("v2.0.0", false);
     assert_eq!(brief(&news(&mut case, HOUR)), ["Succeeded v1.0.0 v2.0.0"]);
@@ -112,11 +113,11 @@ fn a_request_goes_out_once_and_its_approval_deploys_the_digest_that_was_shown() 
 fn a_held_target_asks_for_nothing_and_can_be_approved() {
     let mut case = Case::with(&[(AnnotationKey::Approval, "all"), (AnnotationKey::Hold, "true")]);
     case.publish("v1.1.0");
-    assert_eq!(news(&mut case, DAY), []);
+    assert_eq!(brief(&news(&mut case, DAY)), ["Held 1.0.0 -"]);
     case.approve("v1.1.0", false);
     assert!(!writes_workload(&case.work(DAY)));
     case.strip(AnnotationKey::Hold);
-    assert_eq!(brief(&news(&mut case, HOUR)), ["Succeeded v1.0.0 v1.1.0"]);
+    assert_eq!(brief(&news(&mut case, HOUR)), ["Unheld 1.1.0 -", "Succeeded v1.0.0 v1.1.0"]);
 }
 
 #[test]

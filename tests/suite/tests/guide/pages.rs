@@ -22,7 +22,7 @@ const RECONFIGURING: &[&str] = &["notifications", "keda", "access", "migrate"];
 
 /// Pages that share one installation. Each also needs a case in the test below.
 const INSTALLED: &[&str] =
-    &["annotate", "charts", "hold", "pipelines", "rollback", "troubleshooting"];
+    &["annotate", "charts", "git", "hold", "pipelines", "rollback", "troubleshooting"];
 
 /// Commands that no page runs, with the page and the reason.
 const NOT_RUN: &str = include_str!("not-run.txt");
@@ -30,6 +30,7 @@ const NOT_RUN: &str = include_str!("not-run.txt");
 #[rstest]
 #[case("annotate")]
 #[case("charts")]
+#[case("git")]
 #[case("hold")]
 #[case("pipelines")]
 #[case("rollback")]

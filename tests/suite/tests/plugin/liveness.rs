@@ -96,6 +96,7 @@ async fn a_ready_target_of_a_stopped_operator_is_no_success() -> Result<()> {
 #[tokio::test]
 async fn a_verb_that_needs_the_operator_warns() -> Result<()> {
     let (scene, _) = orphaned("orphan-verbs").await?;
+    scene.deployment("web", "1.9.2", 0).await?;
     for verb in ["resume web", "resume --all", "approve web --yes", "adopt web --yes"] {
         let ran = scene.shell()?.run(verb).await?;
         has(&ran.stderr, &["warning: the operator's Lease", "this waits until an operator runs"])?;
