@@ -139,7 +139,7 @@ fn forbidden(last: Option<&NamespaceSettings>) -> NamespaceSettings {
     match last {
         Some(last) if !last.is_unknown() => last.clone(),
         // An installation that may never read namespaces must not wait for that.
-        Some(last) => NamespaceSettings { release_limit: ReleaseLimit::Unset, ..*last },
+        Some(last) => NamespaceSettings { release_limit: ReleaseLimit::Unset, ..last.clone() },
         None => NamespaceSettings::default(),
     }
 }
@@ -150,7 +150,8 @@ mod tests {
 
     #[test]
     fn a_403_keeps_a_freeze_and_ends_the_wait_for_an_answer() {
-        let frozen = |release_limit| NamespaceSettings { release_limit, is_frozen: true };
+        let frozen =
+            |release_limit| NamespaceSettings { release_limit, is_frozen: true, frozen_by: None };
         let known = frozen(ReleaseLimit::Set("5".to_owned()));
         let unknown = frozen(ReleaseLimit::Unknown { why: "no answer".to_owned() });
         assert_eq!(forbidden(Some(&known)), known);

@@ -10,6 +10,7 @@ use super::{
     chart::{Chart, Runs, Workload},
     history::Change,
     kept::{ACCEPT, KeptImage, compare, is_same_version, leader},
+    review::kind_limit,
 };
 
 /// A place that runs another version.
@@ -59,10 +60,13 @@ impl Chart<'_> {
             followed().find(is_here).filter(|_| own.is_none_or(|own| own.target.is_none()));
         let leader =
             neighbour.or_else(|| leader(&container.image, &workload.namespace, followed()))?;
-        // The operator reports the followed containers of a pod, and the members of a group.
         let leading = self.workloads.iter().find(|other| is_of(leader, other))?;
-        let is_reported =
-            neighbour.is_none() && (leading == workload || leading.is_in_group_with(workload));
+        // The operator reports on the containers and members that it follows. Of another kind than
+        // Deployment that is certain only once it has updated the workload.
+        let is_member = leading.is_in_group_with(workload);
+        let is_watched =
+            workload.kind == "Deployment" || own.is_some_and(|own| own.target.is_some());
+        let is_reported = neighbour.is_none() && (leading == workload || (is_member && is_watched));
         if is_reported || is_same_version(runs, &leader.live) {
             return None;
         }
@@ -82,7 +86,9 @@ impl Chart<'_> {
                 format!("To move them together from now on, set {line}"),
             )
         } else {
-            let advice = if workload.is_followable() && workload.namespace == leading.namespace {
+            let advice = if let Some(limit) = kind_limit(&workload.kind).filter(|_| is_member) {
+                limit
+            } else if workload.is_followable() && workload.namespace == leading.namespace {
                 self.how_to_group(leading, &[workload])
             } else {
                 "Belay cannot move them together, so set the chart's tag to the running one"
@@ -154,6 +160,10 @@ mod tests {
     #[case::a_member(
         "Deployment web FOLLOW @group=g app=:4.0; Deployment worker FOLLOW @group=g run=:4.0",
         None
+    )]
+    #[case::a_member_of_another_kind(
+        "Deployment web FOLLOW @group=g app=:4.0; StatefulSet queue FOLLOW @group=g run=:4.0",
+        Some(("`kinds` lists StatefulSet", false)),
     )]
     #[case::a_scaled_job("Deployment web FOLLOW app=:4.0; ScaledJob batch run=:4.0", Some(("set the chart's tag", false)))]
     #[case::a_hook_behind("Deployment web FOLLOW app=:4.0; hook schema run=:4.0", Some(("hook Job schema", false)))]

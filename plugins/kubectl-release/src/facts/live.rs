@@ -136,7 +136,7 @@ impl Live {
     }
 
     /// Returns the containers in `names`, which come from the ReleaseTarget. If it is empty, the
-    /// annotations decide.
+    /// annotations decide. The first one gives the running version.
     pub fn followed(&self, names: &[String], prefix: &AnnotationPrefix) -> Vec<&LiveContainer> {
         let plain = |container: &LiveContainer| annotations::LiveContainer {
             name: container.name.clone(),
@@ -149,7 +149,8 @@ impl Live {
         } else {
             names.iter().filter_map(|name| name.parse().ok()).collect()
         };
-        self.containers.iter().filter(|one| names.contains(&one.name)).collect()
+        let named = |name| self.containers.iter().find(|container| container.name == name);
+        names.into_iter().filter_map(named).collect()
     }
 
     /// Other kinds with a pod template have it where a Deployment does.
