@@ -46,7 +46,7 @@ pub fn conditions_page() -> String {
     values::<Note>(&mut page, "Notes");
     page.push_str(
         "\nNotes are warnings that do not stop updates. Each is a condition that is present only \
-         while true, with its type as its reason. `kubectl release` adds `LeftBehind`: a \
+         while true, with its type as its reason. The plugin adds `LeftBehind`: a \
          workload that Belay does not follow still runs an earlier version of a target's image.\n",
     );
     values::<Gate>(&mut page, "Gates: `status.candidates[].gate`");

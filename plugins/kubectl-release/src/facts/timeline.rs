@@ -93,7 +93,7 @@ pub fn timeline(
         changes.extend(rollbacks.iter().filter_map(|rollback| of_rollback(rollback, releases)));
     }
     changes.extend(holds);
-    // Times have whole seconds. Within one, a failure comes before its rollback, and that before a hold.
+    // Times have whole seconds. The stable sort keeps failure, rollback and hold in that order.
     changes.sort_by_key(|change| change.time);
     changes.reverse();
     changes

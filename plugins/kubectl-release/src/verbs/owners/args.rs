@@ -14,7 +14,7 @@ pub struct OwnersArgs {
     /// Read objects from a file, or - for standard input; repeatable
     #[arg(short = 'f', long, value_name = "FILE", conflicts_with = "object")]
     pub filename: Vec<PathBuf>,
-    /// The field: image, replicas, or a path such as .spec.template.spec.containers[name="app"].image
+    /// The field: image, replicas, or a path like .spec.template.spec.containers[name="app"].image
     #[arg(long, value_name = "PATH")]
     pub path: Option<String>,
     /// Print the pod template as YAML, with the owner of each line
