@@ -67,8 +67,8 @@ async fn alerts_ask_for_metrics_that_there_are() -> Result<()> {
 async fn what_stands_still_is_told_until_it_moves() -> Result<()> {
     let rules = one(&everything().await?, "PrometheusRule")?.to_string();
     for reason in [StalledReason::TugOfWar, StalledReason::BreakerOpen] {
-        let asked = json!(format!("max(belay_targets_stalled{{reason=\"{reason}\"}}) > 0"));
-        ensure!(rules.contains(&asked.to_string()), "{asked} is not in {rules}");
+        let asked = format!(r#"(belay_target_info{{stalled=\"{reason}\"}})"#);
+        ensure!(rules.contains(&asked), "{asked} is not in {rules}");
     }
     Ok(())
 }
