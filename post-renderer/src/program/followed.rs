@@ -5,6 +5,7 @@ use belay_render_rules::kept::Following;
 use belay_workload::{Applied, ContainerChoice, ContainerName, LiveContainer, image::ImageRef};
 
 use crate::{
+    cluster::Found,
     program::{Context, observe::Observed},
     scan::{Container, Target},
 };
@@ -23,7 +24,7 @@ impl FollowedContainers {
     pub(super) fn of(context: &Context, observed: &Observed, target: &Target) -> Self {
         let upcoming = |key| observed.upcoming(context, target, key);
         let found = observed.found(target);
-        let now = found.map(|found| found.followed()).unwrap_or_default();
+        let now = found.map(Found::followed).unwrap_or_default();
         if target.hook || upcoming(AnnotationKey::Repo).is_none() {
             return Self { now, ..Self::default() };
         }

@@ -3,7 +3,10 @@
 use belay_api::{
     annotations::AnnotationKey, reasons::BlockedReason, rollback::InitiatorType, target::Gate,
 };
-use belay_engine::observed::{Fact, Refusal};
+use belay_engine::{
+    observed::{Fact, Refusal},
+    plan::Step,
+};
 use rstest::rstest;
 
 use crate::{
@@ -645,4 +648,22 @@ fn an_accepted_repository_is_recorded_and_brought_up_to_date(
     assert_eq!(case.live(), latest);
     assert_eq!(case.reason("Ready").as_deref(), Some("Ready"));
     assert!(case.status().blocked.is_empty());
+}
+
+#[test]
+fn an_apply_keeps_the_order_of_the_pod() {
+    let mut case = Case::new();
+    for name in ["timer", "worker"] {
+        let mut container = case.workload().containers[0].clone();
+        container.live.name = name.parse().unwrap();
+        case.workload().containers.push(container);
+    }
+    case.annotate(AnnotationKey::Container, "worker,timer,app");
+    case.publish("v1.1.0");
+    let steps = case.work(HOUR);
+    let Some(Step::Apply(intent)) = steps.iter().find(|step| matches!(step, Step::Apply(_))) else {
+        panic!("{steps:?}")
+    };
+    let names: Vec<_> = intent.images.iter().map(|image| image.container.to_string()).collect();
+    assert_eq!(names, ["app", "timer", "worker"]);
 }

@@ -105,7 +105,7 @@ impl Cluster {
             let name = format!("{}/{}", one.namespace().unwrap_or_default(), one.name_any());
             match Object::<ReleaseTarget>::read(one) {
                 Ok(target) => {
-                    fleet.members.push(Member { target, live: Fact::default(), chart: None })
+                    fleet.members.push(Member { target, live: Fact::default(), chart: None });
                 }
                 Err(error) => fleet.unread.push(format!("releasetarget {name}: {}", error.message)),
             }

@@ -61,7 +61,7 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
     }
     let mut exit = Exit::Done;
     for name in selected(args.name.as_deref(), args.selector.as_deref(), session).await? {
-        let result = resume(&name, args, session).await;
+        let result = Box::pin(resume(&name, args, session)).await;
         exit = go_on(result, args.selector.is_some(), session)?.unwrap_or(exit);
     }
     Ok(exit)

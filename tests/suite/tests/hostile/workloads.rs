@@ -34,7 +34,7 @@ async fn deployments_of_odd_shapes_are_moved_or_said_why_not() -> Result<()> {
     let mut neighbours = Neighbours::new(&bed, 1).await?;
     bed.release("v1.0.0").await?;
     let operator = bed.operator()?;
-    bed.create(&crowd(&bed, "which"), "helm").await?;
+    bed.create(&crowd(&bed, "which").image("proxy", "sidecar.example/proxy:7"), "helm").await?;
     let all: Vec<_> = (0..CROWD).map(|number| format!("c{number}")).collect();
     let every = crowd(&bed, "every").annotation("belay.dev/container", &all.join(","));
     bed.create(&every, "helm").await?;

@@ -20,7 +20,9 @@ pub(crate) fn page() -> Result<String> {
          here.\n"
     )?;
     if let Some(help) = command.get_after_help() {
-        writeln!(page, "```\n{help}\n```\n")?;
+        let help = help.to_string();
+        let verbs = help.split("\n\nExit codes:").next().unwrap_or_default();
+        writeln!(page, "```\n{verbs}\n```\n\nSee also [the exit codes](exit-codes.md).\n")?;
     }
     writeln!(page, "## Options of every verb\n")?;
     page.push_str(&table(command.get_arguments()));
