@@ -10,7 +10,7 @@ use crate::{
     story::{
         ALL, Chart, DEFAULT,
         Step::{
-            self, Client, Conflicts, Doctor, Fails, Helm, Hooked, Kubectl, Live, Name, Paste,
+            self, Client, Conflicts, Doctor, Fails, Helm, Hooked, In, Kubectl, Live, Name, Paste,
             Plain, Prints, Restore, Says, Server, Silent, Upgrade, Warns,
         },
         tell,
@@ -151,7 +151,8 @@ data:
     ]),
 ])]
 #[case::exhaustive_a_hook_gets_the_digest_of_a_fixed_tag(MAIN, &[
-    Upgrade("1", DEFAULT, "kiosk:main"), PIN, Upgrade("2", DEFAULT, PINNED), Silent,
+    Upgrade("1", DEFAULT, "kiosk:main"), PIN, Upgrade("2", DEFAULT, PINNED),
+    In(&[Mode::Helm3], &[Warns("Belay does not run hooks"), Upgrade("2", DEFAULT, PINNED)]), Silent,
     Server(&[Helm("get hooks", ""), Prints(PINNED, true)]),
 ])]
 #[case::a_rename_breaks_the_way_back(KIOSK, &[
@@ -270,7 +271,10 @@ data:
 ])]
 #[case::exhaustive_a_workload_becomes_a_hook(KIOSK, &[
     Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
-    Upgrade("2 hooked", DEFAULT, "//"), Server(&[Warns("this upgrade deletes the object")]),
+    // Helm 3 then has nothing left to pass to a post-renderer.
+    In(&[Mode::Helm3], &[Fails("2 hooked", DEFAULT, "kiosk/2/kiosk:1.6.0"), Warns("the input is empty")]),
+    In(&[Mode::ClientSide, Mode::ServerSide], &[Upgrade("2 hooked", DEFAULT, "//")]),
+    Server(&[Warns("this upgrade deletes the object")]),
 ])]
 #[case::exhaustive_a_deleted_workload_is_created_again(KIOSK, &[
     Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
