@@ -162,7 +162,7 @@ impl Follower<'_> {
         let may_be_newer =
             compare(image, live).map_or(!is_same && *change == Change::Yes, Ordering::is_gt);
         // Such a Job runs once for each version. With the old image it would count as done.
-        if may_be_newer && is_immutable(self.object) && is_named_after(self.object, image) {
+        if may_be_newer && is_immutable(self.object) && is_named_after(self.object, image, live) {
             let warning = format!(
                 "stays {image} while {workload} runs {live}, because the Job has that version in \
                  its name. To run one version, set the chart's tag to the running one, or {ACCEPT}"
@@ -186,17 +186,27 @@ impl Follower<'_> {
     }
 }
 
-/// Whether an object's name has an image's tag in it, with or without the tag's punctuation.
-fn is_named_after(object: &Value, image: &str) -> bool {
-    let letters = |text: &str| text.to_lowercase().replace(['.', '-', '_'], "");
-    let Some(tag) = reference(image).and_then(|image| image.tag().map(letters)) else {
-        return false;
-    };
-    // Charts shorten a commit, and drop a `v` or a variant.
-    let tag = tag.trim_start_matches('v').trim_start_matches("sha");
-    let digits = tag.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(tag.len());
-    let name = letters(kind_and_name(object).1);
-    name.contains(tag.get(..7).unwrap_or(tag)) || (digits >= 3 && name.contains(&tag[..digits]))
+/// Whether an object's name has enough of an image's tag in it to tell that image from `live`.
+fn is_named_after(object: &Value, image: &str, live: &str) -> bool {
+    let tag = |image| Some(reference(image)?.tag()?.to_lowercase());
+    let (Some(tag), Some(live_tag)) = (tag(image), tag(live)) else { return false };
+    let name = kind_and_name(object).1;
+    // Charts shorten a commit, and drop a `v` or the punctuation.
+    let letters = |text: &str| text.replace(['.', '-', '_'], "");
+    let bare = letters(tag.trim_start_matches('v').trim_start_matches("sha"));
+    if letters(name).contains(bare.get(..7).unwrap_or(&bare)) {
+        return true;
+    }
+    // They also drop a variant, or all but the first numbers.
+    let own = numbers(&tag);
+    let shared =
+        own.iter().zip(numbers(&live_tag)).take_while(|(own, live)| **own == *live).count();
+    let Some(telling) = own.get(..=shared) else { return false };
+    numbers(name).windows(telling.len()).any(|window| window == telling)
+}
+
+fn numbers(text: &str) -> Vec<&str> {
+    text.split(|letter: char| !letter.is_ascii_digit()).filter(|run| !run.is_empty()).collect()
 }
 
 /// A decision, the image to write, the reason and a warning.
@@ -261,6 +271,7 @@ mod tests {
     #[case::nor_a_cron_job("CronJob", ["4.0.0", "5.0.0"], Some("4.2.0"), Some("4.3.0"), ("4.3.0", true))]
     #[case::nor_a_job_of_each_revision("Job 7", ["4.0.0", "5.0.0"], None, Some("4.3.0"), ("4.3.0", true))]
     #[case::a_job_of_each_version("Job 5-0-0", ["4.0.0", "v5.0.0-slim"], None, Some("v4.3.0-slim"), ("v5.0.0-slim", true))]
+    #[case::a_job_of_each_minor_version("Job v4-7", ["4.0.0", "4.7.1"], None, Some("4.3.0"), ("4.7.1", true))]
     #[case::a_job_of_each_commit("Job e1d07c3", ["9be01fa", "e1d07c3aa"], None, Some("c3d1e07"), ("e1d07c3aa", true))]
     #[case::a_new_commit("hook", ["9be01fa", "e1d07c3"], None, Some("c3d1e07"), ("c3d1e07", true))]
     #[case::the_same_commit("hook", ["9be01fa", "9be01fa"], None, Some("c3d1e07"), ("c3d1e07", false))]
