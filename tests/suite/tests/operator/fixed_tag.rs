@@ -80,14 +80,15 @@ async fn an_image_is_the_manifests_that_a_node_can_pull() -> Result<()> {
     let image = registry.push(&path, "two").await?;
     let built = index(&image, "1").await?;
     let live = arrives(&built).await?;
-    assert_eq!(arrives(&index(&image, "2").await?).await?, live);
+    let rebuilt = index(&image, "2").await?;
+    assert_eq!(arrives(&rebuilt).await?, live);
+    // The tag stays where it is, because the operator takes whichever index it finds there.
     registry.delete(&path, &built).await?;
-    let rebuilt = index(&image, "3").await?;
     bed.wait_for_image("web", &bed.image(&format!("main@{rebuilt}"))).await?;
 
     let image = registry.push(&path, "three").await?;
     operator.stop().await?;
-    index(&image, "4").await?;
+    index(&image, "3").await?;
     registry.delete(&path, &image).await?;
     let operator = bed.operator()?;
     shows(&bed, "why web", "lacks its manifest").await?;
