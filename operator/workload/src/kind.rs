@@ -4,6 +4,7 @@ use std::{fmt, str::FromStr};
 
 use belay_ownership::{Element, FieldPath};
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use crate::ContainerName;
 
@@ -87,6 +88,11 @@ impl WorkloadKind {
             Self::Deployment | Self::StatefulSet | Self::DaemonSet => &["spec", "template", "spec"],
             Self::CronJob => &["spec", "jobTemplate", "spec", "template", "spec"],
         }
+    }
+
+    /// A partial object of this kind, for a patch: it has only this spec of its pod template.
+    pub fn with_pod_spec(self, pod: Value) -> Value {
+        self.pod_spec_path().iter().rfold(pod, |inner, field| json!({ *field: inner }))
     }
 
     /// The path of a container, as `managedFields` names it.

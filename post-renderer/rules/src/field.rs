@@ -189,7 +189,12 @@ impl Settings {
     }
 
     pub(crate) fn is_helm(&self, owner: &Identity) -> bool {
-        is_helm(owner.manager()) || owner.manager() == self.helm
+        self.is_helm_manager(owner.manager())
+    }
+
+    /// Whether a field manager is Helm, by one of its usual names or by that of this run.
+    pub fn is_helm_manager(&self, manager: &str) -> bool {
+        is_helm(manager) || manager == self.helm
     }
 }
 

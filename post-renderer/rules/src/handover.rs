@@ -2,7 +2,7 @@
 //! `managedFields`. Under server-side apply, Helm can neither remove a container nor change an image
 //! that another manager owns. The patch changes no field, so it restarts no pod.
 
-use belay_workload::{ContainerName, WorkloadKind, is_helm};
+use belay_workload::{ContainerName, WorkloadKind};
 use serde_json::{Value, json};
 
 use super::Settings;
@@ -43,7 +43,7 @@ pub fn patch(
     // From the end, because removing an entry moves those after it.
     for (index, entry) in entries.iter().enumerate().rev() {
         let manager = entry["manager"].as_str().unwrap_or_default();
-        if is_helm(manager) || manager == settings.helm {
+        if settings.is_helm_manager(manager) {
             continue;
         }
         let mut fields = entry["fieldsV1"].clone();

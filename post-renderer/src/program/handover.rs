@@ -6,7 +6,7 @@ use belay_render_rules::{
     Apply, Owner, Settings,
     handover::{self, Part},
 };
-use belay_workload::{ContainerName, is_helm};
+use belay_workload::ContainerName;
 use serde_json::{Value, json};
 
 use crate::{
@@ -35,8 +35,8 @@ pub(super) fn run(
 ) -> Result<(), String> {
     let Decisions { observed, settings, followed, .. } = decided;
     let is_operator = |owner: &Owner| settings.owners.contains(&owner.manager);
-    let is_helms = |owner: &Owner| is_helm(&owner.manager) || owner.manager == settings.helm;
-    for pod in decided.images.chunk_by(|(one, _), (next, _)| one.0 == next.0) {
+    let is_helms = |owner: &Owner| settings.is_helm_manager(&owner.manager);
+    for pod in decided.images.chunk_by(|(place, _), (next, _)| place.0 == next.0) {
         let Some(&((index, _), _)) = pod.first() else { continue };
         let target = &manifest.targets[index];
         let Some((key, found)) = observed.key(target).zip(observed.found(target)) else { continue };
@@ -103,8 +103,7 @@ fn describe(part: Part<'_>) -> String {
 /// An upgrade without this hand-over has left a container that Helm no longer knows.
 fn leftover(workload: &ObjectKey, container: &ContainerName, settings: &Settings) -> String {
     let pod = json!({ container.list(): [{ "name": container.name, "$patch": "delete" }] });
-    let patch =
-        workload.kind.pod_spec_path().iter().rfold(pod, |inner, field| json!({ *field: inner }));
+    let patch = workload.kind.with_pod_spec(pod);
     format!(
         "{workload}: the container {container} is not in the chart, and only the operator keeps it. \
          To remove it, run `{}`",

@@ -168,8 +168,7 @@ impl Check<'_> {
             return false;
         };
         let pod = json!({ stored.list: [{ "name": stored.container, "image": stored.image }] });
-        let mut object =
-            kind.pod_spec_path().iter().rfold(pod, |inner, field| json!({ *field: inner }));
+        let mut object = kind.with_pod_spec(pod);
         object["apiVersion"] = reference.api_version.into();
         object["kind"] = reference.kind.into();
         object["metadata"] = json!({ "name": reference.name });

@@ -109,7 +109,7 @@ fn body_of(
     let containers = |is_init: bool| -> Vec<Value> {
         let of_list = |image: &&IntendedImage| image.container.is_init == is_init;
         let images = intent.images.iter().filter(of_list);
-        images.map(|it| json!({ "name": it.container.name, "image": it.image })).collect()
+        images.map(|image| json!({ "name": image.container.name, "image": image.image })).collect()
     };
     let mut pod = Map::new();
     for (list, items) in [("initContainers", containers(true)), ("containers", containers(false))] {
@@ -118,18 +118,16 @@ fn body_of(
             pod.insert(list.to_owned(), Value::Array(items));
         }
     }
-    let mut body = json!({
-        "apiVersion": workload.api_version,
-        "kind": workload.kind,
-        "metadata": {
-            "name": workload.name,
-            "namespace": namespace,
-            "uid": intent.from.uid,
-            "resourceVersion": intent.from.resource_version,
-            "annotations": { key: intent.release },
-        },
+    let mut body = kind.with_pod_spec(pod.into());
+    body["apiVersion"] = json!(workload.api_version);
+    body["kind"] = json!(workload.kind);
+    body["metadata"] = json!({
+        "name": workload.name,
+        "namespace": namespace,
+        "uid": intent.from.uid,
+        "resourceVersion": intent.from.resource_version,
+        "annotations": { key: intent.release },
     });
-    *kind.pod_spec_path().iter().fold(&mut body, |at, field| &mut at[*field]) = pod.into();
     body
 }
 
