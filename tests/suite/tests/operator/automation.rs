@@ -75,6 +75,8 @@ async fn a_policy_fires_once_although_the_operator_dies_before_it_latches() -> R
     let second = bed.operator()?;
     bed.wait_for_condition("web", "Ready", "RolledBack").await?;
     shows(&bed, "status web", "guard DisabledByController: it fired for").await?;
+    let status = plugin(&bed, "status web").await;
+    ensure!(status.contains("has Smoke=False") && !status.contains("Cause:"), "{status}");
     assert_eq!(bed.rollbacks().list(&ListParams::default()).await?.items.len(), 1);
     second.stop().await
 }

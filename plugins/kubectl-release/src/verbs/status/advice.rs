@@ -51,8 +51,12 @@ impl TargetView<'_> {
                 ),
             ) => {
                 let is_back = reason == TargetReadyReason::RolledBack;
-                let previous_failure = self.previous_failure().filter(|_| is_back);
-                say("Cause", previous_failure.as_ref().unwrap_or(&summary.message));
+                if let Some(failure) = self.previous_failure().filter(|_| is_back) {
+                    say("Cause", &failure);
+                } else if !is_back || self.rollback(options).is_none() {
+                    // After a rollback, this message names only the version that runs.
+                    say("Cause", &summary.message);
+                }
                 Some(Explanation::of(reason))
             }
             (None, Some(TargetReadyReason::Progressing)) if summary.migrating().is_some() => {
