@@ -168,16 +168,27 @@ impl Cluster {
         }
         let is_scaled = drift.iter().flatten().any(|one| one.path == replicas::path());
         let autoscaler = if is_scaled && resource.group == "apps" {
-            let cell = autoscalers.0.lock().await.entry(namespace.to_owned()).or_default().clone();
-            let lists = cell.get_or_init(|| self.autoscalers(namespace)).await;
-            let search = |listed: &Listed| {
-                Ok(replicas::autoscaler(listed.as_ref().map_err(FetchError::clone)?, kind, name))
-            };
-            lists.iter().map(search).reduce(replicas::either)
+            self.autoscaler(namespace, kind, name, autoscalers).await
         } else {
             None
         };
         Ok(Some(Installed { live, drift, autoscaler }))
+    }
+
+    /// Searches a namespace for the autoscalers of an `apps` workload.
+    pub async fn autoscaler(
+        &self,
+        namespace: &str,
+        kind: &str,
+        name: &str,
+        cache: &Autoscalers,
+    ) -> Option<Search> {
+        let cell = cache.0.lock().await.entry(namespace.to_owned()).or_default().clone();
+        let lists = cell.get_or_init(|| self.autoscalers(namespace)).await;
+        let search = |listed: &Listed| {
+            Ok(replicas::autoscaler(listed.as_ref().map_err(FetchError::clone)?, kind, name))
+        };
+        lists.iter().map(search).reduce(replicas::either)
     }
 
     async fn autoscalers(&self, namespace: &str) -> Vec<Listed> {

@@ -1,8 +1,14 @@
 //! `owners` on objects of any kind, live and saved, with Belay and without.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
 use belay_suite::helms::{Major, OPERATOR};
+use belay_testkit::{Cluster, objects::Workload};
+use k8s_openapi::api::apps::v1::Deployment;
+use kube::{
+    Api,
+    api::{Patch, PatchParams},
+};
 use kubectl_release::Exit;
 use serde_json::json;
 
@@ -50,6 +56,27 @@ async fn a_field_a_summary_and_blame_agree_on_a_live_object() -> Result<()> {
     let other = run(&["owners", "web", "--path", "image", "--expect", "helm"]).await;
     ensure!(other.exit == Exit::Bad, "{other:?}");
     has(&other.stderr, &["expected helm, found belay-operator (Apply)"])
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_autoscaler_is_named_although_no_owner_is_recorded() -> Result<()> {
+    let cluster = Cluster::shared().await?;
+    let namespace = cluster.namespace("scaled").await?;
+    let kubectl = async |words: &str| {
+        let kubectl = cluster.tool(Binary::Kubectl)?.args(["-n", &namespace]);
+        anyhow::Ok(kubectl.args(words.split(' ')).ok().await?)
+    };
+    let owners = async || {
+        Cli::new(cluster, &namespace, &["owners", "web", "--path", "replicas"]).run().await.ok()
+    };
+    let mut web = Workload::deployment("web").image("app", IMAGE).json().clone();
+    web["spec"].as_object_mut().context("no spec")?.remove("replicas");
+    let deployments = Api::<Deployment>::namespaced(cluster.admin()?, &namespace);
+    deployments.patch("web", &PatchParams::apply("helm"), &Patch::Apply(web)).await?;
+    kubectl("scale deployment web --replicas=2").await?;
+    has(&owners().await?, &["spec.replicas = 2", "`kubectl scale` may have set it"])?;
+    kubectl("autoscale deployment web --max=3").await?;
+    has(&owners().await?, &["scaled by HorizontalPodAutoscaler web"])
 }
 
 #[tokio::test(flavor = "multi_thread")]

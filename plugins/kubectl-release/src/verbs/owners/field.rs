@@ -5,6 +5,7 @@ use belay_engine::annotations::{is_gitops, is_helm};
 use belay_ownership::{
     Answer, Element, Entry, Expectation, ExpectedOwner, Operation, Owner, Query, State, Via,
 };
+use belay_render_rules::replicas;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -109,7 +110,7 @@ pub(super) fn print(
                     .out
                     .line("The object has no such field. A path starts at its top: .spec")?;
             }
-            State::Unowned => session.out.line(unowned(subject))?,
+            State::Unowned => session.out.line(unowned(subject, answer))?,
             State::Untracked => session.out.line("The API server does not track this field.")?,
             State::NoManagedFields => {
                 session.out.line("Nobody is known to own it: the object has no managedFields.")?;
@@ -121,12 +122,21 @@ pub(super) fn print(
     Ok(())
 }
 
-fn unowned(subject: &Subject) -> &'static str {
-    if subject.ownership.undecodable().is_empty() {
-        "Nobody owns it: a default of the API server, or released by its last owner."
-    } else {
-        "Nobody is known to own it; entries that cannot be decoded may."
+fn unowned(subject: &Subject, answer: &Answer<'_>) -> String {
+    if !subject.ownership.undecodable().is_empty() {
+        return "Nobody is known to own it; entries that cannot be decoded may.".to_owned();
     }
+    if answer.path != replicas::path() {
+        return "Nobody owns it: a default of the API server, or released by its last owner."
+            .to_owned();
+    }
+    let scaler = match &subject.autoscaler {
+        Some(autoscaler) => format!("It is scaled by {}", autoscaler.names),
+        None => "An autoscaler or `kubectl scale` may have set it".to_owned(),
+    };
+    format!(
+        "{scaler}. Kubernetes records no owner for that while the manifest leaves replicas out."
+    )
 }
 
 fn claims(what: &str, entries: &[Entry<'_>], session: &mut Session<'_>) -> Result<(), Error> {

@@ -4,13 +4,18 @@ use std::path::Path;
 
 use belay_api::ReleaseTarget;
 use belay_connect::file::{self, FileError};
+use belay_ownership::State;
+use belay_render_rules::replicas::{self, Autoscaler};
 use serde_json::{Value, json};
 
 use super::{Subject, args::OwnersArgs, discover};
 use crate::{
-    Error, Session,
+    Cluster, Error, Session,
     error::Class,
-    read::api::{kind_of, resource},
+    read::{
+        api::{kind_of, resource},
+        helm_release::Autoscalers,
+    },
 };
 
 /// Loads all objects that the command line names.
@@ -22,7 +27,11 @@ pub(super) async fn subjects(
     if args.filename.is_empty() {
         let (value, recorded_prefix) = live(&args.object, session).await?;
         let prefix = prefix.or(recorded_prefix).unwrap_or_default();
-        return Ok(vec![Subject::new(value, true, prefix)?]);
+        let mut subject = Subject::new(value, true, prefix)?;
+        if args.path.is_some() {
+            subject.autoscaler = unrecorded_autoscaler(&subject, &session.cluster()?).await;
+        }
+        return Ok(vec![subject]);
     }
     let mut subjects = Vec::new();
     for file in &args.filename {
@@ -32,6 +41,18 @@ pub(super) async fn subjects(
         }
     }
     Ok(subjects)
+}
+
+/// The API server records a write to `/scale` only if the replicas already had an owner. So the
+/// autoscaler of a chart that leaves them out never appears in `managedFields`.
+async fn unrecorded_autoscaler(subject: &Subject, cluster: &Cluster) -> Option<Autoscaler> {
+    let is_unowned = subject.ownership.at(&replicas::path()).state == State::Unowned;
+    if !is_unowned || !subject.text("/apiVersion").starts_with("apps/") {
+        return None;
+    }
+    let [namespace, kind, name] =
+        ["/metadata/namespace", "/kind", "/metadata/name"].map(|at| subject.text(at));
+    cluster.autoscaler(namespace, kind, name, &Autoscalers::default()).await?.ok()?
 }
 
 fn objects(path: &Path, session: &mut Session<'_>) -> Result<Vec<Value>, FileError> {

@@ -9,6 +9,7 @@ mod summary;
 
 use belay_api::AnnotationPrefix;
 use belay_ownership::{ExpectedOwner, Ownership};
+use belay_render_rules::replicas::Autoscaler;
 use serde_json::{Value, json};
 
 use self::args::OwnersArgs;
@@ -32,6 +33,8 @@ struct Subject {
     /// `managedFields`.
     is_live: bool,
     prefix: AnnotationPrefix,
+    /// Looked up only for a live workload whose replicas have no owner.
+    autoscaler: Option<Autoscaler>,
 }
 
 impl Subject {
@@ -43,7 +46,7 @@ impl Subject {
         })?;
         let mut value = object::without_managed_fields(value);
         hide_secrets(&mut value);
-        Ok(Self { value, ownership, is_live, prefix })
+        Ok(Self { value, ownership, is_live, prefix, autoscaler: None })
     }
 
     fn text(&self, at: &str) -> &str {
