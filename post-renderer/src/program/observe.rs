@@ -298,6 +298,17 @@ impl Observed {
         (!is_dropped).then_some(value)
     }
 
+    /// The settings of a live workload that are not the chart's, and that outlast the upgrade.
+    pub(super) fn set_by_hand<'a>(
+        &'a self,
+        context: &Context,
+        target: &'a Target,
+    ) -> impl Iterator<Item = (AnnotationKey, &'a str)> {
+        AnnotationKey::of_workloads()
+            .filter(|key| !target.annotations.contains_key(key.as_str()))
+            .filter_map(|key| Some((key, self.upcoming(context, target, key)?)))
+    }
+
     pub(super) fn live(
         &self,
         context: &Context,

@@ -1,6 +1,6 @@
 //! Warns of the settings that a replacing upgrade removes, because they are not in the chart.
 
-use belay_api::{NamedValue as _, annotations::AnnotationKey, shell::quote};
+use belay_api::{annotations::AnnotationKey, shell::quote};
 use belay_render_rules::Apply;
 
 use crate::{
@@ -21,10 +21,7 @@ pub(super) fn warnings(
         return Vec::new();
     }
     let warning = |target: &Target| {
-        let lost: Vec<_> = AnnotationKey::of_workloads()
-            .filter(|key| !target.annotations.contains_key(key.as_str()))
-            .filter_map(|key| Some((key, observed.upcoming(context, target, key)?)))
-            .collect();
+        let lost: Vec<_> = observed.set_by_hand(context, target).collect();
         if lost.iter().all(|(key, _)| DISPENSABLE.contains(key)) {
             return None;
         }

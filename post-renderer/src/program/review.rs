@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use belay_api::{NamedValue as _, annotations::AnnotationKey};
 use belay_connect::file;
 use belay_render_rules::{
     chart::{Chart, Runs, Workload},
@@ -103,18 +102,13 @@ fn rendered(context: &Context, manifest: &Manifest<'_>, observed: &Observed) -> 
     workloads
 }
 
-/// The settings of a live workload that are not the chart's, and that outlast the upgrade.
 fn set_by_hand(
     context: &Context,
     observed: &Observed,
     target: &Target,
 ) -> BTreeMap<String, String> {
-    AnnotationKey::of_workloads()
-        .filter(|key| !target.annotations.contains_key(key.as_str()))
-        .filter_map(|key| {
-            Some((key.to_string(), observed.upcoming(context, target, key)?.to_owned()))
-        })
-        .collect()
+    let settings = observed.set_by_hand(context, target);
+    settings.map(|(key, value)| (key.to_string(), value.to_owned())).collect()
 }
 
 fn hooks(context: &Context, observed: &Observed, manifest: &str) -> Vec<Workload> {

@@ -73,9 +73,8 @@ impl<'a> Upgrade<'a> {
             ApplyMethod::ServerSide => Apply::ServerSide,
             ApplyMethod::ClientSide | ApplyMethod::Unspecified => Apply::ClientSide,
         };
-        let [newest, deployed] = [Some(record), deployed].map(|one| {
-            History::new(&record.namespace, one.cloned(), |document| chart::objects(document).0)
-        });
+        let newest = chart::history(&record.namespace, Some(record));
+        let deployed = chart::history(&record.namespace, deployed);
         let settings = Settings { apply, ..Settings::default() };
         Self { settings, newest, deployed, record, prefix, reported }
     }

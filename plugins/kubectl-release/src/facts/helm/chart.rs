@@ -7,6 +7,7 @@
 use belay_connect::file::{self, FileError};
 use belay_engine::image::ImageRef;
 use belay_engine::workload::WorkloadKind;
+use belay_render_rules::history::History;
 use serde_json::Value;
 
 use super::record::Record;
@@ -96,6 +97,11 @@ fn container(object: &Value, wanted: Container<'_>) -> Option<Value> {
     let containers = path.iter().fold(object, |at, key| &at[key])[wanted.list].as_array()?;
     let is_it = |one: &&Value| one.get("name").and_then(Value::as_str) == Some(wanted.name);
     containers.iter().find(is_it).cloned()
+}
+
+/// One revision as the post-renderer's rules read it, or an empty history without one.
+pub fn history(namespace: &str, record: Option<&Record>) -> History {
+    History::new(namespace, record.cloned(), |document| objects(document).0)
 }
 
 /// Parses a manifest into its objects and the errors of its malformed documents. One malformed

@@ -1,13 +1,10 @@
 //! The image that a chart and its values declare, which a rebuilt cluster would start.
 
 use belay_api::AnnotationPrefix;
-use belay_render_rules::{
-    chart::Workload,
-    history::{Change, History},
-};
+use belay_render_rules::{chart::Workload, history::Change};
 use serde_json::{Value, json};
 
-use super::{Record, Source, chart::objects};
+use super::{Record, Source, chart::history};
 use crate::facts::live::{Live, LiveContainer, tag};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,7 +51,7 @@ fn image(
     prefix: &AnnotationPrefix,
 ) -> Result<String, String> {
     let unrecorded = || format!("the release {} does not record the chart's image", record.name);
-    let history = History::new(&record.namespace, [record.clone()], |document| objects(document).0);
+    let history = history(&record.namespace, Some(record));
     let stored = history.current().find(|stored| {
         let object = stored.object();
         object["kind"] == *live.kind && object["metadata"]["name"] == *live.name

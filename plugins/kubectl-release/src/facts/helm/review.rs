@@ -4,7 +4,6 @@ use belay_api::{AnnotationPrefix, NamedValue as _, annotations::AnnotationKey};
 use belay_engine::annotations::LiveContainer;
 use belay_render_rules::{
     chart::{Chart, Workload},
-    history::History,
     review::Hint,
 };
 
@@ -14,8 +13,7 @@ use crate::facts::live::Live;
 /// The record's workloads and upgrade hooks. Those that are in `live` get their settings from there,
 /// because somebody may have set them with kubectl.
 pub fn workloads(record: &Record, live: &[&Live], prefix: &AnnotationPrefix) -> Vec<Workload> {
-    let history =
-        History::new(&record.namespace, [record.clone()], |document| chart::objects(document).0);
+    let history = chart::history(&record.namespace, Some(record));
     let mut workloads: Vec<_> = history
         .current()
         .filter_map(|previous| Workload::of_revision(previous, None, prefix))
