@@ -163,8 +163,8 @@ impl World {
         let bare = || self.bare(route, &self.path(info, REPO));
         let mut answers = vec![("", send(request(REPO)).await)];
         if info.method == "GET" {
-            let tag = answers[0].1.header("etag").to_owned();
-            let unchanged = request(REPO).header("if-none-match", tag);
+            // The ETag of a release with an asset changes every second, with its download count.
+            let unchanged = request(REPO).header("if-none-match", "*");
             answers.push(("unchanged", send(unchanged).await));
         }
         let version = request(REPO).header("x-github-api-version", "1999-12-31");
