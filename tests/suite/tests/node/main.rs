@@ -240,8 +240,9 @@ async fn crash_after_the_bake(node: &RealNode, images: &Images<'_>) -> Result<()
     })
     .await?;
     fs::write(flags.join("crash"), "")?;
-    app.plugin_until("status", 3, "too few pods").await?;
-    app.plugin_until("doctor", 3, "too few pods").await?;
+    // The kubelet's back-off decides whether the restarts or the missing pod are noticed first.
+    app.plugin_until("status", 3, "v1.0.0 was healthy, but").await?;
+    app.plugin_until("doctor", 3, "v1.0.0 was healthy, but").await?;
     fs::remove_file(flags.join("crash"))?;
     app.plugin_until("status", 0, "Ready").await
 }
