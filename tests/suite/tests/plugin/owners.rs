@@ -75,6 +75,8 @@ async fn an_autoscaler_is_named_although_no_owner_is_recorded() -> Result<()> {
     deployments.patch("web", &PatchParams::apply("helm"), &Patch::Apply(web)).await?;
     kubectl("scale deployment web --replicas=2").await?;
     has(&owners().await?, &["spec.replicas = 2", "`kubectl scale` may have set it"])?;
+    let blame = Cli::new(cluster, &namespace, &["owners", "web", "--blame", "--all"]).run().await;
+    has(&blame.ok()?, &["replicas: 2  # no owner is recorded: an autoscaler"])?;
     kubectl("autoscale deployment web --max=3").await?;
     has(&owners().await?, &["scaled by HorizontalPodAutoscaler web"])
 }

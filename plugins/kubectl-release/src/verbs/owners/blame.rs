@@ -4,7 +4,10 @@ use belay_ownership::{Answer, Element, FieldPath, Operation, Query, Schema, Stat
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::{Subject, field::shown};
+use super::{
+    Subject,
+    field::{is_unowned_replicas, shown},
+};
 use crate::{
     Error, Session,
     facts::age,
@@ -141,9 +144,14 @@ impl Walk<'_> {
 
     fn row(&mut self, path: &FieldPath, text: String, is_inner: bool) {
         let answer = self.subject.ownership.at(path);
-        let is_default = !is_inner && answer.state == State::Unowned;
         let owner = gutter(&answer, is_inner);
-        let comment = if is_default { "no owner: an API default, or released" } else { "" };
+        let comment = if is_unowned_replicas(&answer) {
+            "no owner is recorded: an autoscaler or `kubectl scale` may have set it"
+        } else if !is_inner && answer.state == State::Unowned {
+            "no owner: an API default, or released"
+        } else {
+            ""
+        };
         self.rows.push(Row { owner, text, comment });
     }
 }

@@ -5,7 +5,7 @@ use belay_engine::annotations::{is_gitops, is_helm};
 use belay_ownership::{
     Answer, Element, Entry, Expectation, ExpectedOwner, Operation, Owner, Query, State, Via,
 };
-use belay_render_rules::replicas;
+use belay_render_rules::replicas::{self, Autoscaler};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -71,6 +71,7 @@ fn expand(subject: &Subject, path: &str) -> Result<Vec<String>, Error> {
 pub(super) fn print(
     subject: &Subject,
     answers: &[Answer<'_>],
+    autoscaler: Option<&Autoscaler>,
     headers: bool,
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
@@ -110,7 +111,7 @@ pub(super) fn print(
                     .out
                     .line("The object has no such field. A path starts at its top: .spec")?;
             }
-            State::Unowned => session.out.line(unowned(subject, answer))?,
+            State::Unowned => session.out.line(unowned(subject, answer, autoscaler))?,
             State::Untracked => session.out.line("The API server does not track this field.")?,
             State::NoManagedFields => {
                 session.out.line("Nobody is known to own it: the object has no managedFields.")?;
@@ -122,15 +123,19 @@ pub(super) fn print(
     Ok(())
 }
 
-fn unowned(subject: &Subject, answer: &Answer<'_>) -> String {
+pub(super) fn is_unowned_replicas(answer: &Answer<'_>) -> bool {
+    answer.state == State::Unowned && answer.path == replicas::path()
+}
+
+fn unowned(subject: &Subject, answer: &Answer<'_>, autoscaler: Option<&Autoscaler>) -> String {
     if !subject.ownership.undecodable().is_empty() {
         return "Nobody is known to own it; entries that cannot be decoded may.".to_owned();
     }
-    if answer.path != replicas::path() {
+    if !is_unowned_replicas(answer) {
         return "Nobody owns it: a default of the API server, or released by its last owner."
             .to_owned();
     }
-    let scaler = match &subject.autoscaler {
+    let scaler = match autoscaler {
         Some(autoscaler) => format!("It is scaled by {}", autoscaler.names),
         None => "An autoscaler or `kubectl scale` may have set it".to_owned(),
     };

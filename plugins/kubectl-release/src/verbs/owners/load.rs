@@ -4,13 +4,13 @@ use std::path::Path;
 
 use belay_api::ReleaseTarget;
 use belay_connect::file::{self, FileError};
-use belay_ownership::State;
-use belay_render_rules::replicas::{self, Autoscaler};
+use belay_ownership::Answer;
+use belay_render_rules::replicas::Autoscaler;
 use serde_json::{Value, json};
 
-use super::{Subject, args::OwnersArgs, discover};
+use super::{Subject, args::OwnersArgs, discover, field::is_unowned_replicas};
 use crate::{
-    Cluster, Error, Session,
+    Error, Session,
     error::Class,
     read::{
         api::{kind_of, resource},
@@ -27,11 +27,7 @@ pub(super) async fn subjects(
     if args.filename.is_empty() {
         let (value, recorded_prefix) = live(&args.object, session).await?;
         let prefix = prefix.or(recorded_prefix).unwrap_or_default();
-        let mut subject = Subject::new(value, true, prefix)?;
-        if args.path.is_some() {
-            subject.autoscaler = unrecorded_autoscaler(&subject, &session.cluster()?).await;
-        }
-        return Ok(vec![subject]);
+        return Ok(vec![Subject::new(value, true, prefix)?]);
     }
     let mut subjects = Vec::new();
     for file in &args.filename {
@@ -45,11 +41,16 @@ pub(super) async fn subjects(
 
 /// The API server records a write to `/scale` only if the replicas already had an owner. So the
 /// autoscaler of a chart that leaves them out never appears in `managedFields`.
-async fn unrecorded_autoscaler(subject: &Subject, cluster: &Cluster) -> Option<Autoscaler> {
-    let is_unowned = subject.ownership.at(&replicas::path()).state == State::Unowned;
-    if !is_unowned || !subject.text("/apiVersion").starts_with("apps/") {
+pub(super) async fn unrecorded_autoscaler(
+    subject: &Subject,
+    answers: &[Answer<'_>],
+    session: &mut Session<'_>,
+) -> Option<Autoscaler> {
+    let is_workload = subject.is_live && subject.text("/apiVersion").starts_with("apps/");
+    if !is_workload || !answers.iter().any(is_unowned_replicas) {
         return None;
     }
+    let cluster = session.cluster().ok()?;
     let [namespace, kind, name] =
         ["/metadata/namespace", "/kind", "/metadata/name"].map(|at| subject.text(at));
     cluster.autoscaler(namespace, kind, name, &Autoscalers::default()).await?.ok()?

@@ -9,7 +9,6 @@ mod summary;
 
 use belay_api::AnnotationPrefix;
 use belay_ownership::{ExpectedOwner, Ownership};
-use belay_render_rules::replicas::Autoscaler;
 use serde_json::{Value, json};
 
 use self::args::OwnersArgs;
@@ -33,8 +32,6 @@ struct Subject {
     /// `managedFields`.
     is_live: bool,
     prefix: AnnotationPrefix,
-    /// Looked up only for a live workload whose replicas have no owner.
-    autoscaler: Option<Autoscaler>,
 }
 
 impl Subject {
@@ -46,7 +43,7 @@ impl Subject {
         })?;
         let mut value = object::without_managed_fields(value);
         hide_secrets(&mut value);
-        Ok(Self { value, ownership, is_live, prefix, autoscaler: None })
+        Ok(Self { value, ownership, is_live, prefix })
     }
 
     fn text(&self, at: &str) -> &str {
@@ -155,9 +152,11 @@ pub async fn run(args: &OwnersArgs, session: &mut Session<'_>) -> Result<Exit, E
             continue;
         };
         let answers = field::answers(subject, path)?;
-        match args.output.machine_format() {
-            Some(_) => reports.push(field::report(subject, &answers)),
-            None => field::print(subject, &answers, !args.no_headers, session)?,
+        if args.output.machine_format().is_some() {
+            reports.push(field::report(subject, &answers));
+        } else {
+            let autoscaler = load::unrecorded_autoscaler(subject, &answers, session).await;
+            field::print(subject, &answers, autoscaler.as_ref(), !args.no_headers, session)?;
         }
         if let Some(expected) = &expected {
             let met = field::expect(subject, &answers, expected, session)?;
