@@ -1,6 +1,9 @@
 //! Finds workloads that ran the same image as a target, and now run another version than it does.
 
-use std::{collections::HashMap, fmt};
+use std::{
+    collections::{HashMap, HashSet},
+    fmt,
+};
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey};
 use belay_engine::{
@@ -106,6 +109,8 @@ pub fn find(
     let by_target: HashMap<_, _> =
         workloads.iter().filter_map(|one| Some((one.target.as_deref()?, one))).collect();
     let mut found = Vec::new();
+    // After a rollback, each side runs a version that the other has run. One note is enough.
+    let mut named: HashSet<(&str, &str)> = HashSet::new();
     for other in workloads {
         let mut moved: Vec<(&Neighbour, &str, &str)> = Vec::new();
         for (image, tag) in other.images.iter().filter_map(|one| Some((one, one.tag()?))) {
@@ -115,13 +120,15 @@ pub fn find(
             let targets = targets.filter(|target| should_agree(target, other));
             moved.extend(targets.filter_map(|one| Some((one, tag, one.instead_of(image)?))));
         }
+        moved.retain(|(target, ..)| !named.contains(&(&target.name, &other.name)));
+        named.extend(moved.iter().map(|(target, ..)| (other.name.as_str(), target.name.as_str())));
         let Some(&(first, old, new)) = moved.first() else { continue };
         let targets = moved.iter().map(|(one, ..)| *one).chain([other]);
         found.push(LeftBehind {
             targets: targets.filter_map(|one| one.target.clone()).collect(),
             name: other.name.split_once('/').map(|(_, name)| name.to_owned()).unwrap_or_default(),
             text: format!(
-                "{} runs {old}, but {} has moved on to {new}; {}",
+                "{} runs {old}, but {} runs {new}; {}",
                 other.name,
                 first.name,
                 advice(first, other, prefix)
@@ -180,6 +187,17 @@ mod tests {
         Neighbour::of(kind, from_value(object).unwrap(), &AnnotationPrefix::default())
     }
 
+    fn has_run(target: &str, image: &str) -> Release {
+        let release = json!({
+            "metadata": {}, "config": { "targetName": target, "revisions": [] },
+            "status": {
+                "images": [{ "container": "main", "asked": image }],
+                "activations": [{ "ordinal": 1, "startTime": "2026-01-01T00:00:00Z" }],
+            },
+        });
+        from_value(release).unwrap()
+    }
+
     #[rstest]
     #[case::cron_job("r.io/api:3.0", json!({}), json!({}), &["api"])]
     #[case::followed("r.io/api:3.0", json!({}), json!({ "belay.dev/repo": "acme/api" }), &["api", "cronjob.tidy"])]
@@ -200,21 +218,28 @@ mod tests {
             workload(WorkloadKind::Deployment, "api", "r.io/api:3.1", json!({}), &followed),
             workload(WorkloadKind::CronJob, "tidy", image, spec, &annotations),
         ];
-        let earlier = from_value(json!({
-            "metadata": {}, "config": { "targetName": "api", "revisions": [] },
-            "status": {
-                "images": [{ "container": "main", "asked": "r.io/api:3.0" }],
-                "activations": [{ "ordinal": 1, "startTime": "2026-01-01T00:00:00Z" }],
-            },
-        }));
         let all: Vec<_> = all.into_iter().flatten().collect();
-        let found = find(&all, &[earlier.unwrap()], &AnnotationPrefix::default());
+        let found = find(&all, &[has_run("api", "r.io/api:3.0")], &AnnotationPrefix::default());
         assert_eq!(found.iter().flat_map(|one| &one.targets).collect::<Vec<_>>(), told);
         for one in found {
             assert!(differ(&all));
-            let expected = "cronjob/tidy runs 3.0, but deployment/api has moved on to 3.1; to keep them \
-                            on one version, give both belay.dev/group: pay";
+            let expected = "cronjob/tidy runs 3.0, but deployment/api runs 3.1; to keep them on \
+                            one version, give both belay.dev/group: pay";
             assert!(one.text.starts_with(expected), "{one}");
         }
+    }
+
+    #[test]
+    fn two_targets_get_one_note_after_one_of_them_is_rolled_back() {
+        let followed = json!({ "belay.dev/repo": "acme/api" });
+        let all = [("api", "r.io/api:3.0"), ("worker", "r.io/api:3.1")].map(|(name, image)| {
+            workload(WorkloadKind::Deployment, name, image, json!({}), &followed).unwrap()
+        });
+        let releases = ["api", "worker"]
+            .map(|target| [has_run(target, "r.io/api:3.0"), has_run(target, "r.io/api:3.1")]);
+        let found = find(&all, releases.as_flattened(), &AnnotationPrefix::default());
+        let [note] = &found[..] else { panic!("{found:?}") };
+        assert!(note.concerns("api") && note.concerns("worker"), "{note:?}");
+        assert!(note.text.starts_with("deployment/api runs 3.0, but deployment/worker runs 3.1;"));
     }
 }
