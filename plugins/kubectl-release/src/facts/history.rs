@@ -21,7 +21,7 @@ use belay_engine::{
 use jiff::{SignedDuration, Timestamp};
 
 use super::{live::short_as, plan::image_tag, summary::Summary};
-use crate::print::Paint;
+use crate::{print::Paint, read::Snapshot};
 
 /// The reason of a Rollback for which the user gave none.
 pub const DEFAULT_REASON: &str = "rolled back with kubectl release";
@@ -188,8 +188,21 @@ pub fn before<'r>(releases: &[&'r Release], release: &Release) -> Option<&'r Rel
     others.filter(|one| ended(one).is_some()).max_by_key(ended).copied()
 }
 
+/// Why a target is `RolledBack`. Its status names only the version that runs.
+pub fn rollback_cause(snapshot: &Snapshot) -> Option<String> {
+    let releases: Vec<_> = snapshot.releases.values().collect();
+    let active = snapshot.active_release()?;
+    if let Some(failure) = previous_failure(&releases, active) {
+        return Some(failure);
+    }
+    let left = Entry::of(before(&releases, active)?, [].into_iter());
+    let rollback =
+        rollback_to(active, last_activation(active)?, snapshot.rollbacks.values().rev())?;
+    Some(format!("{} was rolled back {}", left.labelled(&left.tag), signature(rollback)))
+}
+
 /// Describes the failure that led back to `active`: `2.0.0 failed: no such image`.
-pub fn previous_failure(releases: &[&Release], active: &Release) -> Option<String> {
+fn previous_failure(releases: &[&Release], active: &Release) -> Option<String> {
     let before = before(releases, active)?;
     let verdict = history::verdict(last_activation(before)?);
     let entry = Entry::of(before, [].into_iter());

@@ -111,6 +111,12 @@ impl Snapshot {
         self.target()?.status.as_ref()
     }
 
+    /// Returns the Release that the status names as active, if it was read.
+    pub fn active_release(&self) -> Option<&Release> {
+        let name = self.status()?.active.as_deref()?;
+        self.releases.values().find(|release| release.metadata.name.as_deref() == Some(name))
+    }
+
     /// Set if it is known that nobody keeps the status.
     pub fn outage(&self) -> Option<&Outage> {
         self.lease.outage(self.status())

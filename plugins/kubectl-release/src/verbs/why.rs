@@ -45,6 +45,7 @@ pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Erro
     let cluster = session.cluster()?;
     let parts = Parts {
         releases: true,
+        rollbacks: true,
         replica_sets: true,
         pods: true,
         policies: true,
@@ -120,13 +121,10 @@ fn of(snapshot: &Snapshot, session: &Session<'_>) -> Chain {
     let status = snapshot.status().cloned().unwrap_or_default();
     let containers =
         live.as_ref().map(|live| followed(snapshot, live, &prefix)).unwrap_or_default();
-    let releases = snapshot.releases.items();
-    let is_active = |name: &Option<String>| name.is_some() && *name == status.active;
-    let active = releases.iter().find(|one| is_active(&one.value.metadata.name));
     let source = source(live.as_ref(), &status, &prefix);
     let troubled = TroubledPod::all(snapshot);
-    let all: Vec<_> = releases.iter().map(|one| &one.value).collect();
-    let previous_failure = active.and_then(|active| history::previous_failure(&all, &active.value));
+    let all: Vec<_> = snapshot.releases.values().collect();
+    let rollback_cause = history::rollback_cause(snapshot);
     let tried = all.iter().copied().filter(|one| last_activation(one).is_some());
     let tried: Vec<_> = tried.map(tag).collect();
     let is_observed = live.as_ref().is_some_and(|live| live.is_observed(&prefix));
@@ -144,12 +142,12 @@ fn of(snapshot: &Snapshot, session: &Session<'_>) -> Chain {
         status: &status,
         live: live.as_ref(),
         followed: &containers,
-        active: active.map(|one| &one.value),
+        active: snapshot.active_release(),
         source: &source,
         trouble: troubled.first(),
         names: Names::of(snapshot, &prefix, namespace, session.out.now()),
         stored: &stored,
-        previous_failure: previous_failure.as_deref(),
+        rollback_cause: rollback_cause.as_deref(),
         tried: &tried,
         end_observing: end_observing.as_deref(),
         now: session.out.now(),

@@ -75,8 +75,12 @@ async fn a_policy_fires_once_although_the_operator_dies_before_it_latches() -> R
     let second = bed.operator()?;
     bed.wait_for_condition("web", "Ready", "RolledBack").await?;
     shows(&bed, "status web", "guard DisabledByController: it fired for").await?;
-    let status = plugin(&bed, "status web").await;
-    ensure!(status.contains("has Smoke=False") && !status.contains("Cause:"), "{status}");
+    for verb in ["status web", "why web", "doctor web"] {
+        let shown = plugin(&bed, verb).await;
+        let cause = shown.lines().find(|line| line.contains("1.1.0 was rolled back by "));
+        ensure!(cause.is_some_and(|cause| cause.contains("has Smoke=False")), "{shown}");
+        ensure!(!shown.contains("Rollback: "), "{shown}");
+    }
     assert_eq!(bed.rollbacks().list(&ListParams::default()).await?.items.len(), 1);
     second.stop().await
 }

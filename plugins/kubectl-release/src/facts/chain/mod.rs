@@ -64,8 +64,8 @@ pub struct ChainInputs<'a> {
     pub names: Names<'a>,
     /// When Belay stored the Release of each version.
     pub stored: &'a [(&'a str, Timestamp)],
-    /// The failure that led back to the active Release.
-    pub previous_failure: Option<&'a str>,
+    /// What led back to the active Release.
+    pub rollback_cause: Option<&'a str>,
     /// The tags of the Releases that have been active.
     pub tried: &'a [&'a str],
     /// The command that ends `observe` mode, if the target is in it.
@@ -243,8 +243,8 @@ fn first_break(inputs: &ChainInputs<'_>, summary: &Summary) -> Option<Break> {
         // The rollback is over, and something else holds the selected release back.
         Some(TargetReadyReason::RolledBack) if waits_for_another_cause(inputs) => {}
         Some(reason @ (TargetReadyReason::Failed | TargetReadyReason::RolledBack)) => {
-            let previous_failure =
-                inputs.previous_failure.filter(|_| reason == TargetReadyReason::RolledBack);
+            let rollback_cause =
+                inputs.rollback_cause.filter(|_| reason == TargetReadyReason::RolledBack);
             let available = inputs.active.and_then(|active| condition(active, AVAILABLE));
             let is_down = reason == TargetReadyReason::Failed
                 && available.is_some_and(|available| available.status == "False");
@@ -252,8 +252,7 @@ fn first_break(inputs: &ChainInputs<'_>, summary: &Summary) -> Option<Break> {
                 step: if is_down { Step::Health } else { Step::Rollout },
                 icon: Icon::Bad,
                 word: summary.word.clone(),
-                message: previous_failure
-                    .map_or_else(|| summary.message.clone(), ToOwned::to_owned),
+                message: rollback_cause.map_or_else(|| summary.message.clone(), ToOwned::to_owned),
                 explanation: Some(Explanation::of(reason)),
             });
         }

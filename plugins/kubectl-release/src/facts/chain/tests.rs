@@ -58,7 +58,7 @@ fn with_release(
             ..Names::default()
         },
         stored: &[("v0.7.0", at(900))],
-        previous_failure: None,
+        rollback_cause: None,
         tried: &["v0.4.0", "v0.5.0"],
         end_observing: None,
         now: at(1020),

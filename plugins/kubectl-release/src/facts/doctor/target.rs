@@ -17,6 +17,7 @@ use crate::{
     facts::{
         explanation::Explanation,
         helm::{Forecast, Outcome, Source, review},
+        history::rollback_cause,
         live::{Live, LiveContainer, owner},
         obstacle::{Stuck, TroubledPod, is_listed, trouble},
         plan::followed,
@@ -140,8 +141,11 @@ fn summary(target: &TargetInputs<'_>, status: &TargetStatus) -> Finding {
         Some(TargetReadyReason::RolledBack | TargetReadyReason::Unknown) | None => Level::Warning,
     };
     let (word, message) = match &summary.stalled {
-        Some(cause) => (format!("{} ({})", summary.word, cause.word), cause.message.as_str()),
-        None => (summary.word.clone(), summary.message.as_str()),
+        Some(cause) => (format!("{} ({})", summary.word, cause.word), cause.message.clone()),
+        None if summary.reason == Some(TargetReadyReason::RolledBack) => {
+            (summary.word, rollback_cause(target.snapshot).unwrap_or(summary.message))
+        }
+        None => (summary.word, summary.message),
     };
     let message = if message.is_empty() { word } else { format!("{word}: {message}") };
     let finding = target.finding(Check::Summary, level, message);

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use belay_api::{
-    AnnotationPrefix, ReleaseTarget, annotations::AnnotationKey, target::TargetStatus,
+    AnnotationPrefix, ReleaseTarget, annotations::AnnotationKey, reasons::TargetReadyReason,
+    target::TargetStatus,
 };
 use belay_engine::annotations::target_name;
 use futures::{StreamExt as _, stream};
@@ -78,9 +79,14 @@ pub(super) async fn findings(
         .collect();
     let reads = names.iter().map(|(space, name)| async move {
         let mut snapshot = cluster.snapshot(space, name, parts).await;
-        // Only pods tell why a rollout is slow. Targets at rest need no list of them.
-        if Summary::of(snapshot.status()).progressing.is_some() {
+        // Only pods tell why a rollout is slow, and only the history why one was rolled back.
+        // Other targets need neither list.
+        let summary = Summary::of(snapshot.status());
+        if summary.progressing.is_some() {
             let parts = Parts { replica_sets: true, pods: true, ..parts };
+            snapshot = cluster.snapshot(space, name, parts).await;
+        } else if summary.reason == Some(TargetReadyReason::RolledBack) {
+            let parts = Parts { releases: true, rollbacks: true, ..parts };
             snapshot = cluster.snapshot(space, name, parts).await;
         }
         let prefix = snapshot.prefix(asked);

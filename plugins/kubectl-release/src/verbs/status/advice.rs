@@ -50,13 +50,7 @@ impl TargetView<'_> {
                     | TargetReadyReason::Unknown),
                 ),
             ) => {
-                let is_back = reason == TargetReadyReason::RolledBack;
-                if let Some(failure) = self.previous_failure().filter(|_| is_back) {
-                    say("Cause", &failure);
-                } else if !is_back || self.rollback(options).is_none() {
-                    // After a rollback, this message names only the version that runs.
-                    say("Cause", &summary.message);
-                }
+                say("Cause", self.rollback_cause().as_ref().unwrap_or(&summary.message));
                 Some(Explanation::of(reason))
             }
             (None, Some(TargetReadyReason::Progressing)) if summary.migrating().is_some() => {

@@ -388,13 +388,15 @@ impl<'s> TargetView<'s> {
     }
 
     fn active(&self) -> Option<&Release> {
-        let name = self.status.active.as_deref()?;
-        self.releases().into_iter().find(|one| one.metadata.name.as_deref() == Some(name))
+        self.snapshot.active_release()
     }
 
-    /// Describes the failure that led back to the active Release.
-    pub(super) fn previous_failure(&self) -> Option<String> {
-        history::previous_failure(&self.releases(), self.active()?)
+    /// `None` unless the target is `RolledBack`.
+    pub(super) fn rollback_cause(&self) -> Option<String> {
+        if self.summary.reason != Some(TargetReadyReason::RolledBack) {
+            return None;
+        }
+        history::rollback_cause(self.snapshot)
     }
 
     /// Who asked for the Rollback that is under way or brought the active Release back, and why.
@@ -405,11 +407,14 @@ impl<'s> TargetView<'s> {
             let active = self.active()?;
             history::rollback_to(active, last_activation(active)?, rollbacks.values().rev())
         })?;
+        let signature = history::signature(rollback);
         // The cause says it already.
-        if is_system(rollback) && self.summary.is_bad() && self.previous_failure().is_some() {
+        if let Some(cause) = self.rollback_cause()
+            && (is_system(rollback) || cause.ends_with(&signature))
+        {
             return None;
         }
-        Some(options.line("Rollback", history::signature(rollback).into(), Line::new()))
+        Some(options.line("Rollback", signature.into(), Line::new()))
     }
 
     pub(super) fn remedy(&self) -> Option<&'static str> {
