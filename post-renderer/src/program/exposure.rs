@@ -1,7 +1,7 @@
 //! Finds the followed workloads to which this run of Helm may write an outdated or an accepted
 //! image, marks them, and hands them to the [`witness`].
 
-use std::io::{self, Write as _};
+use std::io;
 
 use belay_render_rules::{
     Apply, Decision, Verdict,
@@ -79,9 +79,7 @@ pub(super) fn mark(context: &Context, manifest: &Manifest<'_>, decided: &Decisio
         }
     });
     let warnings = runtime.block_on(concurrently(writes));
-    let sent =
-        witness.map(|mut input| input.write_all(serde_json::json!(exposed).to_string().as_bytes()));
-    match sent {
+    match witness.map(|witness| witness.send(&exposed)) {
         Ok(Err(error)) => edits.iter().map(|(key, ..)| unmarked(key, &error)).collect(),
         _ => warnings.into_iter().flatten().collect(),
     }

@@ -5,7 +5,8 @@
 //! it starts, so the post-renderer itself cannot watch that.
 
 use std::{
-    env, io,
+    env,
+    io::{self, Write as _},
     process::{ChildStdin, Command, Stdio},
     sync::mpsc::{self, Receiver, RecvTimeoutError::Timeout},
     thread,
@@ -17,7 +18,10 @@ use jiff::Timestamp;
 
 use crate::{
     cluster::{Cluster, ObjectKey, concurrently},
-    helm::{environment, parent},
+    helm::{
+        environment,
+        parent::{self, Parent, Process},
+    },
     program::{Context, cli::Cli, exit::Exit, observe::from_cluster, reporter::Reporter},
     report::Report,
 };
@@ -29,16 +33,31 @@ const VARIABLE: &str = "_BELAY_WITNESS_OF";
 const PROCESS_INTERVAL: Duration = Duration::from_millis(20);
 const CLUSTER_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What the witness reads from its standard input, as JSON.
 pub(super) type Exposed = Vec<(ObjectKey, Exposure)>;
 
+/// A witness that waits for its input.
+pub(super) struct Witness {
+    input: ChildStdin,
+    /// Helm may end before the witness could read it. Without Helm's flags, such as
+    /// `--kube-context`, the witness would go to another cluster, or as another user.
+    helm: Process,
+}
+
+impl Witness {
+    pub(super) fn send(mut self, exposed: &Exposed) -> io::Result<()> {
+        self.input.write_all(&serde_json::to_vec(&(self.helm, exposed))?)
+    }
+}
+
 /// Starts the witness with this process's arguments, so that it finds the same cluster.
-pub(super) fn start(helm_id: u32) -> io::Result<ChildStdin> {
+pub(super) fn start(helm_id: u32) -> io::Result<Witness> {
+    let helm = parent::read(helm_id).map_err(io::Error::other)?;
     let mut command = Command::new(env::current_exe()?);
     command.args(env::args_os().skip(1)).env(VARIABLE, helm_id.to_string());
     command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
     detach(&mut command, helm_id)?;
-    command.spawn()?.stdin.ok_or_else(|| io::ErrorKind::BrokenPipe.into())
+    let input = command.spawn()?.stdin.ok_or(io::ErrorKind::BrokenPipe)?;
+    Ok(Witness { input, helm })
 }
 
 /// Helm reads the post-renderer's pipes to their end. If the witness inherited one, as after a
@@ -87,9 +106,12 @@ pub(super) fn requested() -> Option<u32> {
 
 /// Nobody reads what a witness prints. If it fails, its marks expire.
 pub(super) fn main(helm_id: u32) -> Exit {
-    let parent = parent::with_id(helm_id);
     let Ok(cli) = Cli::parse_from(env::args_os()) else { return Exit::Usage };
-    let Ok(exposed) = serde_json::from_reader(io::stdin().lock()) else { return Exit::Failed };
+    let Ok((helm, exposed)) = serde_json::from_reader(io::stdin().lock()) else {
+        return Exit::Failed;
+    };
+    // Helm shows no arguments if it was killed while the post-renderer ran.
+    let parent @ Parent::Helm(_) = parent::identify(&helm) else { return Exit::Failed };
     let timeout = cli.timeout;
     let environment = environment::read(&|name| env::var(name).ok());
     let reporter = Reporter::new(cli.reporting(), true, None);

@@ -15,6 +15,7 @@ use std::{ffi::OsString, path::PathBuf};
 use portable as platform;
 #[cfg(target_os = "linux")]
 use procfs as platform;
+use serde::{Deserialize, Serialize};
 
 use super::{Command, Invocation, ParseProblem, ask::ask, unknown};
 
@@ -72,9 +73,9 @@ pub fn detect() -> Parent {
     if id() == watched { found } else { Parent::Hidden { why: "it has ended".to_owned() } }
 }
 
-/// Reads the Helm with this process ID, which need not be an ancestor.
-pub fn with_id(id: u32) -> Parent {
-    search(id, platform::process)
+/// Reads a process, so that [`identify`] can be asked about it after it has ended.
+pub fn read(id: u32) -> Result<Process, String> {
+    platform::process(id)
 }
 
 /// A process that has ended shows no arguments, even before its parent has collected it.
@@ -82,13 +83,14 @@ pub fn is_running(id: u32) -> bool {
     platform::process(id).is_ok_and(|process| !process.arguments.is_empty())
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Process {
+/// The paths are `OsString`s, because serde refuses a `PathBuf` that is not UTF-8.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Process {
     parent: Option<u32>,
-    executable: Option<PathBuf>,
+    executable: Option<OsString>,
     /// Starts with the program name.
     arguments: Vec<OsString>,
-    folder: Option<PathBuf>,
+    folder: Option<OsString>,
 }
 
 fn search(parent: u32, read: impl Fn(u32) -> Result<Process, String>) -> Parent {
@@ -112,8 +114,9 @@ fn search(parent: u32, read: impl Fn(u32) -> Result<Process, String>) -> Parent 
     helm.map_or(direct, |helm| Parent::Helm(Invocation { behind_script: true, ..helm }))
 }
 
-fn identify(process: &Process) -> Parent {
-    let Process { executable, arguments, folder, .. } = process;
+pub fn identify(process: &Process) -> Parent {
+    let arguments = &process.arguments;
+    let executable = process.executable.as_ref().map(PathBuf::from);
     let called = executable.as_deref().or(arguments.first().map(AsRef::as_ref));
     let called = called.map(|path| path.to_string_lossy()).unwrap_or_default();
     let program = name::base(&called);
@@ -137,7 +140,9 @@ fn identify(process: &Process) -> Parent {
         return Parent::Other { program: format!("{program} (a plugin's command)") };
     }
     // Helm starts a post-renderer in Helm's own working directory.
-    if let Some(folder) = folder.clone().or_else(|| std::env::current_dir().ok()) {
+    if let Some(folder) =
+        process.folder.as_ref().map(PathBuf::from).or_else(|| std::env::current_dir().ok())
+    {
         invocation = invocation.resolve(&folder);
     }
     Parent::Helm(invocation)

@@ -62,7 +62,7 @@ fn process(executable: Option<&str>, arguments: &[&str]) -> Process {
         parent: None,
         executable: executable.map(Into::into),
         arguments: arguments.iter().map(Into::into).collect(),
-        folder: Some(PathBuf::from("/srv/ci")),
+        folder: Some("/srv/ci".into()),
     }
 }
 
@@ -71,6 +71,17 @@ fn helm(parent: Parent) -> Invocation {
         Parent::Helm(invocation) => invocation,
         other => panic!("{other:?}"),
     }
+}
+
+#[cfg(unix)]
+#[test]
+fn the_witness_gets_the_same_helm_although_its_folder_is_not_utf_8() {
+    let folder = std::os::unix::ffi::OsStringExt::from_vec(b"/srv/caf\xe9".to_vec());
+    let arguments = ["helm", "upgrade", "--kube-context=staging", "--kubeconfig=k"];
+    let helm = Process { folder: Some(folder), ..process(None, &arguments) };
+    let received: Process = serde_json::from_slice(&serde_json::to_vec(&helm).unwrap()).unwrap();
+    assert!(identify(&received).helm().is_some());
+    assert_eq!(identify(&received), identify(&helm));
 }
 
 #[test]
@@ -196,8 +207,8 @@ fn a_running_process_is_read_exactly(
     child.wait().unwrap();
     let seen = seen.unwrap();
     assert_eq!(seen.arguments[1..], *arguments);
-    assert_eq!((seen.parent, seen.folder), (Some(std::process::id()), Some(folder)));
-    assert!(seen.executable.unwrap().is_file());
+    assert_eq!((seen.parent, seen.folder), (Some(std::process::id()), Some(folder.into())));
+    assert!(PathBuf::from(seen.executable.unwrap()).is_file());
     // Larger than any Linux process ID.
     assert!(read(1 << 30).unwrap_err().contains("could not be read"));
 }
