@@ -150,8 +150,12 @@ impl Follower<'_> {
 
     fn following<'k>(self, path: &FieldPath, image: &str, leader: &'k KeptImage) -> Row<'k> {
         let (live, workload) = (&leader.live, leader.workload());
-        let change = self.revisions.first().map(|it| it.change_of(path, image));
-        let change = change.as_ref().unwrap_or(&leader.change);
+        let own_change = self.revisions.first().and_then(|revision| {
+            let change = revision.change_of(path, image);
+            // If only a failed upgrade had the object, the retry must decide as that one did.
+            (change != Change::No || revision.record().status != "failed").then_some(change)
+        });
+        let change = own_change.as_ref().unwrap_or(&leader.change);
         let is_same = is_pinned(image, live) || image == live;
         // A CronJob resolves its tag again for each run, whereas a digest would stay until the next
         // Helm upgrade.
@@ -308,5 +312,31 @@ mod tests {
         let verdicts = follower.decide(Ok(stored.as_ref().filter(|it| is_immutable(it))));
         let image = verdicts[0].live.as_str().unwrap_or(&now);
         assert_eq!((&image["till:".len()..], verdicts[0].warning.is_some()), expected);
+    }
+
+    #[rstest]
+    #[case::a_lowered_chart("Job 4-0-0", "4.0.0", "4.3.0", FieldDecision::Preserve)]
+    #[case::a_new_commit("Job e1d07c3", "e1d07c3", "c3d1e07", FieldDecision::Pass)]
+    fn a_new_job_gets_the_same_verdict_when_a_failed_upgrade_is_retried(
+        #[case] kind: &str,
+        #[case] chart: &str,
+        #[case] runs: &str,
+        #[case] expected: FieldDecision,
+    ) {
+        let object = &object(kind, chart);
+        let kept = &[KeptImage {
+            chart: format!("till:{chart}"),
+            live: format!("till:{runs}"),
+            change: Change::Yes,
+            ..KeptImage::default()
+        }];
+        let memo = Memo::of(object, &images(object)[0].path, &kept[0].chart.as_str().into());
+        let failed = json!({ "name": "till", "version": 6, "manifest": memo.comment(), "info": { "status": "failed" } });
+        let records = [serde_json::from_value(failed).unwrap()];
+        let history = History::new("shop", records, |_| vec![object.clone()]);
+        for revisions in [&[][..], &[history.of(object).unwrap()]] {
+            let verdicts = Follower { object, namespace: "shop", revisions, kept }.decide(Ok(None));
+            assert_eq!((verdicts[0].decision, verdicts[0].warning.is_some()), (expected, true));
+        }
     }
 }
