@@ -406,6 +406,14 @@ const UPDATE: Step = Operator(Web, "1.1.0");
     In(&[Helm3], &[Get("job/migrate {..image}", "1.0.0 tools-7")]),
     In(&[ClientSide, Helm3ThenHelm4, ServerSide, Migrated], &[Get("job/migrate {..image}", "1.5.0 tools-7")]),
 ])]
+// Without belay, Helm cannot put the chart's image into a Job that exists. The next run with it works.
+#[case::forgotten_with_a_job(Helm3, &[
+    INSTALL, Operator(Web, "1.4.0"),
+    Run("upgrade --set jobs=true"), Decides(Web, "preserve"), Get("job/seed {..image}", "1.4.0 tools-7"),
+    Forget("upgrade --set jobs=true"), Refused("field is immutable"), Record("3 failed"), Guide("if-you-forget-the-post-renderer"),
+    Client(&[Image(Web, "1.0.0 by helm/U, stored 1.0.0"), Operator(Web, "1.4.0")]),
+    Run("upgrade --set jobs=true"), Decides(Web, "preserve"), Get("job/seed {..image}", "1.4.0 tools-7"),
+])]
 // The HPA arrives in the upgrade that drops the line; then it scales, also to 0, which erases the owner.
 #[case::autoscaling_switched_on(ServerSide, &[
     Run("install --set replicas=2"), Decides(Web, "pass"),

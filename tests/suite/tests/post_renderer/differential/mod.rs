@@ -294,7 +294,11 @@ impl Game {
             second.stderr.insert_str(0, &first.stderr);
             Ok(second)
         };
-        let ended = helm(&self.belay).await?;
+        let mut ended = helm(&self.belay).await?;
+        if self.belay.flags.is_empty() && ended.stderr.contains("field is immutable") {
+            self.delete_edited_jobs(&before).await?;
+            ended = helm(&self.belay).await?;
+        }
         if ended.stderr.contains("is refused, and nothing was changed") {
             ensure!(
                 flags.contains("--rollback-on-failure") && self.belay.live().await? == before.1
@@ -330,6 +334,17 @@ impl Game {
         self.has_failed = run == Run::Failure;
         if run == Run::Upgrade {
             self.note_deployed(server_side).await?;
+        }
+        Ok(())
+    }
+
+    /// Without the post-renderer, Helm tries to put the chart's image into the Jobs that `belay` gave
+    /// another, and fails because a Job cannot change. Nothing can prevent that.
+    async fn delete_edited_jobs(&self, (in_plain, live): &(Objects, Objects)) -> Result<()> {
+        for (name, object @ (kind, _)) in live {
+            if *kind == Kind::Job && in_plain.get(name).is_some_and(|plain| plain != object) {
+                self.belay.delete(name, *kind).await?;
+            }
         }
         Ok(())
     }
