@@ -72,6 +72,8 @@ async fn come_to(bed: &Bed, after: After) -> Result<()> {
         After::TakenBackByHelm => {
             roll(bed, "v1.1.0").await?;
             bed.set_image("web", &bed.image("1.0.0"), "helm").await?;
+            // Until it writes the block, the operator silently waits for the post-renderer's mark.
+            wait_for_release(bed, "web", "v1.1.0", ("Blocked", "True", "RolledBackByHelm")).await?;
             wait_for_activation(bed, "web", "v1.0.0", 2).await?;
             wait_for_release(bed, "web", "v1.0.0", ("Healthy", "True", "Baked")).await?;
         }
