@@ -13,6 +13,7 @@ use belay_testkit::github::{
     NewRelease, ROUTES, ReleaseAction, Reply, Rights, Route, RouteInfo, Times, WINDOW,
     openapi::{Described, Description},
 };
+use belay_testkit::wait;
 use boon::{Compiler, Format, Schemas};
 use rstest::rstest;
 use serde_json::{Value, json};
@@ -164,8 +165,14 @@ impl World {
         let mut answers = vec![("", send(request(REPO)).await)];
         if info.method == "GET" {
             // The ETag of a release with an asset changes every second, with its download count.
-            let unchanged = request(REPO).header("if-none-match", "*");
-            answers.push(("unchanged", send(unchanged).await));
+            let revalidate = || async {
+                let first = send(request(REPO)).await;
+                let second =
+                    send(request(REPO).header("if-none-match", first.header("etag"))).await;
+                if second.status == 304 { Ok(second) } else { Err(second.status) }
+            };
+            let unchanged = wait::until("a 304 for the route's ETag", wait::SOON, revalidate);
+            answers.push(("unchanged", unchanged.await.unwrap()));
         }
         let version = request(REPO).header("x-github-api-version", "1999-12-31");
         answers.push(("version", send(version).await));

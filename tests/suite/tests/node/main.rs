@@ -241,8 +241,14 @@ async fn crash_after_the_bake(node: &RealNode, images: &Images<'_>) -> Result<()
     .await?;
     fs::write(flags.join("crash"), "")?;
     // The kubelet's back-off decides whether the restarts or the missing pod are noticed first.
-    app.plugin_until("status", 3, "v1.0.0 was healthy, but").await?;
-    app.plugin_until("doctor", 3, "v1.0.0 was healthy, but").await?;
+    let causes = ["too few pods", "keeps crashing"];
+    app.ready("Failed").await?;
+    for verb in ["status", "doctor"] {
+        let (code, shown) = app.plugin(verb).await?;
+        let failure = shown.lines().find(|line| line.contains("v1.0.0 was healthy, but"));
+        let has_cause = failure.is_some_and(|line| causes.iter().any(|cause| line.contains(cause)));
+        ensure!(code == Some(3) && has_cause, "{verb}: {code:?}\n{shown}");
+    }
     fs::remove_file(flags.join("crash"))?;
     app.plugin_until("status", 0, "Ready").await
 }
