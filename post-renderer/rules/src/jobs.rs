@@ -331,7 +331,9 @@ mod tests {
             ..KeptImage::default()
         }];
         let memo = Memo::of(object, &images(object)[0].path, &kept[0].chart.as_str().into());
-        let failed = json!({ "name": "till", "version": 6, "manifest": memo.comment(), "info": { "status": "failed" } });
+        let failed = json!({
+            "name": "till", "version": 6, "manifest": memo.comment(), "info": { "status": "failed" },
+        });
         let records = [serde_json::from_value(failed).unwrap()];
         let history = History::new("shop", records, |_| vec![object.clone()]);
         for revisions in [&[][..], &[history.of(object).unwrap()]] {

@@ -140,9 +140,8 @@ pub fn identify(process: &Process) -> Parent {
         return Parent::Other { program: format!("{program} (a plugin's command)") };
     }
     // Helm starts a post-renderer in Helm's own working directory.
-    if let Some(folder) =
-        process.folder.as_ref().map(PathBuf::from).or_else(|| std::env::current_dir().ok())
-    {
+    let folder = process.folder.as_ref().map(PathBuf::from);
+    if let Some(folder) = folder.or_else(|| std::env::current_dir().ok()) {
         invocation = invocation.resolve(&folder);
     }
     Parent::Helm(invocation)

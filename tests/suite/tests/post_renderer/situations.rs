@@ -406,7 +406,7 @@ const UPDATE: Step = Operator(Web, "1.1.0");
     In(&[Helm3], &[Get("job/migrate {..image}", "1.0.0 tools-7")]),
     In(&[ClientSide, Helm3ThenHelm4, ServerSide, Migrated], &[Get("job/migrate {..image}", "1.5.0 tools-7")]),
 ])]
-// Without belay, Helm cannot put the chart's image into a Job that exists. The next run with it works.
+// Without belay, Helm fails to put the chart's image into an existing Job. A rerun with it works.
 #[case::forgotten_with_a_job(Helm3, &[
     INSTALL, Operator(Web, "1.4.0"),
     Run("upgrade --set jobs=true"), Decides(Web, "preserve"), Get("job/seed {..image}", "1.4.0 tools-7"),

@@ -338,8 +338,8 @@ impl Game {
         Ok(())
     }
 
-    /// Without the post-renderer, Helm tries to put the chart's image into the Jobs that `belay` gave
-    /// another, and fails because a Job cannot change. Nothing can prevent that.
+    /// Without the post-renderer, Helm tries to put the chart's image into the Jobs that `belay`
+    /// gave another, and fails because a Job cannot change. Nothing can prevent that.
     async fn delete_edited_jobs(&self, (in_plain, live): &(Objects, Objects)) -> Result<()> {
         for (name, object @ (kind, _)) in live {
             if *kind == Kind::Job && in_plain.get(name).is_some_and(|plain| plain != object) {
