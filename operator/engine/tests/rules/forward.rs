@@ -241,24 +241,46 @@ fn an_apply_that_admission_denies_is_tried_again_now_and_then() {
     assert_eq!((case.live(), case.stalled()), (image("1.1.0"), None));
 }
 
+const OWN_POLICY: &str = "deployments.apps \"web\" is forbidden: ValidatingAdmissionPolicy \
+                          'belay.belay-operator.images' with binding 'b' denied request: edited";
+const ALLOW_EDIT: &str = "helm upgrade ops \"${CHART:?set it to the chart of Belay}\" -n belay \
+                          --reset-then-reuse-values --set \
+                          'admissionPolicy.allowMutations.labels={mesh.example/,tier}'";
+
+/// Each case replaces a part of the refusal that the chart's policy writes.
 #[rstest]
-#[case::own_policy("ValidatingAdmissionPolicy 'belay'", "}'", true)]
-#[case::clipped("ValidatingAdmissionPolicy 'belay'", "…", false)]
-#[case::webhook("admission webhook", "}'", false)]
-fn a_refusal_by_the_chart_s_policy_gives_the_next_command(
-    #[case] refuser: &str,
-    #[case] end: &str,
+#[case::own_policy("", "", true)]
+#[case::more_options(" --reset", " --post-renderer=./run --reset", true)]
+#[case::clipped("}'", "…", false)]
+#[case::another_policy("belay.belay-operator.images", "owners", false)]
+#[case::a_longer_name("operator.images", "operator.images.copy", false)]
+#[case::quoted_by_a_policy(
+    "deployments.apps",
+    "deployments.apps \"web\" is forbidden: ValidatingAdmissionPolicy 'owners' denied request: deployments.apps",
+    false
+)]
+#[case::quoted_by_a_webhook(
+    "deployments.apps",
+    "admission webhook \"w\" denied the request: deployments.apps",
+    false
+)]
+#[case::no_release("upgrade ops", "upgrade $(date)", false)]
+#[case::no_key("tier", "tier}'; date; echo '{", false)]
+#[case::no_list("labels=", "labels=a,image.tag=", false)]
+fn only_the_charts_policy_gives_a_next_command_and_belay_builds_it(
+    #[case] from: &str,
+    #[case] to: &str,
     #[case] has_command: bool,
 ) {
     let mut case = Case::new();
     case.publish("v1.1.0");
-    let command = format!("helm upgrade belay --set 'a={{b{end}");
-    let message = format!("web is forbidden: {refuser} denied request; to allow that: {command}");
-    case.refusals = vec![Refusal::Denied { message: message.clone() }; 9];
+    let message = format!("{OWN_POLICY}; to allow that: {ALLOW_EDIT}").replacen(from, to, 1);
+    case.refusals = vec![Refusal::Denied { message }; 9];
     case.work(700);
-    assert!(case.message("Stalled").contains(&message));
+
+    assert!(case.message("Stalled").contains("denied request: edited"));
     let next = case.status().conditions.iter().find(|note| note.type_ == "NextCommand").cloned();
-    assert_eq!(next.map(|note| note.message), has_command.then_some(command));
+    assert_eq!(next.map(|note| note.message).as_deref(), has_command.then_some(ALLOW_EDIT));
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Stage 3: turns a decision into a write. This is the only code that builds an apply.
 
 mod change;
+mod denial;
 mod dry_run;
 mod image;
 mod migration_image;

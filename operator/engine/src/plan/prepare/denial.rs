@@ -1,0 +1,89 @@
+//! Turns the API server's refusal of an update into a message.
+//!
+//! When a mutating webhook edits Belay's update, the chart's admission policy refuses it, and names
+//! the `helm upgrade` that allows the edit. Only the chart knows its release and its values. But
+//! any policy or webhook can put text into a refusal, even text from a tenant's workload, and an
+//! administrator will paste what Belay suggests. So Belay reads only validated names from a refusal
+//! of its own policy, and builds the command itself.
+
+use belay_api::{names::is_dns1123_subdomain, shell::quote};
+
+use crate::message::Message;
+
+const PURPOSE: &str = "to allow that";
+/// No cluster records where a chart came from, so the command takes it from the guide's variable.
+const CHART: &str = r#""${CHART:?set it to the chart of Belay}""#;
+/// The lists in the chart's value `admissionPolicy.allowMutations`.
+const LISTS: [&str; 4] = ["annotations", "labels", "podFields", "containerFields"];
+
+/// `instance` is the operator's Lease, as `NAMESPACE/NAME`. The chart names its policies after it.
+pub(super) fn message(refusal: &str, instance: &str) -> Message {
+    match Allowance::parse(refusal, instance) {
+        Some(allowance) => Message::with_command(allowance.cause, PURPOSE, allowance.command()),
+        None => format!("the API server refuses the update: {refusal}").into(),
+    }
+}
+
+/// What the chart's policy must allow before it accepts the update.
+struct Allowance<'a> {
+    cause: &'a str,
+    helm_release: &'a str,
+    namespace: &'a str,
+    list: &'a str,
+    /// Separated by commas.
+    keys: &'a str,
+}
+
+impl<'a> Allowance<'a> {
+    /// `None` if somebody else has refused, or if the message was clipped.
+    fn parse(refusal: &'a str, instance: &'a str) -> Option<Self> {
+        let (namespace, _) = instance.split_once('/')?;
+        if !is_own_policy(refusing_policy(refusal)?, instance) {
+            return None;
+        }
+
+        let (cause, advice) = refusal.split_once(&format!("; {PURPOSE}: helm upgrade "))?;
+        let (helm_release, options) = advice.split_once(' ')?;
+        let (_, value) = options.split_once(" --set 'admissionPolicy.allowMutations.")?;
+        let (list, keys) = value.strip_suffix("}'")?.split_once("={")?;
+
+        let is_valid = is_dns1123_subdomain(helm_release)
+            && LISTS.contains(&list)
+            && keys.split(',').all(is_key);
+        is_valid.then_some(Self { cause, helm_release, namespace, list, keys })
+    }
+
+    fn command(&self) -> String {
+        let value = format!("admissionPolicy.allowMutations.{}={{{}}}", self.list, self.keys);
+        format!(
+            "helm upgrade {} {CHART} -n {} --reset-then-reuse-values --set {}",
+            quote(self.helm_release),
+            quote(self.namespace),
+            quote(&value),
+        )
+    }
+}
+
+/// The API server starts such a refusal itself, with the resource and the object's name:
+/// `deployments.apps "web" is forbidden: ValidatingAdmissionPolicy 'NAME' with binding …`.
+fn refusing_policy(refusal: &str) -> Option<&str> {
+    let (_resource, rest) = refusal.split_once(' ')?;
+    let (_name, rest) = rest.split_once(' ')?;
+    let rest = rest.strip_prefix("is forbidden: ValidatingAdmissionPolicy '")?;
+    let (policy, _) = rest.split_once('\'')?;
+    Some(policy)
+}
+
+fn is_own_policy(policy: &str, instance: &str) -> bool {
+    let prefix = format!("{}.", instance.replace('/', "."));
+    matches!(
+        policy.strip_prefix(&prefix),
+        Some("images" | "statefulsets-images" | "cronjobs-images")
+    )
+}
+
+/// Whether the chart's schema accepts the text as the key of an annotation, a label or a field.
+fn is_key(text: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./".contains(&byte);
+    !text.is_empty() && text.bytes().all(is_allowed)
+}
