@@ -7,6 +7,7 @@ use belay_api::{
     AnnotationPrefix, AutomatedRollbackPolicy, NamedValue, Release, Rollback,
     annotations::AnnotationKey,
     conditions::{APPROVAL_REQUESTED, AVAILABLE, find},
+    gates::Verdict,
     limits,
     reasons::{
         ActiveReason, BlockedReason, HealthyReason, RollbackRequiredReason, SucceededReason,
@@ -23,8 +24,9 @@ use crate::{
     annotations::annotation,
     approval::pinned_images,
     history::{
-        activations, analysis_failure, condition, excuse, from_release, has_ended, has_failed,
-        is_system, label, last_activation, name, open_activation, tag, to_release,
+        self, activations, analysis_failure, condition, excuse, from_release, has_ended,
+        has_failed, is_system, label, last_activation, name, open_activation, tag, to_release,
+        verdict,
     },
     message::Message,
     migration::{has_succeeded, newer_schema},
@@ -307,8 +309,8 @@ impl Subject<'_> {
             && progress.is_none_or(|progress| progress.succeeded_time.is_none())
     }
 
-    /// Whether the Release's success is announced as an update. It is not for the baseline, nor for the
-    /// destination of a Rollback, which has its own notification.
+    /// Whether the Release's success is announced as an update. It is not for the baseline, for a
+    /// repair, nor for the destination of a Rollback, which has its own notification.
     fn is_update(&self, release: &Release) -> bool {
         let initiator = last_activation(release).and_then(|run| run.initiator.as_ref());
         let is_way_back = self.rollbacks.iter().any(|rollback| {
@@ -317,8 +319,26 @@ impl Subject<'_> {
                 && initiator == Some(&rollback.spec.initiated_by.principal);
             to_release(rollback) == Some(name(release)) && (!has_ended(rollback) || began_it)
         });
-        !is_way_back
-            && !condition(release, "Active").is_some_and(|one| is(one, ActiveReason::Baseline))
+        let is_baseline =
+            condition(release, "Active").is_some_and(|active| is(active, ActiveReason::Baseline));
+        !is_way_back && !is_baseline && !self.is_repeat(release)
+    }
+
+    /// Whether a version that was healthy merely runs again: Helm, a person or Belay has put it
+    /// back, or it now comes from another registry. A pipeline's deployments have no workload.
+    fn is_repeat(&self, release: &Release) -> bool {
+        let Some((last, earlier)) = activations(release).split_last() else { return false };
+        let Some(healthy) = earlier.iter().rfind(|run| verdict(run) == Some(Verdict::Healthy))
+        else {
+            return false;
+        };
+        if last.workload.is_none() {
+            return false;
+        }
+
+        let others = self.releases.iter().filter(|other| name(other) != name(release));
+        let mut runs = others.flat_map(|other| activations(other));
+        !history::is_update(release, last) || !runs.any(|run| run.start_time >= healthy.start_time)
     }
 
     fn active(&self) -> Option<&str> {

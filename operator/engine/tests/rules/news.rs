@@ -95,6 +95,17 @@ fn adopting_is_no_news_and_an_update_is_told_once() {
     assert_eq!(brief(&news(&mut case, DAY)), ["Succeeded v1.0.0 v1.1.0"]);
 }
 
+#[rstest]
+#[case::a_repair(crate::case::image("1.0.0"))]
+#[case::another_registry("mirror.example/acme/web:1.1.0".to_owned())]
+fn a_version_that_runs_again_is_no_update(#[case] written: String) {
+    let mut case = Case::moved(DAY, Some(DAY));
+    case.write("helm", false, &written);
+    let events = news(&mut case, DAY);
+    assert!(case.live().ends_with("web:1.1.0"), "{}", case.live());
+    assert!(events.iter().all(|event| event.kind != Kind::Succeeded), "{events:?}");
+}
+
 #[test]
 fn a_hold_is_told_when_it_begins_and_ends_and_not_in_between() {
     let mut case = Case::new();
