@@ -22,6 +22,32 @@ pub fn is_kubectl(manager: &str) -> bool {
     manager.starts_with("kubectl")
 }
 
+/// The deployment tools of a workload. Belay replaces their image without asking.
+#[derive(Debug, Clone, Copy)]
+pub struct DeploymentTools<'a> {
+    /// The field manager of a previous operator, from the chart's value `migrateFrom`.
+    pub migrate_from: Option<&'a str>,
+    /// The managers in the annotation `take-over`.
+    pub take_over: &'a [String],
+}
+
+impl DeploymentTools<'_> {
+    /// `applies` says whether the manager wrote with server-side apply.
+    pub fn contains(self, manager: &str, applies: bool) -> bool {
+        is_helm(manager)
+            // A server-side apply under this name does not come from `kubectl apply`.
+            || (manager == "kubectl-client-side-apply" && !applies)
+            || self.migrate_from == Some(manager)
+            || self.take_over.iter().any(|listed| listed == manager)
+    }
+
+    /// Whether an update may take an image that the manager owns, but that it has not changed.
+    pub fn may_lose_image(self, manager: &str, applies: bool) -> bool {
+        // `kubectl apply --server-side` co-owns every image that it leaves unchanged.
+        self.contains(manager, applies) || (manager == "kubectl" && applies)
+    }
+}
+
 /// Whether a manager writes whole manifests, as opposed to a person who edits one field.
 pub(crate) fn writes_manifests(manager: &str) -> bool {
     is_helm(manager)

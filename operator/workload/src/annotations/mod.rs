@@ -26,7 +26,9 @@ pub use self::{
     source::{InvalidSource, Source},
     window::Windows,
 };
-pub use crate::{ContainerName, LiveContainer, is_gitops, is_helm, is_kubectl};
+pub use crate::{
+    ContainerName, LiveContainer, is_gitops, is_helm, is_kubectl, managers::DeploymentTools,
+};
 use crate::{
     image::Repository,
     version::{Range, TagPattern, TagTemplate},

@@ -4,9 +4,8 @@ use belay_api::{AnnotationPrefix, NamedValue, shell::quote, values::parse};
 use jiff::Timestamp;
 
 use super::{
-    chain::selected,
     live::Live,
-    obstacle::TroubledPod,
+    obstacle::{TroubledPod, selected},
     pipeline,
     plan::{Destination, PlanError, RollbackRequest, way_back},
     summary::Summary,
@@ -162,7 +161,8 @@ impl<'a> Names<'a> {
         }
     }
 
-    fn fill(&self, step: &str) -> Option<String> {
+    /// Fills in a step's placeholders. `None` if it is a command and a name is unknown.
+    pub fn fill(&self, step: &str) -> Option<String> {
         if !step.starts_with("kubectl ") {
             return Some(step.to_owned());
         }
@@ -171,7 +171,7 @@ impl<'a> Names<'a> {
             let mut namespace = self.namespace;
             let name = match (previous, word) {
                 (_, "{t}") => self.target.to_owned(),
-                (_, "WORKLOAD") => self.workload?.to_owned(),
+                (_, "WORKLOAD") => quote(self.workload?).into_owned(),
                 (_, "POD") => self.pod?.line.name.clone(),
                 (_, "JOB" | "job/JOB") => {
                     // Only the logs need a pod.

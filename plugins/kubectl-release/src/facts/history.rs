@@ -16,7 +16,7 @@ use belay_api::{
 use belay_engine::{
     approval::{Approved, Rejected},
     history::{self, activations, analysis_failure, last_activation, revision},
-    stored::job_in,
+    stored::{FIRST_PIN, REPAIR, RESTORE, github_initiator, job_in, registry_initiator},
 };
 use jiff::{SignedDuration, Timestamp};
 
@@ -61,6 +61,7 @@ impl Entry {
         let is_active = status(&recorded.conditions, ReleaseCondition::Active.as_str())
             == ConditionStatus::True;
         let created = release.metadata.creation_timestamp.as_ref().map(|time| time.0);
+        let by = last.and_then(|last| last.initiator.clone()).or_else(|| author(release));
         Self {
             name: release.metadata.name.clone().unwrap_or_default(),
             image: spelled.map_or_else(|| id.to_owned(), |image| short_as(image, id)),
@@ -71,7 +72,7 @@ impl Entry {
             is_active,
             when: last.map(|last| last.start_time.0).or(created),
             took: last.and_then(|last| took(release, last)),
-            by: last.and_then(|last| last.initiator.clone()).or_else(|| author(release)),
+            by: by.map(|by| actor(&by, id)),
             note: note(release, last, rollbacks),
         }
     }
@@ -270,12 +271,25 @@ pub fn took(release: &Release, last: &Activation) -> Option<SignedDuration> {
     Some(succeeded.duration_since(last.start_time.0)).filter(|took| took.as_secs() > 0)
 }
 
+/// Who began a run of `version`, in words for people. For its own runs, Belay stores the source or
+/// the occasion as the initiator.
+pub fn actor(initiator: &str, version: &str) -> String {
+    if initiator == github_initiator(version) || initiator == registry_initiator(version) {
+        return "Belay".to_owned();
+    }
+    match initiator {
+        FIRST_PIN => "Belay (added the digest)".to_owned(),
+        REPAIR | RESTORE => "Belay (put it back)".to_owned(),
+        other => other.to_owned(),
+    }
+}
+
 fn author(release: &Release) -> Option<String> {
     let revision = revision(release)?;
     match revision.type_.as_deref() {
-        Some("github") => Some(format!("GitHub {}", revision.id)),
+        Some("github") => Some(github_initiator(&revision.id)),
         _ if revision.source.as_ref().is_some_and(|source| source.starts_with("oci://")) => {
-            Some(belay_engine::stored::registry_initiator(&revision.id))
+            Some(registry_initiator(&revision.id))
         }
         _ => revision.metadata.as_ref()?.author.clone(),
     }
@@ -379,7 +393,7 @@ fn note<'r>(
     let first = first.filter(|first| last.initiator.as_ref() != Some(first));
     from.or_else(|| Some(blocked?.message.clone()))
         .or_else(|| last.message.clone())
-        .or_else(|| Some(format!("set again; first by {}", first?)))
+        .or_else(|| Some(format!("set again; first by {}", actor(first?, history::tag(release)))))
 }
 
 #[cfg(test)]

@@ -175,6 +175,17 @@ impl LiveContainer {
         self.version.clone()
     }
 
+    /// The names of the field managers that own the image, each once.
+    pub fn managers(&self) -> Vec<&str> {
+        let mut managers = Vec::new();
+        for owner in &self.owners {
+            if !managers.contains(&owner.manager()) {
+                managers.push(owner.manager());
+            }
+        }
+        managers
+    }
+
     /// Whether `manager` owns the image through server-side apply.
     pub fn is_owned_by(&self, manager: &str) -> bool {
         self.owners
@@ -225,15 +236,6 @@ pub fn short_digest(digest: &str) -> String {
         }
         _ => digest.to_owned(),
     }
-}
-
-/// Formats an owner: `helm (Update)`.
-pub fn owner(identity: &Identity) -> String {
-    let subresource = match identity.subresource() {
-        "" => String::new(),
-        subresource => format!(", {subresource}"),
-    };
-    format!("{} ({}{subresource})", identity.manager(), identity.operation())
 }
 
 /// Returns the manager that applied the `release` annotation, which only the operator does.
@@ -308,7 +310,7 @@ mod tests {
         let followed = live.followed(&[], &AnnotationPrefix::default());
         let names: Vec<_> = followed.iter().map(|one| one.name.to_string()).collect();
         assert_eq!(names, ["init:setup", "app"]);
-        assert_eq!(followed[1].owners.iter().map(owner).collect::<Vec<_>>(), ["helm (Update)"]);
+        assert_eq!(followed[1].managers(), ["helm"]);
         assert!(!followed[1].is_owned_by("helm"));
     }
 

@@ -5,6 +5,7 @@ pub mod age;
 pub mod automation;
 pub mod autoscaler;
 pub mod chain;
+pub mod diagnosis;
 pub mod doctor;
 pub mod explanation;
 pub mod helm;

@@ -5,7 +5,7 @@ use belay_api::{
     annotations::AnnotationKey,
     conditions::find,
     reasons::{BlockedReason, HealthyReason},
-    target::{Attention, CandidateStatus, Gate, Note, ProgressingReason, TargetStatus},
+    target::{Attention, CandidateStatus, Gate, Note, ProgressingReason, TargetStatus, UpdateStep},
 };
 use belay_engine::{
     judge::PodFacts,
@@ -16,12 +16,25 @@ use belay_engine::{
 use kube::ResourceExt as _;
 
 use super::{
+    diagnosis::PUBLISH,
     explanation::{Explanation, Names},
     live::Live,
     pods::PodLine,
-    summary::{Cause, Summary},
+    summary::Summary,
 };
 use crate::read::{Snapshot, slim::ReplicaSet};
+
+/// Returns the best candidate that the target's settings do not rule out.
+pub fn selected(status: &TargetStatus) -> Option<&CandidateStatus> {
+    status.candidates.iter().find(|candidate| {
+        candidate.known_gate().is_none_or(|gate| gate.step() > Some(UpdateStep::Policy))
+    })
+}
+
+/// Whether Belay refuses a release at this gate because it failed, or a person did not want it.
+pub fn is_block(gate: Gate) -> bool {
+    matches!(gate, Gate::Blocked | Gate::FailedElsewhere)
+}
 
 /// A newer release that needs attention.
 #[derive(Debug, Clone)]
@@ -57,23 +70,17 @@ impl Stuck {
 
     /// Whether Belay rejects the release on purpose.
     pub fn is_blocked(&self) -> bool {
-        matches!(self.gated, Some((Gate::Blocked | Gate::FailedElsewhere, _)))
+        self.gated.as_ref().is_some_and(|(gate, _)| is_block(*gate))
     }
 
     /// Returns the next step, unless the line already says what to do. It never lifts a block.
-    pub fn command(&self, name: &str, namespace: Option<&str>) -> Option<String> {
-        self.steps(name, namespace).into_iter().next()
-    }
-
-    /// The command that lifts its block. A block is deliberate, so this must not be shown as a fix.
-    pub fn retry(&self, name: &str, namespace: Option<&str>) -> Option<String> {
-        self.steps(name, namespace).pop().filter(|_| self.is_blocked())
-    }
-
-    pub fn steps(&self, name: &str, namespace: Option<&str>) -> Vec<String> {
-        let Some((gate, tag)) = &self.gated else { return Vec::new() };
+    pub fn next_step(&self, name: &str, namespace: Option<&str>) -> Option<String> {
+        if self.is_blocked() {
+            return Some(PUBLISH.to_owned());
+        }
+        let (gate, tag) = self.gated.as_ref()?;
         let names = Names { target: name, namespace, candidate: Some(tag), ..Names::default() };
-        Explanation::of(*gate).commands_for(&names)
+        Explanation::of(*gate).commands_for(&names).into_iter().next()
     }
 }
 
@@ -115,19 +122,6 @@ pub fn outside_range<'s>(
     all.find(|(gate, tag, _)| {
         *gate == Gate::Range && Rank::of(tag, &pattern, None).is_above(&running)
     })
-}
-
-/// Whether a note belongs in a list of notes. These appear as advice or beside the next release.
-pub fn is_listed(note: Note) -> bool {
-    ![Note::TagFormDerived, Note::NextReleaseUnclear, Note::NextCommand].contains(&note)
-}
-
-/// Puts the command that the operator has worked out for a stall before the general advice.
-pub fn lead_with_next_command(status: &TargetStatus, commands: &mut Vec<String>) {
-    if let Some(next) = find(&status.conditions, Note::NextCommand.as_str()) {
-        commands.retain(|command| *command != next.message);
-        commands.insert(0, next.message.clone());
-    }
 }
 
 /// Returns the message of a note about the next image.
@@ -204,23 +198,18 @@ pub fn is_of(pod: &Pod, set: &ReplicaSet) -> bool {
     pod.owner_references().iter().any(|owner| Some(&owner.uid) == uid.as_ref())
 }
 
-/// Returns the problem that holds up the current rollout.
-pub fn trouble<'s>(
-    summary: &'s Summary,
-    pod: Option<&TroubledPod>,
-) -> Option<(&'s Cause<ProgressingReason>, Explanation)> {
-    let cause = summary.progressing.as_ref()?;
-    let explanation = match cause.reason? {
-        reason @ (ProgressingReason::CouldNotFreeze
-        | ProgressingReason::TargetPaused
-        | ProgressingReason::ImagePullFailed
-        | ProgressingReason::Unschedulable
-        | ProgressingReason::QuotaExceeded
-        | ProgressingReason::AdmissionDenied
-        | ProgressingReason::ImageReverted) => Explanation::of(reason),
-        // A crash or a missing Secret has no reason of its own, so the pod has to tell.
-        ProgressingReason::Rolling => pod?.explanation()?,
-        _ => return None,
-    };
-    Some((cause, explanation))
+/// Whether the operator reports a problem that holds up the current rollout.
+pub fn is_held_up(summary: &Summary) -> bool {
+    matches!(
+        summary.progressing.as_ref().and_then(|progressing| progressing.reason),
+        Some(
+            ProgressingReason::CouldNotFreeze
+                | ProgressingReason::TargetPaused
+                | ProgressingReason::ImagePullFailed
+                | ProgressingReason::Unschedulable
+                | ProgressingReason::QuotaExceeded
+                | ProgressingReason::AdmissionDenied
+                | ProgressingReason::ImageReverted
+        )
+    )
 }

@@ -1,6 +1,6 @@
 //! Previews a rollback, so that the user can confirm it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use belay_api::{
     AnnotationPrefix, NamedValue as _, Release, Rollback, ShortHash, TargetName,
@@ -24,7 +24,7 @@ use kube::ResourceExt as _;
 use super::{
     helm::{Forecast, Source},
     history::find_digest,
-    live::{Live, owner, short_digest, tag},
+    live::{Live, short_digest, tag},
 };
 use crate::read::{Fact, Snapshot, Why};
 
@@ -457,31 +457,25 @@ fn ownership(snapshot: &Snapshot, live: &Live, prefix: &AnnotationPrefix) -> Str
     if !live.has_owners {
         return "the workload has no managedFields: the operator takes the image over".to_owned();
     }
-    let mut others: Vec<_> = Vec::new();
-    let mut is_ours = true;
-    for container in followed(snapshot, live, prefix) {
-        is_ours &= container.is_owned_by(&live.operator);
-        for one in &container.owners {
-            if one.manager() != live.operator && !others.contains(one) {
-                others.push(one.clone());
-            }
-        }
-    }
-    let names: Vec<String> = others.iter().map(owner).collect();
+
     let operator = &live.operator;
+    let containers = followed(snapshot, live, prefix);
+    let is_ours = containers.iter().all(|container| container.is_owned_by(operator));
+    let managers = containers.iter().flat_map(|container| container.managers());
+    let others: BTreeSet<_> = managers.filter(|manager| manager != operator).collect();
+    let has_gitops = others.iter().any(|manager| is_gitops(manager));
+    let others = Vec::from_iter(others).join(", ");
+
     match (others.is_empty(), is_ours) {
-        (true, true) => format!("image owned by {operator} (Apply): no conflict expected"),
+        (true, true) => format!("image owned by {operator}: no conflict expected"),
         (true, false) => "nobody owns the image: no conflict expected".to_owned(),
-        _ if others.iter().any(|one| is_gitops(one.manager())) => {
-            format!("image owned by {}: a GitOps controller puts its own back", names.join(", "))
+        _ if has_gitops => {
+            format!("image owned by {others}: a GitOps controller puts its own back")
         }
         (false, true) => {
-            format!(
-                "image owned by {operator} (Apply) and {}: Belay takes sole ownership",
-                names.join(", ")
-            )
+            format!("image owned by {operator} and {others}: Belay takes sole ownership")
         }
-        (false, false) => format!("image owned by {}: taken over from it", names.join(", ")),
+        (false, false) => format!("image owned by {others}: taken over from it"),
     }
 }
 

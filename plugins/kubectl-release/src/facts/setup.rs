@@ -1,7 +1,12 @@
 //! Finds a setup that cannot work: a workload that needs what the operator was not given, or has its
 //! annotations in the wrong place.
 
-use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote, target::TargetStatus};
+use belay_api::{
+    AnnotationPrefix, NamedValue as _,
+    annotations::AnnotationKey,
+    shell::quote,
+    target::{Gate, Note, StalledReason, TargetStatus, UpdateStep},
+};
 use kube::{ResourceExt as _, api::DynamicObject};
 
 use super::live::workload;
@@ -60,20 +65,26 @@ impl<'d> Installed<'d> {
     }
 }
 
-/// The problems of one target. `operators` are the Deployments that the user may read.
-pub fn problems(
-    snapshot: &Snapshot,
-    operators: &[Deployment],
-    prefix: &AnnotationPrefix,
-) -> Vec<Problem> {
+/// The namespace and the name of the Lease of a target's operator. Its Deployment has the same.
+fn instance(status: &TargetStatus) -> (&str, &str) {
+    status.instance.as_deref().and_then(|instance| instance.split_once('/')).unwrap_or_default()
+}
+
+/// The operator that follows a target, if the user may read its Deployment.
+pub fn operator_of(snapshot: &Snapshot) -> Option<Installed<'_>> {
+    let (home, name) = instance(snapshot.status()?);
+    let is_own = |operator: &&Deployment| {
+        operator.namespace().as_deref() == Some(home) && operator.name_any() == name
+    };
+    snapshot.operator.items().iter().find(is_own).map(Installed)
+}
+
+/// The problems of one target.
+pub fn problems(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Vec<Problem> {
     let (Some(object), Some(status)) = (snapshot.workload(), snapshot.status()) else {
         return Vec::new();
     };
-    let (home, name) =
-        status.instance.as_deref().and_then(|it| it.split_once('/')).unwrap_or_default();
-    let is_own =
-        |one: &&Deployment| one.namespace().as_deref() == Some(home) && one.name_any() == name;
-    let operator = operators.iter().find(is_own).map(Installed);
+    let operator = operator_of(snapshot);
     let key = prefix.key(AnnotationKey::Before);
     let migrations =
         operator.filter(|it| object.annotations().contains_key(&key) && !it.has("migrations"));
@@ -84,7 +95,7 @@ pub fn problems(
         fixes: vec![operator.enable("migrations.enabled")],
         is_guess: false,
     });
-    let pull_secrets = pull_secrets(object, status, operator, (home, name));
+    let pull_secrets = pull_secrets(object, status, operator, instance(status));
     [misplaced(object, prefix), migrations, pull_secrets].into_iter().flatten().collect()
 }
 
@@ -95,14 +106,20 @@ fn pull_secrets(
     operator: Option<Installed<'_>>,
     (home, name): (&str, &str),
 ) -> Option<Problem> {
+    // Other messages quote admission policies and containers, whose text must not choose a command.
     let says = |words| {
-        let candidates = status.candidates.iter().filter_map(|one| one.message.as_ref());
-        status
-            .conditions
-            .iter()
-            .map(|one| &one.message)
-            .chain(candidates)
-            .any(|it| it.contains(words))
+        let candidates = status.candidates.iter().filter(|candidate| {
+            candidate.known_gate().and_then(Gate::step) == Some(UpdateStep::Image)
+        });
+        let conditions = status.conditions.iter().filter(|condition| {
+            let stall = condition.reason.parse::<StalledReason>().ok();
+            stall.map(StalledReason::step) == Some(UpdateStep::Policy)
+                || condition.reason == Note::SourceUnread.as_str()
+        });
+        let mut messages = candidates
+            .filter_map(|candidate| candidate.message.as_ref())
+            .chain(conditions.map(|condition| &condition.message));
+        messages.any(|message| message.contains(words))
     };
     let is_denied = says("without a pull secret");
     let workload = workload(object);

@@ -22,14 +22,14 @@ pub struct Summary {
     pub since: Option<Timestamp>,
     pub message: String,
     /// Set if `Stalled` is true.
-    pub stalled: Option<Cause<StalledReason>>,
+    pub stalled: Option<TrueCondition<StalledReason>>,
     /// Set if `Progressing` is true.
-    pub progressing: Option<Cause<ProgressingReason>>,
+    pub progressing: Option<TrueCondition<ProgressingReason>>,
 }
 
-/// The reason and message of a condition.
+/// The reason and message of a condition that is true.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Cause<T> {
+pub struct TrueCondition<T> {
     /// The reason as the operator wrote it.
     pub word: String,
     /// The parsed reason, if this version knows it.
@@ -61,8 +61,10 @@ impl Summary {
             reason,
             since: Some(matching.unwrap_or(ready).last_transition_time.0),
             message: ready.message.clone(),
-            stalled: condition(TargetCondition::Stalled).filter(is_true).map(Cause::of),
-            progressing: condition(TargetCondition::Progressing).filter(is_true).map(Cause::of),
+            stalled: condition(TargetCondition::Stalled).filter(is_true).map(TrueCondition::of),
+            progressing: condition(TargetCondition::Progressing)
+                .filter(is_true)
+                .map(TrueCondition::of),
         }
     }
 
@@ -74,6 +76,15 @@ impl Summary {
             message: why.to_owned(),
             stalled: None,
             progressing: None,
+        }
+    }
+
+    /// The state in one line, for a row of a table.
+    pub fn sentence(&self) -> String {
+        match (&self.stalled, &self.progressing) {
+            (Some(stalled), _) => stalled.sentence(),
+            (None, Some(progressing)) => progressing.sentence(),
+            (None, None) => self.message.clone(),
         }
     }
 
@@ -121,7 +132,7 @@ impl Summary {
     }
 
     /// The condition `Progressing`, while a migration is under way.
-    pub fn migrating(&self) -> Option<&Cause<ProgressingReason>> {
+    pub fn migrating(&self) -> Option<&TrueCondition<ProgressingReason>> {
         self.progressing.as_ref().filter(|cause| cause.reason == Some(ProgressingReason::Migrating))
     }
 
@@ -137,7 +148,7 @@ impl Summary {
     }
 }
 
-impl<T: belay_api::NamedValue> Cause<T> {
+impl<T: belay_api::NamedValue> TrueCondition<T> {
     /// Formats the reason, followed by the message if there is one.
     pub fn sentence(&self) -> String {
         let Self { word, message, .. } = self;

@@ -12,7 +12,6 @@ use crate::{
     error::Class,
     facts::{
         helm::{Forecast, Source},
-        live::owner,
         plan::followed,
         summary::Summary,
     },
@@ -97,7 +96,7 @@ pub(super) fn adoption(target: &Target) -> Result<Option<Adoption>, Error> {
     if let Some((container, gitops)) = others().find(|(_, one)| is_gitops(one.manager())) {
         return Err(Error::other(format!(
             "{} owns the image of {}, and puts its own back",
-            owner(gitops),
+            gitops.manager(),
             container.name
         ))
         .cause("Belay does not fight a GitOps controller")
@@ -111,7 +110,7 @@ pub(super) fn adoption(target: &Target) -> Result<Option<Adoption>, Error> {
     Ok(first.or_else(unowned).map(|(container, manager)| {
         let owners: Vec<_> = others()
             .filter(|(of, _)| of.name == container.name)
-            .map(|(_, one)| owner(one))
+            .map(|(_, owner)| owner.manager().to_owned())
             .collect();
         Adoption {
             manager: manager.to_owned(),

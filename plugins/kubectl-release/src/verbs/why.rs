@@ -1,15 +1,6 @@
 //! `why`: shows each step of a target's update, and the first one at which it stops.
 
-use belay_api::{
-    Release,
-    annotations::AnnotationKey,
-    target::{Note, TargetStatus, UpdateStep},
-};
-use belay_engine::{
-    annotations,
-    history::{last_activation, tag},
-};
-use belay_render_rules::review::Hint;
+use belay_api::{AnnotationPrefix, target::Note};
 use clap::Args;
 use serde_json::{Value, json};
 
@@ -19,19 +10,17 @@ use crate::{
     cli::output::OutputArgs,
     facts::{
         automation::{self, Row},
-        chain::{Chain, ChainInputs, chain},
-        explanation::Names,
+        chain::Chain,
+        diagnosis::{Diagnosis, Retry},
         helm::{Source, review},
-        history,
         live::Live,
-        obstacle::{TroubledPod, selection_note},
         pipeline,
-        plan::followed,
-        setup,
     },
     print::{Icon, Line, Paint, object},
     read::{Parts, Snapshot},
 };
+
+const OUTAGE: &str = "no operator runs, so nothing moves and these steps may be out of date";
 
 #[derive(Debug, Clone, Args)]
 pub struct WhyArgs {
@@ -39,6 +28,25 @@ pub struct WhyArgs {
     pub name: String,
     #[command(flatten)]
     pub output: OutputArgs,
+}
+
+/// What `why` says, in any format.
+#[derive(Default)]
+struct Answer {
+    title: String,
+    links: Vec<NamedLink>,
+    cause: Option<String>,
+    /// What Belay will do by itself, and when.
+    wait: Option<String>,
+    next: Vec<String>,
+    retry: Option<Retry>,
+}
+
+/// A step of the update, or another fact about the target.
+struct NamedLink {
+    name: String,
+    icon: Icon,
+    text: String,
 }
 
 pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
@@ -57,196 +65,173 @@ pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Erro
         ..Parts::default()
     };
     let snapshot = cluster.snapshot(&cluster.namespace, &args.name, parts).await;
-    let (mut chain, mut rows) =
-        if snapshot.is_from_pipeline(session.global.annotation_prefix.as_ref()) {
-            (
-                Chain { title: rows::title(&snapshot), ..Chain::default() },
-                pipeline::rows(&snapshot, session.global.annotation_prefix.as_ref()),
-            )
-        } else {
-            cluster.require_target(&snapshot, session.global.annotation_prefix.as_ref()).await?;
-            (of(&snapshot, session), automation::rows(&snapshot))
-        };
-    chain.next.extend(rows::next(&rows, &snapshot, session));
-    chain.cause = chain
-        .cause
-        .or_else(|| rows.iter().find(|row| row.icon == Icon::Bad).map(|row| row.text.clone()));
-    let warning = |label, text| Row { label, icon: Icon::Warn, text, explanation: None };
-    if let Some(hook) = skipped_hook(&snapshot, session) {
-        rows.push(warning("Hook", hook.problem));
-        chain.next.push(hook.fix);
-    }
-    let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
-    let problems = setup::problems(&snapshot, snapshot.operator.items(), &prefix);
-    for problem in problems.into_iter().filter(|problem| !problem.is_guess) {
-        rows.push(warning("Setup", problem.message));
-        chain.next.splice(..0, problem.fixes);
-    }
-    let schema = snapshot.status().and_then(history::newer_schema);
-    rows.extend(schema.map(|text| warning("Schema", text.to_owned())));
-    rows.extend(snapshot.left_behind.iter().map(|one| warning("Behind", one.to_string())));
-    if let Some(outage) = snapshot.outage() {
-        let (namespace, name, fact) = (&snapshot.namespace, &snapshot.name, &outage.fact);
-        chain.title = format!("{namespace}/{name} is Unknown: {fact}.");
-        chain.cause = Some(
-            "no operator runs, so nothing moves and these steps may be out of date.".to_owned(),
-        );
-        chain.next = vec![outage.command.clone(), format!("kubectl release doctor -n {namespace}")];
-        // Nobody has looked for a newer release.
-        for link in chain.links.iter_mut().filter(|link| link.step == UpdateStep::Policy) {
-            (link.icon, link.text) = (Icon::Warn, format!("when it last ran: {}", link.text));
-        }
-    }
-    // The name `policy` is taken by the selection step.
-    let name = |row: &Row| {
-        if row.label == "Policy" { "trigger".to_owned() } else { row.label.to_lowercase() }
+
+    let asked = session.global.annotation_prefix.as_ref();
+    let answer = if snapshot.is_from_pipeline(asked) {
+        let mut answer = Answer { title: rows::title(&snapshot), ..Answer::default() };
+        answer.add_rows(&pipeline::rows(&snapshot, asked), &snapshot, session);
+        answer
+    } else {
+        cluster.require_target(&snapshot, asked).await?;
+        Answer::of_workload(&snapshot, session)
     };
-    let links = chain.links.iter().map(|link| (link.step.to_string(), link.icon, &*link.text));
-    let links: Vec<_> =
-        links.chain(rows.iter().map(|row| (name(row), row.icon, &*row.text))).collect();
+
     match args.output.machine_format() {
         Some(format) => {
             let name = object::name("belay.dev/v1alpha1", "ReleaseTarget", &args.name);
-            object::print(&report(&snapshot, &chain, &links), &[name], format, session.out)?;
+            object::print(&answer.report(&snapshot), &[name], format, session.out)?;
         }
-        None => print(&snapshot, &chain, &links, session)?,
+        None => answer.print(&snapshot, session)?,
     }
     snapshot.lease.unchecked().try_for_each(|line| session.out.note(line))?;
     Ok(Exit::Done)
 }
 
-fn of(snapshot: &Snapshot, session: &Session<'_>) -> Chain {
-    let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
-    let live = snapshot.workload().map(|workload| Live::of(workload, &prefix));
-    let status = snapshot.status().cloned().unwrap_or_default();
-    let containers =
-        live.as_ref().map(|live| followed(snapshot, live, &prefix)).unwrap_or_default();
-    let source = source(live.as_ref(), &status, &prefix);
-    let troubled = TroubledPod::all(snapshot);
-    let all: Vec<_> = snapshot.releases.values().collect();
-    let rollback_cause = history::rollback_cause(snapshot);
-    let tried = all.iter().copied().filter(|one| last_activation(one).is_some());
-    let tried: Vec<_> = tried.map(tag).collect();
-    let is_observed = live.as_ref().is_some_and(|live| live.is_observed(&prefix));
-    let end_observing = status.workload.as_ref().filter(|_| is_observed).map(|workload| {
-        let key = prefix.key(AnnotationKey::Mode);
-        let kind = workload.kind.to_lowercase();
-        format!("kubectl annotate -n {} {kind}/{} {key}-", snapshot.namespace, workload.name)
-    });
-    let created = |one: &Release| Some(one.metadata.creation_timestamp.as_ref()?.0);
-    let stored: Vec<_> = all.iter().filter_map(|one| Some((tag(one), created(one)?))).collect();
-    let namespace = session.global.cluster.namespace.as_deref().filter(|name| !name.is_empty());
-    let inputs = ChainInputs {
-        namespace: &snapshot.namespace,
-        name: &snapshot.name,
-        status: &status,
-        live: live.as_ref(),
-        followed: &containers,
-        active: snapshot.active_release(),
-        source: &source,
-        trouble: troubled.first(),
-        names: Names::of(snapshot, &prefix, namespace, session.out.now()),
-        stored: &stored,
-        rollback_cause: rollback_cause.as_deref(),
-        tried: &tried,
-        end_observing: end_observing.as_deref(),
-        now: session.out.now(),
-    };
-    let mut chain = chain(&inputs);
-    // Do not suggest the command that the user has just run.
-    chain.next.retain(|command| !command.starts_with("kubectl release why "));
-    chain
-}
+impl Answer {
+    fn of_workload(snapshot: &Snapshot, session: &Session<'_>) -> Self {
+        let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
+        let namespace = session.global.cluster.namespace.as_deref().filter(|name| !name.is_empty());
+        let now = session.out.now();
+        let diagnosis = Diagnosis::of(snapshot, &prefix, namespace, now);
+        let chain = Chain::of(snapshot, &prefix, &diagnosis, now);
 
-fn skipped_hook(snapshot: &Snapshot, session: &Session<'_>) -> Option<Hint> {
-    let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
-    let live = Live::of(snapshot.workload()?, &prefix);
-    let source = Source::of(&live, &snapshot.helm);
-    review::skipped_hook(&source, &live, &prefix)
-}
-
-/// Describes the release source: `GitHub acme/web, range ^1.9`.
-fn source(
-    live: Option<&Live>,
-    status: &TargetStatus,
-    prefix: &belay_api::AnnotationPrefix,
-) -> String {
-    let Some(live) = live else { return "the workload could not be read".to_owned() };
-    let value_of = |annotation| live.annotation(prefix, annotation);
-    let mut text = match value_of(AnnotationKey::Repo) {
-        Some(repo) => annotations::Source::describe(repo),
-        None => "not followed any more".to_owned(),
-    };
-    if let Some(range) = value_of(AnnotationKey::Range) {
-        text = format!("{text}, range {range}");
-    }
-    // The operator notes every other derived form. Candidates show that it has read the source.
-    let has_note = selection_note(status, Note::TagFormDerived).is_some();
-    if !has_note && !status.candidates.is_empty() && value_of(AnnotationKey::TagTemplate).is_none()
-    {
-        text.push_str(", image tag {version}");
-    }
-    text
-}
-
-fn print(
-    snapshot: &Snapshot,
-    chain: &Chain,
-    links: &[(String, Icon, &str)],
-    session: &mut Session<'_>,
-) -> Result<(), Error> {
-    let out = &mut *session.out;
-    out.line(Line::from((Paint::Bold, chain.title.as_str())).plain(" Chain:").hanging(0))?;
-    for (name, icon, fact) in links {
-        let sign = Line::new().plain(" ").icon(*icon, "");
-        let text = Line::new().plain(format!(" {name:<8} "));
-        let paint = match icon {
-            Icon::None => Paint::Dim,
-            _ => Paint::Plain,
+        let mut answer = Self {
+            title: chain.title,
+            next: diagnosis.next.clone(),
+            retry: diagnosis.retry.clone(),
+            ..Self::default()
         };
-        out.line(sign.and(text).with(paint, *fact).hanging(12))?;
+        // Do not suggest the command that the user has just run.
+        answer.next.retain(|step| !step.starts_with("kubectl release why "));
+        if snapshot.outage().is_some() {
+            answer.cause = Some(OUTAGE.to_owned());
+        } else if let Some(cause) = &diagnosis.cause {
+            answer.cause = Some(cause.text());
+            answer.wait.clone_from(&cause.wait);
+        }
+
+        for link in chain.links {
+            answer.add(&link.step.to_string(), link.icon, link.text);
+        }
+        answer.add_rows(&automation::rows(snapshot), snapshot, session);
+        answer.add_warnings(snapshot, &prefix, &diagnosis);
+        answer
     }
-    if let Some(cause) = &chain.cause {
-        out.line(Line::from(format!("Cause:  {cause}")).hanging(8))?;
+
+    fn add(&mut self, name: &str, icon: Icon, text: String) {
+        self.links.push(NamedLink { name: name.to_owned(), icon, text });
     }
-    let mut label = "Next:   ";
-    for next in &chain.next {
-        out.line(Line::from(format!("{label}{next}")).hanging(8))?;
-        label = "        ";
+
+    fn has_said(&self, text: &str) -> bool {
+        self.links.iter().any(|link| link.text.contains(text))
     }
-    for (what, why) in [
-        ("the workload", snapshot.workload.why()),
-        ("its Releases", snapshot.releases.why()),
-        ("its pods", snapshot.pods.why().filter(|_| snapshot.target().is_some())),
-        ("its policies", snapshot.policies.why()),
-    ] {
-        if let Some(why) = why {
-            out.note(format!("note: {what} could not be read: {}", why.describe()))?;
+
+    fn add_rows(&mut self, rows: &[Row], snapshot: &Snapshot, session: &Session<'_>) {
+        for row in rows {
+            // The name `policy` is taken by the selection step.
+            let name = if row.label == "Policy" { "trigger" } else { row.label };
+            self.add(&name.to_lowercase(), row.icon, row.text.clone());
+            if row.icon == Icon::Bad && self.cause.is_none() {
+                self.cause = Some(row.text.clone());
+            }
+        }
+        if snapshot.outage().is_none() {
+            self.next.extend(rows::next(rows, snapshot, session));
         }
     }
-    Ok(())
-}
 
-fn report(snapshot: &Snapshot, chain: &Chain, links: &[(String, Icon, &str)]) -> Value {
-    let links = links.iter().map(|(name, icon, text)| {
-        let state = match icon {
-            Icon::Good => "good",
-            Icon::Bad => "broken",
-            Icon::Busy => "busy",
-            Icon::Idle => "held",
-            Icon::Warn => "unknown",
-            Icon::None => "not-reached",
+    fn add_warnings(
+        &mut self,
+        snapshot: &Snapshot,
+        prefix: &AnnotationPrefix,
+        diagnosis: &Diagnosis,
+    ) {
+        if let Some(live) = snapshot.workload().map(|workload| Live::of(workload, prefix))
+            && let Some(hook) =
+                review::skipped_hook(&Source::of(&live, &snapshot.helm), &live, prefix)
+        {
+            self.add("hook", Icon::Warn, hook.problem);
+            self.next.push(hook.fix);
+        }
+        for problem in diagnosis.setup_faults() {
+            self.add("setup", Icon::Warn, problem.message.clone());
+        }
+        for remark in diagnosis.remarks.iter().filter(|remark| remark.is_warning) {
+            if remark.note == Some(Note::NewerSchema) {
+                self.add("schema", Icon::Warn, remark.message.clone());
+            } else if !self.has_said(&remark.message) {
+                self.add("note", Icon::Warn, remark.sentence());
+            }
+        }
+        for workload in &snapshot.left_behind {
+            self.add("behind", Icon::Warn, workload.to_string());
+        }
+    }
+
+    fn print(&self, snapshot: &Snapshot, session: &mut Session<'_>) -> Result<(), Error> {
+        let out = &mut *session.out;
+        out.line(Line::from((Paint::Bold, self.title.as_str())).hanging(0))?;
+        for NamedLink { name, icon, text } in &self.links {
+            let start = Line::new().plain(" ").icon(*icon, "").plain(format!(" {name:<8} "));
+            let paint = if *icon == Icon::None { Paint::Dim } else { Paint::Plain };
+            out.line(start.with(paint, text.as_str()).hanging(12))?;
+        }
+
+        if let Some(cause) = self.cause.as_ref().filter(|cause| !self.has_said(cause)) {
+            out.line(Line::from(format!("Cause:  {cause}")).hanging(8))?;
+        }
+        if let Some(wait) = &self.wait {
+            out.line(Line::from(wait.as_str()).hanging(8))?;
+        }
+        for (index, step) in self.next.iter().enumerate() {
+            let label = if index == 0 { "Next:" } else { "" };
+            out.line(Line::from(format!("{label:<8}{step}")).hanging(8))?;
+        }
+        if let Some(Retry { tag, command }) = &self.retry {
+            out.line(format!("Only if the blocked {tag} was not at fault, deploy it again:"))?;
+            out.line(Line::from(format!("        {command}")).hanging(8))?;
+        }
+
+        let pods = if snapshot.target().is_some() { snapshot.pods.why() } else { None };
+        for (what, why) in [
+            ("the workload", snapshot.workload.why()),
+            ("its Releases", snapshot.releases.why()),
+            ("its pods", pods),
+            ("its policies", snapshot.policies.why()),
+        ] {
+            if let Some(why) = why {
+                out.note(format!("note: {what} could not be read: {}", why.describe()))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn report(&self, snapshot: &Snapshot) -> Value {
+        let link = |link: &NamedLink| {
+            let state = match link.icon {
+                Icon::Good => "good",
+                Icon::Bad => "broken",
+                Icon::Busy => "busy",
+                Icon::Idle => "held",
+                Icon::Warn => "unknown",
+                Icon::None => "not-reached",
+            };
+            json!({ "name": link.name, "state": state, "text": link.text })
         };
-        json!({ "name": name, "state": state, "text": text })
-    });
-    json!({
-        "apiVersion": REPORT_VERSION,
-        "kind": "Why",
-        "namespace": snapshot.namespace,
-        "name": snapshot.name,
-        "title": chain.title,
-        "links": links.collect::<Vec<_>>(),
-        "cause": chain.cause,
-        "next": chain.next,
-    })
+        let cause = match (&self.cause, &self.wait) {
+            (Some(cause), Some(wait)) => Some(format!("{cause}. {wait}")),
+            (cause, _) => cause.clone(),
+        };
+        json!({
+            "apiVersion": REPORT_VERSION,
+            "kind": "Why",
+            "namespace": snapshot.namespace,
+            "name": snapshot.name,
+            "title": self.title,
+            "links": self.links.iter().map(link).collect::<Vec<_>>(),
+            "cause": cause,
+            "next": self.next,
+            "retry": self.retry.as_ref().map(|retry| &retry.command),
+        })
+    }
 }

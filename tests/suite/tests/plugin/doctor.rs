@@ -193,7 +193,7 @@ async fn what_needs_somebody_ends_with_3() -> Result<()> {
     scene.roll("1.1.0").await?;
     scene.edit("1.2.0").await?;
     let bad = doctor().run().await.ended(kubectl_release::Exit::Bad)?;
-    has(&bad, &["RL105", "kubectl-edit (Update) owns app.image", "RL106", "1 error"])?;
+    has(&bad, &["RL105", "kubectl-edit owns app.image", "RL106", "1 error"])?;
     has(&bad, &[&format!("kubectl release why web -n {}", scene.namespace)])?;
     let report = Cli::new(scene.cluster, &scene.namespace, &["doctor", "-o", "json"]).run().await;
     let report = report.json()?;

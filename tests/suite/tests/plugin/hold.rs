@@ -118,7 +118,7 @@ async fn after_a_person_changed_the_image_resume_takes_it_over() -> Result<()> {
     )?;
     let refused = cli(&bed, &["resume", "web"]).run().await;
     ensure!(refused.exit == Exit::Usage, "{refused:?}");
-    has(&refused.stdout, &["takes over", "kubectl-edit (Update)"])?;
+    has(&refused.stdout, &["takes over", "from kubectl-edit"])?;
     bed.release("v1.2.0").await?;
     cli(&bed, &["resume", "web"]).typing("yes\n").run().await.ok()?;
     bed.wait_for_image("web", &bed.image("1.2.0")).await?;
@@ -157,7 +157,7 @@ async fn adopt_asks_and_names_the_manager_and_its_value() -> Result<()> {
     bed.wait_for_condition("web", "Stalled", "ChangedByPerson").await?;
     let refused = cli(&bed, &["adopt", "web"]).run().await;
     ensure!(refused.exit == Exit::Usage, "{refused:?}");
-    has(&refused.stdout, &["held by", "spinnaker (Update)"])?;
+    has(&refused.stdout, &["held by", "spinnaker"])?;
     cli(&bed, &["adopt", "web", "--yes"]).run().await.ok()?;
     let live = bed.deployments().get("web").await?;
     let annotation = live.metadata.annotations.and_then(|all| all.get("belay.dev/adopt").cloned());

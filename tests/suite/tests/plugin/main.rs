@@ -25,6 +25,7 @@ mod needs_krew;
 mod owners;
 mod present;
 mod proxies;
+mod quiet;
 mod rollback;
 mod run;
 mod scene;

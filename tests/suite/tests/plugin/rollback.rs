@@ -32,7 +32,7 @@ async fn the_plan_names_every_consequence_and_nothing_happens_without_a_yes() ->
         "only image",
         "releases above v1.0.0 up to v1.1.0 are blocked",
         "--hold to stay",
-        "image owned by belay-operator (Apply): no conflict expected",
+        "image owned by belay-operator: no conflict expected",
         "Helm did not install this workload",
     ];
     let refused = cli(&bed, &["rollback", "web"]).run().await;

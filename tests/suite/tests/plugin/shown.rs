@@ -20,7 +20,7 @@ pub(crate) fn masked(text: &str, namespace: &str) -> String {
         let mut words: Vec<String> = Vec::new();
         let indent = line.len() - line.trim_start().len();
         for word in line.trim_start().split("  ").filter(|word| !word.is_empty()) {
-            words.push(mask(word.trim()));
+            words.push(word.trim().split(' ').map(mask).collect::<Vec<_>>().join(" "));
         }
         masked.push_str(&" ".repeat(indent.min(2)));
         masked.push_str(&words.join("  "));

@@ -68,7 +68,8 @@ async fn shown(bed: &Bed, problem: &str, next: &str) -> Result<()> {
             serde_json::from_str(&cli(bed, &["doctor", "web", "-o", "json"]).run().await.stdout)?;
         let mut findings = report.as_array().into_iter().flatten();
         ensure!(
-            findings.any(|one| one["level"] == "warning" && one.to_string().contains(problem)),
+            findings
+                .any(|finding| finding["level"] != "ok" && finding.to_string().contains(problem)),
             "{report:#}"
         );
         Ok(())
@@ -95,7 +96,11 @@ async fn whatever_keeps_a_release_back_shows_in_status_doctor_and_why() -> Resul
     bed.wait_for_condition("web", "Ready", "RolledBack").await?;
     let status = cli(&bed, &["status", "web"]).run().await.stdout;
     has(&status, &["failed; rolled back to v1.0.0", "exit code", "publish a release that"])?;
-    has(&cli(&bed, &["why", "web"]).run().await.stdout, &["exit code"])?;
+    let why = cli(&bed, &["why", "web", "-o", "json"]).run().await.json()?;
+    has(&why["title"].to_string(), &["it went back from v1.1.0+crash-loop"])?;
+    has(&why["cause"].to_string(), &["exit code"])?;
+    has(&why["retry"].to_string(), &["--allow v1.1.0+crash-loop"])?;
+    ensure!(!why["next"].to_string().contains("allow"), "{why:#}");
     has(&cli(&bed, &["history", "web"]).run().await.stdout, &["exit code"])?;
     bed.github.revoke("test")?;
     shown(&bed, "GitHub refuses the credential", "check the operator's token").await?;

@@ -3,9 +3,9 @@
 use belay_api::{Duration, gates::WaitReason};
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Move, dry_run};
+use super::{Move, denial, dry_run};
 use crate::{
-    annotations::is_gitops,
+    annotations::{DeploymentTools, is_gitops},
     history::name,
     message::Message,
     observed::{HeldBy, Refusal, Refused},
@@ -141,9 +141,12 @@ fn is_replaceable(target: &Target<'_>, manager: &str) -> bool {
         return of_annotation.iter().any(|owner| is_manager(&owner));
     }
     let mut entries = of_images.into_iter().chain(of_annotation).filter(is_manager).peekable();
-    // `kubectl apply --server-side` co-owns every image that it leaves unchanged. If it changed one,
-    // `decide` has stopped the update already.
-    let is_tool = |owner: &HeldBy| target.is_tool(owner) || owner.is_kubectl_apply();
+    // If a person's tool has changed an image, `decide` has stopped the update already.
+    let tools = DeploymentTools {
+        migrate_from: target.settings.migrate_from.as_deref(),
+        take_over: &target.config.take_over,
+    };
+    let is_tool = |owner: &HeldBy| tools.may_lose_image(&owner.manager, owner.applies);
     // The API server gives this manager every field after `managedFields` were cleared.
     manager == belay_ownership::BEFORE_FIRST_APPLY
         || (entries.peek().is_some() && entries.all(is_tool))
@@ -167,7 +170,8 @@ pub(super) fn report(target: &Target<'_>, obstacle: Obstacle, findings: &mut Fin
         }
         Obstacle::Denied { message, retry } => {
             findings.wake(retry);
-            findings.stall(Stall::ApplyRefused, denial(&message));
+            let message = denial::message(&message, &target.settings.instance);
+            findings.stall(Stall::ApplyRefused, message);
         }
         Obstacle::Failed { message, retry } => {
             findings.progress(Progress::ApplyFailed, message);
@@ -178,26 +182,14 @@ pub(super) fn report(target: &Target<'_>, obstacle: Obstacle, findings: &mut Fin
     Outcome::Idle
 }
 
-/// A refusal by the chart's own policy ends with the command that allows the change. Only the chart
-/// knows its release and its values.
-fn denial(message: &str) -> Message {
-    const PURPOSE: &str = "to allow that";
-    let is_of_policy = message.contains("is forbidden: ValidatingAdmissionPolicy '");
-    match message.split_once(&format!("; {PURPOSE}: ")) {
-        // A message that was clipped has no whole command.
-        Some((cause, command))
-            if is_of_policy && command.starts_with("helm upgrade ") && command.ends_with("}'") =>
-        {
-            Message::with_command(cause, PURPOSE, command.to_owned())
-        }
-        _ => message.into(),
-    }
-}
-
 /// The status keeps showing a refusal while Belay retries the apply.
 pub(super) fn keep_refusal(target: &Target<'_>, release: &str, findings: &mut Findings) {
     if let Some((stall, message)) = target.refusal(release) {
-        findings.stall(stall, denial(message));
+        let message = match stall {
+            Stall::ApplyRefused => denial::message(message, &target.settings.instance),
+            _ => message.into(),
+        };
+        findings.stall(stall, message);
     } else if let Some(Refusal::Failed { message }) =
         last_refusal(target, release, None).map(|refused| &refused.cause)
     {

@@ -5,6 +5,8 @@ mod labels;
 mod target;
 mod upgrade;
 
+use std::str::FromStr;
+
 use serde_json::{Value, json};
 
 pub use self::{
@@ -19,6 +21,8 @@ use crate::print::Icon;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
     Ok,
+    /// Good to know, but nothing is wrong.
+    Note,
     /// Needs attention, or could not be checked.
     Warning,
     /// Someone must act.
@@ -26,10 +30,10 @@ pub enum Level {
 }
 
 impl Level {
-    /// The value in JSON and YAML output.
+    /// The value in JSON and YAML output. Scripts take any other value than `ok` for a problem.
     pub const fn as_str(self) -> &'static str {
         match self {
-            Self::Ok => "ok",
+            Self::Ok | Self::Note => "ok",
             Self::Warning => "warning",
             Self::Error => "error",
         }
@@ -38,6 +42,7 @@ impl Level {
     pub const fn icon(self) -> Icon {
         match self {
             Self::Ok => Icon::Good,
+            Self::Note => Icon::Idle,
             Self::Warning => Icon::Warn,
             Self::Error => Icon::Bad,
         }
@@ -95,9 +100,9 @@ checks! {
     Owner = "RL105",
     /// No other field manager has taken the image from the operator.
     Overwritten = "RL106",
-    /// The next `helm upgrade` keeps a followed image, or `helmGuard` rejects the change.
+    /// The next `helm upgrade` keeps a followed image, if it runs like the last one.
     Helm = "RL110",
-    /// The target's status has no notes.
+    /// The target's status has no note that needs attention.
     Notes = "RL111",
     /// No KEDA pause has expired.
     Pause = "RL112",
@@ -119,6 +124,19 @@ checks! {
     Chart = "RL304",
 }
 
+impl FromStr for Check {
+    type Err = UnknownCheck;
+
+    fn from_str(id: &str) -> Result<Self, UnknownCheck> {
+        let found = Self::ALL.iter().find(|check| check.id().eq_ignore_ascii_case(id.trim()));
+        found.copied().ok_or(UnknownCheck)
+    }
+}
+
+#[derive(Debug, Clone, Copy, thiserror::Error)]
+#[error("no check has this id; `kubectl release doctor --help` lists them")]
+pub struct UnknownCheck;
+
 /// The result of one check on one object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
@@ -127,6 +145,8 @@ pub struct Finding {
     /// `NAMESPACE/NAME`, or empty for the installation.
     pub object: String,
     pub message: String,
+    /// The message without this object's details, for a line about many objects.
+    pub shared: Option<&'static str>,
     /// A suggested fix.
     pub fix: Option<String>,
     /// Set for findings about the next `helm upgrade`.
@@ -144,8 +164,35 @@ impl Finding {
         object: impl Into<String>,
         message: impl Into<String>,
     ) -> Self {
-        let (object, message) = (object.into(), message.into());
-        Self { check, level, object, message, fix: None, forecast: None, field: None, guard: None }
+        Self {
+            check,
+            level,
+            object: object.into(),
+            message: message.into(),
+            shared: None,
+            fix: None,
+            forecast: None,
+            field: None,
+            guard: None,
+        }
+    }
+
+    #[must_use]
+    pub fn shared(self, message: &'static str) -> Self {
+        Self { shared: Some(message), ..self }
+    }
+
+    /// What the finding says of any object that has it.
+    pub fn gist(&self) -> &str {
+        self.shared.unwrap_or(&self.message)
+    }
+
+    /// Whether one line can stand for both findings.
+    pub fn is_like(&self, other: &Self) -> bool {
+        (self.check, self.level, &self.fix) == (other.check, other.level, &other.fix)
+            && self.gist() == other.gist()
+            && !self.object.is_empty()
+            && !other.object.is_empty()
     }
 
     #[must_use]
@@ -169,6 +216,9 @@ impl Finding {
             "message": self.message,
             "fix": self.fix,
         });
+        if self.level == Level::Note {
+            value["note"] = true.into();
+        }
         if let Some(forecast) = &self.forecast {
             let one = |outcome: &super::helm::Outcome| json!({ "outcome": outcome.as_str(), "message": outcome.describe(&forecast.live) });
             value["forecast"] = json!({

@@ -1,31 +1,30 @@
 //! The checks of one target.
 
 use belay_api::{
-    AnnotationPrefix, NamedValue as _,
+    AnnotationPrefix,
     annotations::AnnotationKey,
-    conditions::find,
     reasons::TargetReadyReason,
-    target::{Note, TargetStatus},
+    target::{TargetStatus, UpdateStep},
 };
-use belay_engine::annotations::{is_gitops, is_helm};
-use belay_ownership::{BEFORE_FIRST_APPLY, FieldPath, Operation, Ownership};
+use belay_engine::annotations::{DeploymentTools, is_gitops, is_helm, is_kubectl};
+use belay_ownership::{BEFORE_FIRST_APPLY, FieldPath, Identity, Operation, Ownership};
 use jiff::Timestamp;
 use kube::{ResourceExt as _, api::DynamicObject};
 
 use super::{Check, Finding, Guard, Guards, Level, labels};
 use crate::{
     facts::{
-        explanation::Explanation,
-        helm::{Forecast, Outcome, Source, review},
-        history::rollback_cause,
-        live::{Live, LiveContainer, owner},
-        obstacle::{Stuck, TroubledPod, is_listed, trouble},
+        diagnosis::{Diagnosis, Origin, Remark, Severity},
+        helm::{Forecast, Outcome, Source, chart::used_belay, review},
+        live::{Live, LiveContainer},
+        obstacle::{Reverted, Stuck},
         plan::followed,
-        setup::pod_metadata,
-        summary::Summary,
+        setup::{operator_of, pod_metadata},
     },
     read::{Fact, Snapshot},
 };
+
+const USE_BELAY: &str = "run Helm with --post-renderer belay";
 
 /// The inputs of one target's checks.
 #[derive(Debug, Clone, Copy)]
@@ -61,16 +60,15 @@ impl TargetInputs<'_> {
 
 /// Runs all checks of one target.
 pub fn check_target(target: &TargetInputs<'_>, now: Timestamp) -> Vec<Finding> {
-    let mut findings = Vec::new();
     let status = target.snapshot.status().cloned().unwrap_or_default();
-    findings.push(summary(target, &status));
-    findings.extend(Stuck::of(&status).map(|stuck| {
-        let fix = stuck.command(&target.snapshot.name, target.namespace);
-        target
-            .finding(Check::Stuck, Level::Warning, stuck.line)
-            .fix(fix.unwrap_or_else(|| target.command("why", "")))
-    }));
-    findings.extend(notes(target, &status));
+    let diagnosis = Diagnosis::of(target.snapshot, target.prefix, target.namespace, now);
+
+    let mut findings = vec![state(target, &diagnosis)];
+    findings.extend(diagnosis.stuck.as_ref().map(|release| stuck(target, release)));
+    findings.extend(diagnosis.remarks.iter().map(|remark| note(target, remark)));
+    for problem in &diagnosis.setup {
+        findings.push(Finding::of_setup(Check::Setup, target.object(), problem.clone()));
+    }
     findings.extend(pause(target, &status, now));
     let workload = match &target.snapshot.workload {
         Fact::Known(Some(workload)) => workload,
@@ -102,7 +100,9 @@ pub fn check_target(target: &TargetInputs<'_>, now: Timestamp) -> Vec<Finding> {
     );
     for container in containers {
         findings.extend(owners(target, &live, container));
-        findings.extend(overwritten(target, &live, workload, container));
+        if !has_accepted(target, &diagnosis, &status) {
+            findings.extend(overwritten(target, &live, workload, container));
+        }
         findings.extend(helm(target, &source, &live, container));
     }
     findings
@@ -124,52 +124,60 @@ fn version_labels(
     );
     let fix = "take the version from the image's tag in your monitoring, or remove the label from the \
                chart's pod template";
-    Some(target.finding(Check::VersionLabel, Level::Warning, message).fix(fix))
+    let shared = "the pods have a label with the chart's version, so monitoring may blame the \
+                  wrong one";
+    Some(target.finding(Check::VersionLabel, Level::Note, message).shared(shared).fix(fix))
 }
 
-fn summary(target: &TargetInputs<'_>, status: &TargetStatus) -> Finding {
-    let summary = Summary::of(Some(status));
-    let pods = TroubledPod::all(target.snapshot);
-    let level = match summary.reason {
-        Some(TargetReadyReason::Progressing) if trouble(&summary, pods.first()).is_some() => {
-            Level::Warning
-        }
-        Some(
-            TargetReadyReason::Ready | TargetReadyReason::Progressing | TargetReadyReason::Held,
-        ) => Level::Ok,
+fn state(target: &TargetInputs<'_>, diagnosis: &Diagnosis) -> Finding {
+    let state = &diagnosis.state;
+    // Another check reports a newer release that is stuck.
+    let cause = diagnosis
+        .cause
+        .as_ref()
+        .filter(|cause| !matches!(cause.origin, Origin::Candidate { .. } | Origin::Selection));
+    let level = match state.reason {
         Some(TargetReadyReason::Stalled | TargetReadyReason::Failed) => Level::Error,
-        Some(TargetReadyReason::RolledBack | TargetReadyReason::Unknown) | None => Level::Warning,
+        Some(TargetReadyReason::RolledBack | TargetReadyReason::Unknown) => Level::Warning,
+        _ if cause.is_some_and(|cause| cause.severity == Severity::Broken) => Level::Warning,
+        None if state.is_observed() => Level::Note,
+        None => Level::Warning,
+        Some(_) => Level::Ok,
     };
-    let (word, message) = match &summary.stalled {
-        Some(cause) => (format!("{} ({})", summary.word, cause.word), cause.message.clone()),
-        None if summary.reason == Some(TargetReadyReason::RolledBack) => {
-            (summary.word, rollback_cause(target.snapshot).unwrap_or(summary.message))
-        }
-        None => (summary.word, summary.message),
+
+    let word = match &state.stalled {
+        Some(stalled) => format!("{} ({})", state.word, stalled.word),
+        None => state.word.clone(),
     };
-    let message = if message.is_empty() { word } else { format!("{word}: {message}") };
+    let details = match (&diagnosis.rolled_back, cause) {
+        (Some(why), _) => why.clone(),
+        (None, Some(cause)) => cause.text(),
+        (None, None) => state.message.clone(),
+    };
+    let message = if details.is_empty() { word } else { format!("{word}: {details}") };
     let finding = target.finding(Check::Summary, level, message);
-    if level == Level::Ok { finding } else { finding.fix(target.command("why", "")) }
+    if level <= Level::Note {
+        return finding;
+    }
+
+    // The check of the setup has its own fixes, and a step that ends in a colon needs the next one.
+    let is_own =
+        |step: &&String| diagnosis.setup.iter().all(|problem| !problem.fixes.contains(step));
+    match diagnosis.next.iter().find(is_own) {
+        Some(step) if !step.ends_with(':') => finding.fix(step),
+        _ => finding.fix(target.command("why", "")),
+    }
 }
 
-fn notes(target: &TargetInputs<'_>, status: &TargetStatus) -> Vec<Finding> {
-    let about = |note: Note| {
-        let condition =
-            find(&status.conditions, note.as_str()).filter(|one| one.status == "True")?;
-        let explanation = Explanation::of(note);
-        let message = match condition.message.as_str() {
-            "" => &explanation.why(),
-            message => message,
-        };
-        let is_harmless = note == Note::ChangedByAdmission || note == Note::PlatformsNotChecked;
-        let level = if is_harmless { Level::Ok } else { Level::Warning };
-        let finding = target.finding(Check::Notes, level, format!("{note}: {message}"));
-        Some(match explanation.commands(&target.snapshot.name, target.namespace).first() {
-            Some(next) => finding.fix(next),
-            None => finding,
-        })
-    };
-    Note::ALL.iter().copied().filter(|note| is_listed(*note)).filter_map(about).collect()
+fn stuck(target: &TargetInputs<'_>, release: &Stuck) -> Finding {
+    let fix = release.next_step(&target.snapshot.name, target.namespace);
+    let finding = target.finding(Check::Stuck, Level::Warning, &release.line);
+    finding.fix(fix.unwrap_or_else(|| target.command("why", "")))
+}
+
+fn note(target: &TargetInputs<'_>, remark: &Remark) -> Finding {
+    let level = if remark.is_warning { Level::Warning } else { Level::Note };
+    Finding { fix: remark.next.clone(), ..target.finding(Check::Notes, level, remark.sentence()) }
 }
 
 fn pause(target: &TargetInputs<'_>, status: &TargetStatus, now: Timestamp) -> Option<Finding> {
@@ -193,58 +201,66 @@ fn owners(target: &TargetInputs<'_>, live: &Live, container: &LiveContainer) -> 
         return None;
     }
     let field = format!("{}.image", container.name);
-    let operator = &live.operator;
-    let owners: Vec<String> = container.owners.iter().map(owner).collect();
+    let operator = live.operator.as_str();
     let others: Vec<_> =
-        container.owners.iter().filter(|one| one.manager() != operator.as_str()).collect();
-    if let Some(gitops) = others.iter().find(|one| is_gitops(one.manager())) {
-        let message = format!(
-            "{} owns {field}: Belay will not fight it, and its next roll does not happen",
-            owner(gitops)
-        );
-        return Some(
-            target.finding(Check::GitOps, Level::Error, message).fix(target.command("why", "")),
-        );
+        container.owners.iter().filter(|owner| owner.manager() != operator).collect();
+
+    if let Some(gitops) = others.iter().find(|owner| is_gitops(owner.manager())) {
+        let message = format!("{} owns {field}, so Belay does not update it", gitops.manager());
+        let finding = target.finding(Check::GitOps, Level::Error, message);
+        return Some(finding.fix(target.command("why", "")));
     }
-    let take_over = live.annotation(target.prefix, AnnotationKey::TakeOver).unwrap_or_default();
-    let is_taken = |manager: &str, operation| {
-        is_helm(manager)
-            || (manager == "kubectl-client-side-apply" && operation == Operation::Update)
-            || (manager == "kubectl" && operation == Operation::Apply)
-            || manager == BEFORE_FIRST_APPLY
-            || take_over.split(',').any(|one| one.trim() == manager)
+
+    if let Some(owner) = others.iter().find(|owner| !gives_way(target, live, container, owner)) {
+        let manager = owner.manager();
+        let mut message = format!("{manager} owns {field}, so Belay will not update it");
+        let mut level = Level::Error;
+        if operator_of(target.snapshot).is_none() && !is_kubectl(manager) {
+            message += ", unless the operator's migrateFrom names that manager";
+            level = Level::Warning;
+        }
+        return Some(target.finding(Check::Owner, level, message).fix(target.command("adopt", "")));
+    }
+
+    let owners = container.managers().join(", ");
+    let message = match (others.is_empty(), owners.is_empty()) {
+        (false, _) => format!("{field} is owned by {owners}, and the next update takes it over"),
+        (true, false) => {
+            format!("{field} is owned by {owners}, so the next update has no conflict")
+        }
+        (true, true) => format!("nobody owns {field}, so the next update has no conflict"),
     };
-    let person = others.iter().find(|one| !is_taken(one.manager(), one.operation()));
-    let is_ours = container.is_owned_by(operator);
-    Some(match (person, others.first()) {
-        (Some(person), _) => {
-            let message = format!("{} owns {field}: the next roll is refused", owner(person));
-            target.finding(Check::Owner, Level::Error, message).fix(target.command("adopt", ""))
-        }
-        (None, Some(other)) if is_ours && !target.guard(live, container).protects() => {
-            let message = format!(
-                "{} co-owns {field}: the next roll takes sole ownership, and a Helm upgrade that changes \
-                 it may take it over",
-                owner(other)
-            );
-            target
-                .finding(Check::Owner, Level::Warning, message)
-                .fix("run Helm with --post-renderer belay; a pre-upgrade hook keeps Helm a co-owner, which is harmless then")
-        }
-        (None, Some(_)) => {
-            let message =
-                format!("{} owns {field}: the next roll takes it over", owners.join(", "));
-            target.finding(Check::Owner, Level::Ok, message)
-        }
-        (None, None) if is_ours => {
-            let message = format!("{field} owned by {operator}: the next roll meets no conflict");
-            target.finding(Check::Owner, Level::Ok, message)
-        }
-        (None, None) => {
-            let message = format!("nobody owns {field}: the next roll meets no conflict");
-            target.finding(Check::Owner, Level::Ok, message)
-        }
-    })
+    Some(target.finding(Check::Owner, Level::Ok, message))
+}
+
+/// Whether the operator takes the image from this owner at the next update.
+fn gives_way(
+    target: &TargetInputs<'_>,
+    live: &Live,
+    container: &LiveContainer,
+    owner: &Identity,
+) -> bool {
+    let setting = |key| live.annotation(target.prefix, key).unwrap_or_default();
+    let take_over = setting(AnnotationKey::TakeOver).split(',');
+    let take_over: Vec<_> = take_over.map(|manager| manager.trim().to_owned()).collect();
+    let migrate_from = operator_of(target.snapshot)
+        .and_then(|operator| operator.values("migrate-from-field-manager").pop());
+    let tools = DeploymentTools { migrate_from, take_over: &take_over };
+
+    let manager = owner.manager();
+    tools.may_lose_image(manager, owner.operation() == Operation::Apply)
+        || manager == BEFORE_FIRST_APPLY
+        || setting(AnnotationKey::Adopt) == format!("{manager}={}", container.image)
+}
+
+/// Whether the operator goes on from the running image, as it does after `--accept-image`. Who
+/// wrote that image is then of no concern.
+fn has_accepted(target: &TargetInputs<'_>, diagnosis: &Diagnosis, status: &TargetStatus) -> bool {
+    let running = status.current.as_ref().and_then(|current| current.release.as_ref());
+    running.is_some()
+        && running == status.active.as_ref()
+        && diagnosis.cause.as_ref().is_none_or(|cause| cause.step != UpdateStep::Apply)
+        && Reverted::of(&target.snapshot.name, status).is_none()
 }
 
 /// Detects that another manager took the image: the operator's entry owns the container, but not
@@ -264,12 +280,12 @@ fn overwritten(
     };
     let is_lost = holds(&path) && !holds(&live.layout().image_path(&container.name));
     is_lost.then(|| {
-        let owners: Vec<String> = container.owners.iter().map(owner).collect();
+        let owners = container.managers();
         let by = if owners.is_empty() { "somebody".to_owned() } else { owners.join(", ") };
         let message =
             format!("{by} has overwritten {}.image, now {}", container.name, container.image);
-        let fix = if container.owners.iter().any(|one| is_helm(one.manager())) {
-            "run Helm with --post-renderer belay".to_owned()
+        let fix = if owners.iter().any(|manager| is_helm(manager)) {
+            USE_BELAY.to_owned()
         } else {
             target.command("why", "")
         };
@@ -299,23 +315,31 @@ fn helm(
     }
     lines.push(guard.describe().to_owned());
     lines.extend(rendered_lines);
+
     let plain = [&forecast.three, &forecast.four];
     let rendered = [&forecast.three_rendered, &forecast.four_rendered];
-    let is_unknown = |outcome: &&&Outcome| matches!(outcome, Outcome::Unknown(_));
-    let level = if rendered.iter().any(|one| !one.is_good() && !is_unknown(&one)) {
+    let is_bad = |outcome: &&Outcome| !outcome.is_good() && !matches!(outcome, Outcome::Unknown(_));
+    let belay_keeps_it = rendered.iter().all(|outcome| outcome.is_good());
+    let uses_belay = matches!(source, Source::Release(record) if used_belay(record, target.prefix));
+    let is_safe = uses_belay || plain.iter().all(|outcome| outcome.is_good());
+    let level = if rendered.iter().any(is_bad) {
         Level::Error
-    } else if guard.protects() || plain.iter().chain(&rendered).all(|forecast| forecast.is_good()) {
+    } else if guard.protects() || (belay_keeps_it && is_safe) {
         Level::Ok
     } else {
         Level::Warning
     };
+
     let message = format!("{}.image: {}", container.name, lines.join("; "));
     let mut finding = target.finding(Check::Helm, level, message);
-    if level == Level::Warning && rendered.iter().all(|one| one.is_good()) {
-        finding = finding.fix("run Helm with --post-renderer belay");
+    if level == Level::Warning && belay_keeps_it {
+        finding = finding.fix(USE_BELAY);
+        if matches!(source, Source::Release(_)) {
+            finding = finding
+                .shared("a `helm upgrade` without the post-renderer resets the image or fails");
+        }
     }
-    (finding.forecast, finding.guard) = (Some(forecast), Some(guard));
-    Some(finding)
+    Some(Finding { forecast: Some(forecast), guard: Some(guard), ..finding })
 }
 
 #[cfg(test)]
@@ -376,7 +400,7 @@ mod tests {
     #[rstest]
     #[case::ours(&[("belay-operator", "Apply")], Check::Owner, Level::Ok)]
     #[case::helms(&[("helm", "Update")], Check::Owner, Level::Ok)]
-    #[case::shared(&[("belay-operator", "Apply"), ("helm", "Apply")], Check::Owner, Level::Warning)]
+    #[case::shared(&[("belay-operator", "Apply"), ("helm", "Apply")], Check::Owner, Level::Ok)]
     #[case::a_persons(&[("kubectl-edit", "Update")], Check::Owner, Level::Error)]
     #[case::a_client(&[("kubectl-client-side-apply", "Update")], Check::Owner, Level::Ok)]
     #[case::server_side(&[("kubectl", "Apply")], Check::Owner, Level::Ok)]
@@ -405,6 +429,37 @@ mod tests {
         assert_eq!(of(&lost, Check::Overwritten), Some(Level::Warning));
         let kept = snapshot(&[entry("belay-operator", "Apply", &image())], TargetStatus::default());
         assert_eq!(of(&kept, Check::Overwritten), None);
+    }
+
+    #[rstest]
+    #[case::it_names_the_manager(Some("image-bot"), Level::Ok)]
+    #[case::it_names_another(Some("keel"), Level::Error)]
+    #[case::it_cannot_be_read(None, Level::Warning)]
+    fn the_operators_migrate_from_decides_about_an_older_operator(
+        #[case] migrate_from: Option<&str>,
+        #[case] level: Level,
+    ) {
+        let instance = Some("ops/belay-operator".to_owned());
+        let status = TargetStatus { instance, ..TargetStatus::default() };
+        let mut snapshot = snapshot(&[entry("image-bot", "Apply", &image())], status);
+        if let Some(manager) = migrate_from {
+            let args = [format!("--migrate-from-field-manager={manager}")];
+            let operator = json!({
+                "metadata": { "namespace": "ops", "name": "belay-operator" },
+                "spec": { "template": { "spec": { "containers": [{ "args": args }] } } },
+            });
+            snapshot.operator = Fact::Known(vec![serde_json::from_value(operator).unwrap()]);
+        }
+        assert_eq!(of(&snapshot, Check::Owner), Some(level));
+    }
+
+    #[test]
+    fn an_image_that_the_operator_has_accepted_is_not_overwritten() {
+        let trace = entry("belay-operator", "Apply", &json!({ ".": {}, "f:name": {} }));
+        let status = json!({ "active": "web-1", "current": { "release": "web-1" } });
+        let entries = [trace, entry("helm", "Update", &image())];
+        let accepted = snapshot(&entries, serde_json::from_value(status).unwrap());
+        assert_eq!(of(&accepted, Check::Overwritten), None);
     }
 
     #[test]
@@ -453,7 +508,7 @@ mod tests {
         let prefix = &AnnotationPrefix::default();
         let target = TargetInputs { snapshot, prefix, namespace: None, guards: &Guards::default() };
         let findings = format!("{:?}", check_target(&target, at(100)));
-        assert!(findings.contains("publish a newer release"), "{findings}");
+        assert!(findings.contains("publish a release"), "{findings}");
         assert!(!findings.contains("--allow"), "{findings}");
     }
 

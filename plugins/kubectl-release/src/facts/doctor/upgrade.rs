@@ -37,6 +37,8 @@ pub struct Upgrade<'a> {
     pub newest: History,
     /// The objects of the deployed revision, if the newest one failed.
     deployed: History,
+    /// Whether the newest revision passed through `belay`, as the next one then probably will.
+    used_belay: bool,
     record: &'a Record,
     prefix: &'a AnnotationPrefix,
     reported: &'a BTreeSet<String>,
@@ -76,7 +78,8 @@ impl<'a> Upgrade<'a> {
         let newest = chart::history(&record.namespace, Some(record));
         let deployed = chart::history(&record.namespace, deployed);
         let settings = Settings { apply, ..Settings::default() };
-        Self { settings, newest, deployed, record, prefix, reported }
+        let used_belay = chart::used_belay(record, prefix);
+        Self { settings, newest, deployed, used_belay, record, prefix, reported }
     }
 
     /// Returns the findings for the manifest's `objects`. `installed` has the live state of each.
@@ -230,7 +233,17 @@ impl<'a> Upgrade<'a> {
             "kind": kind, "name": name, "path": path.to_string(), "outcome": outcome,
             "chartValue": visible(chart), "liveValue": visible(live), "owners": owners,
         });
-        Finding { field: Some(field), ..self.finding(Check::Fields, Level::Warning, message) }
+        let is_safe = *remedy == Remedy::Kept && self.used_belay;
+        let finding = if is_safe {
+            self.finding(
+                Check::Fields,
+                Level::Ok,
+                format!("{message}; the post-renderer prevents that"),
+            )
+        } else {
+            self.finding(Check::Fields, Level::Warning, message)
+        };
+        Finding { field: Some(field), ..finding }
     }
 
     fn remedy(&self, object: &Value, live: &Live, drift: &Drift, installed: &Installed) -> Remedy {

@@ -1,13 +1,14 @@
 //! Infers from a Helm release record which image the chart sets on a container.
 //!
-//! A record's manifest is what Helm applied, which a post-renderer may have changed. The stored
-//! image therefore counts as the chart's only if the chart's templates, values or version mention
-//! its tag.
+//! A record's manifest is what Helm applied, which a post-renderer may have changed. Unless
+//! `belay` has recorded the chart's image, the stored one therefore counts as the chart's only if
+//! the chart's templates, values or version mention its tag.
 
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_connect::file::{self, FileError};
 use belay_engine::image::ImageRef;
 use belay_engine::workload::WorkloadKind;
-use belay_render_rules::history::History;
+use belay_render_rules::{chart::Workload, history::History, memo::MARK};
 use serde_json::Value;
 
 use super::record::Record;
@@ -52,6 +53,13 @@ impl ChartImage {
             return Self::Absent;
         };
         let image = container.get("image").and_then(Value::as_str).unwrap_or_default();
+
+        if let Some(rendered) = before_post_renderer(record, wanted)
+            && rendered != image
+            && (!record.looks_up() || is_from_chart(record, &rendered))
+        {
+            return Self::Sets(rendered);
+        }
         if image.is_empty() {
             return Self::Stripped;
         }
@@ -60,6 +68,37 @@ impl ChartImage {
         }
         if record.looks_up() { Self::FollowsLive } else { Self::Hidden }
     }
+}
+
+/// The container's image as the chart rendered it. `belay` records that in a comment whenever it
+/// replaces or removes an image.
+fn before_post_renderer(record: &Record, wanted: Container<'_>) -> Option<String> {
+    if !record.manifest.contains(MARK) {
+        return None;
+    }
+    let history = history(&record.namespace, Some(record));
+    let stored = history.current().find(|stored| container(stored.object(), wanted).is_some())?;
+    let workload = Workload::of_revision(stored, None, &AnnotationPrefix::default())?;
+    let mut containers = workload.containers.into_iter();
+    let found = containers.find(|container| {
+        container.name.name == wanted.name && container.name.list() == wanted.list
+    });
+    Some(found?.image)
+}
+
+/// Whether a revision is known to have passed through `belay`. That leaves a comment at each
+/// upgrade. At an install it only copies the settings of a pod template to its workload.
+pub fn used_belay(record: &Record, prefix: &AnnotationPrefix) -> bool {
+    let repo = prefix.key(AnnotationKey::Repo);
+    let has_copy = |object: &Value| {
+        let kind = object["kind"].as_str().and_then(|kind| kind.parse::<WorkloadKind>().ok());
+        let Some((_, path)) = kind.and_then(|kind| kind.pod_spec_path().split_last()) else {
+            return false;
+        };
+        let template = path.iter().fold(object, |value, key| &value[key]);
+        [object, template].iter().all(|value| value["metadata"]["annotations"][&repo].is_string())
+    };
+    record.manifest.contains(MARK) || objects(&record.manifest).0.iter().any(has_copy)
 }
 
 /// Whether the chart could have produced the image's tag or digest.
@@ -133,6 +172,7 @@ pub fn objects(text: &str) -> (Vec<Value>, Vec<String>) {
 #[cfg(test)]
 mod tests {
     use base64::{Engine as _, prelude::BASE64_STANDARD};
+    use belay_render_rules::memo::Memo;
     use rstest::rstest;
     use serde_json::json;
 
@@ -177,6 +217,19 @@ mod tests {
         #[case] expected: ChartImage,
     ) {
         assert_eq!(ChartImage::of(&record(image, tag, template), APP), expected);
+    }
+
+    #[rstest]
+    fn the_comment_of_belay_names_the_charts_image(#[values("", "acme/web:1.4.0")] stored: &str) {
+        let path = WorkloadKind::Deployment.image_path(&"app".parse().unwrap());
+        let memo = Memo::new("Deployment", "web", &path, &"acme/web:1.2.0".into());
+        let image = if stored.is_empty() { String::new() } else { line(stored) };
+        let mut record = record(&image, "1.2.0", "");
+        assert!(!used_belay(&record, &AnnotationPrefix::default()));
+
+        record.manifest += &memo.comment();
+        assert_eq!(ChartImage::of(&record, APP), ChartImage::Sets("acme/web:1.2.0".into()));
+        assert!(used_belay(&record, &AnnotationPrefix::default()));
     }
 
     #[rstest]

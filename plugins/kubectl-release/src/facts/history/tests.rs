@@ -68,7 +68,7 @@ fn a_release_tells_image_time_and_who() {
     assert_eq!((entry.image.as_str(), entry.tag.as_str()), ("web:1.9.2", "1.9.2"));
     assert_eq!(entry.when.unwrap().to_string(), DAY_2);
     assert_eq!(entry.took.unwrap().as_secs(), 48);
-    assert_eq!(entry.by.as_deref(), Some("GitHub v1.9.2"));
+    assert_eq!(entry.by.as_deref(), Some("Belay"));
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn a_release_without_a_status_tells_what_its_config_says() {
     let entry = Entry::of(&release("web-1", &Value::Null), [].into_iter());
     assert_eq!((entry.image.as_str(), entry.tag.as_str()), ("v1.9.2", "v1.9.2"));
     assert_eq!(entry.when.unwrap().to_string(), "2026-01-01T00:00:00Z");
-    assert_eq!(entry.by.as_deref(), Some("GitHub v1.9.2"));
+    assert_eq!(entry.by.as_deref(), Some("Belay"));
 }
 
 #[test]
@@ -185,7 +185,7 @@ fn what_failed_before_the_active_one_is_told_with_its_cause() {
 }
 
 #[rstest]
-#[case::active_again(None, "set again; first by GitHub v1.9.2")]
+#[case::active_again(None, "set again; first by Belay")]
 #[case::left_again(Some(DAY_3), "rolled back to v1.9.1")]
 fn the_note_is_that_of_the_last_activation(#[case] end: Option<&str>, #[case] note: &str) {
     let mut again = activation(DAY_3, end, Some("Healthy"));

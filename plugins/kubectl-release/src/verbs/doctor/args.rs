@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use crate::cli::output::OutputArgs;
+use crate::{cli::output::OutputArgs, facts::doctor::Check};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = crate::facts::doctor::HELP)]
@@ -18,6 +18,9 @@ pub struct DoctorArgs {
     /// Only forecast the next upgrade of this Helm release; works without Belay in the cluster
     #[arg(long, value_name = "NAME", conflicts_with_all = ["name", "all_namespaces", "selector"])]
     pub release: Option<String>,
+    /// Leave out these checks, such as RL115; they then do not affect the exit code
+    #[arg(long, value_name = "ID", value_delimiter = ',')]
+    pub skip: Vec<Check>,
     #[command(flatten)]
     pub output: OutputArgs,
 }

@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use belay_api::{
-    AnnotationPrefix, ReleaseTarget, annotations::AnnotationKey, reasons::TargetReadyReason,
-    target::TargetStatus,
+    AnnotationPrefix, ReleaseTarget, annotations::AnnotationKey, target::TargetStatus,
 };
 use belay_engine::annotations::target_name;
 use futures::{StreamExt as _, stream};
@@ -17,11 +16,10 @@ use crate::{
     error::Class,
     facts::{
         doctor::{Check, Finding, Guards, Level, TargetInputs, check_target},
-        setup,
         summary::Summary,
     },
     read::{
-        Parts,
+        Fact, Parts,
         api::{kind_of, typed},
         slim::Deployment,
         unsupported::Unsupported,
@@ -46,7 +44,7 @@ pub(super) async fn findings(
     args: &DoctorArgs,
     asked: Option<&AnnotationPrefix>,
     guards: &Guards,
-    operators: &[Deployment],
+    operators: &Fact<Vec<Deployment>>,
     now: Timestamp,
 ) -> Result<Fleet, Error> {
     let own = cluster.namespace.as_str();
@@ -79,25 +77,26 @@ pub(super) async fn findings(
         .collect();
     let reads = names.iter().map(|(space, name)| async move {
         let mut snapshot = cluster.snapshot(space, name, parts).await;
-        // Only pods tell why a rollout is slow, and only the history why one was rolled back.
-        // Other targets need neither list.
-        let summary = Summary::of(snapshot.status());
-        if summary.progressing.is_some() {
-            let parts = Parts { replica_sets: true, pods: true, ..parts };
-            snapshot = cluster.snapshot(space, name, parts).await;
-        } else if summary.reason == Some(TargetReadyReason::RolledBack) {
-            let parts = Parts { releases: true, rollbacks: true, ..parts };
+        // Only a target that is not Ready needs its pods and its history for the diagnosis.
+        if !Summary::of(snapshot.status()).is_ready() {
+            let parts = Parts {
+                replica_sets: true,
+                pods: true,
+                releases: true,
+                rollbacks: true,
+                members: true,
+                surroundings: true,
+                ..parts
+            };
             snapshot = cluster.snapshot(space, name, parts).await;
         }
+        snapshot.operator = operators.clone();
+
         let prefix = snapshot.prefix(asked);
         let said = Some(space.as_str()).filter(|space| cluster.has_namespace_flag || *space != own);
-        let mut findings = check_target(
+        let findings = check_target(
             &TargetInputs { snapshot: &snapshot, prefix: &prefix, namespace: said, guards },
             now,
-        );
-        let problems = setup::problems(&snapshot, operators, &prefix).into_iter();
-        findings.extend(
-            problems.map(|it| Finding::of_setup(Check::Setup, format!("{space}/{name}"), it)),
         );
         let record = snapshot.helm.value().and_then(|records| records.first());
         let release = record.and_then(|one| one.namespace().zip(one.labels().get("name").cloned()));

@@ -5,6 +5,7 @@ mod fleet;
 mod install;
 mod notifications;
 mod releases;
+mod text;
 
 use std::collections::BTreeSet;
 
@@ -14,7 +15,7 @@ use k8s_openapi::api::admissionregistration::v1::{
 use kube::api::ListParams;
 use serde_json::Value;
 
-use self::args::DoctorArgs;
+use self::{args::DoctorArgs, text::Detail};
 use super::version::PLUGIN;
 use crate::{
     Cluster, Error, Exit, Session,
@@ -22,14 +23,9 @@ use crate::{
         doctor::{Check, Finding, Guards, Level},
         version::of_operator,
     },
-    print::{Line, Paint, object, width},
+    print::{Line, object},
     read::{api::kind_of, helm_release::Autoscalers},
 };
-
-/// A fix that would make its line wider than this goes on the next line.
-const MAX_LINE_WIDTH: usize = 160;
-/// Where a finding continues on the next line.
-const FIX_COLUMN: usize = 9;
 
 pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
@@ -49,12 +45,12 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
             &autoscalers,
         )
         .await?;
-        return conclude(&findings, &format!("Helm release {namespace}/{name}"), args, session);
+        return conclude(findings, &format!("Helm release {namespace}/{name}"), args, session);
     }
     let now = session.out.now();
     let namespace = cluster.scope(args.all_namespaces);
     let installation = install::findings(&cluster, or_default.clone(), namespace).await;
-    let operators = installation.operators.items();
+    let operators = &installation.operators;
     let fleet = fleet::findings(&cluster, args, prefix.as_ref(), &guards, operators, now).await;
     let mut findings = installation.findings;
     let is_served =
@@ -75,7 +71,6 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
     }
     findings.append(&mut seen.findings);
     findings.extend(releases::findings(&cluster, args, &seen, &or_default, &guards).await);
-    let operators = &installation.operators;
     let operator = operators.value().and_then(|all| all.first());
     let operator = operator
         .and_then(of_operator)
@@ -83,7 +78,7 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
     let place = cluster.place();
     let server = installation.server.value().map_or("version unknown", String::as_str);
     let heading = format!("{place}, {operator} (plugin v{PLUGIN}), Kubernetes {server}");
-    conclude(&findings, &heading, args, session)
+    conclude(findings, &heading, args, session)
 }
 
 async fn guards(cluster: &Cluster) -> Guards {
@@ -97,13 +92,16 @@ async fn guards(cluster: &Cluster) -> Guards {
 }
 
 fn conclude(
-    findings: &[Finding],
+    mut findings: Vec<Finding>,
     heading: &str,
     args: &DoctorArgs,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
-    let errors = findings.iter().filter(|one| one.level == Level::Error).count();
-    let warnings = findings.iter().filter(|one| one.level == Level::Warning).count();
+    findings.retain(|finding| !args.skip.contains(&finding.check));
+    let count = |level| findings.iter().filter(|finding| finding.level == level).count();
+    let errors = count(Level::Error);
+    let warnings = count(Level::Warning);
+
     if let Some(format) = args.output.machine_format() {
         let value = findings.iter().map(Finding::report).collect::<Value>();
         let names: Vec<String> =
@@ -111,7 +109,15 @@ fn conclude(
         object::print(&value, &names, format, session.out)?;
     } else {
         session.out.line(Line::from(heading).hanging(0))?;
-        print(findings, args.output.is_wide() || args.release.is_some(), session)?;
+        let detail = if args.output.is_wide() || args.release.is_some() {
+            Detail::Full
+        } else if args.name.is_some() {
+            Detail::Forecast
+        } else {
+            Detail::Brief
+        };
+        text::print(&findings, detail, session)?;
+
         let plural = |count: usize, word: &str| match count {
             1 => format!("1 {word}"),
             _ => format!("{count} {word}s"),
@@ -120,41 +126,4 @@ fn conclude(
         session.out.line(format!("{errors}, {warnings}."))?;
     }
     Ok(if errors > 0 { Exit::Bad } else { Exit::Done })
-}
-
-/// Prints one line per finding. Passed checks of targets are mostly hidden, unless `wide` is set.
-fn print(findings: &[Finding], wide: bool, session: &mut Session<'_>) -> Result<(), Error> {
-    let is_shown = |one: &&Finding| {
-        wide || one.level != Level::Ok || one.object.is_empty() || one.forecast.is_some()
-    };
-    let objects = findings.iter().filter(is_shown).map(|one| width(&one.object)).max();
-    let objects = objects.unwrap_or_default();
-    let terminal = session.out.terminal;
-    let limit = terminal.width.filter(|_| terminal.stdout).map_or(MAX_LINE_WIDTH, usize::from);
-    let mut shown = findings.iter().filter(is_shown).peekable();
-    while let Some(finding) = shown.next() {
-        let mut line = Line::new().hanging(FIX_COLUMN).plain(" ").icon(finding.level.icon(), "");
-        line = line.dim(format!(" {} ", finding.check.id()));
-        if !finding.object.is_empty() {
-            let pad = " ".repeat(objects.saturating_sub(width(&finding.object)));
-            line = line.with(Paint::Bold, finding.object.clone()).plain(format!("{pad}  "));
-        }
-        line = line.plain(finding.message.clone());
-        // All fields of a release share one command.
-        let follows = |next: &&Finding| next.field.is_some() && next.fix == finding.fix;
-        let Some(fix) = finding.fix.as_ref().filter(|_| !shown.peek().is_some_and(follows)) else {
-            session.out.line(line)?;
-            continue;
-        };
-        let fix = format!("fix: {fix}");
-        if finding.field.is_none()
-            && width(&line.plain_text(session.out.style)) + width(&fix) + 4 <= limit
-        {
-            session.out.line(line.plain("    ").plain(fix))?;
-        } else {
-            session.out.line(line)?;
-            session.out.line(Line::from(" ".repeat(FIX_COLUMN) + &fix).hanging(FIX_COLUMN))?;
-        }
-    }
-    Ok(())
 }

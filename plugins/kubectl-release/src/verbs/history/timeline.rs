@@ -15,6 +15,7 @@ use crate::{
     Cluster, Error, Exit, Session,
     facts::{
         age,
+        history::actor,
         timeline::{Change, timeline},
     },
     print::{Line, Table, object},
@@ -155,13 +156,15 @@ fn print_table(
     let cell = |text: &Option<String>| Line::from(text.clone().unwrap_or_default());
     for change in changes {
         let when = if is_absolute { seconds(change.time) } else { age::between(change.time, now) };
+        let version = change.version.as_deref().unwrap_or_default();
+        let by = change.by.as_ref().map(|by| actor(by, version));
         let cells = [
             change.namespace.clone().into(),
             when.into(),
             cell(&change.target),
             Line::new().with(change.paint(), change.event),
             cell(&change.version),
-            cell(&change.by),
+            cell(&by),
             cell(&change.note),
             change.object.clone().into(),
             cell(&change.url),

@@ -1,160 +1,121 @@
-//! The lines of `status` that give a problem's cause, its fix, and notes.
+//! The lines of `status` that present the diagnosis: the cause, the next steps, and notes.
 
-use belay_api::{
-    reasons::TargetReadyReason,
-    target::{Gate, ProgressingReason, StalledReason},
-};
+use belay_api::target::{Gate, UpdateStep};
 
 use super::view::{Options, TargetView, unknown};
 use crate::{
     facts::{
-        explanation::{Explanation, Names},
-        obstacle::{
-            Stuck, TroubledPod, is_listed, lead_with_next_command, outside_range, trouble, waiting,
-        },
-        setup,
+        diagnosis::{Cause, Diagnosis, Origin, Severity},
+        explanation::Names,
+        obstacle::{outside_range, waiting},
     },
     print::{Line, Paint},
 };
 
-const NEW_RELEASE: &str = "publish a release that corrects the cause";
+/// `why` shows all steps.
+const MAX_STEPS: usize = 3;
 
 impl TargetView<'_> {
-    /// Returns the cause and the suggested commands.
-    pub(super) fn advice(&self, options: &Options) -> Vec<Line> {
-        let summary = &self.summary;
-        let namespace = options.namespace.as_deref();
-        let name = &self.snapshot.name;
-        let pods = TroubledPod::all(self.snapshot);
+    pub(super) fn diagnosis(&self, options: &Options) -> Diagnosis {
+        Diagnosis::of(self.snapshot, &self.prefix, options.namespace.as_deref(), options.now)
+    }
+
+    pub(super) fn advice(&self, diagnosis: &Diagnosis, options: &Options) -> Vec<Line> {
         let mut lines = Vec::new();
         let mut say = |label: &str, text: &str| {
             if !text.is_empty() {
                 lines.push(options.line(label, text.into(), Line::new()));
             }
         };
-        let explanation = match (&summary.stalled, summary.reason) {
-            (Some(cause), _) => {
-                say("Cause", &cause.message);
-                let explanation = cause.reason.map(Explanation::of);
-                if let Some(explanation) = explanation {
-                    say("", &sentence(&explanation.why()));
-                }
-                explanation
-            }
-            (
-                None,
-                Some(
-                    reason @ (TargetReadyReason::Failed
-                    | TargetReadyReason::RolledBack
-                    | TargetReadyReason::Held
-                    | TargetReadyReason::Unknown),
-                ),
-            ) => {
-                say("Cause", self.rollback_cause().as_ref().unwrap_or(&summary.message));
-                Some(Explanation::of(reason))
-            }
-            (None, Some(TargetReadyReason::Progressing)) if summary.migrating().is_some() => {
-                say("Migration", &summary.message);
-                Some(Explanation::of(ProgressingReason::Migrating))
-            }
-            (None, Some(TargetReadyReason::Progressing)) => {
-                let trouble = trouble(summary, pods.first());
-                if let Some(cause) = &summary.progressing
-                    && (trouble.is_some() || self.snapshot.pods.value().is_none())
-                {
-                    say("Cause", &cause.message);
-                }
-                trouble.map(|(_, explanation)| explanation)
-            }
-            (None, Some(TargetReadyReason::Ready | TargetReadyReason::Stalled) | None) => None,
-        };
-        let target = namespace.map_or_else(|| name.clone(), |ns| format!("{name} -n {ns}"));
-        let names = Names {
-            pod: pods.first(),
-            ..Names::of(self.snapshot, &self.prefix, namespace, options.now)
-        };
-        let mut commands = explanation.map(|one| one.commands_for(&names)).unwrap_or_default();
-        lead_with_next_command(&self.status, &mut commands);
-        let problems = setup::problems(self.snapshot, self.snapshot.operator.items(), &self.prefix);
-        for problem in problems.into_iter().filter(|problem| !problem.is_guess) {
-            say("Setup", &problem.message);
-            commands.splice(..0, problem.fixes);
-        }
-        // Do not suggest the command that the user has just run.
-        let own = format!("kubectl release status {target}");
-        commands.retain(|command| *command != own);
-        let is_rolled_back = summary.reason == Some(TargetReadyReason::RolledBack);
-        if is_rolled_back {
-            let remedy = self.remedy().unwrap_or(NEW_RELEASE);
-            commands = vec![remedy.to_owned()];
-        }
-        let migration_failed = (summary.stalled.as_ref())
-            .is_some_and(|cause| cause.word.parse() == Ok(StalledReason::MigrationFailed));
-        let is_news = summary.stalled.is_none();
-        let stuck = Stuck::of(&self.status);
-        let mut retry = stuck.as_ref().and_then(|stuck| stuck.retry(name, namespace));
-        let offers_retry = retry.as_ref().is_some_and(|retry| commands.contains(retry));
-        commands.retain(|command| Some(command) != retry.as_ref());
-        retry = retry.filter(|_| is_news || migration_failed || offers_retry);
-        if let Some(stuck) = stuck.filter(|_| is_news) {
-            say("Newer", &stuck.line);
-            if !stuck.is_blocked() {
-                commands.extend(stuck.command(name, namespace));
-            } else if commands.is_empty() {
-                commands.push(NEW_RELEASE.to_owned());
-            }
-        }
-        // A group's table shows this for every member.
-        let has_table =
-            self.snapshot.group.as_ref().is_some_and(|group| group.members.value().is_some());
-        let waits = waiting(&self.status).filter(|_| summary.migrating().is_none() && !has_table);
-        for (.., line) in waits.chain(outside_range(&self.status, self.live.as_ref(), &self.prefix))
+
+        if let Some(cause) = &diagnosis.cause
+            && let Some(label) = self.cause_label(cause)
         {
+            say(label, &cause.text());
+        }
+        for problem in diagnosis.setup_faults() {
+            say("Setup", &problem.message);
+        }
+        for line in self.newer(diagnosis) {
             say("Newer", &line);
         }
-        for (gate, tag, _) in waiting(&self.status).filter(|(gate, ..)| *gate == Gate::Window) {
-            let names = Names { candidate: Some(tag), ..names };
-            say("Or now", &Explanation::of(gate).commands_for(&names).concat());
+
+        // The first lines of the page have said what to do about an operator that is down.
+        if self.snapshot.outage().is_some() {
+            return lines;
         }
-        let mut label = if is_news && summary.migrating().is_some() { "Next" } else { "Fix" };
-        for command in commands.iter().take(3) {
-            say(label, command);
-            label = "";
+        let mut steps = diagnosis.next.clone();
+        steps.retain(|step| !step.starts_with("kubectl release status "));
+        steps.truncate(MAX_STEPS);
+        for (index, step) in steps.iter().enumerate() {
+            say(if index == 0 { step_label(diagnosis) } else { "" }, step);
         }
-        say("To retry", &retry.unwrap_or_default());
-        if summary.is_bad() {
-            let first = if is_rolled_back || migration_failed {
-                format!("kubectl release history {target}")
-            } else {
-                format!("kubectl release owners {target} --path image")
-            };
-            let why = format!("kubectl release why {target}");
-            let more: Vec<String> =
-                [first, why].into_iter().filter(|one| !commands.contains(one)).collect();
+        if let Some(retry) = &diagnosis.retry {
+            say("To retry", &retry.command);
+        }
+
+        if diagnosis.state.is_bad() {
+            let mut more = self.further_reading(diagnosis, options);
+            more.retain(|command| !steps.contains(command));
             say("See", &more.join("        "));
         }
         lines
     }
 
-    pub(super) fn notes(&self, options: &Options) -> Vec<Line> {
-        let mut notes = Vec::new();
-        for condition in self.status.conditions.iter().filter(|one| one.status == "True") {
-            let Some(explanation) =
-                condition.type_.parse().ok().filter(|note| is_listed(*note)).map(Explanation::of)
-            else {
-                continue;
-            };
-            // The cause has said it.
-            if !condition.message.is_empty() && self.summary.message.ends_with(&condition.message) {
-                continue;
+    /// `None` if another line of the page has the cause.
+    fn cause_label(&self, cause: &Cause) -> Option<&'static str> {
+        match cause.origin {
+            Origin::Candidate { .. } | Origin::Selection | Origin::Observing => None,
+            Origin::Progress if self.summary.migrating().is_some() => Some("Migration"),
+            // The table of pods shows how a rollout goes.
+            Origin::Progress if cause.severity == Severity::Busy => {
+                let has_table = self.snapshot.pods.value().is_some();
+                (!has_table && !cause.message.is_empty()).then_some("Cause")
             }
-            let message =
-                if condition.message.is_empty() { &explanation.why() } else { &condition.message };
-            notes.push(Line::new().with(Paint::Warn, format!("{}: {message}", condition.type_)));
+            _ => Some("Cause"),
         }
-        let behind = self.snapshot.left_behind.iter();
-        notes.extend(behind.map(|one| Line::new().with(Paint::Warn, format!("LeftBehind: {one}"))));
+    }
+
+    /// A line for each newer version that does not run.
+    fn newer(&self, diagnosis: &Diagnosis) -> Vec<String> {
+        let mut lines = Vec::new();
+        if self.summary.stalled.is_none() {
+            lines.extend(diagnosis.stuck.as_ref().map(|stuck| stuck.line.clone()));
+        }
+
+        // A group's table shows this for every member.
+        let group = self.snapshot.group.as_ref();
+        let has_table = group.is_some_and(|group| group.members.value().is_some());
+        if !has_table && self.summary.migrating().is_none() {
+            lines.extend(waiting(&self.status).map(|(.., line)| line));
+        }
+
+        let outside = outside_range(&self.status, self.live.as_ref(), &self.prefix);
+        lines.extend(outside.map(|(.., line)| line));
+        lines
+    }
+
+    fn further_reading(&self, diagnosis: &Diagnosis, options: &Options) -> Vec<String> {
+        let namespace = options.namespace.as_deref();
+        let names = Names { target: &self.snapshot.name, namespace, ..Names::default() };
+        let first = match diagnosis.cause.as_ref().map(|cause| cause.step) {
+            Some(UpdateStep::Apply) => "kubectl release owners {t} --path image",
+            _ => "kubectl release history {t}",
+        };
+        [first, "kubectl release why {t}"].iter().filter_map(|step| names.fill(step)).collect()
+    }
+
+    pub(super) fn notes(&self, diagnosis: &Diagnosis, options: &Options) -> Vec<Line> {
+        let mut notes = Vec::new();
+        for remark in &diagnosis.remarks {
+            let paint = if remark.is_warning { Paint::Warn } else { Paint::Plain };
+            notes.push(Line::new().with(paint, remark.sentence()));
+        }
+        for workload in &self.snapshot.left_behind {
+            notes.push(Line::new().with(Paint::Warn, format!("LeftBehind: {workload}")));
+        }
         notes.extend(self.stale_note().map(|text| Line::new().with(Paint::Warn, text)));
+
         for (what, why) in [
             ("Releases", self.snapshot.releases.why()),
             ("pods", self.snapshot.pods.why()),
@@ -181,10 +142,15 @@ impl TargetView<'_> {
     }
 }
 
-fn sentence(explanation: &str) -> String {
-    let mut chars = explanation.chars();
-    match chars.next() {
-        Some(first) => format!("{}{}.", first.to_uppercase(), chars.as_str()),
-        None => String::new(),
+/// Steps are a fix only if something is wrong.
+fn step_label(diagnosis: &Diagnosis) -> &'static str {
+    let Some(cause) = &diagnosis.cause else { return "Fix" };
+    let has_fault = diagnosis.setup_faults().next().is_some();
+    match (&cause.origin, cause.severity) {
+        (_, Severity::Broken | Severity::Unclear) => "Fix",
+        _ if has_fault => "Fix",
+        (Origin::Progress, _) if diagnosis.stuck.is_some() => "Fix",
+        (Origin::Candidate { gate: Some(Gate::Window), .. }, _) => "Or now",
+        _ => "Next",
     }
 }

@@ -30,8 +30,8 @@ use super::{
 use crate::{
     Error,
     facts::{
-        chain::{is_same, selected},
-        obstacle::selection_note,
+        chain::is_same,
+        obstacle::{selected, selection_note},
         plan::image_tag,
         summary::Summary,
     },
@@ -149,7 +149,7 @@ impl Awaited {
             return format!("it waits at {gate}: {}", one.message.as_deref().unwrap_or_default());
         }
         if candidate.is_some() || release.is_some() {
-            return super::list::message(summary);
+            return summary.sentence();
         }
         let newest = status.candidates.first().map(|one| format!("the newest is {}", one.tag));
         let why = selection_note(status, Note::SourceUnread).map(str::to_owned).or(newest);

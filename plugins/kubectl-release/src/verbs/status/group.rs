@@ -3,10 +3,7 @@
 use belay_api::target::TargetStatus;
 use kube::ResourceExt as _;
 
-use super::{
-    list,
-    view::{Options, TargetView, unknown},
-};
+use super::view::{Options, TargetView, unknown};
 use crate::{
     facts::{
         live::short_as,
@@ -59,7 +56,7 @@ impl TargetView<'_> {
 /// What a member does or waits for.
 fn message(status: &TargetStatus, summary: &Summary) -> String {
     if summary.stalled.is_some() || summary.progressing.is_some() {
-        return list::message(summary);
+        return summary.sentence();
     }
     waiting(status)
         .next()

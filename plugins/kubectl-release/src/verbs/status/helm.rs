@@ -5,7 +5,8 @@ use super::view::{Options, TargetView, unknown};
 use crate::{
     facts::{
         helm::{
-            ApplyMethod, ChartImage, Declared, Forecast, Outcome, Record, Source, chart::Container,
+            ApplyMethod, ChartImage, Declared, Forecast, Outcome, Record, Source,
+            chart::{Container, used_belay},
         },
         live::{LiveContainer, tag},
     },
@@ -81,7 +82,8 @@ fn next_upgrade(view: &TargetView<'_>, source: &Source, record: &Record) -> Opti
         let good = format!("compatible {}", icon.as_str());
         return Some(Line::new().with(icon.paint(), good).plain(why(&chart, container)));
     }
-    if matches!(chart, ChartImage::Hidden | ChartImage::Stripped) && rendered.is_good() {
+    let is_edited = matches!(chart, ChartImage::Hidden | ChartImage::Stripped);
+    if rendered.is_good() && (is_edited || used_belay(record, &view.prefix)) {
         return Some(Line::from(format!("{helm} keeps the image with --post-renderer belay")));
     }
     let words = match plain {

@@ -14,7 +14,7 @@ use super::{args::StatusArgs, view::Options};
 use crate::{
     facts::{
         live::{Live, LiveContainer, short_as, tag},
-        obstacle::{Newer, Stuck, outside_range, selection_note, trouble, waiting},
+        obstacle::{Newer, Stuck, is_held_up, outside_range, selection_note, waiting},
         summary::Summary,
     },
     print::{Icon, Line, Paint, Table, table::Shrink},
@@ -102,7 +102,7 @@ fn is_behind(member: &Member, summary: &Summary, options: &Options) -> bool {
     ];
     let is_urgent = |note: &Note| selection_note(status, *note).is_some();
     matches!(summary.icon(), Icon::Bad | Icon::Warn)
-        || trouble(summary, None).is_some()
+        || is_held_up(summary)
         || unstarted(member, summary).is_some()
         || (summary.progressing.is_none() && wanted.is_some() && wanted != current)
         || [Note::NextReleaseUnclear, Note::Withdrawn, Note::PauseOverdue].iter().any(is_urgent)
@@ -267,7 +267,7 @@ pub(super) fn row(fleet: &Fleet, member: &Member, options: &Options) -> Vec<Line
         })),
         awaited
             .filter(|_| !summary.is_bad())
-            .map_or_else(|| message(&summary), |(.., line)| line)
+            .map_or_else(|| summary.sentence(), |(.., line)| line)
             .into(),
     ]
 }
@@ -293,14 +293,6 @@ fn owner(live: &Live, container: &LiveContainer) -> Line {
         Some(name) => Line::new().with(Paint::manager(name), name),
         None if live.has_owners => Line::from((Paint::Warn, "nobody")),
         None => Line::from((Paint::Warn, UNKNOWN)),
-    }
-}
-
-pub(super) fn message(summary: &Summary) -> String {
-    match (&summary.stalled, &summary.progressing) {
-        (Some(cause), _) => cause.sentence(),
-        (None, Some(cause)) => cause.sentence(),
-        (None, None) => summary.message.clone(),
     }
 }
 

@@ -20,9 +20,12 @@ impl TargetView<'_> {
         lines.extend(helm::line(self, is_at_rest, options));
         lines.extend(helm::chart(self, options).filter(|_| options.wide));
         lines.extend(self.group(options));
-        lines.extend(self.rollback(options));
-        lines.extend(self.advice(options));
-        lines.extend(self.notes(options));
+
+        let diagnosis = self.diagnosis(options);
+        lines.extend(self.rollback(&diagnosis, options));
+        lines.extend(self.advice(&diagnosis, options));
+        lines.extend(self.notes(&diagnosis, options));
+
         let tree = tree::lines(self, options);
         if tree.is_empty() {
             lines.extend(self.last_change(options));

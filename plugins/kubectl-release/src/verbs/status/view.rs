@@ -17,7 +17,9 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     facts::{
-        age, history,
+        age,
+        diagnosis::{Diagnosis, Origin},
+        history,
         live::{self, Live, LiveContainer, short_digest},
         obstacle::Reverted,
         pause,
@@ -391,16 +393,15 @@ impl<'s> TargetView<'s> {
         self.snapshot.active_release()
     }
 
-    /// `None` unless the target is `RolledBack`.
-    pub(super) fn rollback_cause(&self) -> Option<String> {
-        if self.summary.reason != Some(TargetReadyReason::RolledBack) {
-            return None;
-        }
-        history::rollback_cause(self.snapshot)
-    }
-
     /// Who asked for the Rollback that is under way or brought the active Release back, and why.
-    pub(super) fn rollback(&self, options: &Options) -> Option<Line> {
+    pub(super) fn rollback(&self, diagnosis: &Diagnosis, options: &Options) -> Option<Line> {
+        let origin = diagnosis.cause.as_ref().map(|cause| &cause.origin);
+        if let Some(why) = &diagnosis.rolled_back
+            && origin != Some(&Origin::Rollback)
+        {
+            return Some(options.line("Rollback", why.as_str().into(), Line::new()));
+        }
+
         let rollbacks = &self.snapshot.rollbacks;
         let pending = rollbacks.values().find(|rollback| !has_ended(rollback));
         let rollback = pending.or_else(|| {
@@ -409,16 +410,12 @@ impl<'s> TargetView<'s> {
         })?;
         let signature = history::signature(rollback);
         // The cause says it already.
-        if let Some(cause) = self.rollback_cause()
+        if let Some(cause) = &diagnosis.rolled_back
             && (is_system(rollback) || cause.ends_with(&signature))
         {
             return None;
         }
         Some(options.line("Rollback", signature.into(), Line::new()))
-    }
-
-    pub(super) fn remedy(&self) -> Option<&'static str> {
-        history::remedy(&self.releases(), self.active()?)
     }
 
     /// Returns the container's tag before the move. That is the active Release's, until the operator has
@@ -480,11 +477,11 @@ fn owners(live: &Live, container: &LiveContainer) -> Line {
     if container.owners.is_empty() {
         line = line.with(Paint::Warn, "nobody");
     }
-    for (index, owner) in container.owners.iter().enumerate() {
+    for (index, manager) in container.managers().into_iter().enumerate() {
         if index > 0 {
             line = line.plain(", ");
         }
-        line = line.with(Paint::manager(owner.manager()), live::owner(owner));
+        line = line.with(Paint::manager(manager), manager);
     }
     if container.owners.is_empty() || container.is_owned_by(&live.operator) {
         return line;

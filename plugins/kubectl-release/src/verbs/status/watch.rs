@@ -13,7 +13,7 @@ use super::{
     PARTS,
     args::{StatusArgs, Until},
     awaited::Awaited,
-    line, list, options, raw_target,
+    line, options, raw_target,
     refresh::{Rate, Refresh, Signal, Tick, changes},
     screen::Screen,
     view::TargetView,
@@ -23,7 +23,7 @@ use crate::{
     Cluster, Error, Exit, Session,
     cli::output::Format,
     error::Class,
-    facts::summary::Summary,
+    facts::{diagnosis::Diagnosis, summary::Summary},
     print::object,
     read::{Fact, Parts, Snapshot, api::kind_of, collect::selector_of, lease::Outage},
 };
@@ -88,7 +88,8 @@ pub(super) async fn run(
         let is_unknown = asks && snapshot.outage().is_some();
         let verdict = verdict.filter(|exit| *exit != Exit::Done || !is_unknown);
         if is_last && verdict.is_none() {
-            return Err(timed_out(args, &view, awaited.as_ref()));
+            let diagnosis = view.diagnosis(&options(args, session));
+            return Err(timed_out(args, &view, &diagnosis, awaited.as_ref()));
         }
         if verdict.is_some() && matches!(show, Show::Frames(_)) {
             // The final frame includes the parts that earlier frames skip. Its advice depends on the other
@@ -191,7 +192,12 @@ pub(super) fn verdict(summary: &Summary, until: Option<Until>) -> Option<Exit> {
     }
 }
 
-fn timed_out(args: &StatusArgs, view: &TargetView<'_>, awaited: Option<&Awaited>) -> Error {
+fn timed_out(
+    args: &StatusArgs,
+    view: &TargetView<'_>,
+    diagnosis: &Diagnosis,
+    awaited: Option<&Awaited>,
+) -> Error {
     let Snapshot { namespace, name, .. } = view.snapshot;
     let outage = view.snapshot.outage();
     let word = if outage.is_some() { "Unknown" } else { &view.summary.word };
@@ -206,7 +212,10 @@ fn timed_out(args: &StatusArgs, view: &TargetView<'_>, awaited: Option<&Awaited>
     let cause = match (outage, awaited) {
         (Some(outage), _) => outage.fact.clone(),
         (None, Some(awaited)) => awaited.waits_for(view),
-        (None, None) => list::message(&view.summary),
+        (None, None) => match &diagnosis.cause {
+            Some(cause) => cause.sentence(),
+            None => diagnosis.state.sentence(),
+        },
     };
     let error = Error::new(Class::Timeout, message);
     let error = if cause.is_empty() { error } else { error.cause(cause) };

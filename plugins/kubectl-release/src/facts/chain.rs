@@ -1,0 +1,436 @@
+//! Lays a diagnosis out along the steps of an update, from policy to health, as `why` shows it.
+
+use belay_api::{
+    AnnotationPrefix, NamedValue as _, Release,
+    annotations::AnnotationKey,
+    reasons::HealthyReason,
+    target::{CandidateStatus, Gate, Note, ProgressingReason, TargetStatus, UpdateStep as Step},
+};
+use belay_engine::{
+    annotations::Source,
+    history::{condition, last_activation, tag},
+};
+use jiff::Timestamp;
+
+use super::{
+    age,
+    diagnosis::{Cause, Diagnosis, Origin, Severity},
+    explanation::{Explanation, explain},
+    history::has_never_started,
+    live::{Live, LiveContainer, short_digest},
+    obstacle::{is_block, selected, selection_note},
+    pause,
+    plan::followed,
+};
+use crate::{print::Icon, read::Snapshot};
+
+const UNREAD: &str = "unknown: the workload could not be read";
+
+/// The state of one step.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Link {
+    pub step: Step,
+    /// `Icon::None` if the step was not reached.
+    pub icon: Icon,
+    pub text: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Chain {
+    /// A one-line summary of the target's state.
+    pub title: String,
+    pub links: Vec<Link>,
+}
+
+impl Chain {
+    pub fn of(
+        snapshot: &Snapshot,
+        prefix: &AnnotationPrefix,
+        diagnosis: &Diagnosis,
+        now: Timestamp,
+    ) -> Self {
+        let status = snapshot.status().cloned().unwrap_or_default();
+        let live = snapshot.workload().map(|workload| Live::of(workload, prefix));
+        let target =
+            Target { snapshot, prefix, diagnosis, status: &status, live: live.as_ref(), now };
+        let links = Step::ALL.iter().map(|step| target.link(*step)).collect();
+        Self { title: target.title(), links }
+    }
+}
+
+/// Whether two tags are equal, ignoring a leading `v`.
+pub fn is_same(left: &str, right: &str) -> bool {
+    left.trim_start_matches('v') == right.trim_start_matches('v')
+}
+
+struct Target<'a> {
+    snapshot: &'a Snapshot,
+    prefix: &'a AnnotationPrefix,
+    diagnosis: &'a Diagnosis,
+    status: &'a TargetStatus,
+    /// `None` if the workload could not be read.
+    live: Option<&'a Live>,
+    now: Timestamp,
+}
+
+impl Target<'_> {
+    fn title(&self) -> String {
+        let place = format!("{}/{}", self.snapshot.namespace, self.snapshot.name);
+        if let Some(outage) = self.snapshot.outage() {
+            return format!("{place} is Unknown: {}.", outage.fact);
+        }
+
+        let current = self.status.current.as_ref();
+        let running =
+            current.and_then(|current| current.tag.as_deref().or(current.image.as_deref()));
+        let running = running.unwrap_or("an unknown image");
+        let active = self.snapshot.active_release();
+        let verb = if has_never_started(active) { "is set to" } else { "runs" };
+        let Some(cause) = &self.diagnosis.cause else {
+            return format!("{place} {verb} {running} and is up to date.");
+        };
+
+        if cause.origin == Origin::Observing {
+            let update = match selected(self.status) {
+                Some(candidate) => format!("an update to {}", candidate.tag),
+                None => "no update".to_owned(),
+            };
+            return format!("{place} is only observed; Belay would start {update}.");
+        }
+
+        let state = &self.diagnosis.state;
+        let is_running = |wanted: &str| is_same(wanted, running) || active.map(tag) == Some(wanted);
+        match self.wanted() {
+            Some(wanted) if cause.severity == Severity::Busy => {
+                format!("{place} is moving to {wanted}.")
+            }
+            Some(wanted) if !is_same(wanted, running) && self.was_left(wanted) => {
+                format!("{place} {verb} {running}; it went back from {wanted}.")
+            }
+            Some(wanted) if !is_running(wanted) => {
+                let lasting = self.lasting(self.appeared(wanted).or(state.since));
+                format!("{place} has not moved to {wanted}{lasting}; it {verb} {running}.")
+            }
+            _ => {
+                let lasting = self.lasting(state.since);
+                format!("{place} {verb} {running} and is {}{lasting}.", state.word)
+            }
+        }
+    }
+
+    /// The version that the target goes to, or would go to.
+    fn wanted(&self) -> Option<&str> {
+        let intended = self.status.wanted.as_ref().and_then(|wanted| wanted.tag.as_deref());
+        let selected = selected(self.status).map(|candidate| candidate.tag.as_str());
+
+        // A rollout or a rollback goes to its own version, whichever release waits behind it.
+        let progress = self.diagnosis.state.progressing.as_ref();
+        let step = progress.and_then(|progress| progress.reason).and_then(ProgressingReason::step);
+        match (selected, intended) {
+            (Some(selected), Some(intended))
+                if step > Some(Step::Release) && !is_same(selected, intended) =>
+            {
+                Some(intended)
+            }
+            _ => selected.or(intended),
+        }
+    }
+
+    /// Whether a version has run, and was then replaced or blocked.
+    fn was_left(&self, version: &str) -> bool {
+        let is_blocked = |candidate: &CandidateStatus| {
+            candidate.tag == version && candidate.known_gate().is_some_and(is_block)
+        };
+        let has_ended = |release: &Release| {
+            is_same(tag(release), version)
+                && last_activation(release).is_some_and(|run| run.end_time.is_some())
+        };
+        self.status.candidates.iter().any(is_blocked)
+            && self.snapshot.releases.values().any(has_ended)
+    }
+
+    fn lasting(&self, since: Option<Timestamp>) -> String {
+        since.map(|since| format!(" for {}", age::between(since, self.now))).unwrap_or_default()
+    }
+
+    /// The earliest time at which Belay is known to have seen a version.
+    fn appeared(&self, version: &str) -> Option<Timestamp> {
+        let candidates = self.status.candidates.iter();
+        let candidates = candidates.map(|candidate| (&*candidate.tag, &candidate.since));
+        let wanted = self.status.wanted.iter();
+        let wanted = wanted.filter_map(|wanted| Some((wanted.tag.as_deref()?, &wanted.since)));
+        let releases = self.snapshot.releases.values();
+        let releases = releases.map(|release| (tag(release), &release.metadata.creation_timestamp));
+
+        let sightings = candidates.chain(wanted).chain(releases);
+        let own = sightings.filter(|(seen, _)| is_same(seen, version));
+        own.filter_map(|(_, since)| Some(since.as_ref()?.0)).min()
+    }
+
+    fn link(&self, step: Step) -> Link {
+        let unread = selection_note(self.status, Note::SourceUnread);
+        let (icon, text) = match (&self.diagnosis.cause, unread) {
+            (Some(cause), _) if cause.step == step => (icon(cause.severity), self.at_cause(cause)),
+            (Some(cause), _) if cause.step < step => (Icon::None, self.not_reached(step)),
+            // Whatever else goes on, "no newer release" needs a list.
+            (_, Some(why)) if step == Step::Policy => {
+                (Icon::Warn, format!("{}: {why}", Note::SourceUnread))
+            }
+            _ => (Icon::Good, self.passed(step)),
+        };
+
+        // Nobody has looked for a newer release since then.
+        if step == Step::Policy && self.snapshot.outage().is_some() {
+            return Link { step, icon: Icon::Warn, text: format!("when it last ran: {text}") };
+        }
+        Link { step, icon, text }
+    }
+
+    fn at_cause(&self, cause: &Cause) -> String {
+        let pod = if cause.step == Step::Rollout { self.pod_suffix() } else { String::new() };
+        cause.sentence() + &pod
+    }
+
+    /// Describes a pod's problem, unless the cause names that pod.
+    fn pod_suffix(&self) -> String {
+        let Some(pod) = &self.diagnosis.pod else { return String::new() };
+        let cause = self.diagnosis.cause.as_ref();
+        if cause.is_some_and(|cause| cause.message.contains(&pod.line.name)) {
+            return String::new();
+        }
+        format!("; {}", pod.line.sentence())
+    }
+
+    fn passed(&self, step: Step) -> String {
+        match step {
+            Step::Policy => self.selection(),
+            Step::Release => match &self.status.wanted {
+                Some(wanted) => {
+                    let version = wanted.tag.as_deref().or(wanted.image.as_deref()).unwrap_or("-");
+                    format!("wants {version}, not held or blocked")
+                }
+                None => "not held or blocked".to_owned(),
+            },
+            Step::Image => {
+                match self.status.current.as_ref().and_then(|current| current.digest.as_deref()) {
+                    Some(digest) => format!("found, {}", short_digest(digest)),
+                    None => "no known problem".to_owned(),
+                }
+            }
+            Step::Apply => self.owners(),
+            Step::Rollout => self.replicas(),
+            Step::Health => self.health(true),
+        }
+    }
+
+    fn not_reached(&self, step: Step) -> String {
+        match step {
+            Step::Apply => self.owners(),
+            Step::Rollout => self.replicas(),
+            Step::Health => self.health(false),
+            Step::Policy | Step::Release | Step::Image => "not reached".to_owned(),
+        }
+    }
+
+    /// For example `selected v1.9.3 (GitHub acme/web, range ^1.9; v2.0.0 is outside the range)`.
+    fn selection(&self) -> String {
+        let mut details = self.source();
+        let ignored: Vec<_> = self.status.candidates.iter().filter_map(ignored).take(2).collect();
+        if !ignored.is_empty() {
+            details = format!("{details}; {}", ignored.join(", "));
+        }
+        match selected(self.status) {
+            Some(candidate) => format!("selected {} ({details})", candidate.tag),
+            None => format!("no newer release ({details})"),
+        }
+    }
+
+    fn source(&self) -> String {
+        let Some(live) = self.live else { return "the workload could not be read".to_owned() };
+        let setting = |key| live.annotation(self.prefix, key);
+
+        let mut parts = vec![match setting(AnnotationKey::Repo) {
+            Some(repo) => Source::describe(repo),
+            None => "not followed any more".to_owned(),
+        }];
+        parts.extend(setting(AnnotationKey::Range).map(|range| format!("range {range}")));
+
+        // The operator notes every other derived form. Candidates show that it has read the source.
+        if let Some(form) = selection_note(self.status, Note::TagFormDerived) {
+            parts.push(format!("image tag {form}"));
+        } else if !self.status.candidates.is_empty()
+            && setting(AnnotationKey::TagTemplate).is_none()
+        {
+            parts.push("image tag {version}".to_owned());
+        }
+        parts.join(", ")
+    }
+
+    fn owners(&self) -> String {
+        let Some(live) = self.live else { return UNREAD.to_owned() };
+        let describe = |container: &LiveContainer| {
+            let owners = container.managers().join(", ");
+            let owners = if owners.is_empty() { "nobody" } else { &owners };
+            format!("{} {} owned by {owners}", container.name, container.tag())
+        };
+
+        let containers = followed(self.snapshot, live, self.prefix);
+        if containers.is_empty() {
+            return "no followed container".to_owned();
+        }
+        containers.into_iter().map(describe).collect::<Vec<_>>().join("; ")
+    }
+
+    fn replicas(&self) -> String {
+        let Some(live) = self.live else { return UNREAD.to_owned() };
+        if !live.has_replicas() {
+            return "none: the next Job runs the image".to_owned();
+        }
+
+        let replicas = &live.replicas;
+        let pod = self.pod_suffix();
+        let pause = pause::sentence(self.status, self.now);
+        let pause = pause.map(|pause| format!("; {pause}")).unwrap_or_default();
+        format!(
+            "{} of {} updated, {} available{pod}{pause}",
+            replicas.updated, replicas.wanted, replicas.available
+        )
+    }
+
+    /// The details are left out if an earlier step has the cause.
+    fn health(&self, with_details: bool) -> String {
+        let Some(release) = self.snapshot.active_release() else {
+            return "no active Release is known".to_owned();
+        };
+        let healthy = condition(release, "Healthy");
+        let verdict = match healthy.map(|healthy| healthy.status.as_str()) {
+            Some("True") => "was found healthy",
+            Some("False") => "has failed",
+            _ => "has not been judged",
+        };
+
+        let details = match healthy {
+            Some(healthy) if with_details && healthy.message.is_empty() => {
+                explain::<HealthyReason>(&healthy.reason).map(Explanation::why)
+            }
+            Some(healthy) if with_details => Some(healthy.message.clone()),
+            _ => None,
+        };
+        let details = details.map(|details| format!(": {details}")).unwrap_or_default();
+        format!("{} {verdict}{details}", tag(release))
+    }
+}
+
+fn icon(severity: Severity) -> Icon {
+    match severity {
+        Severity::Busy => Icon::Busy,
+        Severity::Waiting => Icon::Idle,
+        Severity::Unclear => Icon::Warn,
+        Severity::Broken => Icon::Bad,
+    }
+}
+
+/// Says why the target's settings rule a candidate out. `None` if they do not.
+fn ignored(candidate: &CandidateStatus) -> Option<String> {
+    let gate = candidate.known_gate()?;
+    if gate.step() != Some(Step::Policy) {
+        return None;
+    }
+
+    let tag = &candidate.tag;
+    Some(match (gate, &candidate.message) {
+        (Gate::Draft, _) => format!("{tag} is a draft"),
+        (Gate::Prerelease, _) => format!("{tag} is a prerelease"),
+        (Gate::Range, _) => format!("{tag} is outside the range"),
+        (_, Some(message)) => format!("{tag} is passed over: {message}"),
+        (_, None) => format!("{tag} is passed over"),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use belay_api::{reasons::TargetReadyReason, target::StalledReason};
+    use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+    use rstest::rstest;
+
+    use super::*;
+    use crate::facts::diagnosis::tests::{NOW, Scene, at};
+
+    fn chain(scene: &Scene) -> Chain {
+        Chain::of(&scene.snapshot(), &AnnotationPrefix::default(), &scene.diagnosis(), at(NOW))
+    }
+
+    #[test]
+    fn the_cause_marks_its_step_and_later_steps_are_not_reached() {
+        let scene = Scene::stalled(StalledReason::FieldConflict, "words")
+            .candidate("v0.6.0", Some(Gate::Range))
+            .candidate("v0.5.1", None);
+        let Chain { title, links } = chain(&scene);
+
+        assert_eq!(title, "shop/cart has not moved to v0.5.1 for 17m; it runs 0.4.0.");
+        let icons: Vec<_> = links.iter().map(|link| link.icon).collect();
+        assert_eq!(icons, [Icon::Good, Icon::Good, Icon::Good, Icon::Bad, Icon::None, Icon::None]);
+        assert_eq!(
+            links[0].text,
+            "selected v0.5.1 (GitHub acme/cart, range ^0.5, image tag {version}; v0.6.0 is \
+             outside the range)"
+        );
+        assert_eq!(links[3].text, "FieldConflict: words");
+    }
+
+    #[rstest]
+    #[case::nothing_newer("v0.4.0", Gate::Lower, "runs 0.4.0 and is up to date.")]
+    #[case::it_ran("v0.5.0", Gate::Blocked, "runs 0.4.0; it went back from v0.5.0.")]
+    #[case::since_its_gate(
+        "v0.6.0",
+        Gate::Blocked,
+        "has not moved to v0.6.0 for 60s; it runs 0.4.0."
+    )]
+    #[case::since_its_release(
+        "v0.5.0",
+        Gate::InFlight,
+        "has not moved to v0.5.0 for 2m; it runs 0.4.0."
+    )]
+    fn the_title_says_what_became_of_the_newest_version(
+        #[case] tag: &str,
+        #[case] gate: Gate,
+        #[case] expected: &str,
+    ) {
+        let mut scene = Scene::new(TargetReadyReason::Ready)
+            .candidate(tag, Some(gate))
+            .ran("v0.5.0", "Healthy");
+        scene.status.candidates[0].since = Some(Time(at(NOW - 60)));
+        assert_eq!(chain(&scene).title, format!("shop/cart {expected}"));
+    }
+
+    #[rstest]
+    #[case(Note::TagFormDerived, Icon::Good, true)]
+    #[case(Note::NextReleaseUnclear, Icon::Warn, false)]
+    fn notes_about_the_next_image_are_at_the_policy(
+        #[case] note: Note,
+        #[case] icon: Icon,
+        #[case] is_up_to_date: bool,
+    ) {
+        let Chain { title, links } =
+            chain(&Scene::new(TargetReadyReason::Ready).note(note, "words"));
+        assert!(links[0].text.contains("words") && links[0].icon == icon, "{links:?}");
+        assert_eq!(title.contains("up to date"), is_up_to_date);
+    }
+
+    #[rstest]
+    #[case(Scene::new(TargetReadyReason::Unknown).saying("timeout"))]
+    #[case(Scene::progressing(ProgressingReason::Baking))]
+    fn without_a_list_nothing_is_up_to_date(#[case] scene: Scene) {
+        let Chain { title, links } = chain(&scene.note(Note::SourceUnread, "timeout"));
+        assert!(links[0].text.ends_with("timeout") && links[0].icon == Icon::Warn, "{links:?}");
+        assert!(!title.contains("up to date"), "{title}");
+    }
+
+    #[test]
+    fn a_stalled_rollout_shows_the_error_of_its_pod() {
+        let scene =
+            Scene::stalled(StalledReason::Broken, "no progress").pod_waits("ImagePullBackOff");
+        let expected = "Broken: no progress; pod cart-1 ImagePullBackOff: app: manifest unknown";
+        assert_eq!(chain(&scene).links[4].text, expected);
+    }
+}

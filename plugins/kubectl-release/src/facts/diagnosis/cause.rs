@@ -1,0 +1,261 @@
+//! Chooses the one cause that applies. This is the only ranking of a target's conditions.
+
+use belay_api::{
+    NamedValue,
+    annotations::Mode,
+    conditions::{AVAILABLE, find as find_condition},
+    gates::WaitReason,
+    reasons::{HeldReason, TargetReadyReason},
+    target::{Attention, Gate, Note, ProgressingReason, StalledReason, UpdateStep},
+};
+use belay_engine::history::{condition, last_activation, tag};
+
+use super::Evidence;
+use crate::facts::{
+    age,
+    explanation::{Explanation, explain},
+    obstacle::{TroubledPod, is_held_up, selected, selection_note},
+};
+
+/// How much a cause needs a person.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Severity {
+    /// Belay is at work, and all goes well.
+    Busy,
+    /// The target waits, as its settings or a person asked.
+    Waiting,
+    /// Belay cannot tell the state, or which release is next.
+    Unclear,
+    /// Somebody must act.
+    Broken,
+}
+
+/// Where a cause was found.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Origin {
+    Stall,
+    /// The target's state is `Failed` or `Unknown`.
+    State,
+    Progress,
+    Pod,
+    Hold,
+    /// The last update was rolled back.
+    Rollback,
+    /// A newer version does not deploy. `gate` is `None` if only a newer operator knows it.
+    Candidate {
+        tag: String,
+        gate: Option<Gate>,
+    },
+    /// Belay is not sure which release is next.
+    Selection,
+    /// The workload is in `observe` mode.
+    Observing,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Cause {
+    pub origin: Origin,
+    pub severity: Severity,
+    /// The step of an update at which the target stands.
+    pub step: UpdateStep,
+    /// The reason or the gate, as the reference of conditions lists it.
+    pub reason: String,
+    /// What happened to this target. It is empty if the reason says it all.
+    pub message: String,
+    /// What Belay will do by itself, and when.
+    pub wait: Option<String>,
+    pub(super) explanation: Option<Explanation>,
+}
+
+impl Cause {
+    fn new(origin: Origin, severity: Severity, step: UpdateStep, reason: &str) -> Self {
+        let reason = reason.to_owned();
+        Self {
+            origin,
+            severity,
+            step,
+            reason,
+            message: String::new(),
+            wait: None,
+            explanation: None,
+        }
+    }
+
+    fn saying(self, message: &str) -> Self {
+        Self { message: message.to_owned(), ..self }
+    }
+
+    /// Takes the meaning and the next steps of the reason from the table `T`.
+    fn explained_by<T: NamedValue>(self) -> Self {
+        Self { explanation: explain::<T>(&self.reason), ..self }
+    }
+
+    /// The message, or what the reason means if there is none. The meaning lists everything that
+    /// can lead to the reason, so it is never shown beside a message.
+    pub fn text(&self) -> String {
+        match self.explanation {
+            _ if !self.message.is_empty() => self.message.clone(),
+            Some(explanation) => explanation.why(),
+            None => self.reason.clone(),
+        }
+    }
+
+    /// The text after its reason.
+    pub fn sentence(&self) -> String {
+        let text = self.text();
+        // The text about a pod has the reason in it.
+        if self.origin == Origin::Pod || text == self.reason {
+            return text;
+        }
+        format!("{}: {text}", self.reason)
+    }
+}
+
+pub(super) fn find(evidence: &Evidence<'_>) -> Option<Cause> {
+    let cause = stall(evidence)
+        .or_else(|| state(evidence))
+        .or_else(|| progress(evidence))
+        .or_else(|| hold(evidence))
+        .or_else(|| rollback(evidence))
+        .or_else(|| candidate(evidence))
+        .or_else(|| selection(evidence))
+        .or_else(|| evidence.names.pod.map(of_pod))
+        .or_else(|| observing(evidence))?;
+    Some(Cause { wait: wait(evidence), ..cause })
+}
+
+fn stall(evidence: &Evidence<'_>) -> Option<Cause> {
+    let stalled = evidence.state.stalled.as_ref()?;
+    let step = stalled.reason.map_or(UpdateStep::Apply, StalledReason::step);
+    let cause = Cause::new(Origin::Stall, Severity::Broken, step, &stalled.word);
+    Some(cause.saying(&stalled.message).explained_by::<StalledReason>())
+}
+
+fn state(evidence: &Evidence<'_>) -> Option<Cause> {
+    let state = evidence.state;
+    let active = evidence.snapshot.active_release();
+    let available = active.and_then(|active| condition(active, AVAILABLE));
+    let is_unavailable = available.is_some_and(|available| available.status == "False");
+
+    let (severity, step) = match state.reason? {
+        TargetReadyReason::Failed if is_unavailable => (Severity::Broken, UpdateStep::Health),
+        TargetReadyReason::Failed => (Severity::Broken, UpdateStep::Rollout),
+        TargetReadyReason::Unknown => (Severity::Unclear, UpdateStep::Policy),
+        _ => return None,
+    };
+    let cause = Cause::new(Origin::State, severity, step, &state.word);
+    Some(cause.saying(&state.message).explained_by::<TargetReadyReason>())
+}
+
+fn progress(evidence: &Evidence<'_>) -> Option<Cause> {
+    use ProgressingReason::{Baking, FirstSight, Restoring, Rolling, RollingBack};
+
+    let progressing = evidence.state.progressing.as_ref()?;
+    let reason = progressing.reason?;
+    let step = reason.step()?;
+
+    // A pod knows more than these reasons, and says the same throughout a crash loop.
+    if let Some(pod) = evidence.names.pod
+        && matches!(reason, FirstSight | Rolling | Baking | RollingBack | Restoring)
+    {
+        return Some(of_pod(pod));
+    }
+
+    let severity = if is_held_up(evidence.state) { Severity::Broken } else { Severity::Busy };
+    let cause = Cause::new(Origin::Progress, severity, step, &progressing.word);
+    Some(cause.saying(&progressing.message).explained_by::<ProgressingReason>())
+}
+
+fn of_pod(pod: &TroubledPod) -> Cause {
+    let step = if pod.cannot_pull() { UpdateStep::Image } else { UpdateStep::Rollout };
+    let cause = Cause::new(Origin::Pod, Severity::Broken, step, &pod.line.word);
+    Cause { explanation: pod.explanation(), ..cause.saying(&pod.line.brief()) }
+}
+
+fn hold(evidence: &Evidence<'_>) -> Option<Cause> {
+    let held = find_condition(&evidence.status.conditions, "Held")?;
+    if held.status != "True" {
+        return None;
+    }
+    let cause = Cause::new(Origin::Hold, Severity::Waiting, UpdateStep::Release, &held.reason);
+    Some(cause.saying(&held.message).explained_by::<HeldReason>())
+}
+
+fn rollback(evidence: &Evidence<'_>) -> Option<Cause> {
+    let why = evidence.rolled_back?;
+    if waits_for_something_else(evidence) {
+        return None;
+    }
+    let reason = &evidence.state.word;
+    let cause = Cause::new(Origin::Rollback, Severity::Broken, UpdateStep::Rollout, reason);
+    Some(cause.saying(why).explained_by::<TargetReadyReason>())
+}
+
+/// Whether the selected release waits at a gate that the last rollback does not explain.
+fn waits_for_something_else(evidence: &Evidence<'_>) -> bool {
+    let Some(candidate) = selected(evidence.status) else { return false };
+    if candidate.gate.is_none() {
+        return false;
+    }
+
+    let releases = evidence.snapshot.releases.values();
+    let tried: Vec<_> =
+        releases.filter(|release| last_activation(release).is_some()).map(tag).collect();
+    let is_untried = !tried.is_empty() && !tried.contains(&candidate.tag.as_str());
+    is_untried || candidate.known_gate().map(Gate::attention) == Some(Attention::Shown)
+}
+
+fn candidate(evidence: &Evidence<'_>) -> Option<Cause> {
+    let candidate = selected(evidence.status)?;
+    let reason = candidate.gate()?;
+    let gate = reason.known();
+    let step = gate.map_or(Some(UpdateStep::Release), Gate::step)?;
+    let severity = match gate {
+        Some(Gate::WaitingForMigration) => Severity::Busy,
+        Some(gate) if gate.attention() != Attention::Needed => Severity::Waiting,
+        _ => Severity::Broken,
+    };
+
+    let is_paused = evidence.live.is_some_and(|live| live.is_paused);
+    let explanation = match gate {
+        Some(Gate::InFlight) if is_paused => Some(Explanation::of(ProgressingReason::TargetPaused)),
+        gate => gate.map(Explanation::of),
+    };
+    let origin = Origin::Candidate { tag: candidate.tag.clone(), gate };
+    let message = candidate.message.as_deref().unwrap_or_default();
+    Some(Cause {
+        explanation,
+        ..Cause::new(origin, severity, step, reason.as_str()).saying(message)
+    })
+}
+
+fn selection(evidence: &Evidence<'_>) -> Option<Cause> {
+    if selected(evidence.status).is_some() {
+        return None;
+    }
+    let note = Note::NextReleaseUnclear;
+    let message = selection_note(evidence.status, note)?;
+    let cause = Cause::new(Origin::Selection, Severity::Unclear, UpdateStep::Policy, note.as_str());
+    Some(cause.saying(message).explained_by::<Note>())
+}
+
+/// In `observe` mode the operator stops after it has selected a release.
+fn observing(evidence: &Evidence<'_>) -> Option<Cause> {
+    if !evidence.live?.is_observed(evidence.prefix) {
+        return None;
+    }
+    let reason = Mode::Observe.as_str();
+    let cause = Cause::new(Origin::Observing, Severity::Waiting, UpdateStep::Release, reason);
+    Some(cause.saying("Belay does not change the workload"))
+}
+
+fn wait(evidence: &Evidence<'_>) -> Option<String> {
+    let waiting = evidence.status.waiting.as_ref()?;
+    let until = waiting.until.as_ref()?.0;
+    if until <= evidence.now {
+        return None;
+    }
+    let explanation = explain::<WaitReason>(waiting.reason.as_str());
+    let what = explanation.map_or_else(|| waiting.reason.to_string(), Explanation::why);
+    Some(format!("In {}: {what}.", age::between(evidence.now, until)))
+}

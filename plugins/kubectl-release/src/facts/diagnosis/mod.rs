@@ -1,0 +1,106 @@
+//! The one diagnosis of a target: its state, the cause, and the next step.
+//!
+//! A status has several conditions, gates and notes at once, and the pods may know more. If each
+//! verb chose among them, the verbs would contradict each other. So `status`, `why`, `doctor` and
+//! `--until` only present what this module works out. It neither reads nor prints.
+
+mod cause;
+mod remark;
+mod steps;
+
+use belay_api::{AnnotationPrefix, reasons::TargetReadyReason, target::TargetStatus};
+use jiff::Timestamp;
+
+pub use self::{
+    cause::{Cause, Origin, Severity},
+    remark::Remark,
+    steps::{PUBLISH, Retry},
+};
+use super::{
+    explanation::Names,
+    history::rollback_cause,
+    live::Live,
+    obstacle::{Stuck, TroubledPod},
+    setup::{self, Problem},
+    summary::Summary,
+};
+use crate::read::Snapshot;
+
+#[derive(Debug, Clone)]
+pub struct Diagnosis {
+    pub state: Summary,
+    /// Why the target does not rest on its newest version. `None` if it does.
+    pub cause: Option<Cause>,
+    /// Why the target is `RolledBack`. That is also the cause, unless a newer version waits.
+    pub rolled_back: Option<String>,
+    /// A newer release that does not deploy unless somebody acts.
+    pub stuck: Option<Stuck>,
+    /// The first pod of the newest revision that has a problem.
+    pub pod: Option<TroubledPod>,
+    /// What the operator lacks for this target.
+    pub setup: Vec<Problem>,
+    pub remarks: Vec<Remark>,
+    /// What to do, best first. A step is either a sentence or a command that can be pasted.
+    pub next: Vec<String>,
+    /// How to deploy a blocked version again. That is a person's choice, and never a next step.
+    pub retry: Option<Retry>,
+}
+
+/// What a diagnosis is made from.
+struct Evidence<'a> {
+    snapshot: &'a Snapshot,
+    prefix: &'a AnnotationPrefix,
+    status: &'a TargetStatus,
+    state: &'a Summary,
+    live: Option<&'a Live>,
+    rolled_back: Option<&'a str>,
+    stuck: Option<&'a Stuck>,
+    names: Names<'a>,
+    now: Timestamp,
+}
+
+impl Diagnosis {
+    /// `namespace` is set if commands need `-n`. The more parts the snapshot has, the more exact is
+    /// the result.
+    pub fn of(
+        snapshot: &Snapshot,
+        prefix: &AnnotationPrefix,
+        namespace: Option<&str>,
+        now: Timestamp,
+    ) -> Self {
+        let no_status = TargetStatus::default();
+        let status = snapshot.status().unwrap_or(&no_status);
+        let state = Summary::of(snapshot.status());
+        let live = snapshot.workload().map(|workload| Live::of(workload, prefix));
+        let pod = TroubledPod::all(snapshot).into_iter().next();
+        let stuck = Stuck::of(status);
+        let rolled_back = (state.reason == Some(TargetReadyReason::RolledBack))
+            .then(|| rollback_cause(snapshot).unwrap_or_else(|| state.message.clone()));
+
+        let evidence = Evidence {
+            snapshot,
+            prefix,
+            status,
+            state: &state,
+            live: live.as_ref(),
+            rolled_back: rolled_back.as_deref(),
+            stuck: stuck.as_ref(),
+            names: Names { pod: pod.as_ref(), ..Names::of(snapshot, prefix, namespace, now) },
+            now,
+        };
+        let cause = cause::find(&evidence);
+        let setup = setup::problems(snapshot, prefix);
+        let remarks = remark::all(&evidence);
+        let steps::Steps { next, retry } = steps::find(&evidence, cause.as_ref(), &setup);
+
+        Self { state, cause, rolled_back, stuck, pod, setup, remarks, next, retry }
+    }
+
+    /// The problems of the setup that are known to do harm.
+    pub fn setup_faults(&self) -> impl Iterator<Item = &Problem> {
+        self.setup.iter().filter(|problem| !problem.is_guess)
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests;

@@ -1,0 +1,73 @@
+//! The notes of a target's status. Some need a person, and some are merely good to know. Only the
+//! first kind is a warning, so that a healthy target is quiet.
+
+use belay_api::target::Note;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+
+use super::Evidence;
+use crate::facts::explanation::Explanation;
+
+/// Updates work as they should despite these.
+const GOOD_TO_KNOW: [Note; 6] = [
+    Note::ChangedByAdmission,
+    Note::ListTruncated,
+    Note::PlatformsNotChecked,
+    Note::PodsListed,
+    Note::TagIsNoImage,
+    Note::Unauthenticated,
+];
+
+/// These appear as the cause, as a next step, or beside the source.
+const SHOWN_ELSEWHERE: [Note; 3] =
+    [Note::NextCommand, Note::NextReleaseUnclear, Note::TagFormDerived];
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Remark {
+    /// `None` if only a newer operator knows it.
+    pub note: Option<Note>,
+    pub reason: String,
+    pub message: String,
+    pub is_warning: bool,
+    pub next: Option<String>,
+}
+
+impl Remark {
+    pub fn sentence(&self) -> String {
+        format!("{}: {}", self.reason, self.message)
+    }
+}
+
+pub(super) fn all(evidence: &Evidence<'_>) -> Vec<Remark> {
+    evidence.status.conditions.iter().filter_map(|condition| remark(evidence, condition)).collect()
+}
+
+fn remark(evidence: &Evidence<'_>, condition: &Condition) -> Option<Remark> {
+    // A note has its type as its reason. Of the other conditions, only `Ready` can.
+    let note = condition.type_.parse::<Note>().ok();
+    let is_note =
+        note.is_some() || (condition.type_ == condition.reason && condition.type_ != "Ready");
+    if !is_note || condition.status != "True" {
+        return None;
+    }
+
+    let is_shown_elsewhere = note.is_some_and(|note| SHOWN_ELSEWHERE.contains(&note));
+    let is_the_cause =
+        !condition.message.is_empty() && evidence.state.message.ends_with(&condition.message);
+    if is_shown_elsewhere || is_the_cause {
+        return None;
+    }
+
+    let explanation = note.map(Explanation::of);
+    let message = match explanation {
+        Some(explanation) if condition.message.is_empty() => explanation.why(),
+        _ => condition.message.clone(),
+    };
+    let steps = explanation.map(|explanation| explanation.commands_for(&evidence.names));
+    Some(Remark {
+        note,
+        reason: condition.type_.clone(),
+        message,
+        is_warning: note.is_none_or(|note| !GOOD_TO_KNOW.contains(&note)),
+        next: steps.into_iter().flatten().next(),
+    })
+}

@@ -1,0 +1,324 @@
+use belay_api::{
+    NamedValue as _, ReleaseTarget,
+    conditions::{AVAILABLE, ConditionStatus, State as _},
+    reasons::HeldReason,
+    target::{
+        CandidateStatus, Current, Gate, Note, ProgressingReason, StalledReason, TargetFields,
+        TargetState, UpdateStep as Step,
+    },
+};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use rstest::rstest;
+use serde_json::{Value, from_value, json};
+
+use super::{
+    Severity::{Broken, Busy, Unclear, Waiting},
+    *,
+};
+use crate::read::{Fact, Object};
+
+pub(crate) const NOW: i64 = 1020;
+
+pub(crate) fn at(second: i64) -> Timestamp {
+    Timestamp::from_second(second).unwrap()
+}
+
+/// The target `shop/cart`, which runs 0.4.0 and has no earlier Release to go back to.
+#[derive(Debug, Clone)]
+pub(crate) struct Scene {
+    pub(crate) status: TargetStatus,
+    releases: Vec<Value>,
+    pods: Vec<Value>,
+    annotations: Value,
+    available: i32,
+}
+
+impl Scene {
+    pub(crate) fn new(state: TargetReadyReason) -> Self {
+        let current = Current { tag: Some("0.4.0".to_owned()), ..Current::default() };
+        let scene = Self {
+            status: TargetStatus { current: Some(current), ..TargetStatus::default() },
+            releases: Vec::new(),
+            pods: Vec::new(),
+            annotations: json!({ "belay.dev/repo": "acme/cart", "belay.dev/range": "^0.5" }),
+            available: 2,
+        };
+        scene.with(state, "")
+    }
+
+    pub(crate) fn stalled(reason: StalledReason, message: &str) -> Self {
+        Self::new(TargetReadyReason::Stalled).with(reason, message)
+    }
+
+    pub(crate) fn progressing(reason: ProgressingReason) -> Self {
+        Self::new(TargetReadyReason::Progressing).with(reason, "")
+    }
+
+    fn with(mut self, state: impl Into<TargetState>, message: &str) -> Self {
+        let condition = state.into().condition(ConditionStatus::True, message, None, Time(at(0)));
+        self.status.conditions.push(condition);
+        self
+    }
+
+    /// Sets the message of the last condition.
+    pub(crate) fn saying(mut self, message: &str) -> Self {
+        message.clone_into(&mut self.status.conditions.last_mut().unwrap().message);
+        self
+    }
+
+    pub(crate) fn note(mut self, note: Note, message: &str) -> Self {
+        let condition = note.condition(ConditionStatus::True, message, None, Time(at(0)));
+        self.status.conditions.push(condition);
+        self
+    }
+
+    pub(crate) fn candidate(mut self, tag: &str, gate: Option<Gate>) -> Self {
+        self.status.candidates.push(CandidateStatus::new(tag, gate));
+        self
+    }
+
+    /// Adds a Release whose run has ended.
+    pub(crate) fn ran(mut self, tag: &str, verdict: &str) -> Self {
+        let run = json!({
+            "ordinal": 1, "startTime": at(900), "endTime": at(950), "verdict": verdict,
+            "initiator": format!("GitHub {tag}"),
+        });
+        self.releases.push(json!({
+            "metadata": { "name": format!("cart-{tag}"), "creationTimestamp": at(900) },
+            "config": { "targetName": "cart", "revisions": [{ "name": "application", "id": tag }] },
+            "status": { "activations": [run] },
+        }));
+        self
+    }
+
+    fn pod(mut self, state: &Value, last: &Value, restarts: i32) -> Self {
+        self.pods.push(json!({
+            "metadata": { "name": "cart-1" },
+            "status": { "phase": "Running", "containerStatuses": [{
+                "name": "app", "image": "", "imageID": "", "ready": false, "restartCount": restarts,
+                "state": state, "lastState": last,
+            }] },
+        }));
+        self
+    }
+
+    pub(crate) fn pod_waits(self, reason: &str) -> Self {
+        let state = json!({ "waiting": { "reason": reason, "message": "manifest unknown" } });
+        self.pod(&state, &json!({}), 0)
+    }
+
+    fn annotated(mut self, name: &str, value: &str) -> Self {
+        self.annotations[format!("belay.dev/{name}")] = value.into();
+        self
+    }
+
+    fn without_pods(self) -> Self {
+        Self { available: 0, ..self }
+    }
+
+    pub(crate) fn snapshot(&self) -> Snapshot {
+        let mut target = ReleaseTarget::new("cart", TargetFields {});
+        target.status = Some(self.status.clone());
+        let workload = json!({
+            "apiVersion": "apps/v1", "kind": "Deployment",
+            "metadata": { "name": "cart", "annotations": self.annotations },
+            "spec": { "replicas": 2, "template": { "spec": { "containers": [
+                { "name": "app", "image": "acme/cart:0.4.0" }] } } },
+            "status": { "availableReplicas": self.available },
+        });
+        let release =
+            |raw: &Value| Object { value: from_value(raw.clone()).unwrap(), raw: Value::Null };
+        Snapshot {
+            namespace: "shop".to_owned(),
+            name: "cart".to_owned(),
+            target: Fact::Known(Some(Object { value: target, raw: Value::Null })),
+            workload: Fact::Known(Some(from_value(workload).unwrap())),
+            releases: Fact::Known(self.releases.iter().map(release).collect()),
+            pods: Fact::Known(from_value(self.pods.clone().into()).unwrap()),
+            ..Snapshot::default()
+        }
+    }
+
+    pub(crate) fn diagnosis(&self) -> Diagnosis {
+        Diagnosis::of(&self.snapshot(), &AnnotationPrefix::default(), None, at(NOW))
+    }
+
+    fn cause(&self) -> Cause {
+        self.diagnosis().cause.unwrap()
+    }
+}
+
+fn ready() -> Scene {
+    Scene::new(TargetReadyReason::Ready)
+}
+
+fn failed() -> Scene {
+    Scene::new(TargetReadyReason::Failed)
+}
+
+fn rolled_back() -> Scene {
+    Scene::new(TargetReadyReason::RolledBack).ran("v0.5.0", "Failed")
+}
+
+fn held(scene: Scene) -> Scene {
+    scene.with(HeldReason::OnHold, "")
+}
+
+fn stalled(reason: StalledReason) -> Scene {
+    Scene::stalled(reason, "")
+}
+
+#[rstest]
+#[case(stalled(StalledReason::FieldConflict), "FieldConflict", Step::Apply, Broken)]
+#[case(stalled(StalledReason::InvalidConfig), "InvalidConfig", Step::Policy, Broken)]
+#[case(held(stalled(StalledReason::BreakerOpen)), "BreakerOpen", Step::Release, Broken)]
+#[case(stalled(StalledReason::Broken).pod_waits("ErrImagePull"), "Broken", Step::Rollout, Broken)]
+#[case(held(failed()), "Failed", Step::Rollout, Broken)]
+#[case(Scene::new(TargetReadyReason::Unknown), "Unknown", Step::Policy, Unclear)]
+#[case(Scene::progressing(ProgressingReason::Rolling), "Rolling", Step::Rollout, Busy)]
+#[case(Scene::progressing(ProgressingReason::Baking), "Baking", Step::Health, Busy)]
+#[case(
+    Scene::progressing(ProgressingReason::QuotaExceeded),
+    "QuotaExceeded",
+    Step::Rollout,
+    Broken
+)]
+#[case(Scene::progressing(ProgressingReason::Rolling).pod_waits("ImagePullBackOff"), "ImagePullBackOff", Step::Image, Broken)]
+#[case(held(Scene::new(TargetReadyReason::Held)), "OnHold", Step::Release, Waiting)]
+#[case(rolled_back().candidate("v0.5.0", Some(Gate::Blocked)), "RolledBack", Step::Rollout, Broken)]
+#[case(rolled_back().candidate("v0.6.0", Some(Gate::Blocked)), "Blocked", Step::Release, Broken)]
+#[case(ready().candidate("v0.5.1", Some(Gate::Age)), "Age", Step::Release, Waiting)]
+#[case(ready().candidate("v0.5.1", Some(Gate::WaitingForImage)), "WaitingForImage", Step::Image, Broken)]
+#[case(ready().annotated("mode", "observe"), "observe", Step::Release, Waiting)]
+fn one_cause_applies(
+    #[case] scene: Scene,
+    #[case] reason: &str,
+    #[case] step: Step,
+    #[case] severity: Severity,
+) {
+    let cause = scene.cause();
+    assert_eq!((cause.reason.as_str(), cause.step, cause.severity), (reason, step, severity));
+}
+
+#[test]
+fn a_healthy_target_has_no_cause_and_no_step() {
+    let diagnosis = ready().candidate("v0.4.0", Some(Gate::Lower)).diagnosis();
+    assert_eq!((diagnosis.cause, diagnosis.next, diagnosis.retry), (None, Vec::new(), None));
+}
+
+#[test]
+fn every_stall_has_its_own_message_as_the_cause_and_a_next_step() {
+    for reason in StalledReason::ALL {
+        let diagnosis = Scene::stalled(*reason, "words").candidate("v0.5.1", None).diagnosis();
+        assert_eq!(diagnosis.cause.unwrap().sentence(), format!("{reason}: words"));
+        assert!(!diagnosis.next.is_empty(), "{reason}");
+    }
+}
+
+#[test]
+fn reasons_and_notes_of_a_newer_operator_are_shown_as_they_are() {
+    let mut scene = Scene::stalled(StalledReason::Broken, "because").note(Note::TagMoved, "mind");
+    "Eclipse".clone_into(&mut scene.status.conditions[1].reason);
+    let note = &mut scene.status.conditions[2];
+    "Tide".clone_into(&mut note.type_);
+    "Tide".clone_into(&mut note.reason);
+
+    let diagnosis = scene.diagnosis();
+    assert_eq!(diagnosis.cause.unwrap().sentence(), "Eclipse: because");
+    assert_eq!(Vec::from_iter(diagnosis.remarks.iter().map(Remark::sentence)), ["Tide: mind"]);
+}
+
+#[rstest]
+fn every_phase_of_a_crash_loop_reads_the_same(
+    #[values("running", "terminated", "waiting")] phase: &str,
+    #[values(ProgressingReason::Rolling, ProgressingReason::Baking)] reason: ProgressingReason,
+) {
+    let exit = json!({ "terminated": { "exitCode": 3, "reason": "Error" } });
+    let scene = Scene::progressing(reason);
+    let scene = match phase {
+        "running" => scene.pod(&json!({ "running": {} }), &exit, 4),
+        "terminated" => scene.pod(&exit, &json!({}), 4),
+        _ => scene.pod(&json!({ "waiting": { "reason": "CrashLoopBackOff" } }), &exit, 4),
+    };
+    let expected = "pod cart-1 app CrashLoopBackOff: exit code 3 (Error), 4 restarts";
+    assert_eq!(scene.cause().sentence(), expected);
+    assert_eq!(scene.diagnosis().next[0], "kubectl logs cart-1 -c app --previous");
+}
+
+#[test]
+fn the_words_of_a_message_choose_no_step() {
+    let scene = Scene::progressing(ProgressingReason::Rolling).saying("the Job CrashLoopBackOff");
+    assert_eq!(scene.diagnosis().next, ["kubectl release status cart -w"]);
+}
+
+#[rstest]
+#[case::lost_after_the_bake("False", Step::Health)]
+#[case::failed_in_the_rollout("True", Step::Rollout)]
+fn lost_availability_is_at_the_last_step(#[case] available: &str, #[case] step: Step) {
+    let mut scene = failed().saying("too few pods").ran("v0.4.0", "Healthy");
+    scene.status.active = Some("cart-v0.4.0".to_owned());
+    scene.releases[0]["status"]["conditions"] = json!([{
+        "type": AVAILABLE, "status": available, "reason": "Tested", "message": "",
+        "lastTransitionTime": at(0),
+    }]);
+    let cause = scene.cause();
+    assert_eq!((cause.step, cause.text().as_str()), (step, "too few pods"));
+}
+
+const RETRY: &str = "kubectl release resume cart --allow v0.5.0";
+
+/// v0.5.0 is blocked in each scene.
+#[rstest]
+#[case::after_a_failure(rolled_back(), PUBLISH)]
+#[case::after_a_persons_rollback(ready().ran("v0.5.0", "Healthy"), PUBLISH)]
+#[case::during_a_rollback(
+    Scene::progressing(ProgressingReason::RollingBack),
+    "kubectl release status cart -w"
+)]
+#[case::after_two_failures(stalled(StalledReason::BreakerOpen), "kubectl release history cart")]
+#[case::if_the_operator_offers_it(
+    stalled(StalledReason::Withdrawn).note(Note::NextCommand, "kubectl release resume cart -n shop --allow v0.5.0"),
+    "kubectl release why cart",
+)]
+#[case::while_pods_serve(failed().ran("v0.5.0", "Healthy"), "no Release is left")]
+#[case::if_it_never_worked(failed().without_pods().ran("v0.5.0", "Failed"), "no Release is left")]
+fn a_blocked_version_is_no_next_step(#[case] scene: Scene, #[case] first: &str) {
+    let Diagnosis { next, retry, .. } = scene.candidate("v0.5.0", Some(Gate::Blocked)).diagnosis();
+    assert!(next[0].starts_with(first), "{next:?}");
+    assert!(next.iter().all(|step| !step.contains("allow")), "{next:?}");
+    assert_eq!(retry.unwrap().command, RETRY);
+}
+
+#[test]
+fn a_blocked_version_is_the_next_step_if_nothing_else_can_serve() {
+    let scene = stalled(StalledReason::RollbackFailed).without_pods().ran("v0.5.0", "Healthy");
+    let Diagnosis { next, retry, .. } = scene.candidate("v0.5.0", Some(Gate::Blocked)).diagnosis();
+    assert!(next[0].starts_with("no pod serves") && next[0].contains("blocked v0.5.0"), "{next:?}");
+    assert_eq!((next[1].as_str(), retry), (RETRY, None));
+}
+
+#[rstest]
+#[case(failed().without_pods(), Gate::Approval, "approve cart v0.6.0")]
+#[case(failed().without_pods().annotated("window", "02:00-03:00 UTC"), Gate::Approval, "approve cart v0.6.0 --now")]
+#[case(stalled(StalledReason::Broken), Gate::Window, "approve cart v0.6.0 --now")]
+#[case(held(failed()), Gate::Hold, "resume cart")]
+#[case(rolled_back(), Gate::Approval, "approve cart v0.6.0")]
+fn nobody_is_told_to_publish_while_a_newer_version_waits(
+    #[case] scene: Scene,
+    #[case] gate: Gate,
+    #[case] expected: &str,
+) {
+    let scene = scene.candidate("v0.6.0", Some(gate)).candidate("v0.5.0", Some(Gate::Blocked));
+    let next = scene.diagnosis().next;
+    assert_eq!(next[0], format!("kubectl release {expected}"));
+    assert!(next.iter().all(|step| !step.contains("publish")), "{next:?}");
+}
+
+#[rstest]
+#[case(Note::Unauthenticated, false)]
+#[case(Note::TagIsNoImage, false)]
+#[case(Note::NoWayBack, true)]
+fn only_a_note_that_needs_a_person_is_a_warning(#[case] note: Note, #[case] is_warning: bool) {
+    let remarks = ready().note(note, "words").diagnosis().remarks;
+    assert_eq!(Vec::from_iter(remarks.iter().map(|remark| remark.is_warning)), [is_warning]);
+}
