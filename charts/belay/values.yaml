@@ -197,6 +197,7 @@ allowImageCheckSkip: false
 pollInterval: 60s
 
 # If Helm restores an earlier image within this time after a Release became healthy, that counts as a manual rollback.
+# Undoing an upgrade that used `belay` never does, unless Belay has updated the workload since.
 revertWindow: 1h
 
 # Maximum number of rollouts in progress.

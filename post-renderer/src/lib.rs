@@ -8,7 +8,7 @@
 //! The core does no I/O and reads no clock.
 //!
 //! [`split`] cuts the input into documents as Helm does. [`scan`] finds the workloads and the byte
-//! ranges of their images. The engine's `post_render` decides what to keep. [`splice`] edits only
+//! ranges of their images. `belay-render-rules` decides what to keep. [`splice`] edits only
 //! those bytes, and [`verify`] checks the result with an independent parser before it is written.
 //!
 //! Around the core, [`helm`] parses the command line of the parent Helm, [`locate`] works out where

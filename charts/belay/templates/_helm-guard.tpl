@@ -110,7 +110,7 @@ variables:
       && variables.applied.exists(pod, pod[?'f:' + key][?'k:{"name":"' + c.name + '"}'][?'f:image'].hasValue()))))
 - name: written
   expression: variables.after.containers + variables.after.?initContainers.orValue([])
-# What `belay --accept-image` lets Helm write in this run.
+# What an upgrade with `belay --accept-image` and its rollback may write. The operator empties the list.
 - name: unguarded
   expression: >-
     string(variables.annotations[?'{{ $prefix }}/helm-upgrade'].orValue('')).find('"unguarded":[^]]*')

@@ -20,6 +20,14 @@ metadata:
     {{- include "belay.labels" . | nindent 4 }}
 spec:
   {{- include "belay.helmWrites" . | nindent 2 }}
+  # Whoever edits the workload writes `target`, so only a valid name may become part of a command.
+  - name: advice
+    expression: >-
+      ' To go back to an older image, use `kubectl release rollback '
+      + (string(variables.annotations[?'{{ $prefix }}/target'].orValue('')).matches('^[a-z0-9][-.a-z0-9]{0,252}$')
+        ? string(variables.annotations['{{ $prefix }}/target'])
+        : (request.kind.kind == 'Deployment' ? '' : request.kind.kind.lowerAscii() + '.') + request.name)
+      + ' -n ' + request.namespace + '`'
   validations:
   - expression: "'{{ $prefix }}/repo' in variables.upcoming || !('{{ $prefix }}/repo' in variables.ofPods)"
     reason: Forbidden
@@ -34,22 +42,18 @@ spec:
       + (variables.written.exists(new, new.name == variables.changed[0].name
         && variables.annotations[?'{{ $prefix }}/helm-upgrade'].orValue('').contains('"' + new.image + '"'))
       {{- if eq $action "Deny" }}
-      ? ', not even in an automatic rollback: upgrade again with `--post-renderer belay`.'
+      ? ', not even in a rollback: upgrade again with `--post-renderer belay`.'
       {{- else }}
-      ? '. If this run has `--post-renderer belay`, the operator puts the image right.'
+      ? '. If this undoes an upgrade with `--post-renderer belay`, the operator puts the image back.'
       {{- end }}
       : ': run `helm upgrade` with `--post-renderer belay`, also in place of `helm rollback`.'
       + ' If you did, check that belay was given the namespace ' + request.namespace + ' and this cluster.')
-      + ' To go back to an older image, use `kubectl release rollback`'
+      + variables.advice
   {{- if eq $mode "keep" }}
   # A mutating policy cannot warn. It leaves this annotation, by which doctor also recognises the mode.
   - expression: variables.upcoming[?'{{ $prefix }}/kept'].orValue('') != dyn(oldObject).metadata.resourceVersion
     messageExpression: >-
-      'Belay has kept the running image of ' + request.name + ', and Helm changes everything else.'
-      + ' To go back to an older image, use `kubectl release rollback '
-      + string(variables.annotations[?'{{ $prefix }}/target'].orValue(
-        (request.kind.kind == 'Deployment' ? '' : request.kind.kind.lowerAscii() + '.') + request.name))
-      + ' -n ' + request.namespace + '`'
+      'Belay has kept the running image of ' + request.name + ', and Helm changes everything else.' + variables.advice
   {{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -52,15 +52,37 @@ impl Driver {
 pub fn newest_and_deployed<'l, T>(
     records: impl IntoIterator<Item = (T, &'l BTreeMap<String, String>)>,
 ) -> Vec<T> {
-    let numbered = |(record, labels): (T, &BTreeMap<String, String>)| {
-        let is_deployed = labels.get("status").is_some_and(|status| status == "deployed");
-        Some((labels.get("version")?.parse::<u64>().ok()?, is_deployed, record))
-    };
-    let mut records: Vec<_> = records.into_iter().filter_map(numbered).collect();
-    records.sort_by_key(|(version, ..)| *version);
-    let Some((_, is_deployed, newest)) = records.pop() else { return Vec::new() };
-    let deployed = records.into_iter().rfind(|older| older.1 && !is_deployed);
-    [Some(newest), deployed.map(|(.., record)| record)].into_iter().flatten().collect()
+    let mut records = by_revision(records);
+    let Some((status, newest)) = records.pop() else { return Vec::new() };
+    if status == "deployed" {
+        return vec![newest];
+    }
+    let deployed = records.into_iter().rfind(|(status, _)| *status == "deployed");
+    [Some(newest), deployed.map(|(_, record)| record)].into_iter().flatten().collect()
+}
+
+/// Picks the record to which Helm returns by itself if the next upgrade fails. That need not be the
+/// deployed one, because a rollback that fails marks the revision before it as superseded.
+pub fn restored_on_failure<'l, T>(
+    records: impl IntoIterator<Item = (T, &'l BTreeMap<String, String>)>,
+) -> Option<T> {
+    let mut records = by_revision(records).into_iter();
+    let (_, record) = records.rfind(|(status, _)| matches!(*status, "deployed" | "superseded"))?;
+    Some(record)
+}
+
+/// Each record with its status, oldest first.
+fn by_revision<'l, T>(
+    records: impl IntoIterator<Item = (T, &'l BTreeMap<String, String>)>,
+) -> Vec<(&'l str, T)> {
+    let mut numbered = Vec::new();
+    for (record, labels) in records {
+        if let Some(Ok(revision)) = labels.get("version").map(|version| version.parse::<u64>()) {
+            numbered.push((revision, labels.get("status").map_or("", String::as_str), record));
+        }
+    }
+    numbered.sort_by_key(|(revision, ..)| *revision);
+    numbered.into_iter().map(|(_, status, record)| (status, record)).collect()
 }
 
 /// Decodes a record's `release` key, which is JSON, gzipped and then base64-encoded.
@@ -93,16 +115,23 @@ mod tests {
     use super::*;
 
     #[rstest::rstest]
-    #[case("", &[])]
-    #[case("9=superseded 10=deployed x=deployed", &["10"])]
-    #[case("4=failed 2=deployed 3=failed 1=deployed", &["4", "2"])]
-    #[case("1=superseded 2=failed", &["2"])]
-    fn the_records_that_count_are_helms(#[case] history: &str, #[case] expected: &[&str]) {
+    #[case("", &[], None)]
+    #[case("9=superseded 10=deployed x=deployed", &["10"], Some("10"))]
+    #[case("4=failed 2=deployed 3=failed 1=deployed", &["4", "2"], Some("2"))]
+    #[case("1=superseded 2=failed", &["2"], Some("1"))]
+    #[case("1=deployed 2=superseded 3=failed", &["3", "1"], Some("2"))]
+    fn the_records_that_count_are_helms(
+        #[case] history: &str,
+        #[case] expected: &[&str],
+        #[case] restored: Option<&str>,
+    ) {
         let records = history.split(' ').filter_map(|one| one.split_once('='));
         let labelled: Vec<(_, BTreeMap<_, _>)> = records
             .map(|(n, is)| (n, [("version".into(), n.into()), ("status".into(), is.into())].into()))
             .collect();
-        assert_eq!(newest_and_deployed(labelled.iter().map(|(n, labels)| (*n, labels))), expected);
+        let listed = labelled.iter().map(|(n, labels)| (*n, labels));
+        assert_eq!(newest_and_deployed(listed.clone()), expected);
+        assert_eq!(restored_on_failure(listed), restored);
     }
 
     #[test]

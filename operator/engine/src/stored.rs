@@ -38,6 +38,9 @@ pub const REPAIR: &str = "repair";
 pub const ACCEPTED: &str = "helm (accepted)";
 pub const ACCEPTED_REPOSITORY: &str = "helm (new repository)";
 
+/// Initiator of an activation that began when Helm undid the upgrade which had replaced its image.
+pub const UNDONE: &str = "helm (rollback)";
+
 /// Message of a Release's `Active`, if its update has passed the gates of a group.
 pub fn updated_with(group: &str) -> String {
     format!("updated with the group {group}")

@@ -23,5 +23,5 @@ pub use self::{
     kind::{UnknownKind, WorkloadKind},
     managers::{is_gitops, is_helm, is_kubectl},
     spec::{PodSpec, Spec},
-    upgrade_mark::UpgradeMark,
+    upgrade_mark::{UpgradeMark, UpgradeStart, last_write_by_helm},
 };

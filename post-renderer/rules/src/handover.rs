@@ -1,25 +1,39 @@
-//! Hands a container, or its image, back to Helm by removing it from the other managers' entries in
-//! `managedFields`. Under server-side apply, Helm can neither remove a container nor change an image
-//! that another manager owns. The patch changes no field, so it restarts no pod.
+//! Changes who owns parts of a workload, by editing its `managedFields`.
+//!
+//! Under server-side apply, Helm can neither remove nor change what another manager owns, so that
+//! manager must let go of it first. The patch changes no field, so it restarts no pod.
+
+use std::fmt;
 
 use belay_workload::{ContainerName, WorkloadKind};
 use serde_json::{Value, json};
 
 use super::Settings;
 
-/// What Helm needs for itself.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Part<'a> {
-    /// The chart has dropped this container.
-    Container(&'a ContainerName),
-    /// The chart's image for this container is accepted.
-    Image(&'a ContainerName),
+/// What gets another owner.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Part {
+    /// Helm gets a container that the chart has dropped.
+    Container(ContainerName),
+    /// Helm gets an image that is accepted.
+    Image(ContainerName),
+    /// Helm gets the annotation of this name, whose value the chart replaces.
+    Setting(String),
+    /// The operator gets the annotation of this name, which opens the guard for an accepted image.
+    /// Its next apply then removes the annotation, whichever version of the operator runs.
+    Mark(String),
 }
 
-impl Part<'_> {
+impl Part {
     /// The keys that lead to it in `fieldsV1`.
-    fn keys(self, kind: WorkloadKind) -> Vec<String> {
-        let (Self::Container(container) | Self::Image(container)) = self;
+    fn keys(&self, kind: WorkloadKind) -> Vec<String> {
+        let container = match self {
+            Self::Container(container) | Self::Image(container) => container,
+            Self::Setting(name) | Self::Mark(name) => {
+                return ["metadata", "annotations", name].map(|field| format!("f:{field}")).into();
+            }
+        };
+
         let fields = kind.pod_spec_path().iter().copied().chain([container.list()]);
         let mut keys: Vec<_> = fields.map(|field| format!("f:{field}")).collect();
         keys.push(format!("k:{}", json!({ "name": container.name })));
@@ -30,39 +44,62 @@ impl Part<'_> {
     }
 }
 
-/// The operations of a JSON patch, which are none if only Helm owns the parts. The patch fails if
+impl fmt::Display for Part {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Container(name) => write!(f, "Helm can remove the container {name}"),
+            Self::Image(name) => write!(f, "Helm can change the image of {name}"),
+            Self::Setting(name) => write!(f, "Helm can change {name}"),
+            Self::Mark(name) => write!(f, "the operator's next update removes {name}"),
+        }
+    }
+}
+
+/// The operations of a JSON patch, which are none if nothing needs to change. The patch fails if
 /// the entries have changed their order meanwhile.
-pub fn patch(
-    live: &Value,
-    kind: WorkloadKind,
-    parts: &[Part<'_>],
-    settings: &Settings,
-) -> Vec<Value> {
+pub fn patch(live: &Value, kind: WorkloadKind, parts: &[Part], settings: &Settings) -> Vec<Value> {
     let entries = live["metadata"]["managedFields"].as_array().map_or(&[][..], Vec::as_slice);
     let mut operations = Vec::new();
+
     // From the end, because removing an entry moves those after it.
     for (index, entry) in entries.iter().enumerate().rev() {
         let manager = entry["manager"].as_str().unwrap_or_default();
         if settings.is_helm_manager(manager) {
             continue;
         }
+
+        let at = format!("/metadata/managedFields/{index}");
         let mut fields = entry["fieldsV1"].clone();
-        let removed: Vec<_> =
-            parts.iter().filter_map(|part| remove(&mut fields, &part.keys(kind))).collect();
-        if removed.is_empty() {
+        let is_operator = settings.owners.iter().any(|owner| owner == manager)
+            && fields["f:metadata"]["f:annotations"].is_object();
+        let mut changes = Vec::new();
+        for part in parts {
+            let keys = part.keys(kind);
+            if is_operator && matches!(part, Part::Mark(_)) {
+                let pointer: String = keys.iter().map(|key| step(key)).collect();
+                let path = format!("{at}/fieldsV1{pointer}");
+                changes.push(json!({ "op": "add", "path": path, "value": {} }));
+            } else if let Some(pointer) = remove(&mut fields, &keys) {
+                changes.push(json!({ "op": "remove", "path": format!("{at}/fieldsV1{pointer}") }));
+            }
+        }
+        if changes.is_empty() {
             continue;
         }
-        let at = format!("/metadata/managedFields/{index}");
+
         operations.push(json!({ "op": "test", "path": format!("{at}/manager"), "value": manager }));
         if fields == json!({}) {
             operations.push(json!({ "op": "remove", "path": at }));
         } else {
-            let removal =
-                |pointer| json!({ "op": "remove", "path": format!("{at}/fieldsV1{pointer}") });
-            operations.extend(removed.iter().map(removal));
+            operations.append(&mut changes);
         }
     }
     operations
+}
+
+/// A key as one step of a JSON pointer.
+fn step(key: &str) -> String {
+    format!("/{}", key.replace('~', "~0").replace('/', "~1"))
 }
 
 /// Removes a key and the parents that this leaves empty, since an empty parent would count as owned.
@@ -70,15 +107,14 @@ pub fn patch(
 fn remove(fields: &mut Value, keys: &[String]) -> Option<String> {
     let (key, rest) = keys.split_first()?;
     let child = fields.get_mut(key)?;
-    let step = format!("/{}", key.replace('~', "~0").replace('/', "~1"));
     if !rest.is_empty() {
         let below = remove(child, rest)?;
         if *child != json!({}) {
-            return Some(step + &below);
+            return Some(step(key) + &below);
         }
     }
     fields.as_object_mut()?.remove(key);
-    Some(step)
+    Some(step(key))
 }
 
 #[cfg(test)]
@@ -101,7 +137,7 @@ mod tests {
             [entry("belay-operator", &both), entry("helm", &both), entry("kubectl-set", &image)];
         let live = json!({ "metadata": { "managedFields": entries } });
         let [app, copy] = ["app", "init:copy"].map(|name| name.parse().unwrap());
-        let parts = [Part::Image(&app), Part::Container(&copy)];
+        let parts = [Part::Image(app), Part::Container(copy)];
         let pod = "/metadata/managedFields/0/fieldsV1/f:spec/f:template/f:spec";
         assert_eq!(
             patch(&live, WorkloadKind::Deployment, &parts, &Settings::default()),

@@ -204,6 +204,12 @@ impl<'h> Previous<'h> {
         &self.stored.memos
     }
 
+    /// Whether the chart rendered this value for a field that every version of `belay` has edited
+    /// only with a comment.
+    pub fn has_rendered(self, path: &FieldPath, value: &Value) -> bool {
+        self.memos().get(path).map_or_else(|| self.stored(path) == value, |memo| memo.is(value))
+    }
+
     /// Returns the value that the chart rendered for a field, before any edit.
     pub fn rendered(
         self,

@@ -1,12 +1,14 @@
 //! The consequences of keeping a live image: the warning that a change in the chart is not applied,
-//! the option that applies it, and the image that a new container or a new member starts with.
+//! and the image that a new container or a new member starts with.
 
 use std::cmp::Ordering;
 
 use belay_api::shell::quote;
 use belay_workload::{image::ImageRef, version::Version};
 
-use super::{Decision, Live, Question, Settings, Verdict, history::Change, is_writable, reference};
+use super::{
+    Decision, Live, Question, Settings, Verdict, accept, history::Change, is_writable, reference,
+};
 
 /// A workload's live image that is kept instead of the chart's.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -69,6 +71,12 @@ impl KeptImage {
             chart.tag() == Some(tag)
                 || named.zip(version(wanted)).is_some_and(|(named, own)| named.cmp(&own).is_eq())
         });
+        // Among several images, the bare option lowers only a tag that the same upgrade changes.
+        let accept = if settings.has_several_images && !self.is_behind_chart() {
+            format!("upgrade once with `{}`", accept::option_for(&self.name))
+        } else {
+            ACCEPT.to_owned()
+        };
         let mut advice = match (self.target.as_deref().map(quote), waiting) {
             (Some(target), Some(tag)) => format!(
                 "That version waits for an approval: `kubectl release approve {target} {} {place}`",
@@ -76,10 +84,10 @@ impl KeptImage {
             ),
             // `rollback --to` knows only the versions that have run under Belay.
             (Some(target), None) if !self.is_behind_chart() => format!(
-                "To run the chart's image, {ACCEPT}. To go back to the last healthy version, use \
+                "To run the chart's image, {accept}. To go back to the last healthy version, use \
                  `kubectl release rollback {target} {place}`"
             ),
-            _ => format!("To run the chart's image, {ACCEPT}"),
+            _ => format!("To run the chart's image, {accept}"),
         };
         if settings.hides_hooks && self.is_behind_chart() {
             advice.push_str(
@@ -175,25 +183,6 @@ pub fn beside(
     let decision = Decision::Preserve { image: leader.to_owned() };
     (joins && is_writable(leader))
         .then(|| Verdict::new(question, decision, "as the rest of its pod"))
-}
-
-/// The verdict under `--accept-image`, if the chart's image is to replace another one. That is the
-/// image which `verdict` keeps, or else the live image of a followed container.
-pub fn accepted(
-    question: &Question<'_>,
-    verdict: &Verdict,
-    following: Following,
-) -> Option<Verdict> {
-    let chart = question.chart_image.filter(|chart| reference(chart).is_some())?.trim();
-    let running = match &verdict.decision {
-        Decision::Pass { .. } if following != Following::No => question.live_image()?,
-        decision => decision.image()?,
-    };
-    if verdict.is_accepted || chart == running || is_pinned(chart, running) {
-        return None;
-    }
-    let reason = format!("--accept-image lets it replace {running}");
-    Some(Verdict { is_accepted: true, ..Verdict::new(question, Decision::PASS, &reason) })
 }
 
 /// What to say of an accepted image that replaces `running`. `migration` is the CronJob that the

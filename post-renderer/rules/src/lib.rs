@@ -9,11 +9,15 @@
 //! field. They use [`history`] to see whether the chart changed the field, and so does [`kept`] for
 //! an image. [`review`] and [`skew`] look at a [`chart`] as a whole, and change nothing.
 //!
+//! [`accept`], [`recreated`] and [`by_hand`] each decide one more situation, and [`mark`] and
+//! [`handover`] say what `belay` itself writes to the cluster.
+//!
 //! Every function here is pure. This crate is internal to Belay's programs.
 
+pub mod accept;
+pub mod by_hand;
 pub mod chart;
 mod comparison;
-pub mod exposure;
 mod field;
 pub mod forecast;
 pub mod handover;
@@ -21,12 +25,14 @@ pub mod history;
 pub mod hooks;
 pub mod jobs;
 pub mod kept;
+pub mod mark;
 pub mod memo;
 mod owned;
 pub mod owners;
 mod question;
 mod random;
 pub mod record;
+pub mod recreated;
 pub mod replicas;
 mod report;
 pub mod review;

@@ -4,7 +4,10 @@ use std::fmt;
 
 use belay_ownership::{Identity, Operation};
 
-use super::owners::{CONTROLLERS, KeepField};
+use super::{
+    accept::AcceptImage,
+    owners::{CONTROLLERS, KeepField},
+};
 
 /// A container in the manifest, and its live state.
 #[derive(Debug, Clone)]
@@ -157,7 +160,9 @@ pub struct Settings {
     /// That release's namespace, if known.
     pub release_namespace: Option<String>,
     pub accept_repository: bool,
-    pub accept_image: bool,
+    pub accept_image: AcceptImage,
+    /// Whether the chart gives its followed containers more than one image.
+    pub has_several_images: bool,
     /// Whether Helm runs hooks that the post-renderer never sees, as Helm 3 does.
     pub hides_hooks: bool,
     /// Helm's `--take-ownership`.
@@ -182,7 +187,8 @@ impl Default for Settings {
             release: None,
             release_namespace: None,
             accept_repository: false,
-            accept_image: false,
+            accept_image: AcceptImage::No,
+            has_several_images: false,
             hides_hooks: false,
             take_ownership: false,
             offline: false,

@@ -1,12 +1,16 @@
 //! Sends requests to one API server and returns the raw status and body.
 
-use std::time::Duration;
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use belay_connect::{Overrides, Proxy, Transport};
 use belay_render_rules::FetchError;
 use bytes::Bytes;
 use http::{Request, StatusCode, header};
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
+use jiff::{Timestamp, fmt::rfc2822::DateTimeParser};
 use kube::client::Body;
 use secrecy::{ExposeSecret, SecretString};
 use tower::ServiceExt as _;
@@ -25,6 +29,8 @@ pub struct Cluster {
     service: Transport,
     pub(super) server: String,
     token: Option<SecretString>,
+    /// The `Date` of the first response.
+    first_answer: Arc<OnceLock<Timestamp>>,
 }
 
 impl Cluster {
@@ -47,7 +53,14 @@ impl Cluster {
             multiplex: true,
         };
         let service = belay_connect::transport(&destination.config, options).map_err(failed)?;
-        Ok(Self { service, server, token: destination.config.auth_info.token.clone() })
+        let token = destination.config.auth_info.token.clone();
+        Ok(Self { service, server, token, first_answer: Arc::default() })
+    }
+
+    /// When this run began to read, by the API server's clock. The operator compares that with times
+    /// from the cluster, and the clock of the machine that runs Helm may be wrong.
+    pub(crate) fn time_of_reading(&self) -> Option<Timestamp> {
+        self.first_answer.get().copied()
     }
 
     /// Returns the status and the whole body. An HTTP error status is not an `Err`.
@@ -67,6 +80,12 @@ impl Cluster {
         let request = request.body(body).map_err(|error| self.unreachable(&error))?;
         let answer = self.service.clone().oneshot(request).await;
         let answer = answer.map_err(|error| self.unreachable(error.as_ref()))?;
+        if let Some(date) = answer.headers().get(header::DATE)
+            && let Ok(time) = DateTimeParser::new().parse_timestamp(date.as_bytes())
+        {
+            self.first_answer.get_or_init(|| time);
+        }
+
         let status = answer.status();
         let body = Limited::new(answer.into_body(), MAX_RESPONSE_BYTES);
         let body = body.collect().await.map_err(|error| {

@@ -3,16 +3,15 @@
 use std::collections::BTreeMap;
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
-use belay_ownership::{FieldPath, Operation, Ownership};
+use belay_ownership::{FieldPath, Ownership};
 use belay_render_rules::{
     FetchError, Followed, Live, LiveContainer, LiveObject, Owner,
-    exposure::Sight,
     replicas::{self, Replicas},
 };
-use belay_workload::{Applied, ContainerChoice, ContainerName, Spec, UpgradeMark, is_helm};
+use belay_workload::{Applied, ContainerChoice, ContainerName, Spec};
 use bytes::Bytes;
 use http::StatusCode;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use crate::{
     cluster::{
@@ -25,7 +24,7 @@ use crate::{
 };
 
 /// Identifies a workload.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ObjectKey {
     pub kind: WorkloadKind,
     pub namespace: String,
@@ -58,7 +57,7 @@ pub enum Outlook {
 pub struct Found {
     kind: WorkloadKind,
     annotations: BTreeMap<String, String>,
-    ownership: Ownership,
+    pub(crate) ownership: Ownership,
     replicas: Option<i64>,
     pub(crate) is_being_deleted: bool,
     containers: Vec<belay_workload::LiveContainer>,
@@ -94,7 +93,7 @@ impl Cluster {
         first_then_rest(keys.iter().map(|key| self.workload(key, prefix))).await
     }
 
-    async fn workload(&self, key: &ObjectKey, prefix: &AnnotationPrefix) -> Fetched {
+    pub(crate) async fn workload(&self, key: &ObjectKey, prefix: &AnnotationPrefix) -> Fetched {
         let ObjectKey { kind, namespace, name } = key;
         let (api_version, resource) = (kind.api_version(), kind.plural());
         let workloads = collection(api_version, resource, Some(namespace))?;
@@ -159,13 +158,6 @@ impl Found {
         self.annotations.get("meta.helm.sh/release-name").map(String::as_str)
     }
 
-    /// Whether Helm has written it with server-side apply.
-    pub(crate) fn is_applied_by_helm(&self) -> bool {
-        self.ownership
-            .entries()
-            .any(|it| it.operation() == Operation::Apply && is_helm(it.manager()))
-    }
-
     pub(crate) fn is_in_group(&self) -> bool {
         self.annotations.contains_key(&self.prefix.key(AnnotationKey::Group))
     }
@@ -212,21 +204,8 @@ impl Found {
         choice.possibly_followed(&self.containers, &self.applied())
     }
 
-    pub(crate) fn sight(&self) -> Sight<'_> {
-        let written_by_helm = |name| {
-            let owners = self.ownership.at(&self.kind.image_path(name)).owners;
-            let helms = owners.iter().filter(|owner| is_helm(owner.entry.manager()));
-            helms.filter_map(|owner| owner.entry.time()).max()
-        };
-        Sight {
-            containers: self
-                .containers
-                .iter()
-                .map(|live| (live, written_by_helm(&live.name)))
-                .collect(),
-            release: self.annotation(AnnotationKey::Release),
-            mark: self.annotation(AnnotationKey::HelmUpgrade).and_then(UpgradeMark::parse),
-        }
+    pub(crate) fn image_owners(&self, name: &ContainerName) -> Vec<Owner> {
+        self.owners(&self.kind.image_path(name))
     }
 
     /// The field managers of one of Belay's annotations.
@@ -244,7 +223,7 @@ impl Found {
     ) -> Live {
         let live = self.containers.iter().find(|live| live.name == *name);
         let own = |key: String| self.annotations.get(&key).cloned();
-        let owners = self.owners(&self.kind.image_path(name));
+        let owners = self.image_owners(name);
         let has = |key| self.annotation(key).is_some();
         let followed = if outlook == Outlook::NoRepo {
             let was = has(AnnotationKey::Release) || has(AnnotationKey::Repo);

@@ -1,4 +1,4 @@
-//! Reads from the cluster: one GET per object, and Helm's release records if a decision needs them.
+//! Reads from the cluster: one GET per object, and Helm's release records.
 //! This module makes no decisions, and only `write` changes anything.
 
 mod built_in;
@@ -21,5 +21,6 @@ pub use self::{
 };
 pub(crate) use self::{
     objects::{Located, Reference, concurrently},
+    record::Records,
     saved::read_saved,
 };

@@ -134,8 +134,13 @@ impl Cluster {
         &self,
         (api_version, kind, resource): (&str, &str, &str),
         namespace: &str,
+        field_selector: Option<&str>,
     ) -> Result<Vec<Value>, FetchError> {
-        let first = format!("{}?limit=500", collection(api_version, resource, Some(namespace))?);
+        let mut first = collection(api_version, resource, Some(namespace))? + "?limit=500";
+        if let Some(selector) = field_selector {
+            first.push_str("&fieldSelector=");
+            first.extend(utf8_percent_encode(selector, NON_ALPHANUMERIC));
+        }
         let (mut all, mut next) = (Vec::new(), Some(first.clone()));
         while let Some(path) = next {
             let rule = rule(api_version, resource, "list", Some(namespace));

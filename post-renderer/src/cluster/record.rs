@@ -39,15 +39,23 @@ struct Metadata {
     labels: BTreeMap<String, String>,
 }
 
+/// The records of a release that matter for its next upgrade.
+#[derive(Debug, Default)]
+pub(crate) struct Records {
+    /// The newest record, and then the deployed one if that is another. Each comes with its name.
+    pub(crate) current: Vec<(String, Record)>,
+    /// The record that Helm's automatic rollback restores, unless that is the last of `current`.
+    pub(crate) restored: Option<Record>,
+}
+
 impl Cluster {
-    /// Returns the newest record and the deployed one, with their names. This takes one metadata
-    /// LIST and one GET per record.
+    /// This takes one metadata LIST and one GET per record.
     pub(crate) async fn records(
         &self,
         driver: Driver,
         namespace: &str,
         release: &str,
-    ) -> Result<Vec<(String, Record)>, FetchError> {
+    ) -> Result<Records, FetchError> {
         let get = async |path: String, accept, verb| -> Result<Bytes, FetchError> {
             let (status, body) = self.get(&path, accept).await?;
             if status == StatusCode::OK {
@@ -66,12 +74,21 @@ impl Cluster {
         if !list.kind.ends_with("List") {
             return Err(invalid_response(format!("it is a {}", list.kind)));
         }
-        let items =
-            list.items.iter().flatten().map(|one| (&one.metadata.name, &one.metadata.labels));
-        let mut records = Vec::new();
-        for name in helm_record::newest_and_deployed(items) {
+
+        let read = async |name: &str| {
             let body = get(format!("{all}/{}", segment(name)?), JSON, "get").await?;
-            records.push((name.clone(), decode(driver, &body).map_err(invalid_response)?));
+            decode(driver, &body).map_err(invalid_response)
+        };
+        let items =
+            list.items.iter().flatten().map(|item| (&item.metadata.name, &item.metadata.labels));
+        let mut records = Records::default();
+        for name in helm_record::newest_and_deployed(items.clone()) {
+            records.current.push((name.clone(), read(name).await?));
+        }
+        if let Some(name) = helm_record::restored_on_failure(items)
+            && records.current.last().is_none_or(|(last, _)| last != name)
+        {
+            records.restored = Some(read(name).await?);
         }
         Ok(records)
     }

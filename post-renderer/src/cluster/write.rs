@@ -1,7 +1,7 @@
 //! The two writes to a workload: its annotation `helm-upgrade`, and its `managedFields`.
 
-use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
-use belay_render_rules::{FetchError, exposure::Edit};
+use belay_api::shell::quote;
+use belay_render_rules::{FetchError, Settings};
 use http::{Request, header};
 use serde_json::{Value, json};
 
@@ -11,19 +11,32 @@ use crate::cluster::{
     path::{collection, rule, segment},
 };
 
+impl ObjectKey {
+    /// The command with which a person sends a patch to this workload.
+    pub(crate) fn patch_command(
+        &self,
+        patch_type: &str,
+        patch: &Value,
+        settings: &Settings,
+    ) -> String {
+        format!(
+            "kubectl patch {} -n {}{} --type={patch_type} -p {}",
+            quote(&format!("{}/{}", self.kind.singular(), self.name)),
+            quote(&self.namespace),
+            settings.cluster_flags,
+            quote(&patch.to_string()),
+        )
+    }
+}
+
 impl Cluster {
-    pub(crate) async fn mark(
+    pub(crate) async fn annotate(
         &self,
         workload: &ObjectKey,
-        prefix: &AnnotationPrefix,
-        edit: &Edit,
+        name: &str,
+        value: &str,
     ) -> Result<(), FetchError> {
-        let value = match edit {
-            Edit::Set(mark) => Some(mark.to_annotation()),
-            Edit::Remove => None,
-        };
-        let key = prefix.key(AnnotationKey::HelmUpgrade);
-        let patch = json!({ "metadata": { "annotations": { key: value } } });
+        let patch = json!({ "metadata": { "annotations": { name: value } } });
         self.patch(workload, "application/merge-patch+json", &patch).await
     }
 

@@ -54,6 +54,7 @@ pub enum Meaning {
     /// Helm rolls back a failed upgrade.
     RollbackOnFailure,
     NoHooks,
+    Timeout,
     ForceConflicts,
     IsUpgrade,
     OutputDir,
@@ -206,7 +207,7 @@ pub const FLAGS: &[Flag] = &[
     switch("skip-crds", ALL),
     switch("skip-schema-validation", ALL),
     switch("take-ownership", ALL).means(Meaning::TakeOwnership),
-    value("timeout", ALL),
+    value("timeout", ALL).means(Meaning::Timeout),
     value("username", ALL),
     value("values", ALL).short('f'),
     switch("verify", ALL),

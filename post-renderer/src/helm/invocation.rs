@@ -124,8 +124,10 @@ pub struct Invocation {
     /// `--rollback-on-failure`, or `--atomic` in Helm 3.
     pub rollback_on_failure: bool,
     pub no_hooks: bool,
-    /// Whether `--post-renderer` names a program.
-    pub post_renderer: bool,
+    /// `--timeout`, if it is in whole seconds.
+    pub timeout: Option<belay_api::Duration>,
+    /// The program that `--post-renderer` names, or the plugin in Helm 4.
+    pub post_renderer: Option<String>,
     /// Whether Helm started this process indirectly, for example through a shell script.
     pub behind_script: bool,
     pub process_id: Option<u32>,

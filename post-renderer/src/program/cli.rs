@@ -6,10 +6,13 @@ use std::{
 };
 
 use belay_api::AnnotationPrefix;
-use belay_render_rules::owners::{self, KeepField};
+use belay_render_rules::{
+    accept::AcceptImage,
+    owners::{self, KeepField},
+};
 use clap::{
     Arg, CommandFactory as _, FromArgMatches as _, Id, Parser, ValueEnum,
-    builder::{BoolishValueParser, Resettable},
+    builder::{BoolishValueParser, Resettable, TypedValueParser as _},
     parser::ValueSource,
 };
 
@@ -30,6 +33,12 @@ const RUN: &str = "The run and its report";
 /// Helm 3 and Helm 4: helm upgrade web ./chart --post-renderer belay
 ///
 /// Helm 4 needs a plugin first: run `belay install-plugin` once.
+///
+/// In an install or upgrade, belay also patches the workloads that Belay follows, with Helm's
+/// credentials. It writes the annotation belay.dev/helm-upgrade, so that a rollback of this upgrade
+/// leaves the running version. It edits their managedFields where Helm must take over a setting, an
+/// accepted image or a dropped container. Neither restarts a pod, a dry run writes nothing, and the
+/// report names each write.
 ///
 /// Each option has an environment variable, shown beside it. Exit codes: 0 success; 1 refused or
 /// failed; 2 wrong usage. On failure belay writes a line that is not YAML, so that Helm stops even
@@ -94,9 +103,19 @@ pub struct Cli {
     pub expect_server: Option<String>,
 
     /// Let the chart's images replace the running ones in this run, as plain Helm would. The
-    /// operator goes on from there, and takes a lower version for a rollback
-    #[arg(long, env = "BELAY_ACCEPT_IMAGE", help_heading = KEEP, value_parser = BoolishValueParser::new())]
-    pub accept_image: bool,
+    /// operator goes on from there, and takes a lower version for a rollback. If Belay follows
+    /// several images of the chart, only a tag that this upgrade changes can go down. With `=NAME` or
+    /// `=KIND/NAME`, accept only the image of that workload, whatever its tag; repeatable
+    #[arg(
+        long,
+        value_name = "WORKLOAD",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true",
+        env = "BELAY_ACCEPT_IMAGE", help_heading = KEEP,
+        value_delimiter = ','
+    )]
+    accept_image: Vec<String>,
 
     /// Allow the chart to change the image's repository in this run
     #[arg(long, env = "BELAY_ACCEPT_REPOSITORY", help_heading = KEEP, value_parser = BoolishValueParser::new())]
@@ -173,17 +192,17 @@ pub enum Format {
 
 /// The options needed to report a failure.
 #[derive(Debug)]
-pub(super) struct Reporting {
-    pub(super) log_file: Option<PathBuf>,
-    pub(super) format: Format,
-    pub(super) explain: bool,
-    pub(super) quiet: bool,
+pub(crate) struct Reporting {
+    pub(crate) log_file: Option<PathBuf>,
+    pub(crate) format: Format,
+    pub(crate) explain: bool,
+    pub(crate) quiet: bool,
 }
 
 impl Reporting {
     /// Extracts these options from a command line that clap rejected. clap stops at the first
     /// error.
-    pub(super) fn salvage(arguments: impl Iterator<Item = OsString>) -> Self {
+    pub(crate) fn salvage(arguments: impl Iterator<Item = OsString>) -> Self {
         let words: Vec<_> = arguments.map(|word| word.to_string_lossy().into_owned()).collect();
         let value = |option: &str, variable: &str| {
             let given = words.iter().enumerate().rev().find_map(|(at, word)| {
@@ -246,7 +265,25 @@ impl Cli {
         self.fields.contains(&fields) || self.fields.contains(&Fields::All)
     }
 
-    pub(super) fn reporting(&self) -> Reporting {
+    /// The option also takes the words of a switch, such as `BELAY_ACCEPT_IMAGE=true`.
+    pub(crate) fn accept_image(&self) -> AcceptImage {
+        let command = clap::Command::new("belay");
+        let switch =
+            |word: &str| BoolishValueParser::new().parse_ref(&command, None, word.as_ref());
+        let values = &self.accept_image;
+
+        let workloads: Vec<_> =
+            values.iter().filter(|word| switch(word).is_err()).cloned().collect();
+        if !workloads.is_empty() {
+            AcceptImage::Of(workloads)
+        } else if values.last().is_some_and(|word| matches!(switch(word), Ok(true))) {
+            AcceptImage::Yes
+        } else {
+            AcceptImage::No
+        }
+    }
+
+    pub(crate) fn reporting(&self) -> Reporting {
         Reporting {
             log_file: self.log_file.clone(),
             format: self.report,
@@ -351,6 +388,20 @@ mod tests {
     #[case("-1s", None)]
     fn a_timeout_is_a_duration(#[case] text: &str, #[case] milliseconds: Option<u64>) {
         assert_eq!(duration(text).ok(), milliseconds.map(Duration::from_millis));
+    }
+
+    #[rstest]
+    #[case(&[], AcceptImage::No)]
+    #[case(&["--accept-image"], AcceptImage::Yes)]
+    #[case(&["--accept-image=YES"], AcceptImage::Yes)]
+    #[case(&["--accept-image=0"], AcceptImage::No)]
+    #[case(&["--accept-image=a,b", "--accept-image=c"], AcceptImage::Of(["a", "b", "c"].map(String::from).into()))]
+    fn accept_image_is_a_switch_or_names_workloads(
+        #[case] words: &[&str],
+        #[case] expected: AcceptImage,
+    ) {
+        let cli = Cli::parse_from(["belay"].iter().chain(words)).unwrap();
+        assert_eq!(cli.accept_image(), expected);
     }
 
     #[test]

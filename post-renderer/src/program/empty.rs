@@ -1,11 +1,13 @@
-//! Answers empty input. A chart without documents looks the same as a script that has read the
-//! manifests by mistake, and Helm deletes whatever the output lacks.
+//! Answers empty input.
+//!
+//! Helm deletes whatever the output lacks. That is right for a chart that renders nothing, and a
+//! disaster if a script has swallowed the manifests. Only Helm's command line tells the two apart.
 
-use std::fs;
+use std::{env, fs, path::Path};
 
 use crate::{
     helm::{Command, Invocation, Parent, ask::ask},
-    program::{Context, observe::observe},
+    program::{Context, read::observe},
     report::Report,
     scan::Manifest,
 };
@@ -15,7 +17,7 @@ const NO_DOCUMENT: &[u8] = b"# belay: the chart renders no document\n";
 
 const DANGER: &str = "the input is empty, which would delete every object of the release. If a \
     script runs belay, check that it passes the manifests on. If the chart is meant to render \
-    nothing, upgrade once without the post-renderer";
+    nothing, upgrade once with `--post-renderer belay` or with no post-renderer";
 
 pub(super) fn answer<'i>(
     context: &Context,
@@ -53,17 +55,42 @@ fn may_delete(
                 && context.environment.plugin_name.is_some()
         }
     };
-    if !is_upgrade {
+    if !is_upgrade || is_named_by_helm(context) {
         // Helm 3 still runs the chart's hooks, so the cluster must be the expected one.
         if context.is_deploying() && context.cli.expect_server.is_some() && !context.cli.offline {
             observe(context, manifest, &[], report)?;
         }
         return Ok(false);
     }
-    let observed = observe(context, manifest, &[], report)?;
-    let history = observed.history_of(context, |_| true);
-    let is_empty = history.is_ok_and(|history| history.current().next().is_none());
-    Ok(!is_empty && !observed.is_new(context))
+
+    let (_, observed) = observe(context, manifest, &[], report)?;
+    let is_empty =
+        observed.history(|_| true).is_ok_and(|history| history.current().next().is_none());
+    Ok(!is_empty && !observed.is_new())
+}
+
+/// Whether `--post-renderer` names this program. A script that ends with `exec belay` leaves no
+/// process between the two.
+fn is_named_by_helm(context: &Context) -> bool {
+    let Some(name) = context.parent.helm().and_then(|helm| helm.post_renderer.as_deref()) else {
+        return false;
+    };
+    let is_own_plugin = name == "belay" && context.environment.plugin_name.as_deref() == Some(name);
+    is_fed_by_helm(context) && (is_own_plugin || is_this_program(Path::new(name)))
+}
+
+/// Looks a bare name up on `PATH`, as Helm 3 does.
+fn is_this_program(name: &Path) -> bool {
+    let mut folders = vec![".".into()];
+    if name.components().count() == 1 {
+        folders = env::split_paths(&env::var_os("PATH").unwrap_or_default()).collect();
+    }
+    let with_suffix = format!("{}{}", name.display(), env::consts::EXE_SUFFIX);
+    let mut files =
+        folders.iter().flat_map(|folder| [folder.join(name), folder.join(&with_suffix)]);
+
+    let named = files.find(|file| file.is_file()).and_then(|file| file.canonicalize().ok());
+    named.is_some() && named == env::current_exe().and_then(fs::canonicalize).ok()
 }
 
 /// In a script, empty input may come from a failed step.

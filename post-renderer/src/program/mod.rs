@@ -1,32 +1,15 @@
-//! The program `belay`: read → scan → one GET per target → decide → splice → verify → write.
+//! The program `belay`. Data flows one way, through the steps that `render` calls: read the cluster,
+//! decide, edit the manifests, check the result, and write.
 
-mod alert;
-mod apply;
-mod approval;
+mod check;
 pub mod cli;
 mod decide;
+mod edit;
 mod empty;
-pub mod exit;
-mod exposure;
-mod fields;
-mod followed;
-mod guard;
-mod handover;
-mod hooks;
-mod images;
-mod input;
-mod newline;
-mod observe;
-mod output;
-mod pod_annotations;
-mod record_size;
+mod process;
+mod read;
 mod render;
-mod replacement;
-mod reporter;
-mod review;
-mod signature;
-mod way_back;
-mod witness;
+mod write;
 
 use std::{
     env,
@@ -35,15 +18,19 @@ use std::{
 };
 
 use belay_workload::is_helm;
-use cli::{Cli, Reporting};
-use exit::Exit;
-use guard::{Guard, Signals};
-use reporter::Reporter;
 
-pub use output::FAILURE_LINE;
-
+pub use self::process::{exit, output::FAILURE_LINE};
+use self::{
+    cli::{Cli, Fields, Reporting},
+    exit::Exit,
+    process::{
+        guard::{Guard, Signals},
+        input, output,
+        reporter::Reporter,
+    },
+};
 use crate::{
-    helm::{Command, Environment, Parent, environment, parent},
+    helm::{Command, Environment, Invocation, Parent, environment, parent},
     report::Report,
 };
 
@@ -53,6 +40,8 @@ pub(crate) struct Context {
     cli: Cli,
     environment: Environment,
     parent: Parent,
+    /// Whether OpenTofu or Terraform only makes a plan.
+    is_planning: bool,
     reporter: Reporter,
 }
 
@@ -63,6 +52,22 @@ impl Context {
         self.is_embedded() || matches!(command, Some(Command::Install | Command::Upgrade))
     }
 
+    /// Whether Helm is known to write the output to the cluster. Only then does `belay` write too.
+    fn is_writing(&self) -> bool {
+        let is_dry_run = self.parent.helm().is_some_and(Invocation::is_dry_run);
+        self.is_deploying() && !is_dry_run && !self.is_planning
+    }
+
+    /// Whether the output gets `belay`'s signature. A first revision is trusted without one.
+    /// helm-diff's preview is signed like the upgrade, or it would always show a difference.
+    fn signs(&self) -> bool {
+        let helm = self.parent.helm();
+        let upgrades = helm.is_some_and(|helm| helm.command == Command::Upgrade || helm.is_upgrade);
+        !self.cli.offline
+            && self.cli.live.is_none()
+            && (upgrades || self.is_embedded() || self.cli.keeps(Fields::All))
+    }
+
     /// Whether the parent is a program that embeds Helm, such as OpenTofu's provider.
     fn is_embedded(&self) -> bool {
         matches!(&self.parent, Parent::Other { program } if is_helm(program))
@@ -70,9 +75,6 @@ impl Context {
 }
 
 pub fn main() -> ExitCode {
-    if let Some(helm_id) = witness::requested() {
-        return witness::main(helm_id).into();
-    }
     let (parent_id, signals) = (parent::id(), Signals::catch());
     let environment = environment::read(&|name| env::var(name).ok());
     let parent = parent::detect();
@@ -85,7 +87,8 @@ pub fn main() -> ExitCode {
     let reporter = Reporter::new(cli.reporting(), under_helm, helm_id);
     reporter.catch_panics();
     let guard = Guard::start(cli.timeout, parent_id, signals, reporter.clone());
-    let context = Context { cli, environment, parent, reporter };
+    let is_planning = parent.helm().is_none() && parent::is_planning();
+    let context = Context { cli, environment, parent, is_planning, reporter };
     let mut report = Report::new();
     let result = run(&context, &mut report);
     guard.stop();
@@ -130,13 +133,6 @@ fn run(context: &Context, report: &mut Report) -> Result<(), String> {
     report.input.bytes = input.len();
     context.reporter.save_progress(report);
     let manifests = render::render(context, &input, report)?;
-    if context.cli.strict && !report.alerts.is_empty() {
-        return Err(format!(
-            "--strict refuses this run, and nothing was changed: {}. To go on all the same, run it \
-             once without --strict",
-            report.alerts.join(". Also: ")
-        ));
-    }
     report.succeeded = true;
     if context.cli.explain {
         return Ok(());

@@ -3,21 +3,19 @@
 use std::borrow::Cow;
 
 use belay_connect::error_chain;
-use belay_render_rules::{Decision, Verdict};
 
 use crate::{
     helm::{Command, DryRun, Parent},
     program::{
-        Context, apply,
-        decide::{Decisions, decide, failures, strips},
-        empty, exposure, handover, newline,
-        observe::is_always_read,
-        pod_annotations, record_size, replacement, review, signature, way_back,
+        Context, check,
+        decide::Decisions,
+        edit, empty,
+        read::{self, Facts, Revisions, Run, is_always_read},
+        write,
     },
-    report::{FieldLine, Report, outcome_note},
+    report::Report,
     scan::{self, Manifest},
-    splice::{self, Action, Edit, Outcome},
-    split, verify,
+    split,
 };
 
 const OUTPUT_DIR: &str = "`helm template --output-dir` writes its files without belay's changes, so \
@@ -31,7 +29,7 @@ pub(super) fn render<'i>(
     let prefix = context.cli.annotation_prefix.as_str();
     let manifest = scan::read(input, prefix.to_owned()).map_err(|error| error_chain(&error))?;
     if !context.cli.offline
-        && let Cow::Owned(annotated) = pod_annotations::copy(&manifest, report)?
+        && let Cow::Owned(annotated) = edit::annotations::copy_from_pods(&manifest, report)?
     {
         let manifest = scan::read(&annotated, prefix).map_err(|error| error_chain(&error))?;
         return Ok(keep_fields(context, &manifest, report)?.into_owned().into());
@@ -45,109 +43,47 @@ fn keep_fields<'i>(
     report: &mut Report,
 ) -> Result<Cow<'i, [u8]>, String> {
     report.input.documents = split::count(&manifest.documents);
-    report.input.workloads = manifest.targets.iter().filter(|one| is_always_read(one)).count();
-    let is_helm_4 = apply::is_marked(manifest);
+    report.input.workloads =
+        manifest.targets.iter().filter(|target| is_always_read(target)).count();
     // Helm 3 has written the files by now. Helm 4 writes what it gets back.
     let has_output_dir = context.parent.helm().is_some_and(|helm| helm.has_output_dir);
-    if has_output_dir && !is_helm_4 && !context.cli.offline {
+    if has_output_dir && !read::is_from_helm_4(manifest) && !context.cli.offline {
         report.warn([OUTPUT_DIR.to_owned()]);
     }
     if manifest.input.trim_ascii().is_empty() {
-        return empty::answer(context, manifest, report).map(Cow::Borrowed);
+        let output = empty::answer(context, manifest, report)?;
+        return refuse_if_strict(context, report).map(|()| output.into());
     }
     refuse_without_cluster(context)?;
-    let decided = decide(context, manifest, is_helm_4, report)?;
-    if let Some(failures) = failures(&decided.images, &decided.fields) {
-        return Err(failures);
+
+    let (reader, observed) = read::release(context, manifest, report)?;
+    let revisions = Revisions::parse(context, &observed);
+    let run = Run::new(context, manifest, &observed, &revisions);
+    let facts = Facts::read(&run, &reader, report)?;
+
+    let mut decisions = Decisions::draft(&run, &facts, report)?;
+    check::give_up_invalid_values(&run, &reader, &facts, &mut decisions.fields);
+    decisions.complete(&run, &facts, report)?;
+
+    let output = edit::apply(&run, manifest, &decisions, report)?;
+    check::output(&run, &reader, &decisions, &output, report)?;
+    refuse_if_strict(context, report)?;
+
+    if let Some(connection) = &reader.connection {
+        write::carry_out(&run, connection, &decisions.writes, report)?;
     }
-    let output = edit(context, manifest, &decided, report)?;
-    let Decisions { observed, settings, kept, memos, fields, .. } = &decided;
-    if way_back::matters(context, observed, is_helm_4) {
-        let strips = strips(&decided.images, fields);
-        let accepts = decided.images.iter().any(|(_, verdict)| verdict.is_accepted);
-        way_back::Check { context, observed, settings, kept, memos, strips, accepts, is_helm_4 }
-            .run(&output, report)?;
-    }
-    report.warn(record_size::warning(context, observed, fields, &output));
-    if is_helm_4 {
-        report.warn(newline::warnings(context, manifest, observed));
-    }
-    report.warn(replacement::warnings(context, manifest, &decided));
-    review::run(context, manifest, &decided, report);
-    // A run that `--strict` refuses changes nothing.
+    Ok(output)
+}
+
+fn refuse_if_strict(context: &Context, report: &Report) -> Result<(), String> {
     if !context.cli.strict || report.alerts.is_empty() {
-        handover::run(context, manifest, &decided, is_helm_4, report)?;
-        report.warn(exposure::mark(context, manifest, &decided));
-    }
-    Ok(output)
-}
-
-/// Carries out the decisions, and verifies the result.
-fn edit<'i>(
-    context: &Context,
-    manifest: &Manifest<'i>,
-    Decisions { images: verdicts, fields, memos, .. }: &Decisions,
-    report: &mut Report,
-) -> Result<Cow<'i, [u8]>, String> {
-    let images = verdicts.iter().filter_map(|((target, container), verdict)| {
-        Some((Edit::image(manifest, *target, *container, action(verdict)?), &verdict.sentence))
-    });
-    let others = fields.iter().filter_map(|one| Some((one.edit(manifest)?, &one.line.sentence)));
-    let (edits, sentences): (Vec<_>, Vec<_>) = images.chain(others).unzip();
-    let advice = if fields.is_empty() { "" } else { "; --fields chooses which fields are edited" };
-    let spliced = splice::apply(manifest, &edits).map_err(|error| error_chain(&error) + advice)?;
-    verify::check(manifest, &edits, &spliced).map_err(|error| error_chain(&error) + advice)?;
-    let notes = sentences.iter().zip(&spliced.outcomes);
-    report.notes.extend(notes.filter_map(|(sentence, outcome)| outcome_note(sentence, *outcome)));
-    if context.parent.helm().map_or(!context.cli.explain, |helm| helm.command == Command::Template)
-    {
-        for FieldLine { path, name, namespace, sentence, .. } in
-            fields.iter().filter(|one| one.keeps_a_secret()).map(|one| &one.line)
-        {
-            if sentences
-                .iter()
-                .zip(&spliced.outcomes)
-                .any(|it| *it.0 == sentence && *it.1 != Outcome::Stripped)
-            {
-                report.warn([format!(
-                    "the output has the live value of {path} of Secret {namespace}/{name}; keep it out of logs"
-                )]);
-            }
-        }
-    }
-    let memos = memos.iter().map(|(document, memo)| (*document, memo.comment()));
-    let (memos, mut output): (Vec<_>, _) = (memos.collect(), spliced.bytes);
-    if !memos.is_empty() {
-        let commented = splice::add_comments(&output, &memos);
-        verify::same_values(&output, &commented).map_err(|error| error_chain(&error) + advice)?;
-        output = commented.into();
-    }
-    if let Some(signed) = signature::sign(context, &output) {
-        output = signed.into();
-    }
-    // Borrowed output is the unchanged input.
-    if let Cow::Owned(output) = &output {
-        check_document_count(manifest, output)?;
-    }
-    Ok(output)
-}
-
-/// Checks the number of documents. `verify` already has, but losing all documents deletes the
-/// release, which is the worst thing this program could do.
-fn check_document_count(manifest: &Manifest<'_>, output: &[u8]) -> Result<(), String> {
-    let (before, after) = (split::count(&manifest.documents), split::count(&split::split(output)));
-    if before == after && before > 0 {
         return Ok(());
     }
-    Err(format!("count the documents before writing them: {after}, where {before} came in"))
-}
-
-fn action(verdict: &Verdict) -> Option<Action<&str>> {
-    match &verdict.decision {
-        Decision::Preserve { image } => Some(Action::Preserve(image)),
-        Decision::Strip { image } => Some(Action::Strip(image)),
-        Decision::Pass { .. } | Decision::Fail { .. } => None,
-    }
+    Err(format!(
+        "--strict refuses this run, and nothing was changed: {}. To go on all the same, run it \
+         once without --strict",
+        report.alerts.join(". Also: ")
+    ))
 }
 
 /// Rejects `--offline` and `--live` if Helm is about to write to a cluster, since it then needs the

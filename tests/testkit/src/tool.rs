@@ -59,6 +59,16 @@ impl Tool {
         self
     }
 
+    /// Makes the tool the first process of a PID namespace, as in a container. When it ends, Linux
+    /// kills whatever it has left behind.
+    pub fn in_a_container(self) -> Self {
+        let mut command = Command::new("unshare");
+        command.args(["--map-root-user", "--pid", "--mount-proc", "--kill-child"]);
+        command.arg(self.command.get_program()).args(self.command.get_args());
+        command.envs(self.command.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        Self { command, ..self }
+    }
+
     /// Runs the tool to completion. After five minutes, kills it and returns [`TestbedError::Timeout`].
     pub async fn run(self) -> Result<Finished, TestbedError> {
         let program = self.command.get_program().to_owned();

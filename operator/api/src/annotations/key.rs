@@ -133,8 +133,9 @@ table! {
         ReleaseLimit = "release-limit", Place::Namespace,
         /// On a workload, in the same write as the image: the name of the Release that runs.
         Release = "release", Place::Own,
-        /// On a workload, from the post-renderer: the outdated images that a running `helm upgrade`
-        /// may bring back by accident, those that `--accept-image` lets in, and until when.
+        /// On a workload, from the post-renderer: the images that ran before the last `helm upgrade`,
+        /// those that its rollback may bring back, and those that `--accept-image` lets in. The
+        /// operator saves a copy on a Release.
         HelmUpgrade = "helm-upgrade", Place::Own,
         /// On a workload, from `helmGuard=keep`: the resourceVersion at which it last kept an
         /// image.

@@ -148,7 +148,7 @@ pub struct Run {
     pub poll_interval: Duration,
 
     /// If Helm restores an older image within this time after a Release became healthy, Belay treats
-    /// that as a manual rollback and keeps it
+    /// that as a manual rollback and keeps it, unless Helm only undoes an upgrade with `belay`
     #[arg(
         long,
         value_name = "D",

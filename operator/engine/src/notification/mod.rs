@@ -50,6 +50,8 @@ pub enum Kind {
     Blocked,
     #[serde(rename = "release.withdrawn")]
     Withdrawn,
+    #[serde(rename = "release.restored")]
+    Restored,
     #[serde(rename = "rollback.succeeded")]
     RolledBack,
     #[serde(rename = "rollback.failed")]

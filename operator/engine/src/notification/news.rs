@@ -21,7 +21,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 
 use super::{Event, Kind};
 use crate::{
-    annotations::annotation,
+    annotations::{annotation, is_helm},
     approval::pinned_images,
     history::{
         self, activations, analysis_failure, condition, excuse, from_release, has_ended,
@@ -31,6 +31,7 @@ use crate::{
     message::Message,
     migration::{has_succeeded, newer_schema},
     plan::Messages,
+    stored::{REPAIR, RESTORE},
     text,
     version::{Rank, TagPattern},
 };
@@ -97,11 +98,29 @@ impl Subject<'_> {
             event.next = format!("{} {}", self.command("approve"), shell::quote(tag(after)));
             events.push(Event { cause: cause(&request.message), ..event });
         }
+        events.extend(self.restored(before, after));
         events.extend(turned(AVAILABLE, "False").map(|lost| event(Kind::Unavailable, lost)));
         let was_lost = condition(before, AVAILABLE).is_some_and(|one| one.status == "False");
         let is_back = turned(AVAILABLE, "True").filter(|_| was_lost);
         events.extend(is_back.map(|back| event(Kind::Available, back)));
         events
+    }
+
+    /// Announces that Belay has put a version back after Helm replaced it. Whoever ran Helm may have
+    /// meant to go back, and must learn how to do that.
+    fn restored(&self, before: &Release, after: &Release) -> Option<Event> {
+        let [.., replaced, run] = activations(after) else { return None };
+        let manager = replaced.changed_by().filter(|manager| is_helm(manager))?;
+        let is_new = last_activation(before).is_none_or(|last| last.ordinal != run.ordinal);
+        let is_put_back = matches!(run.initiator.as_deref(), Some(REPAIR | RESTORE));
+        if !is_new || !is_put_back || run.workload != replaced.workload {
+            return None;
+        }
+
+        let event = self.event(Kind::Restored, None, Some(tag(after)), condition(after, "Active")?);
+        let why =
+            format!("{manager} replaced the image; to go back on purpose, use the next command");
+        Some(Event { cause: cause(&why), ..event })
     }
 
     fn cause_of_block(&self, release: &Release, blocked: &Condition) -> Option<String> {
@@ -234,6 +253,7 @@ impl Subject<'_> {
     fn event(&self, kind: Kind, from: Option<&str>, to: Option<&str>, why: &Condition) -> Event {
         let verb = match kind {
             Kind::Succeeded | Kind::RolledBack | Kind::Blocked => "history",
+            Kind::Restored => "rollback",
             Kind::Stalled | Kind::Offered => "why",
             Kind::Failed
             | Kind::Withdrawn

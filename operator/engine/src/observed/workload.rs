@@ -7,7 +7,7 @@ use belay_api::{
     annotations::{AnnotationKey, Mode},
 };
 use belay_ownership::{FieldPath, Ownership};
-use belay_workload::{Applied, is_setting};
+use belay_workload::{Applied, is_setting, last_write_by_helm};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -48,6 +48,9 @@ pub struct WorkloadFacts {
     pub containers: Vec<ContainerState>,
     #[serde(default)]
     pub applied: Applied,
+    /// When Helm last changed any of its fields.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub helm_wrote: Option<Timestamp>,
     /// The caller fills in `images_are_stored` and the pods later.
     pub rollout: Facts,
 }
@@ -113,6 +116,7 @@ impl WorkloadFacts {
             annotation_held_by: held_by(&ownership, &path),
             applied: Applied::of(object.kind, &containers, &ownership, release_key),
             containers: containers.into_iter().map(state).collect(),
+            helm_wrote: last_write_by_helm(&ownership),
             rollout: object.rollout(),
         }
     }

@@ -1,7 +1,10 @@
 //! An accident changes nothing at rest: not the version, the way back or a hold. It blocks nothing,
 //! and no gate stops the return. The exception is an unmarked reset in the hour after an update,
 //! which looks like a person's rollback.
+//!
+//! An upgrade with the post-renderer is also undone in the middle of rollouts and migrations.
 
+use belay_api::reasons::BlockedReason;
 use belay_engine::{plan::foresee_rollback, workload::WorkloadKind};
 use serde_json::json;
 
@@ -9,15 +12,20 @@ use crate::{
     namespace::HOUR,
     promises::number,
     random::Sequence,
+    rules::block,
     world::{World, at, image, number_of},
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Accident {
-    /// An upgrade with the post-renderer, or its automatic rollback.
-    Marked,
-    /// The same with `--force`, which also removes the mark for a moment.
+    /// The rollback of an upgrade with the post-renderer.
+    Undone,
+    /// The same with `--force`, which also removes the mark.
     Replaced,
+    /// The same after `--accept-image`.
+    Accepted,
+    /// The same with the post-renderer of version 0.1.1.
+    MarkedAfterwards,
     /// An upgrade without the post-renderer, of a chart with settings in the pod template.
     Forgotten,
     /// Two such upgrades of any other chart.
@@ -63,9 +71,28 @@ impl World {
             && self.deployment.containers.iter().all(|part| part.owners.len() == 1)
     }
 
-    fn mark(&mut self) {
-        let mark = json!({ "images": [self.image()], "until": at(self.now) });
+    /// The post-renderer begins an upgrade whose previous revision has the chart's image.
+    fn mark(&mut self, accepted: Option<&str>) {
+        let accepted = Vec::from_iter(accepted);
+        let mark = json!({
+            "images": [self.image_of("1.0.0")],
+            "accepted": accepted,
+            "unguarded": accepted,
+            "until": at(self.now + 900),
+            "start": { "time": at(self.now), "keeps": [self.image()], "atomic": true },
+        });
         self.annotate("helm-upgrade", Some(&mark.to_string()));
+    }
+
+    /// Helm writes the chart's image, which nobody wants.
+    fn reset_by_accident(&mut self) {
+        self.truth.accidents.insert(self.now);
+        self.apply_chart("helm");
+    }
+
+    fn blocks_for_helm(&self) -> usize {
+        let blocks = self.releases().filter_map(block);
+        blocks.filter(|block| block.reason == BlockedReason::RolledBackByHelm).count()
     }
 
     /// A chart has none of the annotations that people and Belay have added.
@@ -79,6 +106,30 @@ impl World {
 }
 
 impl Sequence {
+    /// A pipeline upgrades with the post-renderer and rolls back, whatever the operator is doing.
+    pub(crate) fn maybe_undo_an_upgrade(&mut self) -> Result<(), String> {
+        let index = self.pipeline.roll(self.shop.members.len());
+        let seconds = *self.pipeline.pick(&[0, 5, 100]);
+        let member = &mut self.shop.members[index];
+        if self.pipeline.roll(4) > 0 || !member.owns_images() || member.annotation("repo").is_none()
+        {
+            return Ok(());
+        }
+        member.show(|| "an upgrade with the post-renderer begins".to_owned());
+        member.mark(None);
+        self.shop.work(seconds)?;
+
+        let member = &mut self.shop.members[index];
+        member.cover("accident on the way");
+        let before = member.blocks_for_helm();
+        member.reset_by_accident();
+        self.shop.work(10)?;
+        if self.shop.members[index].blocks_for_helm() > before {
+            return Err("the rollback of an upgrade has blocked a version".to_owned());
+        }
+        Ok(())
+    }
+
     pub(crate) fn have_accidents(&mut self) -> Result<(), String> {
         let Some(version) = number_of(self.shop.members[0].image()) else { return Ok(()) };
         if !self.shop.members.iter().all(|member| member.is_well_on(&version)) {
@@ -91,8 +142,10 @@ impl Sequence {
         self.shop.members[index].annotate("hold", hold);
         self.shop.work(1)?;
         let accident = *self.rng.pick(&[
-            Accident::Marked,
+            Accident::Undone,
             Accident::Replaced,
+            Accident::Accepted,
+            Accident::MarkedAfterwards,
             Accident::Forgotten,
             Accident::Reset,
             Accident::Recreated,
@@ -141,18 +194,37 @@ impl Sequence {
         member.show(|| format!("an accident: {accident:?}"));
         member.cover(&format!("accident {accident:?}"));
         match accident {
-            Accident::Marked => {
-                member.apply_chart("helm");
-                member.mark();
+            // A group would follow its member to the accepted version.
+            Accident::Accepted if !is_group && member.named.is_none() => {
+                let accepted = member.image_of("9.0.0");
+                member.registry.insert(image("9.0.0"));
+                member.mark(Some(&accepted));
+                member.truth.accidents.insert(member.now);
+                member.write_image("helm", &accepted);
+                self.shop.work(*self.rng.pick(&[5, 700]))?;
+                self.shop.members[index].reset_by_accident();
+            }
+            Accident::Undone | Accident::Accepted => {
+                member.mark(None);
+                self.shop.work(*self.rng.pick(&[0, HOUR]))?;
+                self.shop.members[index].reset_by_accident();
             }
             Accident::Replaced => {
-                member.apply_chart("helm");
+                member.mark(None);
+                self.shop.work(1)?;
+                self.shop.members[index].reset_by_accident();
+                self.shop.members[index].lose_annotations();
+            }
+            Accident::MarkedAfterwards => {
+                member.reset_by_accident();
                 member.lose_annotations();
                 self.shop.work(2)?;
-                self.shop.members[index].mark();
+                let member = &mut self.shop.members[index];
+                let mark = json!({ "images": [member.image()], "until": at(member.now) });
+                member.annotate("helm-upgrade", Some(&mark.to_string()));
             }
             Accident::Forgotten => {
-                member.apply_chart("helm");
+                member.reset_by_accident();
                 member.deployment.lacks_copies = true;
                 member.annotate("copies", Some("lost"));
                 self.shop.work(100)?;
@@ -160,9 +232,9 @@ impl Sequence {
                 self.shop.members[index].touch(true);
             }
             Accident::Reset => {
-                member.apply_chart("helm");
+                member.reset_by_accident();
                 self.shop.work(900)?;
-                self.shop.members[index].apply_chart("helm");
+                self.shop.members[index].reset_by_accident();
             }
             Accident::LateMember if is_group => {
                 self.add(&format!("late{}", self.shop.members.len()), WorkloadKind::Deployment);

@@ -166,6 +166,7 @@ impl Deployment {
                 .collect(),
             containers: self.containers.iter().map(state).collect(),
             applied: Applied { owned, edited },
+            helm_wrote: None,
             rollout: Facts {
                 max_unavailable: 0,
                 generation: self.generation,

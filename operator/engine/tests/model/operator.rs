@@ -220,7 +220,7 @@ impl World {
             Step::BlockRelease { name, value, .. }
             | Step::RecordMigration { name, value, .. }
             | Step::Annotate {
-                key: AnnotationKey::Digests | AnnotationKey::Held,
+                key: AnnotationKey::Digests | AnnotationKey::Held | AnnotationKey::HelmUpgrade,
                 name,
                 value,
                 ..
@@ -228,6 +228,9 @@ impl World {
                 let key = match step {
                     Step::BlockRelease { .. } => "belay.dev/blocked",
                     Step::Annotate { key: AnnotationKey::Held, .. } => "belay.dev/held",
+                    Step::Annotate { key: AnnotationKey::HelmUpgrade, .. } => {
+                        "belay.dev/helm-upgrade"
+                    }
                     Step::Annotate { .. } => "belay.dev/digests",
                     _ => "belay.dev/migration",
                 };

@@ -123,6 +123,8 @@ pub(crate) struct Sequence {
     pub(crate) rng: Rng,
     /// Draws how the application behaves, and the trouble that hits all its versions.
     trouble: Option<Rng>,
+    /// Draws the upgrades that a pipeline undoes.
+    pub(crate) pipeline: Rng,
     approval: &'static str,
     is_shown: bool,
     /// Whether people, tools and faults also disturb single workloads, which often keeps all from moving.
@@ -167,8 +169,18 @@ impl Sequence {
             }
         }
         let shop = Namespace::default();
-        let mut this =
-            Self { shop, features, rng, trouble, approval, is_shown, is_rough, joined: 0 };
+        let pipeline = Rng::new(seed.rotate_left(32));
+        let mut this = Self {
+            shop,
+            features,
+            rng,
+            trouble,
+            pipeline,
+            approval,
+            is_shown,
+            is_rough,
+            joined: 0,
+        };
         let kind = if this.has(Feature::StatefulSet) {
             WorkloadKind::StatefulSet
         } else {
@@ -371,6 +383,7 @@ impl Sequence {
             self.shop.approve(0, 0, true);
             self.shop.work(10)?;
         }
+        self.maybe_undo_an_upgrade()?;
         if self.has(Feature::Migration) {
             self.shop.end_jobs(true);
         }

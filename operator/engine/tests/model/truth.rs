@@ -34,10 +34,12 @@ use crate::{
 pub(crate) struct Truth {
     /// A pod has failed because of the image.
     pub(crate) bad: BTreeSet<String>,
-    /// A person or a tool has taken the workload away from it.
+    /// A person or a tool has taken the workload away from it on purpose.
     unwanted: BTreeSet<String>,
     /// It has failed, and nothing has shown that its surroundings were the cause.
     uncompared: BTreeSet<String>,
+    /// The times at which Helm wrote an image that nobody wanted.
+    pub(crate) accidents: BTreeSet<i64>,
     /// It has passed a bake, and no update to it has failed since.
     pub(crate) proven: BTreeSet<String>,
     /// The running version, if somebody has mistyped a setting during its bake.
@@ -78,7 +80,8 @@ impl World {
         };
         let is_new_verdict = verdict(last(release)).is_none();
         let truth = &mut self.truth;
-        if run.changed_by().is_some() {
+        let ended = run.end_time.as_ref().map(|end| end.0.as_second());
+        if run.changed_by().is_some() && !ended.is_some_and(|end| truth.accidents.contains(&end)) {
             truth.unwanted.insert(version.clone());
         }
         let Some(verdict) = verdict(Some(run)) else { return Ok(()) };

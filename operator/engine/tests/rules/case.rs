@@ -124,6 +124,7 @@ impl Case {
             api_version: "apps/v1".to_owned(),
             kind: "Deployment".to_owned(),
             name: "web".to_owned(),
+            helm_wrote: None,
             uid: "uid-web".to_owned(),
             resource_version: "1".to_owned(),
             created: at(now - 30 * DAY),

@@ -21,6 +21,7 @@ mod fixed_tag;
 mod foreign_image;
 mod foreign_rollout;
 mod forward;
+mod helm_upgrade;
 mod hold;
 mod hostile;
 mod keda;

@@ -146,7 +146,8 @@ impl<'a> Draft<'a> {
             }
             Meaning::ServerSide => self.server_side = Some(text),
             Meaning::DryRun => self.dry_run = Some(value.unwrap_or("client")),
-            Meaning::PostRenderer => invocation.post_renderer = !text.is_empty(),
+            Meaning::PostRenderer => invocation.post_renderer = said(),
+            Meaning::Timeout => invocation.timeout = text.parse().ok(),
             Meaning::Validate => self.validate = on,
             Meaning::ForceReplace => invocation.force_replace = on,
             Meaning::TakeOwnership => invocation.take_ownership = on,

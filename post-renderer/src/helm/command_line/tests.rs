@@ -19,7 +19,7 @@ fn a_plain_upgrade_says_its_release_and_nothing_else() {
     let expected = Invocation {
         release: Some("web".to_owned()),
         command: Command::Upgrade,
-        post_renderer: true,
+        post_renderer: Some("belay".to_owned()),
         ..Invocation::default()
     };
     assert_eq!(line("upgrade web ./chart --post-renderer belay"), expected);
@@ -33,7 +33,7 @@ fn every_flag_ends_in_its_own_field() {
          --kube-as-group ops --kube-tls-server-name kube.example.com \
          --kube-insecure-skip-tls-verify --server-side false --dry-run=server --install \
          --force-replace --force-conflicts --take-ownership --rollback-on-failure --reuse-values \
-         --create-namespace --post-renderer belay",
+         --create-namespace --post-renderer belay --timeout 10m0s",
     );
     let expected = Invocation {
         has_output_dir: false,
@@ -72,8 +72,9 @@ fn every_flag_ends_in_its_own_field() {
         take_ownership: true,
         is_upgrade: false,
         rollback_on_failure: true,
-        post_renderer: true,
+        post_renderer: Some("belay".to_owned()),
         no_hooks: false,
+        timeout: Some(belay_api::Duration::from_secs(600)),
         behind_script: false,
         process_id: None,
         executable: None,

@@ -15,7 +15,6 @@ use std::{ffi::OsString, path::PathBuf};
 use portable as platform;
 #[cfg(target_os = "linux")]
 use procfs as platform;
-use serde::{Deserialize, Serialize};
 
 use super::{Command, Invocation, ParseProblem, ask::ask, unknown};
 
@@ -73,24 +72,47 @@ pub fn detect() -> Parent {
     if id() == watched { found } else { Parent::Hidden { why: "it has ended".to_owned() } }
 }
 
-/// Reads a process, so that [`identify`] can be asked about it after it has ended.
-pub fn read(id: u32) -> Result<Process, String> {
-    platform::process(id)
+/// Whether OpenTofu or Terraform runs above this process, and only shows what it would do. Its Helm
+/// provider calls a post-renderer in a plan too, and has no command line that tells.
+pub fn is_planning() -> bool {
+    plans(std::process::id(), platform::process)
 }
 
-/// A process that has ended shows no arguments, even before its parent has collected it.
-pub fn is_running(id: u32) -> bool {
-    platform::process(id).is_ok_and(|process| !process.arguments.is_empty())
+fn plans(id: u32, read: impl Fn(u32) -> Result<Process, String>) -> bool {
+    let is_terraform =
+        |(_, process): &(u32, Process)| matches!(&*process.program(), "tofu" | "terraform");
+    let Some((_, terraform)) = ancestors(id, &read).find(is_terraform) else { return false };
+
+    let mut words = terraform.arguments.iter().skip(1).map(|word| word.to_string_lossy());
+    let command = words.find(|word| !word.starts_with('-')).unwrap_or_default();
+    !matches!(&*command, "apply" | "destroy" | "test")
 }
 
-/// The paths are `OsString`s, because serde refuses a `PathBuf` that is not UTF-8.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Process {
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Process {
     parent: Option<u32>,
-    executable: Option<OsString>,
+    executable: Option<PathBuf>,
     /// Starts with the program name.
     arguments: Vec<OsString>,
-    folder: Option<OsString>,
+    folder: Option<PathBuf>,
+}
+
+impl Process {
+    /// The base name of its executable, or an empty string if that does not show.
+    fn program(&self) -> String {
+        let called = self.executable.as_deref().or(self.arguments.first().map(AsRef::as_ref));
+        name::base(&called.map(|path| path.to_string_lossy()).unwrap_or_default()).to_owned()
+    }
+}
+
+/// The process `id` and those above it, each with its ID.
+fn ancestors(
+    id: u32,
+    read: &impl Fn(u32) -> Result<Process, String>,
+) -> impl Iterator<Item = (u32, Process)> {
+    let numbered = |id| Some((id, read(id).ok()?));
+    std::iter::successors(numbered(id), move |(_, child)| numbered(child.parent?))
+        .take(MAX_ANCESTORS)
 }
 
 fn search(parent: u32, read: impl Fn(u32) -> Result<Process, String>) -> Parent {
@@ -102,29 +124,25 @@ fn search(parent: u32, read: impl Fn(u32) -> Result<Process, String>) -> Parent 
         Parent::Helm(helm) => return Parent::Helm(Invocation { process_id: Some(parent), ..helm }),
         other => other,
     };
-    let above = |(_, child): &(u32, Process)| Some((child.parent?, read(child.parent?).ok()?));
-    let mut ancestors =
-        std::iter::successors(Some((parent, process)), above).skip(1).take(MAX_ANCESTORS);
-    let helm = ancestors.find_map(|(id, one)| match identify(&one) {
-        Parent::Helm(helm) if helm.post_renderer => {
-            Some(Invocation { process_id: Some(id), ..helm })
+
+    for (id, ancestor) in ancestors(parent, &read).skip(1) {
+        if let Parent::Helm(helm) = identify(&ancestor)
+            && helm.post_renderer.is_some()
+        {
+            return Parent::Helm(Invocation { process_id: Some(id), behind_script: true, ..helm });
         }
-        _ => None,
-    });
-    helm.map_or(direct, |helm| Parent::Helm(Invocation { behind_script: true, ..helm }))
+    }
+    direct
 }
 
-pub fn identify(process: &Process) -> Parent {
-    let arguments = &process.arguments;
-    let executable = process.executable.as_ref().map(PathBuf::from);
-    let called = executable.as_deref().or(arguments.first().map(AsRef::as_ref));
-    let called = called.map(|path| path.to_string_lossy()).unwrap_or_default();
-    let program = name::base(&called);
+fn identify(process: &Process) -> Parent {
+    let Process { arguments, executable, folder, .. } = process;
+    let program = process.program();
     if program.is_empty() {
         return Parent::Hidden { why: "neither its executable nor its name shows".to_owned() };
     }
-    if !name::is_helm(program) {
-        return Parent::Other { program: program.to_owned() };
+    if !name::is_helm(&program) {
+        return Parent::Other { program };
     }
     let Some((_, arguments)) = arguments.split_first() else {
         return Parent::Hidden { why: format!("the arguments of {program} do not show") };
@@ -140,8 +158,7 @@ pub fn identify(process: &Process) -> Parent {
         return Parent::Other { program: format!("{program} (a plugin's command)") };
     }
     // Helm starts a post-renderer in Helm's own working directory.
-    let folder = process.folder.as_ref().map(PathBuf::from);
-    if let Some(folder) = folder.or_else(|| std::env::current_dir().ok()) {
+    if let Some(folder) = folder.clone().or_else(|| std::env::current_dir().ok()) {
         invocation = invocation.resolve(&folder);
     }
     Parent::Helm(invocation)

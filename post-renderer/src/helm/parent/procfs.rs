@@ -1,10 +1,6 @@
 //! Reads a process from Linux's `/proc`. `sysinfo` would drop empty arguments, as in `helm -n ""`.
 
-use std::{
-    ffi::{OsStr, OsString},
-    fs,
-    os::unix::ffi::OsStrExt as _,
-};
+use std::{ffi::OsStr, fs, os::unix::ffi::OsStrExt as _};
 
 use super::Process;
 
@@ -13,12 +9,13 @@ pub(super) fn process(id: u32) -> Result<Process, String> {
         fs::read(format!("/proc/{id}/{file}"))
             .map_err(|cause| format!("/proc/{id}/{file} could not be read: {cause}"))
     };
-    let link = |name| fs::read_link(format!("/proc/{id}/{name}")).ok().map(OsString::from);
+    let link = |name| fs::read_link(format!("/proc/{id}/{name}")).ok();
     let (stat, cmdline) = (read("stat")?, read("cmdline")?);
     let arguments = cmdline.split_inclusive(|byte| *byte == 0);
     Ok(Process {
         parent: parent(&String::from_utf8_lossy(&stat)),
-        executable: link("exe").map(|path| without(path.as_bytes(), b" (deleted)").into()),
+        executable: link("exe")
+            .map(|path| without(path.as_os_str().as_bytes(), b" (deleted)").into()),
         arguments: arguments.map(|argument| without(argument, b"\0").into()).collect(),
         folder: link("cwd"),
     })

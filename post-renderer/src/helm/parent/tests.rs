@@ -73,15 +73,19 @@ fn helm(parent: Parent) -> Invocation {
     }
 }
 
-#[cfg(unix)]
-#[test]
-fn the_witness_gets_the_same_helm_although_its_folder_is_not_utf_8() {
-    let folder = std::os::unix::ffi::OsStringExt::from_vec(b"/srv/caf\xe9".to_vec());
-    let arguments = ["helm", "upgrade", "--kube-context=staging", "--kubeconfig=k"];
-    let helm = Process { folder: Some(folder), ..process(None, &arguments) };
-    let received: Process = serde_json::from_slice(&serde_json::to_vec(&helm).unwrap()).unwrap();
-    assert!(identify(&received).helm().is_some());
-    assert_eq!(identify(&received), identify(&helm));
+#[rstest]
+#[case("tofu plan -out apply", true)]
+#[case("terraform -chdir=apply refresh", true)]
+#[case("tofu -chdir=prod apply -auto-approve", false)]
+#[case("terraform apply saved.plan", false)]
+#[case("pulumi up", false)]
+fn the_command_line_of_opentofu_tells_a_plan(#[case] line: &str, #[case] expected: bool) {
+    let lines = ["belay", "terraform-provider-helm_v3.1.2", line, "bash"];
+    let read = |id: u32| {
+        let words: Vec<_> = lines.get(id as usize).ok_or("refused")?.split(' ').collect();
+        Ok(Process { parent: Some(id + 1), ..process(None, &words) })
+    };
+    assert_eq!(plans(0, read), expected);
 }
 
 #[test]

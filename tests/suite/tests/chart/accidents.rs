@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use belay_api::target::StalledReason;
 use belay_suite::{
     guard::KEPT,
-    operator::support::{release, stalled, target},
+    operator::support::{release, stalled},
 };
 use rstest::rstest;
 
@@ -109,16 +109,11 @@ async fn exhaustive_only_a_person_changes_the_version(
     story.plugin("resume web").await?;
     story.rests_on("1.0.4").await?;
 
-    // These are the same requests as those of an automatic rollback.
+    // The revision of the second install has 1.0.3.
     assert_eq!(story.helm("upgrade web CHART BELAY --atomic --set=motd=new").await?.stderr, "");
     let rollback = story.helm("rollback web").await?;
-    if story.keeps {
-        ensure!(rollback.stderr.contains(KEPT), "{rollback:?}");
-        story.rests_on("1.0.4").await?;
-    } else {
-        story.runs("1.0.0").await?;
-        assert_eq!(target(&story.bed, "web").await?.blocked[0].from, "1.0.4");
-    }
+    assert_eq!(rollback.stderr.contains(KEPT), story.keeps, "{rollback:?}");
+    story.rests_on("1.0.4").await?;
 
     // Without the post-renderer, settings still change and go.
     story.helm("upgrade web CHART").await?.ok()?;

@@ -22,5 +22,6 @@ mod rights;
 mod shapes;
 mod story;
 mod tenancy;
+mod undo;
 mod upgrade;
 mod values;

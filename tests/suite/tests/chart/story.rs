@@ -1,7 +1,10 @@
 //! A Helm release with the real operator, for stories that follow a team through its week.
 
-use anyhow::{Result, ensure};
+use std::fs;
+
+use anyhow::{Context as _, Result, ensure};
 use belay_api::conditions::find;
+use belay_components::Binary;
 use belay_suite::{
     helms::{self, Major, suite},
     operator::{
@@ -11,6 +14,7 @@ use belay_suite::{
     programs::beside_test,
 };
 use belay_testkit::tool::Finished;
+use tempfile::TempDir;
 
 use crate::guard::guarded;
 
@@ -28,22 +32,94 @@ pub(crate) struct Story {
     chart: &'static str,
     way: Way,
     pub(crate) keeps: bool,
-    _operator: Running,
+    is_in_a_container: bool,
+    /// OpenTofu's configuration and state.
+    folder: TempDir,
+    operator: Option<Running>,
 }
 
 impl Story {
     /// Installs a folder of `tests/suite/charts`. It says 1.0.0, which then runs.
     pub(crate) async fn start(chart: &'static str, way: Way, guard: &str) -> Result<Self> {
-        let bed = guarded(guard).await?;
-        let keeps = guard == "keep";
-        // A repair that waits for the clock must not pass for one that knew the cause.
-        let wiring =
-            wired(|settings| settings.windows.reassert = belay_api::Duration::from_secs(3600));
-        let story = Self { _operator: Running::start(&bed, wiring)?, bed, chart, way, keeps };
-        story.bed.push("1.0.0").await?;
+        let story = Self::prepare(chart, way, guard).await?;
         assert_eq!(story.helm("install web CHART BELAY").await?.stderr, "");
         story.bed.wait_for_healthy("web", "1.0.0").await?;
         Ok(story)
+    }
+
+    /// Installs the chart `accidents` with OpenTofu's provider, which embeds Helm 3.
+    pub(crate) async fn start_with_opentofu() -> Result<Self> {
+        let story = Self::prepare("accidents", Way::Helm3, "warn").await?;
+        let tofu = story.bed.world.cluster.components().binary(Binary::Tofu)?;
+        let init = format!("init -plugin-dir={}", tofu.with_file_name("../plugins").display());
+        story.tofu(&init, "{}").await?.ok()?;
+        story.tofu("apply -auto-approve", "{}").await?.ok()?;
+        story.bed.wait_for_healthy("web", "1.0.0").await?;
+        Ok(story)
+    }
+
+    async fn prepare(chart: &'static str, way: Way, guard: &str) -> Result<Self> {
+        let mut story = Self {
+            bed: guarded(guard).await?,
+            chart,
+            way,
+            keeps: guard == "keep",
+            is_in_a_container: false,
+            folder: TempDir::new()?,
+            operator: None,
+        };
+        story.start_operator()?;
+        story.bed.push("1.0.0").await?;
+        Ok(story)
+    }
+
+    /// From now on, Helm is the first process of a container.
+    pub(crate) fn in_a_container(self) -> Self {
+        Self { is_in_a_container: true, ..self }
+    }
+
+    pub(crate) fn start_operator(&mut self) -> Result<()> {
+        // A repair that waits for the clock must not pass for one that knew the cause.
+        let wiring =
+            wired(|settings| settings.windows.reassert = belay_api::Duration::from_secs(3600));
+        self.operator = Some(Running::start(&self.bed, wiring)?);
+        Ok(())
+    }
+
+    pub(crate) async fn stop_operator(&mut self) -> Result<()> {
+        self.operator.take().context("no operator runs")?.stop().await
+    }
+
+    /// With the experiment `manifest`, the provider calls the post-renderer in a plan too.
+    pub(crate) async fn tofu(&self, words: &str, values: &str) -> Result<Finished> {
+        let cluster = self.bed.world.cluster;
+        let kubeconfig = cluster.admin_kubeconfig().display().to_string();
+        let namespace = &self.bed.namespace;
+        let configuration = serde_json::json!({
+            "terraform": { "required_providers": {
+                "helm": { "source": "registry.terraform.io/hashicorp/helm" },
+            }},
+            "provider": { "helm": {
+                "kubernetes": { "config_path": kubeconfig },
+                "experiments": { "manifest": words == "plan" },
+            }},
+            "resource": { "helm_release": { "web": {
+                "name": "web",
+                "namespace": namespace,
+                "chart": suite(&format!("charts/{}", self.chart)),
+                "values": [format!("repository: {}", self.bed.image("").trim_end_matches(':')), values],
+                "atomic": true,
+                "disable_openapi_validation": true,
+                "postrender": {
+                    "binary_path": helms::belay()?,
+                    "args": [format!("--kubeconfig={kubeconfig}"), format!("--namespace={namespace}")],
+                },
+            }}},
+        });
+        fs::write(self.folder.path().join("main.tf.json"), configuration.to_string())?;
+
+        let tofu = cluster.tool(Binary::Tofu)?.current_dir(self.folder.path());
+        Ok(tofu.args(words.split(' ')).arg("-no-color").run().await?)
     }
 
     /// Flags are in Helm 3's spelling.
@@ -72,7 +148,9 @@ impl Story {
         let run = self.bed.wait("Helm to meet no other write", || async {
             let helm = helms::helm(self.bed.world.cluster, major, state.path()).await?;
             let helm = helm.env("BELAY_QUIET", "false").args(words.split(' ').map(spelled));
-            let ended = helm.args(method).args(["-n", &self.bed.namespace]).run().await?;
+            let helm = helm.args(method).args(["-n", &self.bed.namespace]);
+            let helm = if self.is_in_a_container { helm.in_a_container() } else { helm };
+            let ended = helm.run().await?;
             ensure!(!ended.stderr.contains("the object has been modified"), "{ended:?}");
             Ok(ended)
         });

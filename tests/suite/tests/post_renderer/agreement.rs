@@ -16,7 +16,7 @@ use belay_suite::{
     helms::{self, Major, WEB, suite},
     random::SplitMix64,
 };
-use belay_testkit::{cluster::pki::Authority, https::JsonServer, wait};
+use belay_testkit::{cluster::pki::Authority, https::JsonServer};
 use http::request::Parts;
 use rstest::rstest;
 use serde_json::{Value, json};
@@ -180,7 +180,6 @@ async fn compare(major: Major, in_pod: bool, cases: &[Case]) -> Result<()> {
             .args(flags.split_whitespace());
         let lost = nowhere.connections();
         let output = command.output().await.context("start Helm")?;
-        witness_ends(home).await?;
         let seen = std::mem::take(&mut *requests.lock().unwrap_or_else(PoisonError::into_inner));
         let asked = |wanted| seen.iter().any(|(resource, _)| resource == wanted);
         let agree = asked("secrets")
@@ -197,20 +196,6 @@ async fn compare(major: Major, in_pod: bool, cases: &[Case]) -> Result<()> {
         }
     }
     ensure!(wrong.is_empty(), "{} of {} cases:\n{}", wrong.len(), cases.len(), wrong.join("\n"));
-    Ok(())
-}
-
-/// `belay`'s witness reads once more after Helm has ended, and must agree with it too.
-async fn witness_ends(home: &Path) -> Result<()> {
-    let home = home.canonicalize()?;
-    let works_there = |process: fs::DirEntry| {
-        fs::read_link(process.path().join("cwd")).is_ok_and(|folder| folder == home)
-    };
-    wait::until("belay's witness to end", wait::SOON, || async {
-        ensure!(!fs::read_dir("/proc")?.flatten().any(works_there), "it runs");
-        Ok(())
-    })
-    .await?;
     Ok(())
 }
 

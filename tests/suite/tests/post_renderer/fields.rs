@@ -183,7 +183,8 @@ async fn a_failed_request_never_resets_the_replicas(
     let server = server(answer).await?;
     let belay = |number| anyhow::Ok(Belay::at(&server.url(), "shop")?.input(with_replicas(number)));
     assert_eq!(belay(5)?.run().await?.passed(), with_replicas(5).as_bytes());
-    assert_eq!(server.heads().len(), 1, "equal numbers need no list");
+    let asked = server.heads().into_iter().filter(|head| !head.contains("/secrets"));
+    assert_eq!(asked.count(), 1, "equal numbers need no list of autoscalers");
     belay(2)?.run().await?.refused(&["its autoscalers could not be listed", why]);
     let ended = belay(2)?.arg("--fields=all").run().await?;
     assert_eq!(without_comments(ended.passed()), with_replicas(5));

@@ -139,7 +139,8 @@ async fn an_answer_that_is_none_is_a_clear_error(
     let ended = Belay::at(&server.url(), "shop")?.args(["--timeout", "50s"]).run().await?;
     let error = ended.refused(&[words, "Deployment shop/web app"]);
     assert!(error.len() < 2_000, "{} bytes of error", error.len());
-    assert_eq!(server.connections(), tries);
+    let for_records = server.heads().iter().filter(|head| head.contains("/secrets")).count();
+    assert_eq!(server.connections() - for_records, tries);
     Ok(())
 }
 

@@ -271,9 +271,7 @@ data:
 ])]
 #[case::exhaustive_a_workload_becomes_a_hook(KIOSK, &[
     Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
-    // Helm 3 then has nothing left to pass to a post-renderer.
-    In(&[Mode::Helm3], &[Fails("2 hooked", DEFAULT, "kiosk/2/kiosk:1.6.0"), Warns("the input is empty")]),
-    In(&[Mode::ClientSide, Mode::ServerSide], &[Upgrade("2 hooked", DEFAULT, "//")]),
+    Upgrade("2 hooked", DEFAULT, "//"),
     Server(&[Warns("this upgrade deletes the object")]),
 ])]
 #[case::exhaustive_a_deleted_workload_is_created_again(KIOSK, &[

@@ -95,7 +95,6 @@ async fn belay_finds_helm_behind_shells_and_pipes(
     #[values(Major::Three, Major::Four)] major: Major,
 ) -> Result<()> {
     let release = Release::install(major).await?;
-    // Helm would wait for ever for a witness that had inherited the last script's pipe.
     for lines in ["cat | belay | cat", "cd /; sh -c 'belay; exit $?' | cat", "belay 3>&1"] {
         release.upgrade(lines).await?.ok()?;
         let found = format!("namespace: {} (from: helm's command line)", release.namespace);
@@ -118,6 +117,20 @@ async fn empty_input_deletes_nothing(#[case] major: Major, #[case] error: &str) 
         assert!(ended.stderr.contains(error), "{lines}: {}", ended.stderr);
         assert_eq!(release.state().await?, before, "{lines}");
     }
+    Ok(())
+}
+
+#[rstest]
+#[tokio::test]
+async fn a_chart_that_renders_nothing_upgrades_as_with_plain_helm(
+    #[values(Major::Three, Major::Four)] major: Major,
+) -> Result<()> {
+    let release = Release::install(major).await?;
+
+    let helm = release.helm.tool().await?.args(["upgrade", WEB, "-n", &release.namespace]);
+    helm.arg(helms::suite("charts/empty")).args(["--post-renderer", "belay"]).ok().await?;
+
+    assert_eq!(release.kubectl("get deployments -o name").await?, "");
     Ok(())
 }
 

@@ -25,7 +25,7 @@ use crate::{
     time,
 };
 
-/// How long the post-renderer may take to mark an accident that it could not announce.
+/// The post-renderer of version 0.1.1 may mark an accident this long after Helm has written it.
 const MARK_DELAY: SignedDuration = SignedDuration::from_secs(4);
 const DAY: SignedDuration = SignedDuration::from_hours(24);
 /// How many times a day Belay repairs the image after a tool has reverted it, before the target stalls.
@@ -98,7 +98,11 @@ fn repair<'a>(
     findings.want_release(release);
     if is_certain {
         let image = target.live_image();
-        let message = format!("an upgrade by {manager} put {image} back; {} returns", tag(release));
+        let message = format!(
+            "{manager} put {image} back, so Belay returns to {}. If you meant to go back, run `{}`",
+            tag(release),
+            target.command("rollback"),
+        );
         findings.event(EventReason::ImageReverted, &message);
         findings.progress(Progress::ImageReverted, message);
     }

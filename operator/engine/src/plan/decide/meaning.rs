@@ -1,12 +1,12 @@
 //! Names what an image means that Belay did not write. Every rule about such an image starts here.
 
 use belay_api::{Release, gates::Verdict, reasons::ActiveReason};
-use belay_workload::{UpgradeMark, is_helm};
+use belay_workload::is_helm;
 use jiff::Timestamp;
 
 use crate::{
     history::{
-        activations, condition, images, is_applied, is_same, is_update, last_activation, name,
+        activations, condition, is_applied, is_same, is_update, last_activation, name,
         open_activation, reason, verdict,
     },
     observed::HeldBy,
@@ -86,9 +86,10 @@ fn by_tool<'a>(target: &Target<'a>, replaced: Replaced<'a>, manager: &'a str) ->
         let is_lower = acceptance == ACCEPTED && target.live_version().1.is_below(&from);
         return if is_lower { Meaning::Rollback(change) } else { Meaning::Choice(change) };
     }
-    if target.is_marked(UpgradeMark::covers) {
-        let replaced =
-            before_failed_acceptance(target, &change.replaced).unwrap_or(change.replaced);
+    if let Some(release) = target.kept_by_upgrade(change.replaced.release)
+        && let Some(activation) = last_activation(release)
+    {
+        let replaced = Replaced { release, activation, ..change.replaced };
         return Meaning::Accident { change: Change { replaced, ..change }, is_certain: true };
     }
     // A rollback would have brought back the copies of its revision.
@@ -155,20 +156,6 @@ fn unrepaired<'a>(target: &Target<'a>, last: &Replaced<'a>) -> Option<Replaced<'
         && target.rank(last.release).is_below(&target.rank(release))
         && !target.is_blocked_in_group(release);
     is_unrepaired.then_some(Replaced { release, activation, ended: last.ended })
-}
-
-/// The Release that ran before an upgrade which accepted an image, and which Helm has rolled back.
-/// The accepted version may need the settings that the rollback has removed.
-fn before_failed_acceptance<'a>(target: &Target<'a>, last: &Replaced<'a>) -> Option<Replaced<'a>> {
-    let accepted = target.upgrade_mark()?.accepted;
-    let is_of_this_upgrade = images(last.release)
-        .iter()
-        .any(|image| accepted.iter().any(|marked| UpgradeMark::is_same(marked, &image.asked)));
-    if !is_of_this_upgrade {
-        return None;
-    }
-    let release = target.line().into_iter().rfind(|release| !is_same(release, last.release))?;
-    Some(Replaced { release, activation: last_activation(release)?, ended: last.ended })
 }
 
 /// Whether the live image ran before the Release that it has replaced.

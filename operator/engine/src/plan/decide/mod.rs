@@ -12,6 +12,7 @@ mod pin;
 mod restore;
 mod rollback;
 mod select;
+mod upgrade_mark;
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
@@ -74,6 +75,7 @@ pub(super) fn decide<'a>(
 
 /// The most urgent rule comes first.
 fn rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findings) -> Rule<'a> {
+    write(upgrade_mark::follow(target, findings))?;
     let meaning = meaning::of(target);
     let change = changed_image::respond(target, meaning.as_ref(), findings)?;
     rollback::carry_out(target, rollout, findings)?;
@@ -94,6 +96,10 @@ fn rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findings) ->
         baseline::record(target, standing.is_some(), findings)? && change != ImageChange::Contested;
     if let Some(standing) = standing {
         restore::respond(target, standing, findings)?;
+    }
+    if let (Some(Meaning::NewWorkload), Some(active)) = (&meaning, upgrade_mark::started_on(target))
+    {
+        return Break(Decision::Apply(Known::Restore, active));
     }
     if rebuild::is_pending(target, findings) {
         return Break(Decision::Undecided);

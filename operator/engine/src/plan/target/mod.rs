@@ -2,6 +2,7 @@
 
 mod active;
 mod blocks;
+mod helm_upgrade;
 mod hold;
 mod images;
 mod line;

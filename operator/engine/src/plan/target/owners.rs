@@ -1,16 +1,11 @@
 //! The field managers of the followed images.
 
-use belay_api::annotations::AnnotationKey;
-use belay_workload::UpgradeMark;
 use jiff::Timestamp;
 
 use super::Target;
 use crate::{
     annotations::{Adopt, ContainerName, is_gitops, is_helm},
-    history::{images, open_activation},
-    image::ImageRef,
     observed::HeldBy,
-    stored::{ACCEPTED, ACCEPTED_REPOSITORY},
 };
 
 /// Stands for the manager of a field that has none.
@@ -58,39 +53,6 @@ impl<'a> Target<'a> {
             return &self.settings.field_manager;
         }
         self.other_owners().first().map_or(NOBODY, |owner| &owner.manager)
-    }
-
-    pub(crate) fn upgrade_mark(&self) -> Option<UpgradeMark> {
-        UpgradeMark::parse(self.annotation(AnnotationKey::HelmUpgrade)?)
-    }
-
-    /// Whether the post-renderer's mark says something of a live image that Helm then wrote.
-    pub(crate) fn is_marked(&self, says: fn(&UpgradeMark, &str, Timestamp) -> bool) -> bool {
-        let Some(mark) = self.upgrade_mark() else { return false };
-        self.config.containers.iter().any(|container| {
-            let helms = self.owners(container).iter().filter(|owner| is_helm(&owner.manager));
-            let written = helms.filter_map(|owner| owner.time).max();
-            written.is_some_and(|written| says(&mark, self.live(container), written))
-        })
-    }
-
-    /// The initiator of the live image, if a person has let it in through the post-renderer. The
-    /// activation remembers that, because the next run of Helm outdates the mark.
-    pub(crate) fn acceptance(&self) -> Option<&'a str> {
-        let recorded =
-            self.active.and_then(open_activation).and_then(|run| run.initiator.as_deref());
-        if matches!(recorded, Some(ACCEPTED | ACCEPTED_REPOSITORY)) {
-            return recorded;
-        }
-        if !self.is_marked(UpgradeMark::accepts) {
-            return None;
-        }
-        let repository = |image: &str| Some(image.parse::<ImageRef>().ok()?.repository().clone());
-        let live = repository(self.live_image());
-        let mut replaced = self.last_active().into_iter().flat_map(images);
-        let stays =
-            replaced.any(|image| repository(image.stored.as_ref().unwrap_or(&image.asked)) == live);
-        Some(if stays { ACCEPTED } else { ACCEPTED_REPOSITORY })
     }
 
     /// The GitOps controller that owns an image, if one does.

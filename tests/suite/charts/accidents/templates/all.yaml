@@ -13,12 +13,28 @@ spec:
         belay.dev/range: {{ quote .Values.range }}
         belay.dev/approval: minor
         belay.dev/bake: 1s
+        {{- with .Values.hold }}
+        belay.dev/hold: {{ quote . }}
+        {{- end }}
       {{- end }}
     spec:
       containers:
       - name: app
         image: {{ .Values.repository }}:{{ .Values.tag }}
         env: [{name: MOTD, value: {{ .Values.motd }}}]
+{{- if .Values.searchTag }}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: search
+  annotations: {belay.dev/repo: "oci://{{ .Values.repository }}", belay.dev/range: ^3, belay.dev/bake: 1s}
+spec:
+  selector: {matchLabels: {app: search}}
+  template:
+    metadata: {labels: {app: search}}
+    spec: {containers: [{name: app, image: "{{ .Values.repository }}:{{ .Values.searchTag }}"}]}
+{{- end }}
 {{- with .Values.fails }}
 ---
 apiVersion: batch/v1

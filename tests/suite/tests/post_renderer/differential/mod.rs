@@ -326,7 +326,10 @@ impl Game {
         }
         if flags.contains("--rollback-on-failure") {
             let worked = [&plain, &ended].map(|it| it.stderr.contains("has been rolled back"));
-            self.require_marks(&before.1).await?;
+            // A replacement removes the mark, which only a running operator has saved.
+            if !flags.contains("--force-replace") {
+                self.require_marks(&before.1).await?;
+            }
             return self.rolled_back(&before, worked, &ended).await;
         }
         self.compare(run, &before, &ended).await?;

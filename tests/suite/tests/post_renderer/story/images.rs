@@ -232,8 +232,8 @@ impl Images {
                     _ => {}
                 }
             }
-            let is_quiet = is_touched == (is.generation != was.generation)
-                && is.replica_sets == was.replica_sets;
+            let is_quiet =
+                is_touched == (is.content != was.content) && is.replica_sets == was.replica_sets;
             let is_right = is.revision - was.revision == rolls && (rolls > 0 || is_quiet);
             ensure!(
                 is_right,

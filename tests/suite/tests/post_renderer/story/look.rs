@@ -60,7 +60,8 @@ pub(crate) struct Snapshot {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Rollouts {
     pub(crate) uid: String,
-    pub(crate) generation: i64,
+    /// The spec and the annotations, without the mark that `belay` renews in each upgrade.
+    pub(crate) content: Value,
     /// Counted by the Deployment controller, also when it goes back to an older ReplicaSet.
     pub(crate) revision: i64,
     pub(crate) replica_sets: BTreeSet<String>,
@@ -182,8 +183,10 @@ impl Scene {
         let uid = object.uid().context("an object without uid")?;
         let own = |set: &ReplicaSet| set.owner_references().iter().any(|owner| owner.uid == uid);
         let sets = sets.list(&ListParams::default()).await.context("list ReplicaSets")?;
+        let mut annotations = object.annotations().clone();
+        annotations.remove("belay.dev/helm-upgrade");
         Ok(Rollouts {
-            generation: object.metadata.generation.unwrap_or_default(),
+            content: json!([object.data["spec"], annotations]),
             revision: object.annotations().get(REVISION).context("no revision")?.parse()?,
             replica_sets: sets.iter().filter(|set| own(set)).map(ResourceExt::name_any).collect(),
             uid,

@@ -1,0 +1,107 @@
+//! Looks after the mark that the post-renderer leaves on a workload before each upgrade.
+//!
+//! The post-renderer writes it once and ends. Whatever must happen later is the operator's job.
+
+use belay_api::{Release, annotations::AnnotationKey, reasons::BlockedReason};
+use belay_workload::UpgradeMark;
+use jiff::SignedDuration;
+
+use crate::{
+    block::Block,
+    history::{activations, is_same, name, open_activation, tag},
+    plan::{
+        Precondition, RecordKind, Step, common::objects::write_block, findings::Findings,
+        target::Target,
+    },
+    time,
+};
+
+/// `belay` writes no mark of this size, and a Release might have no room for a larger one.
+const MAX_SAVED_BYTES: usize = 32 << 10;
+
+/// Returns a write that the later rules rely on.
+pub(super) fn follow(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
+    let mark = target.upgrade_mark()?;
+    close_guard(target, &mark, findings);
+    save(target, mark).or_else(|| end_block_of_undone_upgrade(target))
+}
+
+/// Saves the mark on a Release, because `--force` replaces the workload and all its annotations.
+fn save(target: &Target<'_>, mut mark: UpgradeMark) -> Option<Step> {
+    let start = mark.start.as_ref().filter(|start| start.time >= target.workload.created)?;
+
+    // An upgrade that cannot roll itself back is over once Helm has written the workload, unless an
+    // update came first. Whoever rolls back after the next update then means to undo that update.
+    if let Some(written) = target.workload.helm_wrote
+        && Some(written) > start.helm_wrote
+        && !start.atomic
+    {
+        let run = target.active.and_then(open_activation);
+        if run.is_some_and(|run| run.start_time.0 < written) || runs_accepted(target, &mark) {
+            mark.until = mark.until.min(written);
+        }
+    }
+    let value = mark.to_annotation();
+    if value.len() > MAX_SAVED_BYTES || target.saved_mark() == Some(mark) {
+        return None;
+    }
+
+    let keeper = target.keeper_of_mark().or_else(|| target.active_or_last())?;
+    Some(Step::Annotate {
+        kind: RecordKind::Release,
+        name: name(keeper).to_owned(),
+        from: Precondition::of(&keeper.metadata),
+        key: AnnotationKey::HelmUpgrade,
+        value,
+    })
+}
+
+/// The guard lets an upgrade with `--accept-image` pass until that upgrade is over, and its rollback
+/// for as long as the accepted image runs. `last` is the mark of the last upgrade.
+fn close_guard(target: &Target<'_>, last: &UpgradeMark, findings: &mut Findings) {
+    let Some(mut mark) = target.mark_on_workload().filter(|mark| !mark.unguarded.is_empty()) else {
+        return;
+    };
+    if mark.is_like(last) {
+        if mark.start.is_some() && runs_accepted(target, &mark) {
+            return;
+        }
+        if target.now <= last.until {
+            findings.wake(time::plus(last.until, SignedDuration::from_secs(1)));
+            return;
+        }
+    }
+
+    mark.unguarded.clear();
+    let change = [(AnnotationKey::HelmUpgrade, Some(mark.to_annotation()))];
+    findings.write_when_idle(Step::annotate(target.workload, target.settings, &change));
+}
+
+fn runs_accepted(target: &Target<'_>, mark: &UpgradeMark) -> bool {
+    target.config.containers.iter().any(|container| mark.accepts(target.live(container)))
+}
+
+/// Accepting a lower version blocks the one that ran. Undoing that upgrade undoes the block too.
+fn end_block_of_undone_upgrade(target: &Target<'_>) -> Option<Step> {
+    let accepted = target.replaced()?.release;
+    let kept = target.kept_by_upgrade(accepted).filter(|kept| !is_same(kept, accepted))?;
+    let block = target.block(kept)?;
+
+    let is_from_upgrade = block.reason == BlockedReason::RolledBackByHelm
+        && block.until.is_none()
+        && block.to.as_ref().is_some_and(|to| to.tag == tag(accepted));
+    is_from_upgrade.then(|| write_block(kept, &Block { until: Some(target.now), ..block.clone() }))
+}
+
+/// The Release on which the post-renderer has started a recreated workload, in place of the chart's
+/// image. Belay applies it all the same, because the guard protects only an image that Belay has
+/// written. No pod restarts.
+pub(super) fn started_on<'a>(target: &Target<'a>) -> Option<&'a Release> {
+    let active = target.active?;
+    let mark = target.mark_on_workload()?;
+    let came_with_workload = mark.time() <= target.workload.created
+        && target.config.containers.iter().any(|name| mark.keeps(target.live(name)))
+        && activations(active).iter().any(|run| !target.is_of_this_workload(run));
+    let is_unclaimed = target.annotated().is_none() && !target.owns_images();
+    (came_with_workload && is_unclaimed && !target.workload.rollout.paused).then_some(active)
+}

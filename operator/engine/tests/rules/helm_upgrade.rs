@@ -1,0 +1,153 @@
+//! What the operator makes of an upgrade with `belay`, and of its rollback.
+
+use belay_api::{annotations::AnnotationKey, rollback::InitiatorType};
+use belay_engine::plan::Step;
+use belay_workload::{UpgradeMark, UpgradeStart};
+use rstest::rstest;
+
+use crate::case::{Case, DAY, HOUR, at, image};
+
+use self::Event::{Accept, Helm, Replace, Update, Upgrade, Wait};
+
+#[derive(Debug, Clone, Copy)]
+enum Event {
+    /// `belay` marks an upgrade with these flags. Its previous revision has 1.0.0.
+    Upgrade(&'static str),
+    /// The same with `--accept-image`, for this version.
+    Accept(&'static str),
+    /// Helm writes this version, which may be the running one.
+    Helm(&'static str),
+    /// The same with `--force`.
+    Replace(&'static str),
+    Update(&'static str),
+    Wait(i64),
+}
+
+fn mark(case: &mut Case, flags: &str, accepted: Option<&str>) {
+    let is_known = flags != "unknown revisions";
+    let start = UpgradeStart {
+        time: at(case.now),
+        keeps: [case.live()].into(),
+        helm_wrote: case.workload().helm_wrote,
+        atomic: flags == "--atomic",
+        unknown_revisions: !is_known,
+    };
+    let mark = UpgradeMark {
+        images: is_known.then(|| image("1.0.0")).into_iter().collect(),
+        accepted: accepted.map(image).into_iter().collect(),
+        unguarded: accepted.map(image).into_iter().collect(),
+        until: at(case.now + 900),
+        start: Some(start),
+    };
+    case.annotate(AnnotationKey::HelmUpgrade, &mark.to_annotation());
+}
+
+fn play(case: &mut Case, events: &[Event]) {
+    for event in events {
+        match *event {
+            Upgrade(flags) => mark(case, flags, None),
+            Accept(version) => mark(case, "", Some(version)),
+            Helm(version) | Replace(version) => {
+                case.workload().helm_wrote = Some(at(case.now));
+                if case.live() != image(version) {
+                    case.write("helm", false, &image(version));
+                }
+                if matches!(event, Replace(_)) {
+                    case.strip(AnnotationKey::HelmUpgrade);
+                    case.strip(AnnotationKey::Release);
+                }
+            }
+            Update(version) => {
+                case.publish(&format!("v{version}"));
+                case.work(100);
+                assert_eq!(case.live(), image(version));
+            }
+            Wait(seconds) => drop(case.work(seconds)),
+        }
+        case.work(1);
+    }
+}
+
+/// Belay updated from 1.0.0 to 1.1.0 two minutes ago. `blocked` is the version that a rollback on
+/// purpose leaves.
+#[rstest]
+#[case::undone(&[Upgrade(""), Helm("1.1.0"), Helm("1.0.0")], "1.1.0", None)]
+#[case::undone_late(&[Upgrade("--atomic"), Wait(1_800), Helm("1.0.0")], "1.1.0", None)]
+#[case::undone_by_force(&[Upgrade(""), Replace("1.1.0"), Replace("1.0.0")], "1.1.0", None)]
+#[case::unknown_revisions(&[Upgrade("unknown revisions"), Helm("1.0.0")], "1.1.0", None)]
+#[case::a_higher_tag(&[Upgrade("unknown revisions"), Helm("3.0.0")], "3.0.0", None)]
+#[case::update_before_its_write(&[Upgrade(""), Update("1.2.0"), Helm("1.1.0")], "1.2.0", None)]
+#[case::and_then_undone(&[Upgrade(""), Update("1.2.0"), Helm("1.1.0"), Helm("1.0.0")], "1.2.0", None)]
+#[case::update_before_its_automatic_rollback(&[Upgrade("--atomic"), Helm("1.1.0"), Update("1.2.0"), Helm("1.0.0")], "1.2.0", None)]
+#[case::update_after_its_time(&[Upgrade("--atomic"), Wait(900), Update("1.2.0"), Helm("1.1.0")], "1.1.0", Some("v1.2.0"))]
+#[case::update_after_its_write(&[Upgrade(""), Helm("1.1.0"), Update("1.2.0"), Helm("1.1.0")], "1.1.0", Some("v1.2.0"))]
+#[case::further_back(&[Update("1.2.0"), Upgrade(""), Helm("1.2.0"), Helm("1.1.0")], "1.1.0", Some("v1.2.0"))]
+#[case::a_chosen_version_stays(&[Helm("3.0.0"), Upgrade("--atomic"), Helm("3.0.0")], "3.0.0", None)]
+#[case::accepted_and_undone(&[Accept("2.0.0"), Helm("2.0.0"), Wait(DAY), Helm("1.0.0")], "1.1.0", None)]
+#[case::undone_exactly(&[Accept("2.0.0"), Helm("2.0.0"), Wait(DAY), Helm("1.1.0"), Upgrade("")], "1.1.0", None)]
+#[case::a_lower_one_accepted(&[Accept("0.9.0"), Helm("0.9.0"), Upgrade("")], "0.9.0", Some("v1.1.0"))]
+#[case::a_lower_one_undone(&[Accept("0.9.0"), Helm("0.9.0"), Wait(100), Helm("1.0.0")], "1.1.0", None)]
+fn undoing_an_upgrade_leaves_the_version_that_ran_before_it(
+    #[case] events: &[Event],
+    #[case] version: &str,
+    #[case] blocked: Option<&str>,
+) {
+    let mut case = Case::moved(120, Some(60));
+    play(&mut case, events);
+
+    for seconds in [10, DAY] {
+        case.work(seconds);
+        assert_eq!(case.live(), image(version));
+        let blocks = case.status().blocked.iter().map(|block| block.from.clone());
+        assert_eq!(Vec::from_iter(blocks), Vec::from_iter(blocked));
+    }
+}
+
+#[test]
+fn a_mark_restores_no_blocked_version() {
+    let mut case = Case::moved(120, Some(60));
+    play(&mut case, &[Upgrade("")]);
+    case.request_rollback("by-hand", "", InitiatorType::User);
+    case.work(100);
+
+    play(&mut case, &[Helm("1.1.0"), Wait(HOUR)]);
+    assert_eq!(case.live(), image("1.0.0"));
+}
+
+fn is_guard_open(case: &mut Case) -> bool {
+    if let Some(Step::AnnotateWorkload { annotations, .. }) = case.plan().idle_step
+        && let Some(Some(mark)) = annotations.get("belay.dev/helm-upgrade")
+    {
+        return mark.contains("unguarded");
+    }
+    case.workload().annotations["belay.dev/helm-upgrade"].contains("unguarded")
+}
+
+#[rstest]
+#[case::while_the_upgrade_may_run(&[Wait(800)], true)]
+#[case::after_an_upgrade_that_never_wrote(&[Wait(900)], false)]
+#[case::for_the_rollback(&[Helm("2.0.0"), Wait(DAY)], true)]
+#[case::after_the_rollback(&[Helm("2.0.0"), Helm("1.1.0")], false)]
+#[case::after_the_next_update(&[Helm("2.0.0"), Update("2.0.1")], false)]
+fn the_operator_closes_the_guard(#[case] events: &[Event], #[case] is_open: bool) {
+    let mut case = Case::moved(120, Some(60));
+    play(&mut case, &[Accept("2.0.0")]);
+    play(&mut case, events);
+
+    assert_eq!(is_guard_open(&mut case), is_open);
+}
+
+#[test]
+fn the_operator_closes_a_guard_that_an_earlier_belay_has_left_open() {
+    let mut case = Case::moved(120, Some(60));
+    let images = [image("1.1.0")];
+    let mark = serde_json::json!({
+        "images": [], "accepted": images, "unguarded": images, "until": at(case.now + 60),
+    });
+    case.annotate(AnnotationKey::HelmUpgrade, &mark.to_string());
+
+    case.work(60);
+    assert!(is_guard_open(&mut case));
+    case.work(1);
+    assert!(!is_guard_open(&mut case));
+}

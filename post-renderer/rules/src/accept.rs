@@ -1,0 +1,146 @@
+//! Decides which of the chart's images `--accept-image` lets in.
+//!
+//! A chart's tags are usually behind the running versions. Somebody who raises the tag of `shop` and
+//! accepts it does not want `search`, in the same chart, to return to its old tag as well.
+
+use std::cmp::Ordering;
+
+use belay_api::shell::quote;
+
+use super::{
+    Decision, Question, Settings, Verdict,
+    history::Change,
+    kept::{Following, compare, is_pinned},
+    reference,
+};
+
+/// The value of `--accept-image`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum AcceptImage {
+    #[default]
+    No,
+    /// The option names no workload.
+    Yes,
+    /// Each workload is `NAME` or `KIND/NAME`.
+    Of(Vec<String>),
+}
+
+impl AcceptImage {
+    pub fn is_given(&self) -> bool {
+        *self != Self::No
+    }
+}
+
+/// Whether a value of the option means this workload.
+pub fn names(value: &str, kind: &str, name: &str) -> bool {
+    match value.split_once('/') {
+        Some((given_kind, given_name)) => {
+            given_kind.eq_ignore_ascii_case(kind) && given_name == name
+        }
+        None => value == name,
+    }
+}
+
+/// The option with which Helm's command line accepts the image of one workload.
+pub(crate) fn option_for(workload: &str) -> String {
+    quote(&format!("--post-renderer-args=--accept-image={workload}")).into_owned()
+}
+
+/// Changes the verdict, if the chart's image would replace another one. That is the image which the
+/// verdict keeps, or else the live image of a followed container.
+///
+/// Returns a hint if the option passes over an image that its user may have meant.
+pub fn decide(
+    question: &Question<'_>,
+    verdict: &mut Verdict,
+    following: Following,
+    change: &Change,
+    settings: &Settings,
+) -> Option<String> {
+    let Question { kind, namespace, name, .. } = question;
+    let chart = question.chart_image.filter(|chart| reference(chart).is_some())?.trim();
+    let running = match &verdict.decision {
+        Decision::Pass { .. } if following != Following::No => question.live_image()?,
+        decision => decision.image()?,
+    };
+    if verdict.is_accepted || chart == running || is_pinned(chart, running) {
+        return None;
+    }
+
+    match &settings.accept_image {
+        AcceptImage::No => return None,
+        AcceptImage::Of(values) if !values.iter().any(|value| names(value, kind, name)) => {
+            return None;
+        }
+        AcceptImage::Of(_) => {}
+        AcceptImage::Yes => {
+            let is_higher = compare(chart, running) == Some(Ordering::Greater);
+            if settings.has_several_images && !is_higher && *change != Change::Yes {
+                let kept = verdict.decision.image()?;
+                return Some(format!(
+                    "{kind} {namespace}/{name} stays on {kept}, because this upgrade does not change \
+                     its tag. To take it back to the chart's {chart}, upgrade with `{}`",
+                    option_for(name)
+                ));
+            }
+        }
+    }
+
+    let reason = format!("--accept-image lets it replace {running}");
+    *verdict = Verdict { is_accepted: true, ..Verdict::new(question, Decision::PASS, &reason) };
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+    use crate::{Live, Role};
+
+    fn of(value: &str) -> AcceptImage {
+        AcceptImage::Of(vec![value.to_owned()])
+    }
+
+    /// The Deployment `till` runs 4.2.0.
+    #[rstest]
+    #[case::the_only_image("4.1.0", Change::No, false, AcceptImage::Yes, true)]
+    #[case::higher("4.3.0", Change::No, true, AcceptImage::Yes, true)]
+    #[case::lowered_now("4.1.0", Change::Yes, true, AcceptImage::Yes, true)]
+    #[case::merely_behind("4.1.0", Change::No, true, AcceptImage::Yes, false)]
+    #[case::without_an_order("9be01fa", Change::No, true, AcceptImage::Yes, false)]
+    #[case::in_doubt("4.1.0", Change::Unknown(String::new()), true, AcceptImage::Yes, false)]
+    #[case::named("4.1.0", Change::No, true, of("till"), true)]
+    #[case::named_with_its_kind("4.1.0", Change::No, true, of("deployment/till"), true)]
+    #[case::another_kind_is_named("4.3.0", Change::Yes, true, of("statefulset/till"), false)]
+    #[case::another_workload_is_named("4.3.0", Change::Yes, true, of("scale"), false)]
+    fn an_image_is_lowered_only_on_purpose(
+        #[case] tag: &str,
+        #[case] change: Change,
+        #[case] has_several_images: bool,
+        #[case] accept_image: AcceptImage,
+        #[case] is_accepted: bool,
+    ) {
+        let chart = format!("till:{tag}");
+        let question = Question {
+            kind: "Deployment",
+            namespace: "shop",
+            name: "till",
+            container: "app",
+            role: Role::Workload,
+            chart_image: Some(&chart),
+            has_image: true,
+            chart_annotation: None,
+            live: Live::NotFound,
+        };
+        let kept = Decision::Preserve { image: "till:4.2.0".to_owned() };
+        let mut verdict = Verdict::new(&question, kept, "followed by Belay");
+        let settings = Settings { accept_image, has_several_images, ..Settings::default() };
+
+        let hint = decide(&question, &mut verdict, Following::ByImage, &change, &settings);
+
+        assert_eq!(verdict.is_accepted, is_accepted);
+        let needs_hint = !is_accepted && settings.accept_image == AcceptImage::Yes;
+        assert_eq!(hint.is_some_and(|hint| hint.contains("--accept-image=till`")), needs_hint);
+    }
+}

@@ -1,0 +1,126 @@
+//! Decides between one of Belay's settings in the chart and the same one set with `kubectl`.
+//!
+//! Whoever changed the setting last wins: a chart that adds or changes it replaces the person's
+//! value, and an unchanged chart keeps that value. A person's hold always stays. Plain Helm would
+//! reset the person's value in silence, or fail with a conflict under server-side apply.
+
+use belay_api::annotations::AnnotationKey;
+
+/// A setting of a live workload.
+#[derive(Debug, Clone, Copy)]
+pub struct Setting<'a> {
+    pub key: AnnotationKey,
+    pub chart: Option<&'a str>,
+    pub live: Option<&'a str>,
+    /// Whether somebody other than Helm has set the live value.
+    pub is_by_hand: bool,
+    /// Whether the chart of the deployed revision said the same as this one.
+    pub is_unchanged: bool,
+    /// Whether Helm's client-side patch deletes the annotation if the chart lacks it.
+    pub was_in_manifest: bool,
+}
+
+/// What the upgrade does to a person's change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Effect {
+    /// The chart's value replaces the person's.
+    Replaces,
+    /// `belay` writes the person's value into the manifest.
+    Keeps,
+    /// The person has removed the annotation, and the chart brings it back.
+    Restores,
+    /// The chart has dropped the setting, so Helm deletes the person's value too.
+    Removes,
+}
+
+impl Setting<'_> {
+    pub fn effect(&self) -> Option<Effect> {
+        if self.chart == self.live {
+            return None;
+        }
+        if self.live.is_none() {
+            return self.is_unchanged.then_some(Effect::Restores);
+        }
+        if !self.is_by_hand || (self.chart.is_none() && !self.was_in_manifest) {
+            return None;
+        }
+
+        if self.key == AnnotationKey::Hold || self.is_unchanged {
+            Some(Effect::Keeps)
+        } else if self.chart.is_some() {
+            Some(Effect::Replaces)
+        } else {
+            Some(Effect::Removes)
+        }
+    }
+
+    /// The line for Helm's log, without the workload. `name` is the annotation with its prefix.
+    pub fn describe(&self, name: &str) -> Option<String> {
+        let chart = self.chart.unwrap_or_default();
+        let live = self.live.unwrap_or_default();
+        Some(match self.effect()? {
+            Effect::Replaces => {
+                format!("the chart's {name}: {chart:?} replaces {live:?}, which was set by hand")
+            }
+            Effect::Keeps if self.key == AnnotationKey::Hold => {
+                format!("{name}: {live:?} stays, because only `kubectl release resume` ends a hold")
+            }
+            Effect::Keeps => format!(
+                "{name}: {live:?} was set by hand, and stays until the chart changes its {chart:?}. \
+                 Put it into the chart's values"
+            ),
+            Effect::Restores => format!(
+                "the chart brings back {name}: {chart:?}, which was removed by hand. To remove it for \
+                 good, take it out of the chart's values"
+            ),
+            Effect::Removes => {
+                format!(
+                    "the chart drops {name}, so Helm also removes {live:?}, which was set by hand"
+                )
+            }
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use AnnotationKey::{Hold, Range};
+    use rstest::rstest;
+
+    use super::*;
+
+    /// `values` are those of the previous chart, of this chart and of the workload.
+    #[rstest]
+    #[case::added(Range, ["", "^2", "^1"], true, Some(Effect::Replaces))]
+    #[case::changed(Range, ["^0", "^2", "^1"], true, Some(Effect::Replaces))]
+    #[case::unchanged(Range, ["^2", "^2", "^1"], true, Some(Effect::Keeps))]
+    #[case::dropped(Range, ["^2", "", "^1"], true, Some(Effect::Removes))]
+    #[case::removed_by_hand(Range, ["^2", "^2", ""], false, Some(Effect::Restores))]
+    #[case::never_in_the_chart(Range, ["", "", "^1"], true, None)]
+    #[case::adopted_by_the_chart(Range, ["", "^1", "^1"], true, None)]
+    #[case::only_helm(Range, ["^1", "^2", "^1"], false, None)]
+    #[case::new(Range, ["", "^2", ""], false, None)]
+    #[case::another_hold(Hold, ["", "1.0.0", "true"], true, Some(Effect::Keeps))]
+    #[case::a_dropped_hold(Hold, ["1.0.0", "", "true"], true, Some(Effect::Keeps))]
+    #[case::the_charts_own_hold(Hold, ["true", "", "true"], false, None)]
+    fn the_last_change_wins_but_a_hold_stays(
+        #[case] key: AnnotationKey,
+        #[case] values: [&str; 3],
+        #[case] is_by_hand: bool,
+        #[case] expected: Option<Effect>,
+    ) {
+        let [before, chart, live] =
+            values.map(|value| Some(value).filter(|value| !value.is_empty()));
+        let setting = Setting {
+            key,
+            chart,
+            live,
+            is_by_hand,
+            is_unchanged: before == chart,
+            was_in_manifest: before.is_some(),
+        };
+
+        assert_eq!(setting.effect(), expected);
+        assert_eq!(setting.describe("belay.dev/x").is_some(), expected.is_some());
+    }
+}

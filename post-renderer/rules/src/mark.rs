@@ -1,0 +1,228 @@
+//! Decides what the [`UpgradeMark`] of a followed workload says.
+//!
+//! The mark is written once, before Helm changes anything. It must therefore cover whatever may
+//! happen later: Helm's own write after an update has landed, its automatic rollback, and a
+//! `helm rollback` on another day.
+
+use std::collections::BTreeSet;
+
+use belay_api::Duration;
+use belay_workload::{UpgradeMark, UpgradeStart};
+use jiff::{SignedDuration, Timestamp};
+
+/// The default of Helm's `--timeout`.
+const HELM_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// Helm grants its timeout to the hooks before an upgrade, to the rollout, and to the hooks after.
+const PHASES: u64 = 3;
+
+/// A followed container of a live workload.
+#[derive(Debug, Clone, Copy)]
+pub struct FollowedImage<'a> {
+    /// Absent for a container that this upgrade adds.
+    pub live: Option<&'a str>,
+    /// Whether only Helm owns the live image.
+    pub is_helms: bool,
+    /// The image in `belay`'s output. A stripped one is absent.
+    pub output: Option<&'a str>,
+    pub is_accepted: bool,
+}
+
+/// One upgrade of one followed workload.
+#[derive(Debug, Clone)]
+pub struct WorkloadUpgrade<'a> {
+    pub containers: Vec<FollowedImage<'a>>,
+    /// The images in the revisions that a rollback of this upgrade may return to, if they are known.
+    pub restorable: Option<Vec<&'a str>>,
+    /// Whether the release has not been upgraded since its install.
+    pub is_first: bool,
+    /// The mark of the previous upgrade.
+    pub earlier: Option<UpgradeMark>,
+    /// Whether the operator has updated the workload, so that `helmGuard` protects it.
+    pub is_guarded: bool,
+    pub is_atomic: bool,
+    pub helm_wrote: Option<Timestamp>,
+    pub helm_timeout: Option<Duration>,
+    pub now: Timestamp,
+}
+
+impl WorkloadUpgrade<'_> {
+    /// Returns `None` if neither this upgrade nor its rollback can change an image, and no earlier
+    /// mark says otherwise. That is the usual case under server-side apply.
+    pub fn mark(&self) -> Option<UpgradeMark> {
+        let mut keeps = BTreeSet::new();
+        let mut accepted = BTreeSet::new();
+        let mut images: BTreeSet<_> = self.restorable.iter().flatten().copied().collect();
+
+        for container in &self.containers {
+            keeps.extend(container.live);
+            accepted.extend(container.output.filter(|_| container.is_accepted));
+            images.extend(container.output);
+        }
+        for container in &self.containers {
+            if let Some(image) = self.chosen_image(container) {
+                images.remove(image);
+            }
+            if let Some(earlier) = self.unrepaired(container) {
+                keeps.extend(earlier.keeps.iter().map(String::as_str));
+            }
+        }
+
+        let writes_an_image = self.containers.iter().any(|container| container.output.is_some());
+        let is_earlier_empty = self.earlier.as_ref().is_none_or(|mark| mark.images.is_empty());
+        if images.is_empty() && self.restorable.is_some() && !writes_an_image && is_earlier_empty {
+            return None;
+        }
+
+        let mut unguarded = BTreeSet::new();
+        if self.is_guarded && !accepted.is_empty() {
+            unguarded.extend(accepted.iter().chain(&images).chain(&keeps).copied());
+        }
+        Some(UpgradeMark {
+            images: owned(images),
+            accepted: owned(accepted),
+            unguarded: owned(unguarded),
+            until: self.end(),
+            start: Some(UpgradeStart {
+                time: self.now,
+                keeps: owned(keeps),
+                helm_wrote: self.helm_wrote,
+                atomic: self.is_atomic,
+                unknown_revisions: self.restorable.is_none(),
+            }),
+        })
+    }
+
+    /// The image that somebody has chosen through Helm, in this upgrade or an earlier one. It must
+    /// not be listed, or the operator of version 0.1.1 would take it for an accident.
+    fn chosen_image<'c>(&self, container: &FollowedImage<'c>) -> Option<&'c str> {
+        if container.output.is_some() && container.output != container.live {
+            return container.output;
+        }
+        let is_chosen =
+            container.is_helms && !self.is_first && self.unrepaired(container).is_none();
+        if is_chosen { container.live } else { None }
+    }
+
+    /// The start of the previous upgrade, if Helm has put the live image back through that upgrade.
+    /// The operator may be down, so the new mark must go on naming the version to return to.
+    fn unrepaired(&self, container: &FollowedImage<'_>) -> Option<&UpgradeStart> {
+        let earlier = self.earlier.as_ref()?;
+        let is_accident = container.is_helms && earlier.lists(container.live?);
+        if is_accident { earlier.start.as_ref() } else { None }
+    }
+
+    fn end(&self) -> Timestamp {
+        // Helm takes a timeout of zero for none at all.
+        let timeout = self.helm_timeout.filter(|timeout| timeout.as_secs() > 0);
+        let seconds = timeout.unwrap_or(HELM_TIMEOUT).as_secs().saturating_mul(PHASES);
+        let length = SignedDuration::from_secs(seconds.try_into().unwrap_or(i64::MAX));
+        self.now.checked_add(length).unwrap_or(Timestamp::MAX)
+    }
+}
+
+/// Tells the operator that a workload is created with `image`, which ran before it was deleted.
+pub fn of_recreated(image: &str, now: Timestamp) -> UpgradeMark {
+    let keeps = owned([image].into());
+    let start = UpgradeStart {
+        time: now,
+        keeps,
+        helm_wrote: None,
+        atomic: false,
+        unknown_revisions: false,
+    };
+    UpgradeMark { until: now, start: Some(start), ..UpgradeMark::default() }
+}
+
+fn owned(images: BTreeSet<&str>) -> BTreeSet<String> {
+    images.into_iter().map(str::to_owned).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    /// The operator has updated the container to `till:2`, and `belay` preserves that.
+    const PRESERVED: FollowedImage<'_> = FollowedImage {
+        live: Some("till:2"),
+        is_helms: false,
+        output: Some("till:2"),
+        is_accepted: false,
+    };
+    const STRIPPED: FollowedImage<'_> = FollowedImage { output: None, ..PRESERVED };
+    const ACCEPTED: FollowedImage<'_> =
+        FollowedImage { output: Some("till:3"), is_accepted: true, ..PRESERVED };
+    const CHOSEN: FollowedImage<'_> = FollowedImage { is_helms: true, ..PRESERVED };
+
+    fn upgrade<'a>(container: FollowedImage<'a>, restorable: &[&'a str]) -> WorkloadUpgrade<'a> {
+        WorkloadUpgrade {
+            containers: vec![container],
+            restorable: Some(restorable.to_vec()),
+            is_first: false,
+            earlier: None,
+            is_guarded: true,
+            is_atomic: false,
+            helm_wrote: None,
+            helm_timeout: None,
+            now: Timestamp::UNIX_EPOCH,
+        }
+    }
+
+    fn tags(images: &BTreeSet<String>) -> String {
+        images.iter().map(|image| image.trim_start_matches("till:")).collect()
+    }
+
+    /// `expected` has the tags in `images`, `accepted` and `unguarded`.
+    #[rstest]
+    #[case::preserved(PRESERVED, &["till:1"], ["12", "", ""])]
+    #[case::several_revisions(STRIPPED, &["till:0", "till:1"], ["01", "", ""])]
+    #[case::accepted(ACCEPTED, &["till:1"], ["1", "3", "123"])]
+    #[case::accepted_in_a_retry(ACCEPTED, &["till:1", "till:3"], ["1", "3", "123"])]
+    #[case::chosen_earlier(CHOSEN, &["till:2"], ["", "", ""])]
+    fn a_mark_keeps_the_live_image_and_lists_what_nobody_asked_for(
+        #[case] container: FollowedImage<'_>,
+        #[case] restorable: &[&str],
+        #[case] expected: [&str; 3],
+    ) {
+        let mark = upgrade(container, restorable).mark().unwrap();
+
+        assert_eq!([&mark.images, &mark.accepted, &mark.unguarded].map(tags), expected);
+        assert_eq!(tags(&mark.start.unwrap().keeps), "2");
+    }
+
+    #[test]
+    fn stripped_revisions_need_no_mark_once_the_earlier_one_is_replaced() {
+        let first = upgrade(STRIPPED, &["till:1"]).mark();
+        let second = WorkloadUpgrade { earlier: first, ..upgrade(STRIPPED, &[]) }.mark();
+        assert!(!second.as_ref().unwrap().lists("till:1"));
+
+        assert_eq!(WorkloadUpgrade { earlier: second, ..upgrade(STRIPPED, &[]) }.mark(), None);
+    }
+
+    #[test]
+    fn retries_go_on_keeping_the_version_that_the_operator_has_not_repaired_yet() {
+        let rolled_back = FollowedImage { live: Some("till:1"), output: Some("till:1"), ..CHOSEN };
+        let mut mark = upgrade(PRESERVED, &["till:1"]).mark();
+
+        for _ in 0..2 {
+            mark = WorkloadUpgrade { earlier: mark, ..upgrade(rolled_back, &["till:1"]) }.mark();
+            let mark = mark.as_ref().unwrap();
+            assert!(mark.keeps("till:2") && mark.lists("till:1"), "{mark:?}");
+        }
+    }
+
+    #[rstest]
+    #[case(None, 900)]
+    #[case(Some(0), 900)]
+    #[case(Some(1_800), 5_400)]
+    fn an_upgrade_may_run_for_three_of_helms_timeouts(
+        #[case] timeout: Option<u64>,
+        #[case] expected: i64,
+    ) {
+        let helm_timeout = timeout.map(Duration::from_secs);
+        let mark = WorkloadUpgrade { helm_timeout, ..upgrade(PRESERVED, &[]) }.mark().unwrap();
+        assert_eq!(mark.until.as_second(), expected);
+    }
+}

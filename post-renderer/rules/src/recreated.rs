@@ -1,0 +1,136 @@
+//! Starts a recreated workload on the version that its predecessor ran.
+//!
+//! The operator would restore that version anyway. Until then the chart's older version would run,
+//! and it may not understand the data that the newer one has written. Wherever the operator might
+//! decide otherwise, the chart's image passes, and the decision stays with the operator.
+
+use std::cmp::Ordering;
+
+use belay_api::{
+    AnnotationPrefix, NamedValue as _, Release,
+    annotations::AnnotationKey,
+    conditions::{AVAILABLE, find},
+    gates::Verdict as RunVerdict,
+    reasons::ActiveReason,
+    release::ReleaseStatus,
+};
+
+use super::{Decision, Question, Verdict, is_writable, kept::compare, reference};
+
+/// Returns the verdict for a followed container of a workload that does not exist. `releases` are
+/// those of its target.
+pub fn decide(
+    question: &Question<'_>,
+    releases: &[Release],
+    prefix: &AnnotationPrefix,
+) -> Option<Verdict> {
+    let chart_image = question.chart_image?;
+    let chart = reference(chart_image)?;
+    let last = releases.iter().max_by_key(|release| {
+        let run = release.status.as_ref()?.activations.last()?;
+        Some((run.start_time.0, run.end_time.is_none()))
+    })?;
+
+    let status = last.status.as_ref()?;
+    let mut annotations = last.metadata.annotations.iter().flatten();
+    let is_blocked = annotations.any(|(key, _)| *key == prefix.key(AnnotationKey::Blocked));
+    if is_blocked || !works(status) {
+        return None;
+    }
+
+    let is_newer = |image: &&String| {
+        let is_of_chart = reference(image).is_some_and(|image| {
+            image.repository() == chart.repository() && !image.is_other_variant(&chart)
+        });
+        is_of_chart && is_writable(image) && compare(image, chart_image) == Some(Ordering::Greater)
+    };
+    let image = status.images.iter().map(|image| &image.asked).find(is_newer)?;
+    let decision = Decision::Preserve { image: image.clone() };
+    Some(Verdict::new(question, decision, "it ran before the workload was deleted"))
+}
+
+/// Whether the last run was healthy, or was one of Belay's updates that had no verdict yet.
+fn works(status: &ReleaseStatus) -> bool {
+    let condition = |name| find(&status.conditions, name);
+    let is_false = |name| condition(name).is_some_and(|found| found.status == "False");
+    let Some(run) = status.activations.last() else { return false };
+    if is_false("Healthy") || is_false(AVAILABLE) {
+        return false;
+    }
+
+    match &run.verdict {
+        Some(verdict) => verdict.known() == Some(RunVerdict::Healthy),
+        None => condition("Active")
+            .is_some_and(|active| active.reason == ActiveReason::Applied.as_str()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::{Live, Role};
+
+    /// `state` is the verdict of the only run, `Blocked`, or the reason of a run without a verdict.
+    fn release(image: &str, minute: u8, state: &str) -> Release {
+        let time = format!("2026-03-01T10:{minute:02}:00Z");
+        let verdict = match state {
+            "Healthy" | "Failed" => state.into(),
+            "Blocked" => "Healthy".into(),
+            _ => Value::Null,
+        };
+        let annotations =
+            if state == "Blocked" { json!({ "belay.dev/blocked": "{}" }) } else { json!({}) };
+        let active = json!({
+            "type": "Active", "status": "True", "reason": state, "message": "",
+            "lastTransitionTime": time,
+        });
+        let release = json!({
+            "apiVersion": "belay.dev/v1alpha1", "kind": "Release",
+            "metadata": { "name": "till-1", "annotations": annotations },
+            "config": { "targetName": "till", "revisions": [] },
+            "status": {
+                "images": [{ "container": "app", "asked": image }],
+                "activations": [{ "ordinal": 1, "startTime": time, "verdict": verdict }],
+                "conditions": [active],
+            },
+        });
+        serde_json::from_value(release).unwrap()
+    }
+
+    /// The chart says 4.1.0, and 4.1.5 was healthy before the last Release.
+    #[rstest]
+    #[case::healthy("till:4.2.0", "Healthy", true)]
+    #[case::in_its_bake("till:4.2.0", "Applied", true)]
+    #[case::an_unjudged_accident("till:4.2.0", "WrittenByOther", false)]
+    #[case::failed("till:4.2.0", "Failed", false)]
+    #[case::blocked("till:4.2.0", "Blocked", false)]
+    #[case::lower_than_the_chart("till:4.0.0", "Healthy", false)]
+    #[case::another_repository("scale:4.2.0", "Healthy", false)]
+    #[case::another_variant("till:4.2.0-alpine", "Healthy", false)]
+    fn only_a_newer_version_that_worked_replaces_the_charts(
+        #[case] last_image: &str,
+        #[case] state: &str,
+        #[case] is_started: bool,
+    ) {
+        let question = Question {
+            kind: "Deployment",
+            namespace: "shop",
+            name: "till",
+            container: "app",
+            role: Role::Workload,
+            chart_image: Some("till:4.1.0"),
+            has_image: true,
+            chart_annotation: None,
+            live: Live::NotFound,
+        };
+        let releases = [release(last_image, 30, state), release("till:4.1.5", 10, "Healthy")];
+
+        let verdict = decide(&question, &releases, &AnnotationPrefix::default());
+
+        let image = verdict.as_ref().and_then(|verdict| verdict.decision.image());
+        assert_eq!(image, is_started.then_some(last_image));
+    }
+}

@@ -1,0 +1,34 @@
+//! Step 4: looks for harm in what Helm is about to apply. Some checks send dry runs.
+
+mod newline;
+mod record_size;
+mod replacement;
+mod review;
+mod validate;
+mod way_back;
+
+pub(super) use self::validate::give_up_invalid_values;
+use crate::{
+    program::{
+        decide::Decisions,
+        read::{Reader, Run},
+    },
+    report::Report,
+};
+
+pub(super) fn output(
+    run: &Run<'_>,
+    reader: &Reader,
+    decisions: &Decisions<'_>,
+    output: &[u8],
+    report: &mut Report,
+) -> Result<(), String> {
+    way_back::Check { run, reader, decisions }.output(output, report)?;
+    report.warn(record_size::warning(run.observed, &decisions.fields, output));
+    if run.is_helm_4 {
+        report.warn(newline::warnings(run));
+    }
+    report.warn(replacement::warnings(run));
+    review::chart(run, decisions, report);
+    Ok(())
+}

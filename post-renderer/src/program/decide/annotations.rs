@@ -1,0 +1,68 @@
+//! Decides which of Belay's annotations go into a workload's manifest, besides the chart's.
+
+use belay_api::annotations::AnnotationKey;
+use belay_render_rules::{Apply, by_hand::Effect, mark, memo::Memo};
+use belay_workload::UpgradeMark;
+use serde_json::{Map, Value};
+
+use super::Decisions;
+use crate::{
+    program::read::{Run, Workload},
+    report::Report,
+};
+
+pub(super) fn decide<'a>(run: &'a Run<'a>, decisions: &mut Decisions<'a>, report: &mut Report) {
+    let prefix = &run.context.cli.annotation_prefix;
+    for workload in run.lasting() {
+        let target = workload.target;
+        let mut annotations = Map::new();
+
+        for setting in AnnotationKey::of_workloads().filter_map(|key| workload.setting(key)) {
+            let name = prefix.key(setting.key);
+            // Server-side apply deletes nothing that a person owns.
+            if setting.effect() != Some(Effect::Removes) || run.settings.apply != Apply::ServerSide
+            {
+                report.hint(setting.describe(&name).map(|line| format!("{workload}: {line}")));
+            }
+            if setting.effect() == Some(Effect::Keeps) {
+                let path = workload.annotation_path(setting.key);
+                let chart = setting.chart.into();
+                let memo = Memo::new(target.kind.as_str(), workload.name(), &path, &chart);
+                decisions.memos.push((target.document, memo));
+                annotations.insert(name, setting.live.into());
+            }
+        }
+
+        if let Some(mark) = carried_mark(run, workload, decisions) {
+            annotations.insert(prefix.key(AnnotationKey::HelmUpgrade), mark);
+        }
+        if !annotations.is_empty() {
+            decisions.annotations.push((target, annotations));
+        }
+    }
+}
+
+/// The mark can only be in the manifest if Helm creates the workload, or replaces it under `--force`.
+fn carried_mark(
+    run: &Run<'_>,
+    workload: &Workload<'_>,
+    decisions: &Decisions<'_>,
+) -> Option<Value> {
+    if !run.context.is_writing() {
+        // A preview repeats the stored mark, or helm-diff would always show a difference.
+        let path = workload.annotation_path(AnnotationKey::HelmUpgrade);
+        return workload.previous.as_ref().ok()?.stored(&path).as_str().map(Value::from);
+    }
+    if let Some(image) = decisions.pods.iter().find_map(|pod| pod.ran_before(workload)) {
+        return Some(mark::of_recreated(image, run.observed.time?).to_annotation().into());
+    }
+    if !run.settings.force {
+        return None;
+    }
+
+    let write = decisions.writes.iter().find(|write| workload.key.as_ref() == Some(write.key))?;
+    let mark = write.mark.as_ref()?;
+    // Once the manifest has arrived, so have the accepted images.
+    let unguarded = mark.unguarded.difference(&mark.accepted).cloned().collect();
+    Some(UpgradeMark { unguarded, ..mark.clone() }.to_annotation().into())
+}

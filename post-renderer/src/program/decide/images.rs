@@ -1,0 +1,312 @@
+//! Asks the rules about the image of each container, and collects the images that are kept.
+
+use std::cmp::Ordering;
+
+use belay_api::annotations::AnnotationKey;
+use belay_ownership::FieldPath;
+use belay_render_rules::{
+    Decision, Followed, Live, Verdict,
+    accept::{self, AcceptImage},
+    history::Change,
+    kept::{self, Following, KeptImage},
+    memo::Memo,
+    recreated,
+};
+
+use crate::{
+    program::read::{Facts, Run, Workload, is_always_read},
+    report::Report,
+    scan::Container,
+};
+
+/// A workload, with one verdict for each of its rendered containers.
+pub(crate) struct Pod<'a> {
+    pub(crate) workload: &'a Workload<'a>,
+    pub(crate) verdicts: Vec<Verdict>,
+    /// Whether the workload was deleted, and is created with the version that it ran.
+    is_recreated: bool,
+}
+
+impl<'a> Pod<'a> {
+    pub(crate) fn containers(&self) -> impl Iterator<Item = (&'a Container, &Verdict)> {
+        self.workload.target.containers.iter().zip(&self.verdicts)
+    }
+
+    fn containers_mut(&mut self) -> impl Iterator<Item = (&'a Container, &mut Verdict)> {
+        self.workload.target.containers.iter().zip(&mut self.verdicts)
+    }
+
+    /// The image that `workload` gets because it ran before, if this is its pod.
+    pub(super) fn ran_before(&self, workload: &Workload<'_>) -> Option<&str> {
+        let is_its_own = self.is_recreated && self.workload.key == workload.key;
+        self.verdicts.iter().find_map(|verdict| verdict.decision.image()).filter(|_| is_its_own)
+    }
+
+    /// The verdict about the image at this path of this document.
+    pub(super) fn verdict_at(&mut self, at: &(usize, FieldPath)) -> Option<&mut Verdict> {
+        let target = self.workload.target;
+        let is_there =
+            |container: &Container| target.document == at.0 && target.image_path(container) == at.1;
+        self.verdicts.get_mut(target.containers.iter().position(is_there)?)
+    }
+}
+
+pub(super) fn decide<'a>(
+    run: &'a Run<'a>,
+    facts: &Facts<'_>,
+    report: &mut Report,
+) -> Result<Vec<Pod<'a>>, String> {
+    let mut pods = Vec::new();
+    for workload in &run.workloads {
+        if is_always_read(workload.target) || workload.fetched.is_some() {
+            let questions = workload.target.containers.iter().map(|own| workload.question(own));
+            let decide = |question| belay_render_rules::decide(&question, &run.settings);
+            let mut pod =
+                Pod { workload, verdicts: questions.map(decide).collect(), is_recreated: false };
+            start_as_before(run, facts, &mut pod, report);
+            pods.push(pod);
+        }
+    }
+    if run.settings.offline {
+        return Ok(pods);
+    }
+
+    let leaders = kept(run, &pods);
+    for pod in &mut pods {
+        join_group(pod, &leaders);
+        align(pod);
+    }
+
+    if run.settings.accept_image.is_given() {
+        check_accepted_names(run)?;
+        for pod in &mut pods {
+            accept(run, pod, report);
+        }
+    }
+    Ok(pods)
+}
+
+/// Gives a workload that does not exist the version that ran before it was deleted.
+fn start_as_before(run: &Run<'_>, facts: &Facts<'_>, pod: &mut Pod<'_>, report: &mut Report) {
+    let workload = pod.workload;
+    let Some(target) = workload.target_name().filter(|_| workload.is_missing()) else { return };
+    let Some(releases) = facts.releases.get(&(workload.namespace.to_owned(), target)) else {
+        return;
+    };
+    let is_held_at_a_tag =
+        workload.upcoming(AnnotationKey::Hold).is_some_and(|hold| hold != "true");
+    if is_held_at_a_tag || workload.upcoming(AnnotationKey::Mode) == Some("observe") {
+        return;
+    }
+
+    for (container, verdict) in workload.target.containers.iter().zip(&mut pod.verdicts) {
+        let question = workload.question(container);
+        if workload.following(container) != Following::No
+            && let Some(before) =
+                recreated::decide(&question, releases, &run.context.cli.annotation_prefix)
+        {
+            report.hint(before.decision.image().map(|image| {
+                format!(
+                    "{workload} is created with {image}, which ran before it was deleted. The \
+                     chart's older version may not understand the data that it has written"
+                )
+            }));
+            *verdict = before;
+            pod.is_recreated = true;
+        }
+    }
+}
+
+/// Gives a member of a group that Belay has not updated yet the image of the other members.
+fn join_group(pod: &mut Pod<'_>, kept: &[KeptImage]) {
+    let workload = pod.workload;
+    for (container, verdict) in pod.containers_mut() {
+        let Some(leader) = leader(workload, container, kept) else { continue };
+        let is_new = workload.found().is_none_or(|live| {
+            live.annotation(AnnotationKey::Repo).is_none()
+                || live.annotation(AnnotationKey::Group) != group(workload, container)
+        });
+        if verdict.decision == Decision::PASS
+            && let Some(joining) = kept::joining(&workload.question(container), is_new, leader)
+        {
+            *verdict = joining;
+        }
+    }
+}
+
+/// Gives the containers of one pod the image that is kept in place of theirs.
+fn align(pod: &mut Pod<'_>) {
+    let workload = pod.workload;
+    let kept: Vec<_> = pod
+        .containers()
+        .filter(|(container, _)| workload.following(container) != Following::No)
+        .filter_map(|(container, verdict)| {
+            Some((container.image.as_deref()?, verdict.decision.image()?.to_owned()))
+        })
+        .collect();
+
+    for (container, verdict) in pod.containers_mut() {
+        if !matches!(verdict.decision, Decision::Pass { .. }) || verdict.is_accepted {
+            continue;
+        }
+        let same = kept.iter().find(|(chart, _)| container.image.as_deref() == Some(chart));
+        let same = same.map(|(_, live)| live.as_str());
+        let Some(leader) = same.or_else(|| workload.predecessor(container)) else { continue };
+
+        let question = workload.question(container);
+        let following = workload.following(container);
+        let is_init = container.full_name().is_init;
+        if let Some(beside) = kept::beside(&question, following, is_init, leader) {
+            *verdict = beside;
+        }
+    }
+}
+
+/// A misspelt name would deliver the new settings without the version that needs them.
+fn check_accepted_names(run: &Run<'_>) -> Result<(), String> {
+    let AcceptImage::Of(values) = &run.settings.accept_image else { return Ok(()) };
+    for value in values {
+        let is_named =
+            |own: &Workload<'_>| accept::names(value, own.target.kind.as_str(), own.name());
+        if !run.lasting().any(is_named) {
+            let names: Vec<_> = run.lasting().map(Workload::name).collect();
+            return Err(format!(
+                "--accept-image names {value:?}, but the chart has no such workload; name one of: {}",
+                names.join(", ")
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn accept(run: &Run<'_>, pod: &mut Pod<'_>, report: &mut Report) {
+    let workload = pod.workload;
+    for (container, verdict) in pod.containers_mut() {
+        let question = workload.question(container);
+        let following = workload.following(container);
+        let change = change_in_chart(run, workload, container, "");
+        report.hint(accept::decide(&question, verdict, following, &change, &run.settings));
+    }
+}
+
+/// The group in which Belay follows this container after the upgrade.
+fn group<'a>(workload: &Workload<'a>, container: &Container) -> Option<&'a str> {
+    let is_observed = workload.upcoming(AnnotationKey::Mode) == Some("observe");
+    if workload.following(container) == Following::No || is_observed {
+        return None;
+    }
+    workload.upcoming(AnnotationKey::Group)
+}
+
+/// A followed member of the container's group that has the same image in the chart.
+fn leader<'k>(
+    workload: &Workload<'_>,
+    container: &Container,
+    kept: &'k [KeptImage],
+) -> Option<&'k KeptImage> {
+    let group = group(workload, container)?;
+    let members = kept.iter().filter(|member| {
+        member.target.is_some()
+            && member.namespace == workload.namespace
+            && member.group.as_deref() == Some(group)
+    });
+    kept::leader(container.image.as_deref()?, workload.namespace, members)
+}
+
+pub(super) fn kept(run: &Run<'_>, pods: &[Pod<'_>]) -> Vec<KeptImage> {
+    let mut kept = Vec::new();
+    let mut places = Vec::new();
+    for pod in pods.iter().filter(|pod| !pod.workload.target.hook) {
+        for (container, verdict) in pod.containers() {
+            if let Some(image) = kept_image(run, pod.workload, container, verdict) {
+                kept.push(image);
+                places.push((pod.workload, container));
+            }
+        }
+    }
+
+    // A new member has no earlier image, and shares the news of the others.
+    for (index, (workload, container)) in places.into_iter().enumerate() {
+        if workload.found().is_none() {
+            let leader = leader(workload, container, &kept);
+            kept[index].change = leader.map(|leader| leader.change.clone()).unwrap_or_default();
+        }
+    }
+    kept
+}
+
+fn kept_image<'a>(
+    run: &Run<'_>,
+    workload: &Workload<'a>,
+    container: &'a Container,
+    verdict: &Verdict,
+) -> Option<KeptImage> {
+    let live = verdict.decision.image()?;
+    let is_followed = matches!(
+        workload.question(container).live,
+        Live::Found(object) if object.followed == Followed::Yes
+    );
+    Some(KeptImage {
+        kind: workload.target.kind.to_string(),
+        namespace: workload.namespace.to_owned(),
+        name: workload.target.name.clone()?,
+        container: container.name.clone()?,
+        chart: container.image.clone()?,
+        live: live.to_owned(),
+        target: if is_followed { workload.target_name() } else { None },
+        group: group(workload, container).map(str::to_owned),
+        change: change_in_chart(run, workload, container, live),
+    })
+}
+
+/// Whether the chart has changed a container's image since the deployed revision, to another one
+/// than `live`.
+fn change_in_chart(
+    run: &Run<'_>,
+    workload: &Workload<'_>,
+    container: &Container,
+    live: &str,
+) -> Change {
+    let Some(chart) = container.image.as_deref().filter(|chart| *chart != live) else {
+        return Change::No;
+    };
+    if !run.context.is_deploying() && run.observed.newest_record().is_err() {
+        // Without Helm, there may never be a revision to compare with. Only a higher version is
+        // surely news.
+        let is_higher = kept::compare(chart, live) == Some(Ordering::Greater);
+        return if is_higher { Change::Yes } else { Change::No };
+    }
+
+    let previous = match &workload.previous {
+        Ok(previous) => previous,
+        Err(why) => return Change::Unknown(why.to_string()),
+    };
+    let change_of = |name| previous.change_of(&workload.target.kind.image_path(name), chart);
+    // A new container has no earlier image, and shares the news of the others in its pod.
+    let is_new = workload.live_image(container).is_none();
+    if is_new && workload.followed_now.iter().any(|name| change_of(name) == Change::No) {
+        return Change::No;
+    }
+    change_of(&container.full_name())
+}
+
+/// The comments that record the chart's images, each with the index of its document.
+pub(super) fn memos(run: &Run<'_>, pods: &[Pod<'_>]) -> Vec<(usize, Memo)> {
+    let mut memos = Vec::new();
+    for pod in pods.iter().filter(|pod| !pod.workload.target.hook && run.may_be_stored()) {
+        let target = pod.workload.target;
+        for (container, verdict) in pod.containers() {
+            let Some((chart, live)) = container.image.as_deref().zip(verdict.decision.image())
+            else {
+                continue;
+            };
+            if live != chart || matches!(verdict.decision, Decision::Strip { .. }) {
+                let path = target.kind.image_path(&container.full_name());
+                let memo =
+                    Memo::new(target.kind.as_str(), pod.workload.name(), &path, &chart.into());
+                memos.push((target.document, memo));
+            }
+        }
+    }
+    memos
+}

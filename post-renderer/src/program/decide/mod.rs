@@ -1,0 +1,233 @@
+//! Step 2: asks the rules about each image and field, and reports their answers. It sends no request.
+
+mod annotations;
+mod fields;
+mod images;
+mod writes;
+
+use belay_render_rules::{
+    Apply, Decision, FieldDecision, FieldVerdict, Settings, kept::KeptImage, memo::Memo,
+};
+use serde_json::{Map, Value};
+
+pub(super) use self::{fields::DecidedField, images::Pod, writes::Write};
+use crate::{
+    helm::{Invocation, ParseProblem},
+    program::{
+        cli::Fields,
+        read::{Facts, Run},
+    },
+    report::{Fact, Line, Report},
+    scan::Target,
+};
+
+#[derive(Default)]
+pub(crate) struct Decisions<'a> {
+    pub(crate) pods: Vec<Pod<'a>>,
+    pub(crate) fields: Vec<DecidedField>,
+    pub(crate) kept: Vec<KeptImage>,
+    /// The annotations to set in the manifest of each workload.
+    pub(crate) annotations: Vec<(&'a Target, Map<String, Value>)>,
+    /// The comments to add, each with the index of its document.
+    pub(crate) memos: Vec<(usize, Memo)>,
+    /// What `belay` itself writes to the cluster.
+    pub(crate) writes: Vec<Write<'a>>,
+}
+
+impl<'a> Decisions<'a> {
+    /// Decides each image and field. The API server may still refuse a kept value.
+    pub(crate) fn draft(
+        run: &'a Run<'a>,
+        facts: &Facts<'_>,
+        report: &mut Report,
+    ) -> Result<Self, String> {
+        let mut decisions = Self::default();
+        if run.context.cli.keeps(Fields::Image) {
+            decisions.pods = images::decide(run, facts, report)?;
+        }
+        if !run.context.cli.offline && decisions.failures().is_none() {
+            let kept = images::kept(run, &decisions.pods);
+            decisions.fields = fields::decide(run, facts, &kept, report);
+        }
+        Ok(decisions)
+    }
+
+    /// Works out what follows from the decisions, and reports them. Fails if one of them does.
+    pub(crate) fn complete(
+        &mut self,
+        run: &'a Run<'a>,
+        facts: &Facts<'_>,
+        report: &mut Report,
+    ) -> Result<(), String> {
+        let settings = &run.settings;
+        if run.context.parent.helm().is_some_and(Invocation::is_dry_run) {
+            let secrets = self.fields.iter_mut().filter(|field| field.keeps_a_secret());
+            secrets.for_each(|field| field.change(FieldVerdict::concealed));
+        }
+        report.warn(self.fields.iter().flat_map(|field| field.warnings(settings)));
+
+        // A Job's image has a warning of its own, so it is merged only after the others are collected.
+        self.merge_image_verdicts(false);
+        if self.failures().is_none() {
+            self.kept = images::kept(run, &self.pods);
+        }
+        for image in &self.kept {
+            let target = (image.namespace.clone(), image.target.clone().unwrap_or_default());
+            let unapproved = facts.unapproved.get(&target).map_or(&[][..], Vec::as_slice);
+            report.warn(image.warning(unapproved, settings));
+        }
+        self.merge_image_verdicts(true);
+
+        self.memos = images::memos(run, &self.pods);
+        let of_fields = self.fields.iter();
+        self.memos
+            .extend(of_fields.filter_map(|field| Some((field.at.0, field.verdict.memo.clone()?))));
+        self.report(run, report);
+        warn_of_the_run(run, report);
+        if let Some(failures) = self.failures() {
+            return Err(failures);
+        }
+
+        self.writes = writes::decide(run, &self.pods, report);
+        annotations::decide(run, self, report);
+        Ok(())
+    }
+
+    pub(crate) fn strips(&self) -> bool {
+        let mut images = self.pods.iter().flat_map(|pod| &pod.verdicts);
+        images.any(|verdict| matches!(verdict.decision, Decision::Strip { .. }))
+            || self.fields.iter().any(|field| field.verdict.decision == FieldDecision::Strip)
+    }
+
+    /// Merges a field verdict about a container's image (a hook's, for example) into that container's
+    /// verdict, where it replaces a pass. `of_jobs` selects the verdicts of that rule, or the others.
+    fn merge_image_verdicts(&mut self, of_jobs: bool) {
+        self.fields.retain(|field| {
+            if field.verdict.container.is_some() != of_jobs || !field.verdict.decision.keeps() {
+                return true;
+            }
+            let same = self.pods.iter_mut().find_map(|pod| pod.verdict_at(&field.at));
+            let (Some(verdict), Some(image)) = (same, field.verdict.live.as_str()) else {
+                return true;
+            };
+
+            if matches!(verdict.decision, Decision::Pass { .. }) {
+                verdict.sentence.clone_from(&field.line.sentence);
+                verdict.decision = match field.verdict.decision {
+                    FieldDecision::Strip => Decision::Strip { image: image.to_owned() },
+                    _ => Decision::Preserve { image: image.to_owned() },
+                };
+            }
+            false
+        });
+    }
+
+    fn report(&self, run: &Run<'_>, report: &mut Report) {
+        if let Some((method, from)) = &run.observed.apply {
+            let word = match method {
+                Apply::ClientSide => Some("client-side"),
+                Apply::ServerSide => Some("server-side"),
+                Apply::Unknown if self.kept.is_empty() && self.fields.is_empty() => None,
+                Apply::Unknown => Some("unknown"),
+            };
+            report.apply = word.map(|word| Fact::new(word, from));
+        }
+        if let Some(hook) = &run.hooks.first {
+            let note = format!("nothing is stripped, because {hook} may run before Helm applies");
+            report.notes.push(note);
+        }
+        if let Some(hook) = &run.hooks.before_rollback
+            && self.strips()
+        {
+            report.warn([format!(
+                "{hook} runs before a rollback to this revision, which lacks the fields that belay \
+                 strips. If that hook deletes their object, the rollback cannot create it again: \
+                 then give belay --mode=preserve"
+            )]);
+        }
+
+        report.fields.extend(self.fields.iter().map(|field| field.line.clone()));
+        for pod in &self.pods {
+            let workload = pod.workload;
+            for (container, verdict) in pod.containers() {
+                report.warn(verdict.notes.iter().map(|note| format!("{workload}: {note}")));
+                let is_warned = matches!(verdict.decision, Decision::Pass { warning: Some(_) });
+                if is_warned && !verdict.is_accepted {
+                    report.alerts.push(verdict.sentence.clone());
+                }
+                report.decisions.push(Line {
+                    decision: (&verdict.decision).into(),
+                    kind: workload.target.kind.to_string(),
+                    namespace: workload.namespace.to_owned(),
+                    name: workload.target.name.clone().unwrap_or_default(),
+                    container: container.name.clone().unwrap_or_default(),
+                    list: container.list.as_str(),
+                    chart_image: container.image.clone(),
+                    live_image: verdict.decision.image().map(str::to_owned),
+                    sentence: verdict.sentence.clone(),
+                });
+            }
+        }
+    }
+
+    /// Joins the messages of all failed verdicts. Containers that fail for the same cause share one
+    /// message.
+    fn failures(&self) -> Option<String> {
+        let mut lines: Vec<(&str, &str, usize)> = Vec::new();
+        for verdict in self.pods.iter().flat_map(|pod| &pod.verdicts) {
+            let Decision::Fail { why } = &verdict.decision else { continue };
+            match lines.iter_mut().find(|(known, ..)| known == why) {
+                Some((_, _, more)) => *more += 1,
+                None => lines.push((why, &verdict.sentence, 0)),
+            }
+        }
+
+        let images = lines.iter().map(|(_, sentence, more)| match more {
+            0 => (*sentence).to_owned(),
+            1 => format!("{sentence} and 1 more container"),
+            more => format!("{sentence} and {more} more containers"),
+        });
+        let fields =
+            self.fields.iter().filter(|field| field.verdict.decision == FieldDecision::Fail);
+        let all: Vec<_> = images.chain(fields.map(|field| field.line.sentence.clone())).collect();
+        (!all.is_empty()).then(|| all.join("; "))
+    }
+}
+
+/// Warns of options and command lines that may not do what their user thinks.
+fn warn_of_the_run(run: &Run<'_>, report: &mut Report) {
+    let Run { context, observed, settings, .. } = run;
+    let has_read = observed.apply.is_some();
+    if !context.cli.keeps(Fields::All) && has_read {
+        if settings.keep_owners != Settings::default().keep_owners {
+            report.warn(["--keep-owner has no effect without --fields all".to_owned()]);
+        } else if !settings.keep_fields.is_empty() {
+            report.warn(["--keep-field has no effect without --fields all".to_owned()]);
+        }
+    }
+
+    if let Some(helm) = context.parent.helm() {
+        report.warn(helm.strays.iter().map(|flag| {
+            format!(
+                "Helm takes --{flag} out of another argument of its command line; write that \
+                 argument with `=`, as in --post-renderer-args=-n"
+            )
+        }));
+        if has_read {
+            report.warn(helm.problem.map(ParseProblem::explained));
+        }
+    } else if let Some(missing) = run.lasting().find(|workload| workload.is_missing())
+        && context.cli.live.is_none()
+    {
+        let warning = format!(
+            "warning: {missing} was not found, and no Helm is visible to confirm the place; \
+             unless this is a first install, this may be the wrong namespace or cluster"
+        );
+        // A program that embeds Helm is never visible, so `--strict` would refuse all its installs.
+        if context.cli.strict && context.is_embedded() {
+            report.notes.push(warning);
+        } else {
+            report.warn([warning]);
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! Decides what `belay` itself writes to each live workload, before Helm does.
+
+use belay_api::annotations::AnnotationKey;
+use belay_render_rules::{
+    Apply, Decision, Owner,
+    by_hand::Effect,
+    handover::Part,
+    jobs,
+    kept::Following,
+    mark::{FollowedImage, WorkloadUpgrade},
+};
+use belay_workload::{ContainerName, UpgradeMark, last_write_by_helm};
+use serde_json::json;
+
+use super::Pod;
+use crate::{
+    cluster::{Found, ObjectKey},
+    program::read::{Run, Workload},
+    report::Report,
+    scan::Container,
+};
+
+pub(crate) struct Write<'a> {
+    pub(crate) key: &'a ObjectKey,
+    /// The annotation `helm-upgrade`.
+    pub(crate) mark: Option<UpgradeMark>,
+    /// What gets another field manager.
+    pub(crate) parts: Vec<Part>,
+}
+
+pub(super) fn decide<'a>(run: &Run<'_>, pods: &[Pod<'a>], report: &mut Report) -> Vec<Write<'a>> {
+    let mut writes = Vec::new();
+    for pod in pods.iter().filter(|pod| !pod.workload.target.hook) {
+        let Some(key) = &pod.workload.key else { continue };
+        let Some(found) = pod.workload.found() else { continue };
+
+        let mark = if run.context.is_writing() { mark(run, pod, found) } else { None };
+        let mut parts = parts_for_helm(run, pod, found, report);
+        if run.settings.apply == Apply::ClientSide {
+            parts.clear();
+        }
+        if mark.as_ref().is_some_and(|mark| !mark.unguarded.is_empty()) {
+            parts.push(Part::Mark(
+                run.context.cli.annotation_prefix.key(AnnotationKey::HelmUpgrade),
+            ));
+        }
+        writes.push(Write { key, mark, parts });
+    }
+    writes
+}
+
+fn mark(run: &Run<'_>, pod: &Pod<'_>, found: &Found) -> Option<UpgradeMark> {
+    let workload = pod.workload;
+    let has = |key| found.annotation(key).is_some();
+    let is_followed = has(AnnotationKey::Repo) || has(AnnotationKey::Release);
+    if !is_followed || found.annotation(AnnotationKey::Mode) == Some("observe") {
+        return None;
+    }
+
+    let mut containers = Vec::new();
+    for (container, verdict) in pod.containers() {
+        if workload.following(container) == Following::No {
+            continue;
+        }
+        let owners = found.image_owners(&container.full_name());
+        containers.push(FollowedImage {
+            live: workload.live_image(container).or_else(|| workload.predecessor(container)),
+            is_helms: !owners.is_empty()
+                && owners.iter().all(|owner| run.settings.is_helm_manager(&owner.manager)),
+            output: match &verdict.decision {
+                Decision::Strip { .. } => None,
+                decision => decision.image().or(container.image.as_deref()).map(str::trim),
+            },
+            is_accepted: verdict.is_accepted,
+        });
+    }
+    if containers.is_empty() {
+        return None;
+    }
+
+    let helm = run.context.parent.helm();
+    let upgrade = WorkloadUpgrade {
+        is_guarded: has(AnnotationKey::Release) || containers.iter().any(|own| !own.is_helms),
+        containers,
+        restorable: run.observed.records.is_ok().then(|| restorable_images(workload)),
+        is_first: run.observed.newest_record().is_ok_and(|(_, record)| record.revision == 1),
+        earlier: found.annotation(AnnotationKey::HelmUpgrade).and_then(UpgradeMark::parse),
+        // A program that embeds Helm does not show whether it rolls back by itself.
+        is_atomic: helm.is_none_or(|helm| helm.rollback_on_failure),
+        helm_wrote: last_write_by_helm(&found.ownership),
+        helm_timeout: helm.and_then(|helm| helm.timeout),
+        now: run.observed.time?,
+    };
+    upgrade.mark()
+}
+
+/// The followed images of each revision that undoing this upgrade may return to. `helm rollback`
+/// takes the newest one, and an automatic rollback the newest that did not fail.
+fn restorable_images<'a>(workload: &Workload<'a>) -> Vec<&'a str> {
+    let next: Vec<_> = workload.followed_containers().map(Container::full_name).collect();
+    let is_followed = |image: &jobs::Image<'_>| {
+        let is_its_container =
+            |name: &ContainerName| name.name == image.container && name.list() == image.list;
+        workload.followed_now.iter().chain(&next).any(is_its_container)
+    };
+
+    let revisions = workload.revisions.iter().chain(&workload.restored);
+    let images = revisions.flat_map(|revision| jobs::images(revision.object()));
+    images.filter(is_followed).map(|image| image.image).collect()
+}
+
+/// What Helm must own alone, because server-side apply would otherwise keep it or conflict.
+fn parts_for_helm(run: &Run<'_>, pod: &Pod<'_>, found: &Found, report: &mut Report) -> Vec<Part> {
+    let Run { context, settings, .. } = run;
+    let workload = pod.workload;
+    let is_operator = |owner: &Owner| settings.owners.contains(&owner.manager);
+    let mut parts = Vec::new();
+
+    for name in workload.dropped_containers().map(|live| &live.name) {
+        let owners = found.container_owners(name);
+        if !owners.is_empty() && owners.iter().all(is_operator) {
+            report.hint(leftover(run, workload, name));
+        } else if owners.iter().any(|owner| settings.is_helm_manager(&owner.manager))
+            && (owners.iter().any(is_operator) || workload.followed_now.contains(name))
+        {
+            parts.push(Part::Container(name.clone()));
+        }
+    }
+    if settings.force_conflicts {
+        return parts;
+    }
+
+    for (container, verdict) in pod.containers() {
+        if verdict.is_accepted && settings.accept_image.is_given() {
+            parts.push(Part::Image(container.full_name()));
+        }
+    }
+    for key in AnnotationKey::of_workloads() {
+        if workload.setting(key).is_some_and(|setting| setting.effect() == Some(Effect::Replaces)) {
+            parts.push(Part::Setting(context.cli.annotation_prefix.key(key)));
+        }
+    }
+    parts
+}
+
+/// An upgrade without the hand-over has left a container that Helm no longer knows.
+fn leftover(run: &Run<'_>, workload: &Workload<'_>, container: &ContainerName) -> Option<String> {
+    let pod = json!({ container.list(): [{ "name": container.name, "$patch": "delete" }] });
+    let patch = workload.target.kind.with_pod_spec(pod);
+    let command = workload.key.as_ref()?.patch_command("strategic", &patch, &run.settings);
+    Some(format!(
+        "{workload}: the container {container} is not in the chart, and only the operator keeps it. \
+         To remove it, run `{command}`"
+    ))
+}

@@ -1,0 +1,113 @@
+//! Step 3: carries out the decisions on the manifest's bytes, and verifies the result.
+
+pub(super) mod annotations;
+mod signature;
+
+use std::borrow::Cow;
+
+use belay_connect::error_chain;
+use belay_render_rules::{Decision, FieldDecision};
+
+use crate::{
+    helm::Command,
+    program::{
+        decide::{DecidedField, Decisions},
+        read::Run,
+    },
+    report::{FieldLine, Report, outcome_note},
+    scan::Manifest,
+    splice::{self, Action, Edit, Outcome},
+    split, verify,
+};
+
+pub(super) fn apply<'i>(
+    run: &Run<'_>,
+    manifest: &Manifest<'i>,
+    decisions: &Decisions<'_>,
+    report: &mut Report,
+) -> Result<Cow<'i, [u8]>, String> {
+    let context = run.context;
+    let (mut edits, sentences) = image_edits(decisions);
+    let fields: Vec<_> = decisions.fields.iter().filter(|field| field.is_edit()).collect();
+    edits.extend(fields.iter().map(|field| field_edit(manifest, field)));
+    for (target, annotations) in &decisions.annotations {
+        edits.extend(annotations::edits(manifest, target, annotations.clone()));
+    }
+
+    let advice =
+        if decisions.fields.is_empty() { "" } else { "; --fields chooses which fields are edited" };
+    let spliced = splice::apply(manifest, &edits).map_err(|error| error_chain(&error) + advice)?;
+    verify::check(manifest, &edits, &spliced).map_err(|error| error_chain(&error) + advice)?;
+
+    let mut outcomes = spliced.outcomes.iter().copied();
+    for (sentence, outcome) in sentences.into_iter().zip(&mut outcomes) {
+        report.notes.extend(outcome_note(sentence, outcome));
+    }
+    let is_printed = context
+        .parent
+        .helm()
+        .map_or(!context.cli.explain, |helm| helm.command == Command::Template);
+    for (field, outcome) in fields.into_iter().zip(outcomes) {
+        let FieldLine { path, name, namespace, sentence, .. } = &field.line;
+        report.notes.extend(outcome_note(sentence, outcome));
+        if is_printed && field.keeps_a_secret() && outcome != Outcome::Stripped {
+            report.warn([format!(
+                "the output has the live value of {path} of Secret {namespace}/{name}; keep it out of logs"
+            )]);
+        }
+    }
+
+    let mut output = spliced.bytes;
+    let comments: Vec<_> =
+        decisions.memos.iter().map(|(document, memo)| (*document, memo.comment())).collect();
+    if !comments.is_empty() {
+        let commented = splice::add_comments(&output, &comments);
+        verify::same_values(&output, &commented).map_err(|error| error_chain(&error) + advice)?;
+        output = commented.into();
+    }
+    if context.signs() {
+        output = signature::sign(&output).map_or(output, Cow::Owned);
+    }
+    // Borrowed output is the unchanged input.
+    if let Cow::Owned(output) = &output {
+        check_document_count(manifest, output)?;
+    }
+    Ok(output)
+}
+
+/// Returns the edits, and the line in the report for each.
+fn image_edits<'d>(decisions: &'d Decisions<'_>) -> (Vec<Edit>, Vec<&'d str>) {
+    let mut edits = Vec::new();
+    for pod in &decisions.pods {
+        for (container, verdict) in pod.containers() {
+            let action = match &verdict.decision {
+                Decision::Preserve { image } => Action::Preserve(image.as_str().into()),
+                Decision::Strip { image } => Action::Strip(image.as_str().into()),
+                Decision::Pass { .. } | Decision::Fail { .. } => continue,
+            };
+            let field = pod.workload.target.image(container);
+            edits.push((Edit { field, action }, verdict.sentence.as_str()));
+        }
+    }
+    edits.into_iter().unzip()
+}
+
+fn field_edit(manifest: &Manifest<'_>, DecidedField { at, verdict, line }: &DecidedField) -> Edit {
+    let action = match verdict.decision {
+        FieldDecision::Strip => Action::Strip(verdict.live.clone()),
+        _ => Action::Preserve(verdict.live.clone()),
+    };
+    let subject = format!("{} of {} {}", line.path, line.kind, line.name);
+    Edit { field: manifest.field(at.0, at.1.clone(), subject), action }
+}
+
+/// Checks the number of documents. `verify` already has, but losing all documents deletes the
+/// release, which is the worst thing this program could do.
+fn check_document_count(manifest: &Manifest<'_>, output: &[u8]) -> Result<(), String> {
+    let before = split::count(&manifest.documents);
+    let after = split::count(&split::split(output));
+    if before == after && before > 0 {
+        return Ok(());
+    }
+    Err(format!("count the documents before writing them: {after}, where {before} came in"))
+}

@@ -1,0 +1,22 @@
+//! Signs a revision with a comment, so that the next run can trust it even if nothing was edited.
+
+use belay_render_rules::memo::Memo;
+use memchr::memmem;
+
+use crate::{scan::HOOK_ANNOTATION, splice, split, verify};
+
+/// Returns the signed manifests, or `None` if they cannot take a signature.
+pub(super) fn sign(output: &[u8]) -> Option<Vec<u8>> {
+    // Helm stores hooks apart from the manifest. The smallest document is the quickest to verify.
+    let documents = split::split(output);
+    let bodies = documents.iter().enumerate().filter(|(_, document)| document.has_content);
+    let (index, _) = bodies
+        .map(|(index, document)| (index, document.body(output)))
+        .filter(|(_, body)| {
+            let has = |word: &str| memmem::find(body, word.as_bytes()).is_some();
+            has("kind") && !has(HOOK_ANNOTATION)
+        })
+        .min_by_key(|(_, body)| body.len())?;
+    let signed = splice::add_comments(output, &[(index, Memo::signature().comment())]);
+    verify::same_values(output, &signed).is_ok().then_some(signed)
+}

@@ -1,0 +1,150 @@
+//! Reports the outcome in the report file, on standard error, and as alerts.
+
+use std::{
+    env,
+    io::{self, Write as _},
+    panic,
+    path::PathBuf,
+    sync::{Arc, Mutex, PoisonError},
+};
+
+use belay_render_rules::one_line;
+
+use crate::{
+    program::{
+        cli::{Format, Reporting},
+        process::{alert, output},
+    },
+    report::{Report, file},
+};
+
+/// Clones share the progress, so any thread can report a failure.
+#[derive(Debug, Clone)]
+pub(crate) struct Reporter {
+    log_file: Option<PathBuf>,
+    format: Format,
+    /// False only for `--explain` outside Helm, where nothing treats the output as manifests.
+    writes_manifests: bool,
+    quiet: bool,
+    /// Helm's process ID.
+    helm: Option<u32>,
+    progress: Arc<Mutex<Report>>,
+}
+
+impl Reporter {
+    pub(crate) fn new(options: Reporting, under_helm: bool, helm: Option<u32>) -> Self {
+        let given = options.log_file.filter(|path| !path.as_os_str().is_empty());
+        Self {
+            log_file: given
+                .or_else(|| file::default_path(|name| env::var_os(name).map(Into::into))),
+            format: options.format,
+            writes_manifests: under_helm || !options.explain,
+            quiet: options.quiet,
+            helm,
+            progress: Arc::default(),
+        }
+    }
+
+    /// Saves the report so far, in case the run is aborted while it waits.
+    pub(crate) fn save_progress(&self, report: &Report) {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner).clone_from(report);
+    }
+
+    pub(crate) fn progress(&self) -> Report {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Reports a panic like any other failure. Only the exit code differs.
+    pub(crate) fn catch_panics(&self) {
+        let (reporter, default) = (self.clone(), panic::take_hook());
+        panic::set_hook(Box::new(move |info| {
+            default(info);
+            let place = info.location().map(|at| format!(" at {at}")).unwrap_or_default();
+            let why = format!("an internal error{place}; please report it as a bug");
+            reporter.fail(reporter.progress(), why);
+        }));
+    }
+
+    /// Writes the report file, and returns its text.
+    pub(crate) fn succeed(&self, report: &Report) -> String {
+        let text = self.format(report);
+        self.save(&text);
+        self.alert(&[&report.alerts[..], &report.hints].concat());
+        text
+    }
+
+    /// Reports a failure on all outputs. The error comes last, because Helm 3 shows the end most
+    /// visibly.
+    pub(crate) fn fail(&self, report: Report, why: String) {
+        let (error, is_shown) = self.fail_without_stderr(&report, why);
+        let shown = match self.format {
+            // Helm 3 prints this too, and would repeat the error.
+            Format::Text if is_shown => report.facts(),
+            Format::Text => {
+                format!(
+                    "{}belay: {}\n",
+                    Report { succeeded: false, ..report }.text(),
+                    one_line(&error)
+                )
+            }
+            Format::Json => Report { succeeded: false, error: Some(error), ..report }.json(),
+        };
+        let _ = io::stderr().write_all(shown.as_bytes());
+    }
+
+    /// Returns the error with the report's path appended, and whether Helm's standard error has it.
+    pub(crate) fn fail_without_stderr(&self, report: &Report, why: String) -> (String, bool) {
+        if self.writes_manifests {
+            output::write_failure();
+        }
+        let failed = Report { succeeded: false, error: Some(why.clone()), ..report.clone() };
+        let error = match self.save(&self.format(&failed)) {
+            Some(path) => why + &format!("; report: {}", path.display()),
+            None => why + "; no report could be kept",
+        };
+        let is_shown = self.alert(std::slice::from_ref(&error));
+        (error, is_shown)
+    }
+
+    fn save(&self, text: &str) -> Option<&PathBuf> {
+        self.log_file.as_ref().filter(|path| file::write(path, text).is_ok())
+    }
+
+    fn format(&self, report: &Report) -> String {
+        match self.format {
+            Format::Text => report.text(),
+            Format::Json => report.json(),
+        }
+    }
+
+    fn alert(&self, lines: &[String]) -> bool {
+        !self.quiet && alert::show(self.helm, lines)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{fs, process::Command};
+
+    use super::*;
+
+    /// No input makes `belay` panic, so this test starts itself as a child process and panics
+    /// there.
+    #[test]
+    fn a_panic_ends_the_output_with_the_failure_line() {
+        const LOG_FILE: &str = "PANIC_TEST_LOG_FILE";
+        if let Some(log_file) = env::var_os(LOG_FILE) {
+            let log_file = Some(log_file.into());
+            let options = Reporting { log_file, format: Format::Text, explain: false, quiet: true };
+            Reporter::new(options, false, None).catch_panics();
+            output::write(b"kind: Cut").unwrap();
+            panic!("on purpose");
+        }
+        let log_file = tempfile::NamedTempFile::new().unwrap();
+        let mut again = Command::new(env::current_exe().unwrap());
+        let ended = again.arg("a_panic_ends_the_output").env(LOG_FILE, log_file.path()).output();
+        let stdout = String::from_utf8(ended.unwrap().stdout).unwrap();
+        assert!(stdout.contains(&format!("kind: Cut\n{}", output::FAILURE_LINE)), "{stdout}");
+        assert!(fs::read_to_string(log_file).unwrap().starts_with("error: an internal error at "));
+    }
+}

@@ -1,0 +1,277 @@
+//! Reads the objects that only some workloads need: Jobs, autoscalers, and the operator's records.
+
+use std::{cmp::Ordering, collections::BTreeMap};
+
+use belay_api::{
+    NamedValue as _, Release, ReleaseTarget, annotations::AnnotationKey, target::Gate,
+};
+use belay_ownership::conflict::ReportedConflict;
+use belay_render_rules::{
+    Comparison, FetchError, SharedFields,
+    hooks::is_hook,
+    jobs,
+    kept::compare,
+    replicas::{self, AUTOSCALERS, Replicas, Search},
+};
+use kube::Resource as _;
+use memchr::memmem::{self, Finder};
+use serde_json::Value;
+
+use super::{
+    Connection, Reader, Run, Workload,
+    reader::{ObjectRead, READS_ALL},
+};
+use crate::{
+    cluster::{Reference, concurrently},
+    program::cli::Fields,
+    report::Report,
+    scan::{HOOK_ANNOTATION, Object},
+};
+
+/// A workload whose rendered and live replicas differ.
+pub(crate) struct Scaled<'a> {
+    pub(crate) workload: &'a Workload<'a>,
+    pub(crate) replicas: Replicas,
+    pub(crate) autoscaler: Search,
+}
+
+/// An object in which a rendered field is owned by a manager that `--keep-owner` selects.
+pub(crate) struct Shared<'a> {
+    pub(crate) object: &'a Object,
+    /// The API path for a dry run, if one could find a conflict.
+    pub(crate) path: Option<&'a str>,
+    pub(crate) comparison: Comparison,
+    pub(crate) fields: SharedFields,
+    pub(crate) conflicts: Option<Vec<ReportedConflict>>,
+}
+
+/// A target's namespace and name.
+type TargetKey = (String, String);
+
+#[derive(Default)]
+pub(crate) struct Facts<'a> {
+    /// The rendered Jobs that are no hooks, each with its live object.
+    pub(crate) jobs: Vec<(Object, ObjectRead)>,
+    pub(crate) scaled: Vec<Scaled<'a>>,
+    pub(crate) shared: Vec<Shared<'a>>,
+    /// The Releases of the targets whose workload does not exist.
+    pub(crate) releases: BTreeMap<TargetKey, Vec<Release>>,
+    /// The versions that wait for an approval, for the targets whose chart names a higher version.
+    pub(crate) unapproved: BTreeMap<TargetKey, Vec<String>>,
+}
+
+impl<'a> Facts<'a> {
+    /// Reads only what the rules selected by `--fields` need.
+    pub(crate) fn read(
+        run: &'a Run<'a>,
+        reader: &Reader,
+        report: &mut Report,
+    ) -> Result<Self, String> {
+        let cli = &run.context.cli;
+        let mut facts = Self::default();
+        if cli.offline || (run.observed.has_failed_read() && cli.keeps(Fields::Image)) {
+            return Ok(facts);
+        }
+
+        if cli.keeps(Fields::Image) {
+            facts.read_releases(run, reader, report);
+            facts.read_unapproved(run, reader);
+        }
+        if cli.keeps(Fields::Jobs) {
+            facts.read_jobs(run, reader);
+        }
+        if cli.keeps(Fields::Replicas) {
+            facts.read_autoscalers(run, reader, report)?;
+        }
+        if cli.keeps(Fields::All) {
+            facts.read_shared(run, reader, report)?;
+        }
+        Ok(facts)
+    }
+
+    fn read_releases(&mut self, run: &Run<'_>, reader: &Reader, report: &mut Report) {
+        let kind = (&*Release::api_version(&()), &*Release::kind(&()), &*Release::plural(&()));
+        for workload in run.lasting().filter(|workload| workload.is_missing()) {
+            let Some(target) = workload.target_name() else { continue };
+            let selector = format!("config.targetName={target}");
+            match reader.list(kind, workload.namespace, Some(&selector)) {
+                Ok(listed) => {
+                    let own =
+                        listed.into_iter().filter(|own| own["config"]["targetName"] == target);
+                    let releases = own.filter_map(|own| serde_json::from_value(own).ok()).collect();
+                    self.releases.insert((workload.namespace.to_owned(), target), releases);
+                }
+                Err(why) => {
+                    report.notes.push(format!(
+                        "{workload} starts on the chart's image. If a newer version ran before, the \
+                         operator restores it, because belay could not list Releases: {why}"
+                    ));
+                    return;
+                }
+            }
+        }
+    }
+
+    /// The answer only refines a warning, so a target that cannot be read is no failure.
+    fn read_unapproved(&mut self, run: &Run<'_>, reader: &Reader) {
+        let is_behind_chart = |workload: &&Workload<'_>| {
+            let is_updated =
+                workload.found().and_then(|found| found.annotation(AnnotationKey::Release));
+            is_updated.is_some()
+                && workload.followed_containers().any(|container| {
+                    let images = container.image.as_deref().zip(workload.live_image(container));
+                    images.and_then(|(chart, live)| compare(chart, live)) == Some(Ordering::Greater)
+                })
+        };
+        let behind = run.lasting().filter(is_behind_chart);
+        let targets: Vec<_> = behind
+            .filter_map(|workload| Some((workload.namespace.to_owned(), workload.target_name()?)))
+            .collect();
+
+        let api_version = &ReleaseTarget::api_version(&());
+        let kind = &ReleaseTarget::kind(&());
+        let references: Vec<_> = targets
+            .iter()
+            .map(|(namespace, name)| Reference { api_version, kind, namespace, name })
+            .collect();
+        for (target, read) in targets.iter().zip(reader.objects(run.observed, &references)) {
+            let Ok(Some(live)) = read else { continue };
+            let candidates = live.value["status"]["candidates"].as_array().into_iter().flatten();
+            let tags = candidates
+                .filter(|candidate| candidate["gate"] == Gate::Approval.as_str())
+                .filter_map(|candidate| Some(candidate["tag"].as_str()?.to_owned()));
+            self.unapproved.insert(target.clone(), tags.collect());
+        }
+    }
+
+    fn read_jobs(&mut self, run: &Run<'_>, reader: &Reader) {
+        let (mut objects, _) = run.manifest.objects(mentions_a_job);
+        objects.retain(|object| jobs::follows(&object.value) && jobs::is_immutable(&object.value));
+
+        let references: Vec<_> =
+            objects.iter().map(|object| run.observed.reference(object)).collect();
+        let live = reader.objects(run.observed, &references);
+        self.jobs = objects.into_iter().zip(live).collect();
+    }
+
+    fn read_autoscalers(
+        &mut self,
+        run: &'a Run<'a>,
+        reader: &Reader,
+        report: &mut Report,
+    ) -> Result<(), String> {
+        let mut rendered = None;
+        let mut lists = BTreeMap::new();
+        for workload in run.lasting() {
+            let Some(replicas) = changed_replicas(run, workload)? else { continue };
+            let Workload { target, namespace, .. } = *workload;
+            let find = |objects: &[&Value]| {
+                replicas::autoscaler(objects.iter().copied(), target.kind.as_str(), workload.name())
+            };
+
+            let rendered = rendered.get_or_insert_with(|| rendered_autoscalers(run, report)).iter();
+            let beside =
+                rendered.filter(|other| run.observed.reference(other).namespace == namespace);
+            let beside: Vec<_> = beside.map(|other| &other.value).collect();
+            let history = || run.revisions.history.as_ref().ok();
+            let stays = |live: &&Value| {
+                find(&[live]).is_some()
+                    && !replicas::is_outgoing(live, &beside, history, &run.settings)
+            };
+
+            let mut autoscaler = Ok(find(&beside));
+            for resource in AUTOSCALERS {
+                if matches!(autoscaler, Ok(Some(_))) {
+                    break;
+                }
+                let list = lists
+                    .entry((resource, namespace))
+                    .or_insert_with(|| reader.list(resource, namespace, None));
+                let listed =
+                    list.as_ref().map(|list| find(&list.iter().filter(stays).collect::<Vec<_>>()));
+                autoscaler = replicas::either(autoscaler, listed.map_err(FetchError::clone));
+            }
+            self.scaled.push(Scaled { workload, replicas, autoscaler });
+        }
+
+        let lacks_one = self.scaled.iter().any(|scaled| scaled.autoscaler == Ok(None));
+        if run.context.cli.live.is_some() && lacks_one {
+            let note = "an autoscaler that the file lacks counts as absent; save \
+                        horizontalpodautoscalers and scaledobjects too";
+            report.notes.push(note.to_owned());
+        }
+        Ok(())
+    }
+
+    fn read_shared(
+        &mut self,
+        run: &'a Run<'a>,
+        reader: &Reader,
+        report: &mut Report,
+    ) -> Result<(), String> {
+        let Run { observed, settings, .. } = run;
+        for (object, live) in &observed.all {
+            let Some(live) = live else { continue };
+            let Reference { kind, name, .. } = observed.reference(object);
+            let comparison = Comparison::new(&object.value, live.value.clone())
+                .map_err(|why| format!("read the live {kind} {name}: {why}; {READS_ALL}"))?;
+            let fields = comparison.shared(settings);
+            if !fields.is_empty() {
+                let path = live.path.as_deref().filter(|_| fields.may_conflict());
+                self.shared.push(Shared { object, path, comparison, fields, conflicts: None });
+            }
+        }
+
+        let Some(Connection { cluster, runtime }) = &reader.connection else { return Ok(()) };
+        let dry_runs = self.shared.iter().map(async |Shared { path, comparison, .. }| {
+            let manager = comparison.helm_manager(settings);
+            Some(cluster.dry_run((*path)?, &comparison.body, manager).await)
+        });
+        let answers = runtime.block_on(concurrently(dry_runs));
+        for (answer, shared) in answers.into_iter().zip(&mut self.shared) {
+            let Reference { kind, name, .. } = observed.reference(shared.object);
+            match answer {
+                None => {}
+                Some(Ok(conflicts)) => shared.conflicts = Some(conflicts),
+                Some(Err(why)) => report.warn([format!(
+                    "the dry run of {kind} {name} failed, so its managedFields alone decide: {why}"
+                )]),
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the replicas of a workload if somebody other than Helm has changed them.
+fn changed_replicas(run: &Run<'_>, workload: &Workload<'_>) -> Result<Option<Replicas>, String> {
+    if let Some(Err(error)) = workload.fetched {
+        return Err(format!("read the replicas of {workload}: {error}"));
+    }
+    let had_none =
+        || workload.previous.as_ref().is_ok_and(|old| old.stored(&replicas::path()).is_null());
+    let chart = workload.target.replicas.as_deref();
+    let replicas = workload.found().and_then(|found| found.replicas(chart));
+    Ok(replicas.filter(|count| count.differ() && !count.is_untouched(&run.settings, had_none)))
+}
+
+fn rendered_autoscalers(run: &Run<'_>, report: &mut Report) -> Vec<Object> {
+    let word = Finder::new("scaleTargetRef");
+    let (mut objects, unreadable) = run.manifest.objects(|body| word.find(body).is_some());
+    report.warn(unreadable.iter().map(|why| format!("{why}; it scales nothing")));
+    // Helm deletes an autoscaler that has become a hook.
+    objects.retain(|object| !is_hook(&object.value));
+    objects
+}
+
+/// Whether a document may hold a Job that is no hook. An earlier upgrade may have given it a
+/// workload's image, which it must keep even if that workload is gone.
+pub(crate) fn may_be_a_job(body: &[u8]) -> bool {
+    mentions_a_job(body) && memmem::find(body, HOOK_ANNOTATION.as_bytes()).is_none()
+}
+
+fn mentions_a_job(body: &[u8]) -> bool {
+    let has = |word: &str| memmem::find(body, word.as_bytes()).is_some();
+    has("batch/v1")
+        && memmem::find_iter(body, "Job").any(|at| !body[..at].ends_with(b"Cron"))
+        && has("containers")
+}

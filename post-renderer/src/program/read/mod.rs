@@ -1,0 +1,69 @@
+//! Step 1: reads everything that the decisions need.
+//!
+//! [`release`] reads the workloads and Helm's records. [`Run`] joins them with the manifest, and
+//! [`Facts`] adds the objects that only some workloads need, such as autoscalers.
+
+mod apply;
+mod facts;
+mod hooks;
+mod observed;
+mod reader;
+mod run;
+mod workload;
+
+pub(super) use self::{
+    apply::is_from_helm_4,
+    facts::{Facts, Scaled, Shared, may_be_a_job},
+    observed::{Observed, is_always_read},
+    reader::{Connection, Reader, observe},
+    run::{Revisions, Run},
+    workload::Workload,
+};
+use crate::{
+    helm::Command,
+    program::{Context, cli::Fields},
+    report::Report,
+    scan::{Manifest, Target},
+};
+
+/// Contacts no cluster if the chart has nothing that `belay` could keep or warn of.
+pub(super) fn release(
+    context: &Context,
+    manifest: &Manifest<'_>,
+    report: &mut Report,
+) -> Result<(Reader, Observed), String> {
+    let cli = &context.cli;
+    if cli.offline {
+        return Ok(Default::default());
+    }
+
+    let can_be_read =
+        |target: &&Target| !target.hook && !target.containers.is_empty() && target.name.is_some();
+    let targets: Vec<_> = manifest.targets.iter().filter(can_be_read).collect();
+    let reads_all = cli.keeps(Fields::All) && report.input.documents > 0;
+    if reads_all || targets.iter().any(|target| is_always_read(target)) {
+        let known = apply::known_method(context, manifest)?;
+        let (reader, mut observed) = observe(context, manifest, &targets, report)?;
+        observed.apply = known.or_else(|| Some(apply::recorded_method(&observed)));
+        return Ok((reader, observed));
+    }
+
+    if cli.live.is_some() || !context.is_deploying() {
+        return Ok(Default::default());
+    }
+    if cli.expect_server.is_some() {
+        return observe(context, manifest, &[], report);
+    }
+
+    // The deployed revision may have a workload or a Job that an earlier run has edited.
+    let may_break_a_rollback = context.parent.helm().is_some_and(|helm| {
+        helm.command == Command::Upgrade && (is_from_helm_4(manifest) || helm.rollback_on_failure)
+    });
+    let mut bodies = manifest.documents.iter().map(|document| document.body(manifest.input));
+    if !may_break_a_rollback && !bodies.any(may_be_a_job) {
+        return Ok(Default::default());
+    }
+    let unreachable =
+        |why| (Reader::default(), Observed { records: Err(why), ..Observed::default() });
+    Ok(observe(context, manifest, &[], report).unwrap_or_else(unreachable))
+}

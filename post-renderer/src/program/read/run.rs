@@ -1,0 +1,127 @@
+//! The one view of a run that all later steps read.
+
+use std::collections::BTreeSet;
+
+use belay_render_rules::{
+    Apply, Settings,
+    history::{History, Previous, UnknownPrevious},
+    memo::MARK,
+};
+use serde_json::Value;
+
+use super::{Observed, Workload, hooks::Hooks, is_from_helm_4};
+use crate::{
+    helm::Parent,
+    program::{Context, cli::Fields},
+    scan::Manifest,
+};
+
+/// The objects in Helm's records that a rule may ask about.
+pub(crate) struct Revisions {
+    /// The revision that Helm diffs against, and then a failed one after it.
+    pub(crate) history: Result<History, String>,
+    /// The revision that an automatic rollback restores, if that is another one.
+    pub(crate) restored: Option<History>,
+}
+
+impl Revisions {
+    pub(crate) fn parse(context: &Context, observed: &Observed) -> Self {
+        let is_needed = |document: &str| {
+            let has = |word: &str| document.contains(word);
+            // A CRD can be megabytes long, and mentions all sorts of things.
+            let may_matter = !has("\nkind: CustomResourceDefinition")
+                && ["apps/v1", "batch/v1", "TargetRef", "kind: Rollout"].into_iter().any(has);
+            context.cli.keeps(Fields::All) || has(MARK) || may_matter
+        };
+        let restored = observed.records.as_ref().ok().and_then(|records| records.restored.as_ref());
+        Self {
+            history: observed.history(is_needed),
+            restored: restored.map(|record| observed.parse([record], is_needed)),
+        }
+    }
+
+    /// Looks up a rendered object in the revision that Helm diffs against. An object that only a
+    /// failed upgrade created is taken from the newest revision.
+    pub(crate) fn previous(&self, object: &Value) -> Result<Previous<'_>, UnknownPrevious> {
+        self.history.as_ref().map_err(|why| UnknownPrevious::NoRecord(why.clone()))?.of(object)
+    }
+
+    /// Returns a rendered object as the deployed revision has it, and then a failed one after it.
+    pub(crate) fn each(&self, object: &Value) -> Vec<Previous<'_>> {
+        self.history.iter().flat_map(|history| history.each(object)).collect()
+    }
+}
+
+pub(crate) struct Run<'a> {
+    pub(crate) context: &'a Context,
+    pub(crate) manifest: &'a Manifest<'a>,
+    pub(crate) observed: &'a Observed,
+    pub(crate) revisions: &'a Revisions,
+    /// One for each target of the manifest.
+    pub(crate) workloads: Vec<Workload<'a>>,
+    pub(crate) hooks: Hooks,
+    pub(crate) settings: Settings,
+    pub(crate) is_helm_4: bool,
+}
+
+impl<'a> Run<'a> {
+    pub(crate) fn new(
+        context: &'a Context,
+        manifest: &'a Manifest<'a>,
+        observed: &'a Observed,
+        revisions: &'a Revisions,
+    ) -> Self {
+        let cli = &context.cli;
+        let helm = context.parent.helm();
+        let is_helm_4 = is_from_helm_4(manifest);
+        let apply = observed.apply.as_ref().map_or(Apply::Unknown, |(method, _)| *method);
+        let hooks = if apply == Apply::ServerSide {
+            Hooks::of(context, manifest, observed)
+        } else {
+            Hooks::default()
+        };
+
+        let targets = manifest.targets.iter();
+        let workloads: Vec<_> =
+            targets.map(|target| Workload::join(context, observed, revisions, target)).collect();
+        let followed = workloads.iter().flat_map(Workload::followed_containers);
+        let images: BTreeSet<_> = followed.map(|container| &container.image).collect();
+
+        let settings = Settings {
+            mode: cli.mode.into(),
+            apply,
+            force: helm.is_some_and(|helm| helm.force_replace),
+            force_conflicts: helm.is_some_and(|helm| helm.force_conflicts),
+            may_vanish: hooks.first.is_some() || observed.is_any_being_deleted(),
+            owners: cli.owner.clone(),
+            keep_owners: cli.keep_owner.clone(),
+            keep_fields: cli.keep_field.clone(),
+            helm: match &context.parent {
+                Parent::Other { program } => program.clone(),
+                _ => "helm".to_owned(),
+            },
+            release: observed.release.clone(),
+            release_namespace: helm.map(|_| observed.namespace.clone()),
+            accept_repository: cli.accept_repository,
+            accept_image: cli.accept_image(),
+            has_several_images: images.len() > 1,
+            hides_hooks: !is_helm_4
+                && context.is_deploying()
+                && !helm.is_some_and(|helm| helm.no_hooks),
+            take_ownership: helm.is_some_and(|helm| helm.take_ownership),
+            offline: cli.offline,
+            cluster_flags: observed.cluster_flags.clone(),
+        };
+        Self { context, manifest, observed, revisions, workloads, hooks, settings, is_helm_4 }
+    }
+
+    /// Whether the output may become a revision of a Helm release.
+    pub(crate) fn may_be_stored(&self) -> bool {
+        self.context.is_deploying() || self.context.signs() || self.observed.newest_record().is_ok()
+    }
+
+    /// The workloads that are part of the release, and not hooks.
+    pub(crate) fn lasting(&self) -> impl Iterator<Item = &Workload<'a>> {
+        self.workloads.iter().filter(|workload| !workload.target.hook)
+    }
+}

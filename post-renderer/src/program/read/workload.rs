@@ -1,0 +1,263 @@
+//! Joins a rendered workload with its live object and with Helm's earlier revisions of it.
+
+use std::fmt;
+
+use belay_api::{NamedValue as _, TargetName, annotations::AnnotationKey};
+use belay_ownership::{FieldPath, Operation};
+use belay_render_rules::{
+    Live, Owner, Question, Role,
+    by_hand::{Effect, Setting},
+    history::{Previous, UnknownPrevious},
+    kept::Following,
+};
+use belay_workload::{
+    Applied, ContainerChoice, ContainerName, LiveContainer, image::ImageRef, is_helm,
+};
+use serde_json::json;
+
+use super::{Observed, Revisions};
+use crate::{
+    cluster::{Fetched, Found, ObjectKey, Outlook},
+    program::Context,
+    scan::{Container, Target},
+};
+
+pub(crate) struct Workload<'a> {
+    context: &'a Context,
+    pub(crate) target: &'a Target,
+    pub(crate) namespace: &'a str,
+    /// Absent if the manifest gives it no name.
+    pub(crate) key: Option<ObjectKey>,
+    /// Absent if it was not asked for.
+    pub(crate) fetched: Option<&'a Fetched>,
+    /// As the revision that Helm diffs against has it, or else a failed one after that.
+    pub(crate) previous: Result<Previous<'a>, UnknownPrevious>,
+    /// As the deployed revision has it, and then a failed one after it.
+    pub(crate) revisions: Vec<Previous<'a>>,
+    /// As the revision has it that an automatic rollback restores, if that is another one.
+    pub(crate) restored: Option<Previous<'a>>,
+    /// The containers that Belay follows now, by the live images and annotations.
+    pub(crate) followed_now: Vec<ContainerName>,
+    /// Those that it follows after the upgrade.
+    followed_next: Vec<ContainerName>,
+}
+
+impl<'a> Workload<'a> {
+    pub(super) fn join(
+        context: &'a Context,
+        observed: &'a Observed,
+        revisions: &'a Revisions,
+        target: &'a Target,
+    ) -> Self {
+        let namespace = observed.namespace_of(target);
+        let key = observed.key(target);
+        let object = json!({
+            "apiVersion": target.kind.api_version(),
+            "kind": target.kind.as_str(),
+            "metadata": { "namespace": namespace, "name": target.name },
+        });
+
+        let mut workload = Self {
+            context,
+            target,
+            namespace,
+            fetched: key.as_ref().and_then(|key| observed.workloads.get(key)),
+            key,
+            previous: revisions.previous(&object),
+            revisions: revisions.each(&object),
+            restored: revisions.restored.as_ref().and_then(|history| history.of(&object).ok()),
+            followed_now: Vec::new(),
+            followed_next: Vec::new(),
+        };
+        workload.followed_now = workload.found().map(Found::followed).unwrap_or_default();
+        if !target.hook && workload.upcoming(AnnotationKey::Repo).is_some() {
+            workload.followed_next = workload.choose_containers();
+        }
+        workload
+    }
+
+    fn choose_containers(&self) -> Vec<ContainerName> {
+        // A chart may leave the image to the operator, or have a placeholder for it.
+        let rendered = |container: &Container| {
+            let chart = container.image.as_deref().map(str::trim);
+            let chart = chart.filter(|image| image.parse::<ImageRef>().is_ok());
+            let image = chart.or_else(|| self.live_image(container)).unwrap_or_default();
+            LiveContainer { name: container.full_name(), image: image.to_owned() }
+        };
+        let pod: Vec<_> = self.target.containers.iter().map(rendered).collect();
+
+        // A person's edit is not in the chart.
+        let owned = self.found().map(|found| found.applied().owned).unwrap_or_default();
+        let applied = Applied { owned, edited: Vec::new() };
+        ContainerChoice::of(|key| self.upcoming(key)).possibly_followed(&pod, &applied)
+    }
+
+    pub(crate) fn name(&self) -> &'a str {
+        self.target.name.as_deref().unwrap_or("(no name)")
+    }
+
+    pub(crate) fn found(&self) -> Option<&'a Found> {
+        self.fetched?.as_ref().ok()?.as_ref()
+    }
+
+    /// Whether the API server has confirmed that it does not exist.
+    pub(crate) fn is_missing(&self) -> bool {
+        matches!(self.fetched, Some(Ok(None)))
+    }
+
+    pub(crate) fn live_image(&self, container: &Container) -> Option<&'a str> {
+        self.found()?.image(&container.full_name())
+    }
+
+    /// The name of its target, if Belay follows it after the upgrade.
+    pub(crate) fn target_name(&self) -> Option<String> {
+        self.upcoming(AnnotationKey::Repo)?;
+        if let Some(given) = self.upcoming(AnnotationKey::Target) {
+            return Some(given.to_owned());
+        }
+        let name = TargetName::default_for(self.target.kind.as_str(), self.target.name.as_ref()?);
+        Some(name.ok()?.to_string())
+    }
+
+    pub(crate) fn annotation_path(&self, key: AnnotationKey) -> FieldPath {
+        let name = self.context.cli.annotation_prefix.key(key);
+        FieldPath::of_fields(["metadata", "annotations", &name])
+    }
+
+    /// Compares one of Belay's annotations in the chart with the live one, if the two differ.
+    pub(crate) fn setting(&self, key: AnnotationKey) -> Option<Setting<'a>> {
+        let found = self.found()?;
+        let chart = self.target.annotations.get(key.as_str()).map(String::as_str);
+        let live = found.annotation(key);
+        if chart == live {
+            return None;
+        }
+
+        let path = self.annotation_path(key);
+        let owners = found.annotators(key);
+        let is_held_by_person =
+            key == AnnotationKey::Hold && found.annotation(AnnotationKey::HeldBy).is_some();
+        // `kubectl rollout undo` brings back the values of an old ReplicaSet, which nobody has chosen.
+        let is_undo = |owner: &Owner| {
+            owner.manager == "kubectl"
+                && owner.operation == Operation::Update
+                && key != AnnotationKey::Hold
+        };
+        let is_unchanged = !self.revisions.is_empty()
+            && self.revisions.iter().all(|revision| revision.has_rendered(&path, &chart.into()));
+        Some(Setting {
+            key,
+            chart,
+            live,
+            is_by_hand: is_held_by_person || owners.iter().any(|owner| !is_helm(&owner.manager)),
+            is_unchanged: is_unchanged && !owners.iter().any(is_undo),
+            was_in_manifest: self.previous.as_ref().is_ok_and(|old| !old.stored(&path).is_null()),
+        })
+    }
+
+    /// Returns one of Belay's annotations as it is after this upgrade.
+    pub(crate) fn upcoming(&self, key: AnnotationKey) -> Option<&'a str> {
+        let chart = self.target.annotations.get(key.as_str()).map(String::as_str);
+        let Some(setting) = self.setting(key) else { return chart };
+        if setting.effect() == Some(Effect::Keeps) {
+            return setting.live;
+        }
+
+        // The owners tell where the record does not, as in a take-over or after a failed revision.
+        let owners = self.found()?.annotators(key);
+        let is_dropped = setting.was_in_manifest
+            || self.context.is_deploying() && owners.iter().any(|owner| is_helm(&owner.manager));
+        if chart.is_some() || is_dropped { chart } else { setting.live }
+    }
+
+    /// The settings of the live workload that the manifest lacks, and that outlast the upgrade.
+    pub(crate) fn set_by_hand(&self) -> impl Iterator<Item = (AnnotationKey, &'a str)> {
+        AnnotationKey::of_workloads()
+            .filter(|key| !self.target.annotations.contains_key(key.as_str()))
+            .filter_map(|key| Some((key, self.upcoming(key)?)))
+    }
+
+    pub(crate) fn following(&self, container: &Container) -> Following {
+        if !self.followed_next.contains(&container.full_name()) {
+            Following::No
+        } else if self.upcoming(AnnotationKey::Container).is_some() {
+            Following::ByName
+        } else {
+            Following::ByImage
+        }
+    }
+
+    /// The rendered containers that Belay follows after the upgrade.
+    pub(crate) fn followed_containers(&self) -> impl Iterator<Item = &'a Container> {
+        self.target.containers.iter().filter(|container| self.following(container) != Following::No)
+    }
+
+    /// The live containers that the chart does not have.
+    pub(crate) fn dropped_containers(&self) -> impl Iterator<Item = &'a LiveContainer> {
+        let rendered: Vec<_> = self.target.containers.iter().map(Container::full_name).collect();
+        let live = self.found().into_iter().flat_map(Found::containers);
+        live.filter(move |live| !rendered.contains(&live.name))
+    }
+
+    /// The live image of a followed container that the chart drops, and that has the repository and
+    /// variant of this one. That is how a renamed container looks.
+    pub(crate) fn predecessor(&self, container: &Container) -> Option<&'a str> {
+        self.found()?.annotation(AnnotationKey::Release)?;
+        let chart: ImageRef = container.image.as_deref()?.trim().parse().ok()?;
+        let is_like_chart = |live: ImageRef| {
+            live.repository().is_copy_of(chart.repository()) && !live.is_other_variant(&chart)
+        };
+
+        let renamed = self.dropped_containers().find(|live| {
+            self.followed_now.contains(&live.name) && live.image.parse().is_ok_and(is_like_chart)
+        })?;
+        (self.following(container) != Following::No).then_some(&renamed.image)
+    }
+
+    pub(crate) fn question(&self, container: &'a Container) -> Question<'a> {
+        Question {
+            kind: self.target.kind.as_str(),
+            namespace: self.namespace,
+            name: self.name(),
+            container: container.name.as_deref().unwrap_or("(no name)"),
+            role: if self.target.hook { Role::Hook } else { Role::Workload },
+            chart_image: container.image.as_deref(),
+            has_image: container.has_image,
+            chart_annotation: self.target.annotations.get("image").map(String::as_str),
+            live: self.live(container),
+        }
+    }
+
+    fn live(&self, container: &Container) -> Live {
+        let found = match self.fetched {
+            _ if self.target.hook || self.context.cli.offline => return Live::NotFound,
+            _ if self.key.is_none() => return Live::Unnamed,
+            None => return Live::Unknown { why: "it was not asked for".to_owned() },
+            Some(Err(error)) => return Live::Unknown { why: error.to_string() },
+            Some(Ok(None)) => return Live::NotFound,
+            Some(Ok(Some(found))) => found,
+        };
+
+        let name = container.full_name();
+        let outlook = if self.following(container) != Following::No {
+            Outlook::Followed { is_followed_now: self.followed_now.contains(&name) }
+        } else if self.upcoming(AnnotationKey::Repo).is_some() {
+            Outlook::LeftOut
+        } else {
+            Outlook::NoRepo
+        };
+        let path = self.target.kind.image_path(&name);
+        found.about(&name, outlook, |image| {
+            container.image.as_deref() != Some(image)
+                && self.previous.as_ref().is_ok_and(|previous| {
+                    previous.memos().contains_key(&path) && previous.stored(&path) == image
+                })
+        })
+    }
+}
+
+impl fmt::Display for Workload<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}/{}", self.target.kind, self.namespace, self.name())
+    }
+}
