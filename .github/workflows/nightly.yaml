@@ -13,7 +13,11 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        kubernetes: ["1.31", "1.37"]
+        # The real node needs root and cgroups v1, which these runners lack. The long tables include
+        # helmGuard=keep, which needs Kubernetes 1.34.
+        include:
+        - {kubernetes: "1.31", except: "node,exhaustive"}
+        - {kubernetes: "1.37", except: node}
     runs-on: ubuntu-24.04
     timeout-minutes: 240
     steps:
@@ -21,8 +25,7 @@ jobs:
       with:
         persist-credentials: false
     - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-    # The real node needs root and cgroups v1, which these runners lack.
-    - run: cargo xtask test --all --except node --kubernetes ${{ matrix.kubernetes }}
+    - run: cargo xtask test --all --except ${{ matrix.except }} --kubernetes ${{ matrix.kubernetes }}
   model:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
