@@ -30,6 +30,8 @@ pub(crate) struct NamespaceSettings {
     /// While the namespace cannot be read, the last known value.
     pub(crate) is_frozen: bool,
     pub(crate) frozen_by: Option<HoldRecord>,
+    /// Whether the last read was answered with 403.
+    pub(crate) is_forbidden: bool,
 }
 
 impl NamespaceSettings {
@@ -86,13 +88,11 @@ impl Namespaces {
                     // one.
                     is_frozen: take(AnnotationKey::Hold).is_some_and(|value| value != "false"),
                     frozen_by,
+                    is_forbidden: false,
                 }
             }
             Err(kube::Error::Api(status)) if status.code == 403 => {
-                if was_frozen {
-                    tracing::warn!(namespace, "may not read the namespace, so its freeze stays");
-                }
-                forbidden(known.get(namespace).map(|(_, last)| last))
+                forbidden(namespace, known.get(namespace).map(|(_, last)| last))
             }
             Err(error) => {
                 let why = error_chain(&error);
@@ -105,6 +105,7 @@ impl Namespaces {
                     release_limit: ReleaseLimit::Unknown { why },
                     is_frozen: was_frozen,
                     frozen_by: was_frozen_by.clone(),
+                    is_forbidden: false,
                 }
             }
         };
@@ -134,28 +135,58 @@ impl Namespaces {
     }
 }
 
-/// An API server that is starting may answer 403, which must not end a freeze.
-fn forbidden(last: Option<&NamespaceSettings>) -> NamespaceSettings {
-    match last {
-        Some(last) if !last.is_unknown() => last.clone(),
-        // An installation that may never read namespaces must not wait for that.
-        Some(last) => NamespaceSettings { release_limit: ReleaseLimit::Unset, ..last.clone() },
-        None => NamespaceSettings::default(),
+/// An API server that is starting may answer 403, which must not end a freeze. The log says once what
+/// the missing permission means, and not at every poll.
+fn forbidden(namespace: &str, last: Option<&NamespaceSettings>) -> NamespaceSettings {
+    let mut settings = last.cloned().unwrap_or_default();
+    if !settings.is_forbidden {
+        let effect = if settings.is_frozen { "its freeze stays" } else { "a freeze is ignored" };
+        tracing::warn!(
+            namespace,
+            "may not read the namespace, so {effect}; grant the operator `get` on it, as the chart does"
+        );
     }
+    settings.is_forbidden = true;
+
+    // An installation that may never read namespaces must not wait for that.
+    if settings.is_unknown() {
+        settings.release_limit = ReleaseLimit::Unset;
+    }
+    settings
 }
 
 #[cfg(test)]
 mod tests {
+    use std::io::{Read as _, pipe};
+
     use super::*;
 
     #[test]
     fn a_403_keeps_a_freeze_and_ends_the_wait_for_an_answer() {
-        let frozen =
-            |release_limit| NamespaceSettings { release_limit, is_frozen: true, frozen_by: None };
-        let known = frozen(ReleaseLimit::Set("5".to_owned()));
-        let unknown = frozen(ReleaseLimit::Unknown { why: "no answer".to_owned() });
-        assert_eq!(forbidden(Some(&known)), known);
-        assert_eq!(forbidden(Some(&unknown)), frozen(ReleaseLimit::Unset));
-        assert_eq!(forbidden(None), NamespaceSettings::default());
+        let frozen = |release_limit, is_forbidden| NamespaceSettings {
+            release_limit,
+            is_frozen: true,
+            frozen_by: None,
+            is_forbidden,
+        };
+        let limit = ReleaseLimit::Set("5".to_owned());
+        let known = frozen(limit.clone(), false);
+        let unknown = frozen(ReleaseLimit::Unknown { why: "no answer".to_owned() }, false);
+        assert_eq!(forbidden("shop", Some(&known)), frozen(limit, true));
+        assert_eq!(forbidden("shop", Some(&unknown)), frozen(ReleaseLimit::Unset, true));
+    }
+
+    #[test]
+    fn a_namespace_that_was_never_readable_is_logged_once() {
+        let (mut reader, writer) = pipe().unwrap();
+        let subscriber = tracing_subscriber::fmt().with_writer(Mutex::new(writer)).finish();
+        let settings = tracing::subscriber::with_default(subscriber, || {
+            forbidden("shop", Some(&forbidden("shop", None)))
+        });
+
+        let mut log = String::new();
+        reader.read_to_string(&mut log).unwrap();
+        assert_eq!(log.matches("so a freeze is ignored").count(), 1, "{log}");
+        assert!(!settings.is_frozen && !settings.is_unknown());
     }
 }
