@@ -140,8 +140,8 @@ table! {
         /// On a workload, from `helmGuard=keep`: the resourceVersion at which it last kept an
         /// image.
         Kept = "kept", Place::Own,
-        /// On a workload and its active Release: a copy of `hold`, from which Belay restores a hold
-        /// that an accident removed.
+        /// On a Release, and on a workload whose settings have changed: a copy of the settings, from
+        /// which Belay puts them back after `kubectl rollout undo`.
         Held = "held", Place::Own,
         /// Beside `hold`, on a workload or a Namespace: who set it with `kubectl release`, when and
         /// why.

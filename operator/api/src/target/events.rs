@@ -27,7 +27,7 @@ table! {
         /// The image of a new release was applied.
         Applying = "Applying", Normal,
         /// The workload was recreated with a lower version, and the image of the last good Release was
-        /// applied.
+        /// applied. Or its annotations were replaced, and Belay has put its settings back.
         Restored = "Restored", Normal,
         /// After an apply, the operator owns different fields than it applied.
         UnexpectedOwnership = "UnexpectedOwnership", Warning,

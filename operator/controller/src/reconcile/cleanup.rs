@@ -37,15 +37,20 @@ impl Operator {
                 .former
                 .iter()
                 .filter(|record| record.metadata.name.as_deref() != current.map(TargetName::as_str))
-                .find_map(|record| {
-                    unfollow(&record_of(record, &self.settings.prefix), &live.facts, &self.settings)
-                });
+                .find_map(|record| self.unfollow(record, live));
         }
         if let Some(record) = snapshot.former.iter().find(|one| self.is_of_dropped_kind(one)) {
             return Some(Step::DeleteTarget { uid: record_of(record, &self.settings.prefix).uid });
         }
         let mut abandoned = snapshot.claims.iter().filter(|_| snapshot.workload.is_none());
         abandoned.find_map(|claim| end_unfollowed_claim(claim, &self.settings, self.clock.now()))
+    }
+
+    fn unfollow(&self, record: &ReleaseTarget, live: &Workload) -> Option<Step> {
+        let releases = self.stores.releases_of(&live.id.sibling(record.metadata.name.as_deref()?));
+        let releases: Vec<_> = releases.iter().map(AsRef::as_ref).collect();
+        let record = record_of(record, &self.settings.prefix);
+        unfollow(&record, &live.facts, &releases, &self.settings, self.clock.now())
     }
 
     /// Whether this operator kept the ReleaseTarget for a kind that it no longer follows. Its status

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 pub use self::{
     fact::Fact,
     scaler::{ClaimFacts, HpaFacts, PauseKey, PauseKind, Scaler, ScalerFacts},
-    workload::{ContainerState, HeldBy, WorkloadFacts},
+    workload::{ContainerState, HeldBy, Undo, WorkloadFacts},
 };
 use crate::{
     analysis::AnalysisFacts,

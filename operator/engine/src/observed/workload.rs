@@ -6,7 +6,7 @@ use belay_api::{
     NamedValue as _,
     annotations::{AnnotationKey, Mode},
 };
-use belay_ownership::{FieldPath, Ownership};
+use belay_ownership::{FieldPath, Operation, Ownership};
 use belay_workload::{Applied, is_setting, last_write_by_helm};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -18,7 +18,7 @@ use crate::{
     },
     judge::Facts,
     settings::Settings,
-    workload::WorkloadObject,
+    workload::{WorkloadKind, WorkloadObject},
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,6 +44,8 @@ pub struct WorkloadFacts {
     /// The managers that own its `release` annotation.
     #[serde(default)]
     pub annotation_held_by: Vec<HeldBy>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub undo: Option<Box<Undo>>,
     /// The containers of its pod template, init containers first.
     pub containers: Vec<ContainerState>,
     #[serde(default)]
@@ -84,6 +86,45 @@ impl HeldBy {
     }
 }
 
+/// What `managedFields` show of a Deployment's last `kubectl rollout undo`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Undo {
+    pub time: Timestamp,
+    /// The names of Belay's annotations that an undo has added or changed, and nobody has since.
+    #[serde(default)]
+    pub written: Vec<String>,
+}
+
+impl Undo {
+    /// Whether an update by this field manager is an undo. The commands that edit annotations have
+    /// managers of their own, such as `kubectl-annotate`, while an undo has the program's name.
+    pub fn is_made_by(manager: &str) -> bool {
+        matches!(manager.trim_end_matches(".exe"), "kubectl" | "oc" | "k9s")
+    }
+
+    /// `prefix` ends with its slash.
+    fn of(object: &WorkloadObject, ownership: &Ownership, prefix: &str) -> Option<Self> {
+        // The undo of a StatefulSet changes only its pod template.
+        if object.kind != WorkloadKind::Deployment {
+            return None;
+        }
+        let undos = ownership.entries().filter(|entry| {
+            entry.operation() == Operation::Update
+                && entry.subresource().is_empty()
+                && Self::is_made_by(entry.manager())
+        });
+        let entry = undos.max_by_key(|entry| entry.time())?;
+
+        let keys = object.metadata.annotations.iter().flat_map(BTreeMap::keys);
+        let written = keys
+            .filter(|key| {
+                entry.has(&FieldPath::of_fields(["metadata", "annotations", key.as_str()]))
+            })
+            .filter_map(|key| key.strip_prefix(prefix));
+        Some(Self { time: entry.time()?, written: written.map(str::to_owned).collect() })
+    }
+}
+
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 impl WorkloadFacts {
@@ -114,6 +155,7 @@ impl WorkloadFacts {
             annotations,
             lacks_copies,
             annotation_held_by: held_by(&ownership, &path),
+            undo: Undo::of(object, &ownership, prefix).map(Box::new),
             applied: Applied::of(object.kind, &containers, &ownership, release_key),
             containers: containers.into_iter().map(state).collect(),
             helm_wrote: last_write_by_helm(&ownership),
@@ -191,7 +233,7 @@ fn held_by(ownership: &Ownership, path: &FieldPath) -> Vec<HeldBy> {
         .iter()
         .map(|owner| HeldBy {
             manager: owner.entry.manager().to_owned(),
-            applies: owner.entry.operation() == belay_ownership::Operation::Apply,
+            applies: owner.entry.operation() == Operation::Apply,
             time: owner.entry.time(),
         })
         .collect()

@@ -3,23 +3,26 @@
 use std::ops::ControlFlow::{self, Break, Continue};
 
 use belay_api::{
-    annotations::AnnotationKey,
+    Release,
+    annotations::{AnnotationKey, Mode},
     target::{EventReason, StalledReason},
 };
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use super::{
     Notice, Plan, Step,
     findings::{Findings, Stall},
     pause, report,
+    saved_settings::SavedSettings,
     target::{NoTarget, Target},
 };
 use crate::{
-    annotations::{Adopt, COPIES_LOST},
+    annotations::{Adopt, COPIES_LOST, target_name},
     message::Message,
     observed::{Neighbours, Observed, TargetRecord, WorkloadFacts},
     settings::Settings,
     stored::ONE_REPOSITORY,
+    time,
 };
 
 /// Continues with the target, or breaks with the finished plan if the other stages must not run.
@@ -38,10 +41,18 @@ pub(super) fn admit<'a>(
     let is_our_record = record.is_none_or(|record| {
         record.status.instance.as_ref() == Some(&settings.instance) && is_about(record, workload)
     });
+    if is_our_record && let Some(plan) = correct_settings(observed, workload, record, settings, now)
+    {
+        return Break(plan);
+    }
+
     let target = match Target::new(observed, settings, now) {
         Ok(target) => target,
         Err(NoTarget::NotFollowed) => {
-            let step = record.and_then(|record| unfollow(record, workload, settings));
+            let Some(releases) = observed.releases.value() else { return Break(Plan::default()) };
+            let releases: Vec<&Release> = releases.iter().map(AsRef::as_ref).collect();
+            let step =
+                record.and_then(|record| unfollow(record, workload, &releases, settings, now));
             return Break(Plan { step, ..Plan::default() });
         }
         Err(NoTarget::Unknown(why)) => {
@@ -69,6 +80,47 @@ pub(super) fn admit<'a>(
         return Break(report::invalid(message, workload, settings, stored, now));
     }
     Continue(target)
+}
+
+/// Nothing may be decided from settings that nobody has meant, not even that they are invalid.
+fn correct_settings(
+    observed: &Observed,
+    workload: &WorkloadFacts,
+    record: Option<&TargetRecord>,
+    settings: &Settings,
+    now: Timestamp,
+) -> Option<Plan> {
+    let WorkloadFacts { kind, name, annotations, .. } = workload;
+    let target = target_name(&settings.prefix, kind, name, annotations)?;
+    if observed.neighbours.value()?.duplicate_of.is_some() {
+        return None;
+    }
+    let mut releases: Vec<&Release> =
+        observed.releases.value()?.iter().map(AsRef::as_ref).collect();
+    releases.retain(|release| release.config().target_name == target.as_str());
+
+    let saved = SavedSettings::new(workload, &releases, settings, now);
+    let correction = if record.is_some() { saved.restore()? } else { saved.before_following()? };
+
+    // The status comes first, so that it shows why nothing moves if the write is refused.
+    if let Some(record) = record
+        && correction.message.is_some()
+    {
+        let why = "the workload's annotations were replaced; Belay puts its settings back";
+        let plan = report::unknown(why, workload, settings, Some(&record.status), now);
+        if plan.status.as_deref() != Some(&record.status) {
+            return Some(Plan {
+                wake: Some(time::plus(now, SignedDuration::from_secs(1))),
+                ..plan
+            });
+        }
+    }
+    let notice = correction.message.map(|message| Notice::of(EventReason::Restored, message));
+    Some(Plan {
+        step: Some(correction.step),
+        notices: notice.into_iter().collect(),
+        ..Plan::default()
+    })
 }
 
 /// An earlier version of Belay refused to follow containers from several image repositories. Upgrading
@@ -149,15 +201,22 @@ pub(super) fn shared_scaled_object(target: &Target<'_>) -> Option<String> {
 /// Deletes a ReleaseTarget that `workload` no longer uses, unless it now belongs to another workload.
 ///
 /// A workload that has only lost the copies of its settings keeps it. It gets the annotation by
-/// which Belay reads them from the pod template.
+/// which Belay reads them from the pod template. One that has lost them by an undo gets them back.
+/// `releases` are those of the ReleaseTarget.
 pub fn unfollow(
     record: &TargetRecord,
     workload: &WorkloadFacts,
+    releases: &[&Release],
     settings: &Settings,
+    now: Timestamp,
 ) -> Option<Step> {
     if !is_about(record, workload) {
         return None;
     }
+    if let Some(step) = SavedSettings::new(workload, releases, settings, now).before_unfollowing() {
+        return Some(step);
+    }
+
     let key = AnnotationKey::Copies;
     if workload.lacks_copies && !workload.annotations.contains_key(&settings.prefix.key(key)) {
         return Some(Step::annotate(workload, settings, &[(key, Some(COPIES_LOST.to_owned()))]));
@@ -168,7 +227,9 @@ pub fn unfollow(
 /// Removes that annotation once the workload has settings of its own again.
 pub(super) fn forget_lost_copies(target: &Target<'_>) -> Option<Step> {
     let key = AnnotationKey::Copies;
-    let is_stale = !target.workload.lacks_copies && target.annotation(key).is_some();
+    let is_stale = target.config.mode == Mode::Apply
+        && !target.workload.lacks_copies
+        && target.annotation(key).is_some();
     is_stale.then(|| Step::annotate(target.workload, target.settings, &[(key, None)]))
 }
 

@@ -22,6 +22,7 @@ mod prepare;
 mod record;
 mod report;
 mod rollout;
+mod saved_settings;
 mod source;
 mod stateful_set;
 mod step;
@@ -48,6 +49,7 @@ use self::{
     findings::{Findings, Stall},
     output::Outcome,
     rollout::Rollout,
+    saved_settings::SavedSettings,
     source::rebuild,
     target::Target,
 };
@@ -77,11 +79,13 @@ pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan {
         return plan;
     }
     // These are idle steps, so that their failure delays neither the status nor a Rollback.
-    let annotate = || match target.config.mode {
+    let annotate = || {
         // A refused annotation must not stop the clocks of `min-age`.
-        _ if matches!(plan.idle_step, Some(Step::RecordSightings { .. })) => None,
-        Mode::Apply => target.copy_hold().or_else(|| admit::forget_lost_copies(&target)),
-        Mode::Observe => None,
+        if matches!(plan.idle_step, Some(Step::RecordSightings { .. })) {
+            return None;
+        }
+        let save = SavedSettings::of(&target).save(target.active_or_last());
+        save.or_else(|| admit::forget_lost_copies(&target))
     };
     Plan { idle_step: delete_pod.or_else(annotate).or(plan.idle_step), ..plan }
 }

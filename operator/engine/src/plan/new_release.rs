@@ -1,5 +1,7 @@
 //! Builds the Release of a followed workload.
 
+use std::collections::BTreeMap;
+
 use belay_api::{
     Release,
     annotations::AnnotationKey,
@@ -9,7 +11,10 @@ use belay_api::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::{Step, common::objects::FROM_IMAGE, findings::Findings, target::Target};
+use super::{
+    Step, common::objects::FROM_IMAGE, findings::Findings, saved_settings::SavedSettings,
+    target::Target,
+};
 use crate::{digests::Digests, history::APPLICATION, image::ImageRef};
 
 #[derive(Clone, Copy)]
@@ -56,13 +61,19 @@ pub(crate) fn create_release(
         }),
     };
     let digests = Digests { manifests: target.manifests(tag), ..Digests::default() };
-    let annotations = (digests != Digests::default()).then(|| {
-        [(target.settings.prefix.key(AnnotationKey::Digests), digests.to_annotation())].into()
-    });
+    let prefix = &target.settings.prefix;
+    let mut annotations = BTreeMap::new();
+    if digests != Digests::default() {
+        annotations.insert(prefix.key(AnnotationKey::Digests), digests.to_annotation());
+    }
+    if let Some(copy) = SavedSettings::of(target).first_copy() {
+        annotations.insert(prefix.key(AnnotationKey::Held), copy);
+    }
+
     Step::CreateRelease(Box::new(Release {
         metadata: ObjectMeta {
             name: Some(target.release_name(tag)),
-            annotations,
+            annotations: (!annotations.is_empty()).then_some(annotations),
             labels: Some([target.history.target_label()].into()),
             namespace: Some(target.observed.namespace.clone()),
             ..ObjectMeta::default()

@@ -131,6 +131,13 @@ impl Step {
         changes: &[(AnnotationKey, Option<String>)],
     ) -> Self {
         let changes = changes.iter().map(|(key, value)| (settings.prefix.key(*key), value.clone()));
+        Self::annotate_keys(workload, changes.collect())
+    }
+
+    pub(super) fn annotate_keys(
+        workload: &WorkloadFacts,
+        annotations: BTreeMap<String, Option<String>>,
+    ) -> Self {
         Self::AnnotateWorkload {
             kind: workload.kind.clone(),
             name: workload.name.clone(),
@@ -138,7 +145,7 @@ impl Step {
                 uid: workload.uid.clone(),
                 resource_version: workload.resource_version.clone(),
             },
-            annotations: changes.collect(),
+            annotations,
         }
     }
 }

@@ -165,6 +165,7 @@ impl Deployment {
                 .map(|manager| held(manager, self.released_at))
                 .collect(),
             containers: self.containers.iter().map(state).collect(),
+            undo: None,
             applied: Applied { owned, edited },
             helm_wrote: None,
             rollout: Facts {

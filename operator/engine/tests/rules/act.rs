@@ -1,6 +1,6 @@
 //! Executes plans under the API server's rules: one step per reconcile, or else the status.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use belay_api::{Release, Rollback};
 use belay_engine::{
@@ -97,6 +97,38 @@ impl Case {
             self.now = wake.max(self.now + 1);
         }
         panic!("no rest: {steps:?}");
+    }
+
+    /// Like `work`, and then makes the writes that can wait.
+    pub(crate) fn settle(&mut self, seconds: i64) -> Vec<Step> {
+        let mut steps = Vec::new();
+        for seconds in [0, seconds] {
+            steps.extend(self.work(seconds));
+            while let Some(step) = self.plan().idle_step {
+                self.act(&step);
+                steps.push(step);
+                assert!(steps.len() < 200, "no rest: {steps:?}");
+                steps.extend(self.reconcile_until_idle());
+            }
+        }
+        steps
+    }
+
+    /// An update by somebody who then owns the annotations that it changes.
+    pub(crate) fn annotate_workload(&mut self, changes: &BTreeMap<String, Option<String>>) {
+        let workload = self.workload();
+        for (key, value) in changes {
+            let before = match value {
+                Some(value) => workload.annotations.insert(key.clone(), value.clone()),
+                None => workload.annotations.remove(key),
+            };
+            if let Some(undo) = &mut workload.undo
+                && before != *value
+            {
+                undo.written.retain(|name| *key != format!("belay.dev/{name}"));
+            }
+        }
+        self.changed();
     }
 
     fn metadata(&mut self, name: Option<&String>) -> ObjectMeta {
@@ -214,7 +246,7 @@ impl Case {
                 pods.retain(|pod| pod.name != *name);
                 self.observed.pods = Fact::known(pods, at(self.now));
             }
-            Step::AnnotateWorkload { .. } => panic!("only the model plays {step:?}"),
+            Step::AnnotateWorkload { annotations, .. } => self.annotate_workload(annotations),
             Step::RecordSightings { value, .. } => {
                 let Fact::Known { value: Some(record), .. } = &mut self.observed.target else {
                     panic!("there is no record")

@@ -132,6 +132,7 @@ impl Case {
             annotations,
             lacks_copies: false,
             annotation_held_by: Vec::new(),
+            undo: None,
             applied: Applied::default(),
             containers: vec![ContainerState {
                 live: LiveContainer { name: "app".parse().unwrap(), image: image(version) },

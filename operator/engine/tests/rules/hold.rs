@@ -3,7 +3,7 @@
 use belay_api::{
     annotations::AnnotationKey, gates::Verdict, rollback::InitiatorType, target::Gate,
 };
-use belay_engine::{hold::HoldRecord, plan::Step};
+use belay_engine::hold::HoldRecord;
 use rstest::rstest;
 
 use crate::{
@@ -53,20 +53,7 @@ const RECORD: &str =
 fn a_hold_names_its_person_through_an_accident_and_not_beyond_its_end() {
     let mut case = Case::new();
     let settle = |case: &mut Case| {
-        for _ in 0..10 {
-            case.work(1);
-            match case.plan().idle_step {
-                Some(Step::AnnotateWorkload { annotations: changes, .. }) => {
-                    let annotations = &mut case.workload().annotations;
-                    for (key, value) in changes {
-                        annotations.remove(&key);
-                        annotations.extend(value.map(|value| (key, value)));
-                    }
-                }
-                Some(step) => case.act(&step),
-                None => {}
-            }
-        }
+        case.settle(1);
         case.message("Held")
     };
     case.annotate(AnnotationKey::Hold, "true");

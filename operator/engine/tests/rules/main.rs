@@ -42,6 +42,7 @@ mod rollback;
 mod rollback_end;
 mod sightings;
 mod source;
+mod undo;
 mod unfollowed;
 mod versions;
 mod who;

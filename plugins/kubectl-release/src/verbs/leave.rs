@@ -9,6 +9,7 @@ use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_engine::{
     annotations::{COPIES_LEFT, OWN_ANNOTATIONS, is_helm},
     history::has_ended,
+    observed::Undo,
 };
 use belay_ownership::{FieldPath, Ownership};
 use clap::Args;
@@ -230,6 +231,16 @@ fn patch(
         ))
         .cause("to remove its entry would reset the ownership of the whole object")
         .hint("let Helm or kubectl apply the workload once, then leave"));
+    }
+    // An operator that has not seen an earlier `rollout undo` yet would blame it for the missing
+    // settings, and put them back. It ignores an undo without a time.
+    for (index, entry) in entries.iter().enumerate() {
+        if entry.time.is_some()
+            && entry.operation.as_deref() == Some("Update")
+            && entry.manager.as_deref().is_some_and(Undo::is_made_by)
+        {
+            steps.push(remove(path(&["managedFields", &index.to_string(), "time"])));
+        }
     }
     for index in ours.iter().rev().map(ToString::to_string) {
         steps.push(test(path(&["managedFields", &index, "manager"]), json!(live.operator)));

@@ -1,13 +1,16 @@
 //! When a person changes the image with kubectl.
 
-use anyhow::Result;
+use std::collections::BTreeMap;
+
+use anyhow::{Context as _, Result, ensure};
 use belay_api::target::{Gate, StalledReason};
-use belay_suite::operator::Bed;
-use serde_json::json;
+use belay_suite::operator::{Bed, Running};
+use kube::{ResourceExt as _, api::ListParams};
+use serde_json::{Value, json};
 
 use crate::support::{
     following_to, gated, kubectl, polls, roll, stalled, target, wait_for_activation,
-    wait_for_release, wait_until_unstalled, wired,
+    wait_for_event, wait_for_release, wait_until_unstalled, wired,
 };
 
 /// The field manager of `kubectl set image`.
@@ -52,6 +55,71 @@ async fn kubectl_rollout_undo_is_respected_and_newer_releases_are_followed() -> 
     assert_eq!(bed.live("web").await?, bed.image("1.1.0"));
     wait_until_unstalled(&bed, "web").await?;
     roll(&bed, "v1.3.0").await?;
+    operator.stop().await
+}
+
+/// Belay's annotations on `web`, without the prefix.
+async fn annotations(bed: &Bed) -> Result<BTreeMap<String, String>> {
+    let all = bed.deployments().get("web").await?.metadata.annotations.unwrap_or_default();
+    let ours = all
+        .into_iter()
+        .filter_map(|(key, value)| Some((key.strip_prefix("belay.dev/")?.to_owned(), value)));
+    Ok(ours.collect())
+}
+
+/// Changes a setting, and waits until Belay and the current ReplicaSet have a copy.
+async fn edit(bed: &Bed, name: &str, value: Option<&str>) -> Result<()> {
+    bed.annotate("web", name, json!(value)).await?;
+    bed.wait("the copies of the settings", || async {
+        let web = bed.deployments().get("web").await?;
+        ensure!(
+            web.status.and_then(|status| status.observed_generation) == web.metadata.generation
+        );
+        let copy = web.metadata.annotations.unwrap_or_default().remove("belay.dev/held");
+        let copy = copy.context("no copy")?;
+        ensure!(serde_json::from_str::<Value>(&copy)?["settings"][name] == json!(value), "{copy}");
+        let releases = bed.releases().list(&ListParams::default()).await?;
+        let mut saved =
+            releases.iter().filter_map(|release| release.annotations().get("belay.dev/held"));
+        ensure!(saved.any(|saved| *saved == copy));
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn kubectl_rollout_undo_changes_no_setting_and_brings_no_workload_back() -> Result<()> {
+    let bed = Bed::new("undo-settings").await?;
+    let operator = following_to(&bed, wired(|_| {}), &[]).await?;
+    edit(&bed, "hold", Some("true")).await?;
+    edit(&bed, "hold", None).await?;
+    roll(&bed, "v1.1.0").await?;
+    edit(&bed, "approval", Some("major")).await?;
+    bed.release("v2.0.0").await?;
+    gated(&bed, "web", "v2.0.0", Gate::Approval).await?;
+
+    operator.stop().await?;
+    kubectl(&bed, &["rollout", "undo", "deployment/web"]).await?;
+    let undone = annotations(&bed).await?;
+    assert!(undone.contains_key("hold") && !undone.contains_key("approval"), "{undone:?}");
+
+    let operator = Running::start(&bed, wired(|_| {}))?;
+    wait_for_event(&bed, "Restored", &["belay.dev/approval, belay.dev/hold"]).await?;
+    wait_for_release(&bed, "web", "v1.1.0", ("Blocked", "True", "RolledBackByPerson")).await?;
+    wait_for_release(&bed, "web", "v1.0.0", ("Healthy", "True", "Baked")).await?;
+    gated(&bed, "web", "v2.0.0", Gate::Approval).await?;
+    let restored = annotations(&bed).await?;
+    assert!(!restored.contains_key("hold") && restored["approval"] == "major", "{restored:?}");
+    assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
+
+    kubectl(&bed, &["annotate", "deployment/web", "belay.dev/repo-", "belay.dev/approval-"])
+        .await?;
+    kubectl(&bed, &["wait", "--for=delete", "releasetarget/web", "--timeout=1m"]).await?;
+    kubectl(&bed, &["rollout", "undo", "deployment/web"]).await?;
+    wait_for_event(&bed, "Restored", &["had left"]).await?;
+    assert!(!annotations(&bed).await?.contains_key("repo"));
+    assert!(bed.targets().get_opt("web").await?.is_none());
+    assert_eq!(bed.live("web").await?, bed.image("1.1.0"));
     operator.stop().await
 }
 

@@ -3,7 +3,6 @@
 mod active;
 mod blocks;
 mod helm_upgrade;
-mod hold;
 mod images;
 mod line;
 mod member;
@@ -29,6 +28,7 @@ use crate::{
     block::Block,
     group::View,
     history::{History, created, is_proven, name},
+    hold::HoldRecord,
     judge::{Facts, PodFacts, Terms, health},
     observed::{Neighbours, Observed, Refusal, WorkloadFacts},
     settings::Settings,
@@ -138,9 +138,6 @@ impl<'a> Target<'a> {
         target.peers = others.map(|one| Member::new(&target, one)).collect();
         target.active = target.find_active();
         target.history.active = target.active;
-        if let Some(hold) = target.lost_hold() {
-            target.config.hold = Some(hold);
-        }
         Ok(target)
     }
 
@@ -155,6 +152,12 @@ impl<'a> Target<'a> {
 
     pub(super) fn annotation(&self, key: AnnotationKey) -> Option<&'a str> {
         self.workload.annotations.get(&self.settings.prefix.key(key)).map(String::as_str)
+    }
+
+    /// Who set the workload's hold, if that is recorded.
+    pub(super) fn hold_record(&self) -> Option<HoldRecord> {
+        let hold = self.config.hold.as_ref()?;
+        HoldRecord::parse(self.annotation(AnnotationKey::HeldBy)?, hold.as_str())
     }
 
     /// The Release that the `release` annotation names.

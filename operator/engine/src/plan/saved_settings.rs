@@ -1,0 +1,413 @@
+//! Keeps a workload's settings through writes that replace all of its annotations.
+//!
+//! `kubectl rollout undo` gives a Deployment the annotations of an old ReplicaSet. They lack every
+//! later setting, and include those that were removed while that ReplicaSet was the current one.
+//! The rule is that **settings change only when somebody edits them**: Belay saves them on a
+//! Release, and puts them back after an undo. A recreation or `helm upgrade --force` brings the
+//! settings that its author wants, so only a hold is put back then.
+//!
+//! `managedFields` show which settings an undo has written, but not who has removed one. So once the
+//! settings change, Belay saves them on the workload too. A person who removes a setting leaves that
+//! copy alone, while a write of all annotations removes it or brings back an older one.
+
+use std::collections::BTreeMap;
+
+use belay_api::{
+    AnnotationPrefix, NamedValue as _, Release,
+    annotations::{AnnotationKey, Mode},
+};
+use belay_workload::is_setting;
+use jiff::{SignedDuration, Timestamp};
+use serde::{Deserialize, Serialize};
+
+use super::{Precondition, RecordKind, Step, target::Target};
+use crate::{
+    annotations::{Hold, annotation, nearest},
+    history::{activations, is_same, name},
+    hold::HoldRecord,
+    observed::{Undo, WorkloadFacts},
+    settings::Settings,
+    time,
+};
+
+/// No valid setting is longer, and a copy of a longer one might not fit on a Release.
+const MAX_VALUE: usize = 4_096;
+
+const HOLD: &str = "hold";
+const HELD_BY: &str = "held-by";
+const REPO: &str = "repo";
+
+/// A workload's settings and its `held-by`, by their names without the prefix.
+type Values = BTreeMap<String, String>;
+/// New values for some annotations, by their names without the prefix. `None` removes one.
+type Changes = BTreeMap<String, Option<String>>;
+
+/// The annotation `held`, which is a stored format.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Saved {
+    #[serde(default)]
+    settings: Values,
+    /// The workload's uid.
+    #[serde(alias = "workload")]
+    uid: String,
+    /// Orders the copies. No two of one target have the same time.
+    #[serde(default)]
+    time: Option<Timestamp>,
+    /// The last undo before the settings were saved.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    undo: Option<Undo>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    only_on_release: bool,
+    /// Earlier versions of Belay saved only a hold and its `held-by`, in these two fields.
+    #[serde(default, skip_serializing)]
+    hold: Option<String>,
+    #[serde(default, skip_serializing)]
+    by: Option<String>,
+    /// The annotation's value.
+    #[serde(skip)]
+    text: String,
+}
+
+impl Saved {
+    fn parse(text: &str) -> Option<Self> {
+        let mut saved: Self = serde_json::from_str(text).ok()?;
+        saved.settings.extend(saved.hold.take().map(|hold| (HOLD.to_owned(), hold)));
+        saved.settings.extend(saved.by.take().map(|by| (HELD_BY.to_owned(), by)));
+        saved.settings.retain(|name, _| is_saved(name));
+        text.clone_into(&mut saved.text);
+        Some(saved)
+    }
+
+    /// False for the copy of an earlier version of Belay.
+    fn has_all_settings(&self) -> bool {
+        self.settings.contains_key(REPO)
+    }
+}
+
+/// A misspelt setting counts, because it may stop updates.
+fn is_saved(name: &str) -> bool {
+    match name.parse::<AnnotationKey>() {
+        Ok(key) => key == AnnotationKey::HeldBy || is_setting(name),
+        Err(_) => nearest(name).is_some(),
+    }
+}
+
+fn is_held(settings: &Values) -> bool {
+    settings.get(HOLD).is_some_and(|hold| hold != "false")
+}
+
+fn is_observed(settings: &Values) -> bool {
+    let mode = settings.get(AnnotationKey::Mode.as_str());
+    mode.is_some_and(|mode| mode == Mode::Observe.as_str())
+}
+
+fn copy_on<'r>(release: &'r Release, prefix: &AnnotationPrefix) -> Option<&'r str> {
+    annotation(&release.metadata, prefix, AnnotationKey::Held).filter(|text| !text.is_empty())
+}
+
+fn write_on(release: &Release, text: &str) -> Step {
+    Step::Annotate {
+        kind: RecordKind::Release,
+        name: name(release).to_owned(),
+        from: Precondition::of(&release.metadata),
+        key: AnnotationKey::Held,
+        value: text.to_owned(),
+    }
+}
+
+/// A write that must come before anything else, because the annotations cannot be trusted.
+pub(super) struct Correction {
+    pub(super) step: Step,
+    /// `None` if no setting changes.
+    pub(super) message: Option<String>,
+}
+
+/// A workload's settings, and the copies that Belay has of them.
+pub(super) struct SavedSettings<'a> {
+    workload: &'a WorkloadFacts,
+    releases: &'a [&'a Release],
+    prefix: &'a AnnotationPrefix,
+    now: Timestamp,
+    live: Values,
+    newest: Option<Saved>,
+}
+
+impl<'a> SavedSettings<'a> {
+    /// `releases` are those of the workload's target.
+    pub(super) fn new(
+        workload: &'a WorkloadFacts,
+        releases: &'a [&'a Release],
+        settings: &'a Settings,
+        now: Timestamp,
+    ) -> Self {
+        let prefix = &settings.prefix;
+        let mut live = Values::new();
+        for (key, value) in &workload.annotations {
+            if let Some(name) = prefix.strip(key)
+                && is_saved(name)
+                && value.len() <= MAX_VALUE
+            {
+                live.insert(name.to_owned(), value.clone());
+            }
+        }
+
+        let mut this = Self { workload, releases, prefix, now, live, newest: None };
+        let on_releases = releases.iter().filter_map(|release| copy_on(release, prefix));
+        let copies = this.annotation(AnnotationKey::Held).into_iter().chain(on_releases);
+        this.newest = copies.filter_map(Saved::parse).max_by_key(|saved| saved.time);
+        this
+    }
+
+    pub(super) fn of(target: &'a Target<'_>) -> Self {
+        Self::new(target.workload, &target.history.releases, target.settings, target.now)
+    }
+
+    fn annotation(&self, key: AnnotationKey) -> Option<&'a str> {
+        self.workload.annotations.get(&self.prefix.key(key)).map(String::as_str)
+    }
+
+    /// The newest copy, unless it is from a deleted workload.
+    fn own(&self) -> Option<&Saved> {
+        self.newest.as_ref().filter(|saved| saved.uid == self.workload.uid)
+    }
+
+    /// An undo since the settings were saved.
+    fn new_undo(&self) -> Option<&'a Undo> {
+        let known = self.own().and_then(|saved| saved.undo.as_ref()).map(|undo| undo.time);
+        self.workload.undo.as_deref().filter(|undo| Some(undo.time) > known)
+    }
+
+    fn has_lost_copy(&self, saved: &Saved) -> bool {
+        !saved.only_on_release && self.annotation(AnnotationKey::Held) != Some(&saved.text)
+    }
+
+    /// For a workload with settings, but without a ReleaseTarget. If it has left Belay, an undo does
+    /// not bring it back, and a person who does starts without the earlier settings.
+    pub(super) fn before_following(&self) -> Option<Correction> {
+        let mut runs = self.releases.iter().flat_map(|release| activations(release));
+        let was_followed =
+            runs.any(|run| run.workload.as_ref().is_some_and(|ran| ran.uid == self.workload.uid));
+        let is_enrolment = |name: &String| name == REPO || name == AnnotationKey::Copies.as_str();
+        if let Some(undo) = self.new_undo()
+            && was_followed
+            && undo.written.iter().any(is_enrolment)
+        {
+            let changes = undo.written.iter().map(|name| (name.clone(), None)).collect();
+            let message = "the workload had left Belay; removed the annotations that `rollout undo` \
+                           brought back";
+            return Some(Correction {
+                step: self.annotate(changes),
+                message: Some(message.into()),
+            });
+        }
+
+        if self.own().is_none() {
+            return self.restore();
+        }
+        let keeper =
+            self.releases.iter().find(|release| copy_on(release, self.prefix).is_some())?;
+        Some(Correction { step: write_on(keeper, ""), message: None })
+    }
+
+    /// For a workload that has lost `repo`, or names another target. An undo to a ReplicaSet from
+    /// before Belay leaves none of Belay's annotations, so if some are left, a person removed `repo`.
+    pub(super) fn before_unfollowing(&self) -> Option<Step> {
+        let mut keys = self.workload.annotations.keys();
+        if !self.live.contains_key(REPO) && keys.any(|key| self.prefix.strip(key).is_some()) {
+            return None;
+        }
+        self.new_undo()?;
+        self.own().filter(|saved| saved.has_all_settings())?;
+        Some(self.restore()?.step)
+    }
+
+    /// Puts back what a write of all annotations has changed.
+    pub(super) fn restore(&self) -> Option<Correction> {
+        let saved = self.newest.as_ref()?;
+        let mut changes = self.differences(saved);
+        let mut message = None;
+        if !changes.is_empty() {
+            let names = changes.keys().filter(|name| *name != HELD_BY);
+            message = Some(format!(
+                "the workload's annotations were replaced, as by `rollout undo`; put {} back as before",
+                self.list(names)
+            ));
+        }
+
+        let mut settings = self.live.clone();
+        apply(&mut settings, &changes);
+        if let Some(hold) = self.hold_for_unknown_values(&settings) {
+            message.clone_from(&hold.reason);
+            changes.insert(HOLD.to_owned(), Some(hold.hold.clone()));
+            changes.insert(HELD_BY.to_owned(), Some(hold.to_annotation()));
+            apply(&mut settings, &changes);
+        }
+
+        // Without a new copy, a setting that a person removes next would be put back too.
+        let needs_copy =
+            !changes.is_empty() || self.own().is_some_and(|own| self.has_lost_copy(own));
+        if needs_copy && !is_observed(&settings) {
+            let copy = self.new_copy(settings, false);
+            if self.annotation(AnnotationKey::Held) != Some(&copy) {
+                changes.insert(AnnotationKey::Held.as_str().to_owned(), Some(copy));
+            }
+        }
+        (!changes.is_empty()).then(|| Correction { step: self.annotate(changes), message })
+    }
+
+    /// The settings that differ from the copy, although nobody has edited them.
+    fn differences(&self, saved: &Saved) -> Changes {
+        let mut changes = Changes::new();
+        let is_own = saved.uid == self.workload.uid;
+
+        let undo = self.workload.undo.as_deref().filter(|_| is_own);
+        for name in undo.into_iter().flat_map(|undo| &undo.written) {
+            let is_known = saved.has_all_settings() || name == HOLD || name == HELD_BY;
+            let before = saved.settings.get(name);
+            if is_known && self.live.get(name).is_some_and(|live| Some(live) != before) {
+                changes.insert(name.clone(), before.cloned());
+            }
+        }
+
+        let was_replaced = if saved.only_on_release {
+            !is_own || self.new_undo().is_some()
+        } else {
+            self.has_lost_copy(saved)
+        };
+        if !was_replaced {
+            return changes;
+        }
+
+        // An undo that only removes fields leaves no entry in `managedFields`. But unlike a
+        // manifest, a ReplicaSet has Belay's own annotations.
+        let own_keys = [AnnotationKey::Held, AnnotationKey::Release];
+        let has_own_keys = own_keys.into_iter().any(|key| self.annotation(key).is_some());
+        let was_undone = is_own && (self.new_undo().is_some() || has_own_keys);
+        for (name, value) in &saved.settings {
+            let is_wanted = was_undone || (name == HOLD && is_held(&saved.settings));
+            if is_wanted && name != HELD_BY && !self.live.contains_key(name) {
+                changes.insert(name.clone(), Some(value.clone()));
+            }
+        }
+        if changes.contains_key(HOLD) {
+            changes.insert(HELD_BY.to_owned(), saved.settings.get(HELD_BY).cloned());
+        }
+        changes
+    }
+
+    /// An undo owns only what it has changed. If that now equals the copy, somebody had edited it while
+    /// the operator was down. That edit may have forbidden the next update, so a person must decide.
+    fn hold_for_unknown_values(&self, settings: &Values) -> Option<HoldRecord> {
+        let saved = self.own()?;
+        let written_before = saved.undo.as_ref().map(|undo| undo.written.as_slice());
+        let mut unknown: Vec<&String> = self.new_undo()?.written.iter().collect();
+        unknown.retain(|name| {
+            *name != HELD_BY
+                && !written_before.unwrap_or_default().contains(name)
+                && self.live.contains_key(*name)
+                && self.live.get(*name) == saved.settings.get(*name)
+        });
+
+        let is_held_by_person = is_held(settings) && !unknown.iter().any(|name| *name == HOLD);
+        if unknown.is_empty() || is_held_by_person {
+            return None;
+        }
+        let reason = format!(
+            "`rollout undo` reverted an edit of {} that the operator had not seen; check the \
+             settings, then resume",
+            self.list(unknown.into_iter())
+        );
+        Some(HoldRecord {
+            hold: Hold::Here.as_str().to_owned(),
+            by: "Belay".to_owned(),
+            time: self.now,
+            reason: Some(reason),
+        })
+    }
+
+    /// The copy for a new Release, if it would otherwise take a write of its own.
+    pub(super) fn first_copy(&self) -> Option<String> {
+        let is_needed = self.newest.is_none() && !is_held(&self.live);
+        is_needed.then(|| self.new_copy(self.live.clone(), true))
+    }
+
+    /// The next write that brings the copies up to date. A new copy goes on `keeper`.
+    pub(super) fn save(&self, keeper: Option<&Release>) -> Option<Step> {
+        let is_held = is_held(&self.live);
+        let may_annotate = !is_observed(&self.live);
+        // A record that stayed would name the wrong person for the next hold.
+        if may_annotate && !is_held && self.live.contains_key(HELD_BY) {
+            return Some(self.annotate([(HELD_BY.to_owned(), None)].into()));
+        }
+
+        let own = self.own();
+        let has_changed = own.is_some_and(|own| !own.only_on_release || own.settings != self.live);
+        let only_on_release = !(may_annotate && (is_held || has_changed));
+        let current = own.filter(|own| {
+            own.settings == self.live
+                && own.only_on_release == only_on_release
+                && self.new_undo().is_none()
+        });
+        let Some(current) = current else {
+            let copy = self.new_copy(self.live.clone(), only_on_release);
+            if only_on_release {
+                return Some(write_on(keeper?, &copy));
+            }
+            let name = AnnotationKey::Held.as_str().to_owned();
+            return Some(self.annotate([(name, Some(copy))].into()));
+        };
+
+        // The copy stays on its Release until that is deleted, so that an update costs no write. That of
+        // a hold moves to the active Release, which is never deleted.
+        let keeper = keeper?;
+        let has_copy = |release: &&Release| copy_on(release, self.prefix) == Some(&current.text);
+        let holder = if is_held {
+            Some(keeper).filter(has_copy)
+        } else {
+            self.releases.iter().copied().find(has_copy)
+        };
+        let Some(holder) = holder else { return Some(write_on(keeper, &current.text)) };
+        let mut others = self.releases.iter().filter(|release| !is_same(release, holder));
+        Some(write_on(others.find(|release| copy_on(release, self.prefix).is_some())?, ""))
+    }
+
+    fn new_copy(&self, settings: Values, only_on_release: bool) -> String {
+        let previous = self.newest.as_ref().and_then(|saved| saved.time);
+        let earliest = previous.map(|time| time::plus(time, SignedDuration::from_secs(1)));
+        let saved = Saved {
+            settings,
+            uid: self.workload.uid.clone(),
+            time: earliest.max(Some(self.now)),
+            undo: self.workload.undo.as_deref().cloned(),
+            only_on_release,
+            hold: None,
+            by: None,
+            text: String::new(),
+        };
+        // Serializing strings and times cannot fail.
+        serde_json::to_string(&saved).unwrap_or_default()
+    }
+
+    fn key(&self, name: &str) -> String {
+        format!("{}/{name}", self.prefix)
+    }
+
+    fn list<'n>(&self, names: impl Iterator<Item = &'n String>) -> String {
+        names.map(|name| self.key(name)).collect::<Vec<_>>().join(", ")
+    }
+
+    fn annotate(&self, changes: Changes) -> Step {
+        let annotations = changes.into_iter().map(|(name, value)| (self.key(&name), value));
+        Step::annotate_keys(self.workload, annotations.collect())
+    }
+}
+
+fn apply(settings: &mut Values, changes: &Changes) {
+    for (name, value) in changes {
+        match value {
+            Some(value) => settings.insert(name.clone(), value.clone()),
+            None => settings.remove(name),
+        };
+    }
+}
