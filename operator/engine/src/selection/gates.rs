@@ -209,7 +209,7 @@ impl Gates<'_> {
         }
     }
 
-    fn runs_commit(&self) -> bool {
+    pub(super) fn runs_commit(&self) -> bool {
         let image_tag = self.context.running.image_tag.unwrap_or_default();
         image_tag.split(suffix::SEPARATORS).any(suffix::is_commit)
     }

@@ -1,6 +1,7 @@
 //! Chooses the version that becomes the next Release, and says what holds each other one back.
 
 mod approval;
+mod dead_end;
 mod form;
 mod gates;
 mod mismatch;
@@ -155,6 +156,9 @@ pub enum Obstacle {
     /// The next image tag cannot be derived from the running one. The message names the annotation
     /// to set.
     Form(String),
+    /// No tag can follow the running one, unless the publisher is still pushing them. The message names
+    /// the annotation to set.
+    Suspected(String),
 }
 
 impl Selection {

@@ -2,7 +2,7 @@
 
 use std::{cell::OnceCell, collections::BTreeMap};
 
-use belay_api::{AnnotationPrefix, annotations::AnnotationKey, limits, target::Gate};
+use belay_api::{AnnotationPrefix, limits, target::Gate};
 use jiff::Timestamp;
 
 use super::{
@@ -113,12 +113,12 @@ pub fn select(settings: &TargetSettings, context: &Context<'_>) -> Selection {
         selection.candidates.push(candidate);
     }
     (selection.unclear, selection.no_images) = (some_of(&unclear), some_of(&no_images));
-    if running.shape.is_some() && all.iter().all(|one| one.mismatch.is_some()) {
-        let tag = limits::clip(context.running.image_tag.unwrap_or_default(), 128);
-        let key = context.prefix.key(AnnotationKey::TagPattern);
-        selection.unclear.get_or_insert_with(|| {
-            format!("the repository has no tag that can follow {tag}; check its name and {key}")
-        });
+    if selection.updates.is_empty() && selection.obstacle.is_none() {
+        selection.obstacle = gates.dead_end(&all);
+        // The mode `observe` reports no stall, but it does report this note.
+        if let Some(Obstacle::Form(message) | Obstacle::Suspected(message)) = &selection.obstacle {
+            selection.unclear.get_or_insert_with(|| message.clone());
+        }
     }
     shorten(&mut selection, &is_notable);
     if settings.is_held() && settings.has_waiting_releases() {

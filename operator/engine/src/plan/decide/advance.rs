@@ -1,6 +1,12 @@
 //! Decides whether the best candidate may start now.
 
-use belay_api::{annotations::AnnotationKey, gates::WaitReason, shell::quote, target::Gate};
+use belay_api::{
+    annotations::AnnotationKey,
+    gates::WaitReason,
+    shell::quote,
+    target::{Gate, Note},
+};
+use jiff::{SignedDuration, Timestamp};
 
 use super::{breaker, failure::failed_rollback, foreign_rollout, select};
 use crate::{
@@ -15,8 +21,12 @@ use crate::{
         source::fixed_tag,
         target::Target,
     },
-    selection::{Candidate, Obstacle, Selected},
+    selection::{Candidate, Obstacle, Selected, Selection},
+    time,
 };
+
+/// How long a publisher may take to push all variants of a version.
+const LONGEST_PUSH: SignedDuration = SignedDuration::from_hours(1);
 
 /// A selected version that has passed this module's gates too. No other code can build one, and
 /// `prepare` makes an update of nothing else.
@@ -38,13 +48,7 @@ pub(super) fn choose(
     let selection = select::candidates(target, findings)?;
     select::report(target, &selection, true, findings);
     select::poll_overdue_images(target, &selection, findings);
-    match &selection.obstacle {
-        Some(Obstacle::Order(one)) => {
-            findings.stall(Stall::CannotCompare, how_to_order(target, one));
-        }
-        Some(Obstacle::Form(message)) => findings.stall(Stall::CannotCompare, message),
-        None => {}
-    }
+    report_obstacle(target, &selection, findings);
     let own_move = in_flight(target, rollout);
     let waiting =
         if own_move.is_none() { selection.offers().cloned().collect() } else { Vec::new() };
@@ -67,6 +71,42 @@ pub(super) fn choose(
         return Some((None, waiting));
     }
     Some((Some(Cleared(selected)), waiting))
+}
+
+/// Stalls the target if no update will come until a person changes a setting.
+fn report_obstacle(target: &Target<'_>, selection: &Selection, findings: &mut Findings) {
+    let (message, since) = match &selection.obstacle {
+        Some(Obstacle::Order(candidate)) => (how_to_order(target, candidate), None),
+        Some(Obstacle::Form(message)) => (message.into(), None),
+        Some(Obstacle::Suspected(message)) => {
+            let note = target.was.note(Note::NextReleaseUnclear);
+            (message.into(), Some(note.map_or(target.now, |note| note.since)))
+        }
+        None => {
+            let Some((message, since)) = missing_variant(target, selection) else { return };
+            (message, Some(since))
+        }
+    };
+    if since.is_none_or(|since| findings.has_come(time::plus(since, LONGEST_PUSH), target.now)) {
+        findings.stall(Stall::CannotCompare, message);
+    }
+}
+
+/// For GitHub's releases: what to do if the best one lacks an image with the running suffix, and since
+/// when it does.
+fn missing_variant(target: &Target<'_>, selection: &Selection) -> Option<(Message, Timestamp)> {
+    let best = selection.updates.first().filter(|_| !target.config.repo.is_registry())?;
+    let since = select::missing_images(target).get(best)?.since;
+    let form = target.tag_form();
+    let template = form.template()?.to_string();
+    if template.ends_with('}') {
+        return None;
+    }
+    let key = target.settings.prefix.key(AnnotationKey::TagTemplate);
+    let message = format!(
+        "the registry has no image of {best} in the form {template}; if the publisher has retired that          form, set {key} to its successor"
+    );
+    Some((message.into(), since))
 }
 
 /// The gate at which a version would wait if selection chose it now.

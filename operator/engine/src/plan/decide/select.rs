@@ -162,7 +162,7 @@ fn replaced_repository(target: &Target<'_>) -> Option<String> {
 }
 
 /// Since when each candidate has been waiting for its image, by the stored status.
-fn missing_images(target: &Target<'_>) -> BTreeMap<String, Missing> {
+pub(super) fn missing_images(target: &Target<'_>) -> BTreeMap<String, Missing> {
     let has_arrived = |tag: &str| {
         let image_tag = target.image_tag(&target.tag_form(), tag);
         let images = image_tag.and_then(|image_tag| target.next_images(tag, &image_tag).ok());

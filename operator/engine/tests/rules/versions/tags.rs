@@ -10,6 +10,7 @@ use rstest::rstest;
 use crate::{
     ask::query,
     case::{Case, DAY, HOUR, at, digest, image, name_of},
+    news::news,
 };
 
 /// Tags that most repositories have besides their releases.
@@ -32,20 +33,25 @@ fn list(case: &mut Case, tags: &str) {
     list_only(case, &all);
 }
 
-pub(super) fn list_only(case: &mut Case, all: &[&str]) {
+pub(crate) fn list_only(case: &mut Case, all: &[&str]) {
     for _ in 0..2 {
-        let Some(Query::Tags(query)) = query(case) else { panic!("no tags are asked for") };
-        let filter = query.filter.after_checks(case.observed.images.len());
-        let mut shortlist = Shortlist::new(&filter);
-        for tag in all {
-            shortlist.add(tag);
-            if !case.registry.contains_key(&image(tag)) {
-                case.serve(tag, 'a');
-            }
-        }
-        case.observed.source = Fact::known(SourceAnswer::tags(shortlist.finish()), at(case.now));
+        show(case, all);
         case.work(HOUR);
     }
+}
+
+/// The registry lists these tags from now on.
+pub(crate) fn show(case: &mut Case, all: &[&str]) {
+    let Some(Query::Tags(query)) = query(case) else { panic!("no tags are asked for") };
+    let filter = query.filter.after_checks(case.observed.images.len());
+    let mut shortlist = Shortlist::new(&filter);
+    for tag in all {
+        shortlist.add(tag);
+        if !case.registry.contains_key(&image(tag)) {
+            case.serve(tag, 'a');
+        }
+    }
+    case.observed.source = Fact::known(SourceAnswer::tags(shortlist.finish()), at(case.now));
 }
 
 const ANY: &[(&str, &str)] = &[("range", ">=1")];
@@ -167,6 +173,73 @@ fn a_tag_that_may_be_newer_is_named(
     let note = find(&case.status().conditions, "NextReleaseUnclear");
     assert_eq!(note.is_some(), words.is_some(), "{note:?}");
     assert!(note.zip(words).is_none_or(|(note, words)| note.message.contains(words)), "{note:?}");
+}
+
+/// `advice` is the setting that the stall names, and `next` is deployed with it.
+#[rstest]
+#[case::one_number("^14", "14-bookworm", "14.3-bookworm 15-bookworm", ("repo", "oci://ghcr.io/acme/web:14-bookworm"), None)]
+#[case::two_numbers("~3.4", "3.4", "3.4.7 3.5", ("repo", "oci://ghcr.io/acme/web:3.4"), None)]
+#[case::no_version("^3", "stable", "4.0.0", ("repo", "oci://ghcr.io/acme/web:stable"), None)]
+#[case::only_commits(">=0", "sha-4f1c9a2", "sha-0b3e8d1", ("repo", "oci://ghcr.io/acme/web:main"), None)]
+#[case::base_image_raised("^3", "3.4.0-alpine3.19", "3.5.0-alpine3.22", ("tag-template", "{version}-alpine3.22"), Some("3.5.0-alpine3.22"))]
+#[case::suffix_renamed("^3", "3.4.0-buster", "3.5.0-trixie", ("tag-template", "{version}-trixie"), Some("3.5.0-trixie"))]
+#[case::suffix_dropped("^3", "3.4.0-ubi", "3.5.0 3.6.0", ("tag-template", "{version}"), Some("3.6.0"))]
+fn a_tag_that_nothing_can_follow_is_announced_once_with_the_setting_that_works(
+    #[case] range: &str,
+    #[case] running: &str,
+    #[case] others: &str,
+    #[case] advice: (&str, &str),
+    #[case] next: Option<&str>,
+) {
+    let tags: Vec<_> = others.split(' ').chain([running]).collect();
+    let mut case = following(running, &[("range", range)]);
+    show(&mut case, &tags);
+    let events = news(&mut case, DAY);
+    let [event] = &events[..] else { panic!("{events:#?}") };
+    let (name, value) = advice;
+    let cause = event.cause.as_deref().unwrap();
+    assert!(cause.contains(&format!("set belay.dev/{name} to {value}")), "{cause}");
+    assert_eq!(case.stalled().as_deref(), Some("CannotCompare"));
+
+    if let Some(next) = next {
+        case.annotate(name.parse().unwrap(), value);
+        list_only(&mut case, &tags);
+        assert_eq!((case.live(), case.stalled()), (image(next), None));
+    }
+}
+
+#[rstest]
+#[case::the_next_major_may_come(">=14", "14-bookworm", "14.3-bookworm", DAY)]
+#[case::the_next_minor_may_come("^3", "3.4", "3.4.7", DAY)]
+#[case::two_numbers_are_all("~3.4", "3.4", "3.5", DAY)]
+#[case::one_version_on_purpose("=3.4.0", "3.4.0", "3.4.1", DAY)]
+#[case::the_variant_is_being_pushed("^3", "3.4.0-slim", "3.5.0 3.5.0-gpu", HOUR / 2)]
+fn a_tag_that_may_be_followed_does_not_stall(
+    #[case] range: &str,
+    #[case] running: &str,
+    #[case] others: &str,
+    #[case] seconds: i64,
+) {
+    let mut case = following(running, &[("range", range)]);
+    show(&mut case, &others.split(' ').chain([running]).collect::<Vec<_>>());
+    assert_eq!(news(&mut case, seconds), []);
+}
+
+#[rstest]
+#[case::retired_suffix("1.0.0-buster", Some("CannotCompare"))]
+#[case::late_build("1.0.0", None)]
+fn a_github_release_without_the_running_variant_stalls_after_an_hour(
+    #[case] running: &str,
+    #[case] expected: Option<&str>,
+) {
+    let mut case = Case::bare(running);
+    case.work(HOUR);
+    case.publish("v1.1.0");
+    case.registry.clear();
+    case.work(HOUR - 1);
+    assert_eq!(case.stalled(), None);
+    case.work(1);
+    assert_eq!(case.stalled().as_deref(), expected);
 }
 
 #[rstest]

@@ -1,0 +1,139 @@
+//! Notices that no tag of a registry will follow the running one, so that updates do not stop in
+//! silence. Each message names the setting that would work.
+
+use std::collections::BTreeSet;
+
+use belay_api::{annotations::AnnotationKey, limits};
+
+use super::{
+    Obstacle,
+    gates::{Gates, Ranked},
+    running::Mismatch,
+    shape::{Difference, Shape},
+};
+use crate::version::{TagParts, Version};
+
+impl Gates<'_> {
+    /// For a target without any update. `tags` are sorted, best first.
+    pub(super) fn dead_end(&self, tags: &[Ranked<'_>]) -> Option<Obstacle> {
+        let shape = self.running.shape.as_ref()?;
+        let tag = limits::clip(self.context.running.image_tag.unwrap_or("latest"), 128);
+        let Some(version) = &self.running.rank.version else {
+            return Some(Obstacle::Form(self.without_version(&tag)));
+        };
+
+        if self.floats_in_range(version, shape, tags) {
+            return Some(Obstacle::Form(format!(
+                "no other tag like {tag} can be in the range, so its new images are never deployed; \
+                 to follow them, {}",
+                self.how_to_follow(&tag)
+            )));
+        }
+
+        self.retired_suffix(&tag, version, tags).or_else(|| {
+            let key = self.key(AnnotationKey::TagPattern);
+            let message = format!(
+                "the repository has no tag that can follow {tag}; check its name and {key}"
+            );
+            tags.iter()
+                .all(|listed| listed.mismatch.is_some())
+                .then_some(Obstacle::Suspected(message))
+        })
+    }
+
+    fn without_version(&self, tag: &str) -> String {
+        if self.runs_commit() {
+            return format!(
+                "the repository has no tag that can follow {tag}, because commits have no order; push \
+                 a tag such as main too and {}, or number the builds and set {} to a form such as \
+                 main-{{commit}}-{{version}}",
+                self.how_to_follow("main"),
+                self.key(AnnotationKey::TagPattern)
+            );
+        }
+        format!(
+            "the repository has no tag that can follow {tag}; correct {} or {}, or to follow new \
+             images of {tag}, {}",
+            self.key(AnnotationKey::Range),
+            self.key(AnnotationKey::TagPattern),
+            self.how_to_follow(tag)
+        )
+    }
+
+    fn how_to_follow(&self, tag: &str) -> String {
+        let settings = self.settings;
+        let rules = [
+            (AnnotationKey::Range, settings.range.is_some()),
+            (AnnotationKey::TagPattern, settings.lists_releases),
+            (AnnotationKey::TagTemplate, settings.tag_template.is_some()),
+        ];
+        let set = rules.into_iter().filter(|(_, is_set)| *is_set);
+        let keys: Vec<_> = set.map(|(key, _)| self.key(key)).collect();
+        let repo = self.key(AnnotationKey::Repo);
+        format!("set {repo} to {}:{tag} and remove {}", settings.repo, keys.join(" and "))
+    }
+
+    /// Whether the range asks for the releases within a short tag, as `^16` does for `16-alpine`.
+    fn floats_in_range(&self, running: &Version, shape: &Shape, tags: &[Ranked<'_>]) -> bool {
+        let Some(range) = &self.settings.range else { return false };
+        let major = running.major();
+        let minor = running.number(1);
+        // Some projects give their releases only two numbers.
+        let has_longer_tags =
+            tags.iter().any(|listed| listed.mismatch == Some(Mismatch::Shape(Difference::Length)));
+        let (within, next) = match shape.count() {
+            1 => (format!("{major}"), format!("{}.0.0", major.saturating_add(1))),
+            2 if has_longer_tags => {
+                (format!("{major}.{minor}"), format!("{major}.{}.0", minor.saturating_add(1)))
+            }
+            _ => return false,
+        };
+
+        let contains =
+            |text: &str| Version::parse(text).is_some_and(|version| range.contains(&version));
+        !contains(&next) && (contains(&format!("{within}.1")) || contains(&format!("{within}.999")))
+    }
+
+    fn retired_suffix(
+        &self,
+        tag: &str,
+        running: &Version,
+        tags: &[Ranked<'_>],
+    ) -> Option<Obstacle> {
+        let newer = tags.iter().filter_map(|listed| {
+            let Some(Mismatch::Shape(
+                difference @ (Difference::Variant | Difference::VariantNumber),
+            )) = listed.mismatch
+            else {
+                return None;
+            };
+            let version = listed.rank.version.as_ref()?;
+            let is_wanted = self.prerelease(listed).or_else(|| self.out_of_range(listed)).is_none();
+            let is_newer = version > running && !version.is_sibling_of(running);
+            (is_wanted && is_newer).then_some((difference, version, listed.release.tag.as_str()))
+        });
+        let newer: Vec<_> = newer.collect();
+        let (difference, _, closest) = newer.iter().min_by_key(|(difference, ..)| *difference)?;
+
+        let parts = TagParts::of(closest)?;
+        let key = if self.settings.lists_releases {
+            AnnotationKey::TagPattern
+        } else {
+            AnnotationKey::TagTemplate
+        };
+        let message = format!(
+            "newer versions such as {closest} have no tag like {tag}; to follow them, set {} to \
+             {}{{version}}{}, or set the image yourself once",
+            self.key(key),
+            parts.prefix,
+            parts.suffix
+        );
+
+        // Publishers push the variants of one version one after the other. But they retire a base image
+        // by raising its number, as from `alpine3.20` to `alpine3.21`.
+        let versions: BTreeSet<_> =
+            newer.iter().map(|(_, version, _)| version.semantic()).collect();
+        let is_certain = versions.len() > 1 || *difference == Difference::VariantNumber;
+        Some(if is_certain { Obstacle::Form(message) } else { Obstacle::Suspected(message) })
+    }
+}
