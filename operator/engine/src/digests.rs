@@ -1,7 +1,9 @@
-//! The annotation `digests` of a Release that follows a fixed tag. This is a stored format.
+//! The annotation `digests` of a Release. This is a stored format.
 //!
-//! The registry may delete an image index soon after its tag moves, so Belay records the digests that it
-//! will need later.
+//! A tag may move, and the registry may delete an image index soon afterwards, so Belay records what
+//! it will need later.
+
+use std::collections::BTreeMap;
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey};
 use serde::{Deserialize, Serialize};
@@ -21,6 +23,13 @@ pub struct Digests {
     /// The images that only its migration runs, each with its digest.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub migration: Vec<String>,
+    /// By container: the digest that its pods ran, unless the status has the registry's. Some runtimes
+    /// report the manifest of their platform, so it need not equal the tag's digest.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub ran: BTreeMap<String, String>,
+    /// For a fixed tag: the platforms of the nodes that its image lacks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lacks: Option<Vec<String>>,
 }
 
 impl Digests {

@@ -166,8 +166,9 @@ table! {
         Journal = "journal", Place::Own,
         /// On a Release: the Job of its migration, and the result.
         Migration = "migration", Place::Own,
-        /// On a Release of a fixed tag: the manifests of its image, later indexes of that image, and the
-        /// digest of its migration's own image.
+        /// On a Release that Belay found running: the digests that its pods ran. On a Release of a fixed
+        /// tag: the manifests of its image, the platforms that it lacks, later indexes of that image, and
+        /// the digest of its migration's own image.
         Digests = "digests", Place::Own,
         /// On a ReleaseTarget: since when Belay has seen each tag that waits for `min-age`.
         Sightings = "sightings", Place::Own,

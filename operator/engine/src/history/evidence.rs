@@ -1,14 +1,15 @@
 //! What all runs of a Release say about it. Blocks, ways back and stalls follow from this.
 
 use belay_api::{
-    Release,
+    NamedValue as _, Release,
     conditions::{AT_FAULT, CONTAINERS_STARTED},
     gates::Verdict,
     release::Activation,
+    target::Note,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use super::{activations, analysis_failure, condition, is_update, reason, verdict};
+use super::{activations, analysis_failure, condition, is_update, must_roll_back, reason, verdict};
 use crate::judge::is_environmental;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,6 +56,16 @@ impl Evidence {
 
 pub fn is_proven(release: &Release) -> bool {
     Evidence::of(release, false) == Evidence::Proven
+}
+
+/// Whether its last run has failed, and no earlier one speaks for it. Only an update tries it again.
+pub fn is_known_to_fail(release: &Release) -> bool {
+    must_roll_back(release) && !is_proven(release)
+}
+
+/// Whether a proven Release was crashing when its last run ended.
+pub fn was_crashing(release: &Release) -> bool {
+    condition(release, Note::CrashLoop.as_str()).is_some()
 }
 
 /// What a comparison has shown to be the cause of the last run's failure, in place of the release.

@@ -27,6 +27,7 @@ mod source;
 mod stateful_set;
 mod step;
 mod target;
+mod way_back;
 
 use std::ops::ControlFlow::{Break, Continue};
 
@@ -100,6 +101,10 @@ fn stages(target: &Target<'_>, findings: &mut Findings) -> (Rollout, Outcome) {
         return (Rollout::default(), Outcome::Idle);
     }
 
+    // This comes before the verdict, which ends the watch of the pods.
+    if let Some(step) = way_back::record(target, findings) {
+        return (Rollout::default(), Outcome::Write(step));
+    }
     let (rollout, step) = record::record(target, findings);
     if let Some(step) = step {
         return (rollout, Outcome::Write(step));

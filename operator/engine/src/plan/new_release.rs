@@ -60,7 +60,11 @@ pub(crate) fn create_release(
             container: target.config.containers.first().map(ToString::to_string),
         }),
     };
-    let digests = Digests { manifests: target.manifests(tag), ..Digests::default() };
+    let digests = Digests {
+        manifests: target.manifests(tag),
+        lacks: target.missing_platforms(tag),
+        ..Digests::default()
+    };
     let prefix = &target.settings.prefix;
     let mut annotations = BTreeMap::new();
     if digests != Digests::default() {

@@ -27,7 +27,7 @@ pub(crate) fn version(letter: char) -> String {
 
 impl Case {
     /// A chart that says `main`, whose two pods run `a`. Belay has not looked yet.
-    fn floating() -> Self {
+    pub(crate) fn floating() -> Self {
         let mut case = Self::bare("main");
         case.annotate(AnnotationKey::Repo, &format!("oci://{}", image("main")));
         case.push('a');

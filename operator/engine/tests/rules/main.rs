@@ -45,5 +45,6 @@ mod source;
 mod undo;
 mod unfollowed;
 mod versions;
+mod way_back;
 mod who;
 mod withdrawn;

@@ -15,8 +15,8 @@ use belay_api::{Release, annotations::OnFailure, target::Note};
 use super::{Decision, Known, Rule, advance, pin, select};
 use crate::{
     history::{
-        activations, condition, is_first_pin, is_healthy, is_proven, is_same, last_activation,
-        must_roll_back, tag,
+        activations, condition, is_first_pin, is_healthy, is_known_to_fail, is_same,
+        last_activation, tag,
     },
     plan::{
         findings::{Findings, Progress},
@@ -84,10 +84,9 @@ fn candidates<'a>(target: &Target<'a>) -> Vec<&'a Release> {
     let way_back = own.filter(|_| target.config.on_failure == OnFailure::Rollback);
     best.extend(way_back.and_then(|own| target.destinations(own).first().copied()));
     // Once a temporary block has expired, the Release gets another try.
-    let is_failed = |one: &Release| {
-        must_roll_back(one)
-            && !is_proven(one)
-            && target.block(one).is_none_or(|block| block.counts_at(target.now))
+    let is_failed = |release: &Release| {
+        is_known_to_fail(release)
+            && target.block(release).is_none_or(|block| block.counts_at(target.now))
     };
     best.retain(|release| {
         let own = target.history.release(&target.release_name(tag(release)));

@@ -11,7 +11,7 @@ use jiff::Timestamp;
 
 use super::{Rule, pin, write};
 use crate::{
-    history::{images, tag},
+    history::{images, last_activation, tag},
     image::ImageRef,
     judge::{RolloutState, judge},
     plan::{
@@ -23,6 +23,10 @@ use crate::{
     },
     time,
 };
+
+/// Ends the version of a Release whose containers run different versions, if that of the first one has
+/// run in all of them before. The earlier Release remains a way back.
+const MIXED: &str = "+mixed";
 
 /// Waits for the workload's own rollout, then records what runs as the first Release. Returns
 /// whether the workload may move.
@@ -66,7 +70,7 @@ pub(super) fn record<'a>(
     }
     // Without the published versions, the Release would be named after the image tag.
     if target.versions().is_some() {
-        write(live_release(target, remark, findings))?;
+        write(live_release(target, &target.live_version().0, remark, findings))?;
     }
     Continue(true)
 }
@@ -106,20 +110,20 @@ fn first_seen(target: &Target<'_>) -> Timestamp {
 /// next reconcile recognises it as the active Release by those images.
 fn live_release(
     target: &Target<'_>,
+    tag: &str,
     remark: Option<String>,
     findings: &mut Findings,
 ) -> Option<Step> {
     let live = Some(target.live_image()).filter(|live| !live.is_empty())?;
-    let (tag, _) = target.live_version();
-    let is_published = target.version(&tag).is_some();
-    let Some(release) = target.history.release(&target.release_name(&tag)) else {
+    let is_published = target.version(tag).is_some();
+    let Some(release) = target.history.release(&target.release_name(tag)) else {
         let repository = live.parse::<ImageRef>().map(|image| image.repository().to_string());
         let origin = if is_published {
             Origin::Source
         } else {
             Origin::Image(repository.as_deref().unwrap_or(live))
         };
-        return Some(create_release(target, &tag, origin, remark, findings));
+        return Some(create_release(target, tag, origin, remark, findings));
     };
     let live_images: Vec<_> = (target.config.containers.iter())
         .map(|container| ContainerImage {
@@ -153,25 +157,51 @@ pub(super) fn record_foreign(
     if target.active.is_some() || target.versions().is_none() || target.is_unpinned() {
         return None;
     }
-    let (version, rank) = target.live_version();
-    let name = target.release_name(&version);
-    let is_version = rank.version.is_some() || rank.digest.is_some() || rank.published.is_some();
+    let version = name_of_foreign(target, replaced)?;
+
     // Members compare their versions by name, and a GitHub release may get another than its image.
     let is_named = target.config.repo.is_registry() || target.version(&version).is_some();
-    if target.config.group.is_some() && !is_named {
+    if target.config.group.is_some() && (!is_named || version.ends_with(MIXED)) {
         return None;
     }
+
     // An accepted image may be the running version in another repository.
-    let is_accepted = target.acceptance().is_some();
-    let runs_everywhere = target.config.containers.iter().all(|container| {
+    let has_same_repositories = target.config.containers.iter().all(|container| {
         let before = target.image_in(replaced, container);
-        target.version_of_image(target.live(container)).0 == version
-            && (is_accepted
-                || before.is_none_or(|before| target.is_of_repository(container, &before.asked)))
+        before.is_none_or(|before| target.is_of_repository(container, &before.asked))
     });
+    let name = target.release_name(&version);
     let is_free = target.history.release(&name).is_some() || !target.is_name_taken(&name);
-    if !is_version || !runs_everywhere || !is_free || (version == tag(replaced) && !is_accepted) {
+    if !is_free || !(has_same_repositories || target.acceptance().is_some()) {
         return None;
     }
-    live_release(target, None, findings)
+    live_release(target, &version, None, findings)
+}
+
+/// The version under which the live images are recorded. It is that of the first container.
+fn name_of_foreign(target: &Target<'_>, replaced: &Release) -> Option<String> {
+    let (version, _) = target.live_version();
+    let mut is_mixed = false;
+    for container in &target.config.containers {
+        let (own, rank) = target.version_of_image(target.live(container));
+        if rank.version.is_none() && rank.digest.is_none() && rank.published.is_none() {
+            return None;
+        }
+        is_mixed |= own != version;
+    }
+
+    if !is_mixed {
+        let was_mixed =
+            images(replaced).iter().any(|image| target.version_of_image(&image.asked).0 != version);
+        let is_new = version != tag(replaced) || was_mixed || target.acceptance().is_some();
+        return is_new.then_some(version);
+    }
+
+    // Until a person resumes the target, they may be about to change the next container.
+    if target.adopted_managers().is_empty() || target.config.repo.fixed_tag().is_some() {
+        return None;
+    }
+    let release = target.history.release(&target.release_name(&version));
+    let has_run = release.and_then(last_activation).is_some();
+    Some(if has_run { format!("{version}{MIXED}") } else { version })
 }

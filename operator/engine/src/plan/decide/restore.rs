@@ -9,8 +9,8 @@ use super::{Decision, Known, Rule};
 use crate::{
     annotations::Hold,
     history::{
-        Evidence, activations, is_applied, is_first_pin, is_same, last_activation, must_roll_back,
-        tag, verdict,
+        Evidence, activations, is_applied, is_first_pin, is_known_to_fail, is_same,
+        last_activation, tag, verdict,
     },
     observed::ImageAnswer,
     plan::{
@@ -76,8 +76,8 @@ fn of_member<'a>(target: &Target<'a>, peer: &Member<'a>) -> Option<&'a Release> 
         && peer.follows(&target.config.repo)
         && peer.is_done(version)
         && !peer.is_rolling_back()
-        && !must_roll_back(release)
-        && !own().is_some_and(must_roll_back)
+        && !is_known_to_fail(release)
+        && !own().is_some_and(is_known_to_fail)
         && is_wanted(target, release)
         && !target.is_blocked_in_group(release)
         && (!group::migrates(target) || group::migrated(target, version).is_some());

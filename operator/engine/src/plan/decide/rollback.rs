@@ -14,15 +14,16 @@ use super::{Decision, Rule, advance, select, write};
 use crate::{
     history::{
         attempts, from_release, has_started, is_group_rollback, is_proven, is_system,
-        last_activation, rollback_name, tag, to_release, verdict,
+        last_activation, rollback_name, tag, to_release, verdict, was_crashing,
     },
     judge::RolloutState,
     plan::{
         Lookup, Step,
         common::rollback_status::End,
         findings::{Findings, Progress},
+        group,
         rollout::Rollout,
-        source::registry::{Recheck, needs_recheck, recheck},
+        source::registry::{Recheck, avoids_gone_images, recheck},
         target::Target,
     },
     time,
@@ -73,9 +74,12 @@ fn start<'a>(
     let nowhere = || End::rejected(Rejection::NoReleaseToGoTo);
     let from = target.active_or_last().ok_or_else(nowhere)?;
     let named = Some(rollback.spec.to_release_ref.name.as_str()).filter(|one| !one.is_empty());
-    let to = if needs_recheck(target, rollback) && named.is_none() {
-        let destinations = target.destinations(from).into_iter();
-        let mut checked = destinations.map(|to| (to, recheck(target, rollback, to)));
+    let to = if avoids_gone_images(target, rollback) && named.is_none() {
+        let mut destinations = target.destinations(from);
+        if is_system(rollback) {
+            put_crashing_last(target, &mut destinations);
+        }
+        let mut checked = destinations.into_iter().map(|to| (to, recheck(target, rollback, to)));
         match checked.find(|(_, image)| !matches!(image, Recheck::Gone)).ok_or_else(nowhere)? {
             (_, Recheck::Ask(image)) => {
                 findings.look_up(Lookup::Image(image));
@@ -87,6 +91,18 @@ fn start<'a>(
         target.resolve(from, named, rollback.spec.force).map_err(End::rejected)?
     };
     Ok(write(target.history.begin_rollback(rollback, from, to, findings)))
+}
+
+/// A Release that was crashing when it was replaced is the last choice, unless the ones before it never
+/// ran on the schema of its migration.
+fn put_crashing_last(target: &Target<'_>, destinations: &mut [&Release]) {
+    let has_migrated =
+        |release: &&Release| group::migrates(target) || target.migration(release).is_some();
+    let barrier = destinations.iter().position(has_migrated);
+    let reachable = barrier.map_or(destinations.len(), |barrier| barrier + 1);
+    if let Some(reachable) = destinations.get_mut(..reachable) {
+        reachable.sort_by_key(|release| was_crashing(release));
+    }
 }
 
 fn follow<'a>(

@@ -12,6 +12,7 @@ use jiff::Timestamp;
 use super::Check;
 use crate::{
     annotations::ContainerName,
+    digests::Digests,
     image::ImageRef,
     observed::ImageAnswer,
     plan::{
@@ -191,17 +192,21 @@ fn lost_platforms(
     missing: &[String],
     findings: &mut Findings,
 ) -> Check<Vec<String>> {
-    let mut lost = missing.to_vec();
-    if !lost.is_empty() {
-        let running = target.asked(container);
-        let Some(running) = registry::lookup(target, running, None, findings) else {
-            return Break(Outcome::Undecided);
-        };
-        if let Some(ImageAnswer::Present { missing_platforms, .. }) = running.value() {
-            lost.retain(|platform| !missing_platforms.contains(platform));
-        }
+    if missing.is_empty() {
+        return Continue(Vec::new());
     }
-    Continue(lost)
+    let Some(running) = registry::lookup(target, target.asked(container), None, findings) else {
+        return Break(Outcome::Undecided);
+    };
+
+    let recorded = || Digests::of(target.active?, &target.settings.prefix).lacks;
+    let lacked_before = match running.value() {
+        Some(ImageAnswer::Present { missing_platforms, .. }) => missing_platforms.clone(),
+        // No new pod can start on any platform, so without a record nothing speaks for waiting.
+        Some(answer) if answer.is_gone() => recorded().unwrap_or_else(|| missing.to_vec()),
+        _ => Vec::new(),
+    };
+    Continue(missing.iter().filter(|platform| !lacked_before.contains(platform)).cloned().collect())
 }
 
 /// Suggests a `tag-template` that may find a missing image.

@@ -11,7 +11,7 @@ use crate::{
         Lookup, Outcome,
         common::rollback_status::{End, MAX_ATTEMPTS},
         findings::Findings,
-        source::registry::{Recheck, needs_recheck, recheck},
+        source::registry::{Recheck, avoids_gone_images, recheck},
         target::Target,
     },
 };
@@ -34,7 +34,7 @@ pub(super) fn attempt<'a>(
         owners.retain(|owner| owner.time.is_some() && owner.time <= created);
         change.force_against = owners.into_iter().map(|owner| owner.manager.as_str()).collect();
     }
-    if !needs_recheck(target, rollback) {
+    if rollback.spec.force && !is_system(rollback) {
         return Continue(change);
     }
     match recheck(target, rollback, to) {
@@ -43,6 +43,8 @@ pub(super) fn attempt<'a>(
             findings.look_up(Lookup::Image(image));
             return Break(Outcome::Undecided);
         }
+        // The nodes may still have the image that the user asks for.
+        Recheck::Gone if !avoids_gone_images(target, rollback) => {}
         Recheck::Gone => {
             let message = format!("the registry does not have the image of {} any more", tag(to));
             let step = target.history.end_rollback(rollback, &End::failed(message), findings);

@@ -13,7 +13,7 @@ use belay_api::{
 use super::registry;
 use crate::{
     digests::Digests,
-    history::{created, has_failed, images, is_proven, name, tag, version},
+    history::{created, images, is_known_to_fail, name, tag, version},
     observed::{ImageAnswer, ImageDetails},
     plan::{
         Precondition, RecordKind, Step,
@@ -139,9 +139,8 @@ pub(crate) fn write(release: &Release, digests: &Digests) -> Step {
 pub(crate) fn to_repair<'a>(target: &Target<'a>) -> Option<&'a Release> {
     target.polled_digest()?;
     // A Release that has failed must be left, not deployed again.
-    let active = target.active.filter(|active| {
-        (!has_failed(active) || is_proven(active)) && !target.is_blocked(active)
-    })?;
+    let active =
+        target.active.filter(|active| !is_known_to_fail(active) && !target.is_blocked(active))?;
     let image = target.written(active, images(active).first()?);
     // If admission has written another digest, a new apply would change nothing.
     let is_live = target.live_image().ends_with(image.split_once('@')?.1);

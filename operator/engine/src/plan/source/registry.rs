@@ -4,8 +4,9 @@ use belay_api::{Duration, Release, Rollback, annotations::ImageCheck};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
-    history::{created, is_healthy, is_same, is_system, version},
-    image::ImageRef,
+    digests::Digests,
+    history::{self, created, is_healthy, is_same, is_system, version},
+    image::{ImageRef, is_digest},
     observed::{Fact, ImageAnswer},
     plan::{IntendedImage, Lookup, findings::Findings, target::Target},
     selection::Versions,
@@ -139,10 +140,10 @@ pub(crate) fn labels(target: &Target<'_>, image: &str) -> Option<String> {
     target.observed.images.get(image)?.value()?.details()?.labels(target.config.repo.fixed_tag()?)
 }
 
-/// Whether Belay checks the destination's images in the registry before a Rollback. It always does for
-/// an automatic Rollback. For a fixed tag it also does for a user's Rollback without `force`, because
-/// registries often delete untagged digests.
-pub(crate) fn needs_recheck(target: &Target<'_>, rollback: &Rollback) -> bool {
+/// Whether a Rollback stays away from a Release whose images are gone. An automatic one always does.
+/// For a fixed tag a user's Rollback without `force` does too, because registries often delete
+/// untagged digests.
+pub(crate) fn avoids_gone_images(target: &Target<'_>, rollback: &Rollback) -> bool {
     is_system(rollback) || (target.config.repo.fixed_tag().is_some() && !rollback.spec.force)
 }
 
@@ -170,33 +171,76 @@ pub(crate) fn recheck(target: &Target<'_>, rollback: &Rollback, release: &Releas
         })
     };
     let mut images = target.images_of(release);
-    for one in images.iter_mut().filter(|_| target.config.image_check != ImageCheck::Skip) {
-        let Some(image) = target.image_in(release, target.leader(&one.container)) else { continue };
-        let Some(answer) = fresh(&one.image) else { return Recheck::Ask(one.image.clone()) };
-        if answer.value().is_some_and(ImageAnswer::is_gone) {
-            if still_serves(target, release) {
-                continue;
-            }
-            return Recheck::Gone;
-        }
-        let healthy = match (answer.value(), &image.digest) {
-            (Some(ImageAnswer::NoImage { .. }), _) => return Recheck::Gone,
-            (Some(ImageAnswer::Present { digest: Some(now), .. }), Some(then))
-                if now != then && !one.image.contains('@') =>
-            {
-                then
-            }
+    if target.config.image_check == ImageCheck::Skip {
+        return Recheck::Deployable(images);
+    }
+
+    for intended in &mut images {
+        let Some(answer) = fresh(&intended.image) else {
+            return Recheck::Ask(intended.image.clone());
+        };
+        let (tagged, lacks, details) = match answer.value() {
+            Some(answer) if answer.is_gone() && still_serves(target, release) => continue,
+            Some(answer) if answer.is_gone() => return Recheck::Gone,
+            Some(ImageAnswer::NoImage { .. }) => return Recheck::Gone,
+            Some(ImageAnswer::Present {
+                digest: Some(digest), missing_platforms, details, ..
+            }) => (digest, missing_platforms, details.as_deref()),
             _ => continue,
         };
-        let Ok(parsed) = image.asked.parse::<ImageRef>() else { continue };
-        let pinned = format!("{}@{healthy}", parsed.repository());
-        match fresh(&pinned).map(Fact::value) {
-            None => return Recheck::Ask(pinned),
-            Some(Some(answer)) if answer.is_gone() => return Recheck::Gone,
-            Some(_) => one.image = pinned,
+
+        let Some(ran) = RanImage::of(target, release, intended) else { continue };
+        let is_member = details.is_some_and(|details| details.members.contains(&ran.digest));
+        if ran.digest == *tagged || is_member {
+            continue;
+        }
+
+        let Some(answer) = fresh(&ran.image) else { return Recheck::Ask(ran.image) };
+        let is_usable = matches!(
+            answer.value(),
+            Some(ImageAnswer::Present { missing_platforms, .. })
+                if missing_platforms.iter().all(|platform| lacks.contains(platform))
+        );
+        // A node may report a digest that the registry never had, or that of its own platform only. That
+        // does not show that the tag has moved, unless the tag now names the image that Belay leaves.
+        let mut left = target.active.into_iter().flat_map(history::images);
+        let has_moved =
+            ran.is_from_registry || left.any(|image| image.digest.as_ref() == Some(tagged));
+        if has_moved && answer.value().is_some_and(ImageAnswer::is_gone) {
+            return Recheck::Gone;
+        }
+        if has_moved || is_usable {
+            intended.image = ran.image;
         }
     }
     Recheck::Deployable(images)
+}
+
+/// What a tag named while its Release ran.
+struct RanImage {
+    /// The repository and the digest.
+    image: String,
+    digest: String,
+    /// Otherwise it is from a pod's status.
+    is_from_registry: bool,
+}
+
+impl RanImage {
+    /// `None` if the image is pinned already, or its digest is unknown.
+    fn of(target: &Target<'_>, release: &Release, intended: &IntendedImage) -> Option<Self> {
+        let parsed =
+            intended.image.parse::<ImageRef>().ok().filter(|image| image.digest().is_none())?;
+        let mut recorded =
+            history::images(release).iter().filter(|image| image.asked == intended.image);
+        let of_registry = recorded.clone().find_map(|image| image.digest.clone());
+        let is_from_registry = of_registry.is_some();
+
+        let mut of_pods = Digests::of(release, &target.settings.prefix).ran;
+        let digest = of_registry
+            .or_else(|| recorded.find_map(|image| of_pods.remove(&image.container)))
+            .filter(|digest| is_digest(digest))?;
+        Some(Self { image: format!("{}@{digest}", parsed.repository()), digest, is_from_registry })
+    }
 }
 
 /// Whether pods with a fixed tag's previous digest still run, because the current rollout has not finished.

@@ -57,12 +57,25 @@ impl Target<'_> {
         self.observed.images.get(&self.image_with(digest)?)?.value()?.details()
     }
 
+    /// What the registry has said about a digest of the fixed tag.
+    fn answers_about<'s>(&'s self, version: &'s str) -> impl Iterator<Item = &'s ImageAnswer> {
+        self.observed.images.iter().filter_map(move |(image, answer)| {
+            let pinned = self.config.repo.pinned_version(&image.parse().ok()?)?;
+            if pinned == version { answer.value() } else { None }
+        })
+    }
+
+    /// The missing platforms that a new Release of a version records.
+    pub(crate) fn missing_platforms(&self, version: &str) -> Option<Vec<String>> {
+        self.answers_about(version).find_map(|answer| match answer {
+            ImageAnswer::Present { missing_platforms, .. } => Some(missing_platforms.clone()),
+            _ => None,
+        })
+    }
+
     /// The manifests that a new Release of a version records.
     pub(crate) fn manifests(&self, version: &str) -> Vec<String> {
-        let of_version = self.observed.images.iter().find_map(|(image, answer)| {
-            let pinned = self.config.repo.pinned_version(&image.parse().ok()?)?;
-            if pinned == version { answer.value()?.details() } else { None }
-        });
+        let of_version = self.answers_about(version).find_map(ImageAnswer::details);
         let rebuild = self.rebuild.filter(|rebuild| rebuild.versions.get(version).is_some());
         let details = of_version.or_else(|| self.details(&rebuild?.index));
         details.map(|details| details.members.clone()).unwrap_or_default()

@@ -1,0 +1,95 @@
+//! Records what only the running pods show, and a later rollback to their Release must know.
+//!
+//! A tag may move, so Belay needs the digest that worked. And a Release that was healthy once may be
+//! crashing by the time that it is replaced.
+
+use belay_api::{
+    NamedValue as _, Release,
+    annotations::ImageCheck,
+    conditions::{AVAILABLE, ConditionStatus},
+    target::Note,
+};
+
+use super::{
+    Step,
+    common::objects::{put, update_release},
+    findings::Findings,
+    source::rebuild,
+    target::Target,
+};
+use crate::{
+    annotations::ContainerName,
+    digests::Digests,
+    history::{
+        condition, has_failed, is_proven, is_written_by_other, open_activation, was_crashing,
+    },
+};
+
+pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
+    let active = target.active?;
+    let run = open_activation(active).filter(|run| target.is_of_this_workload(run))?;
+    // Another tool may have brought the tag back after it had moved.
+    let may_be_new = run.verdict.is_none() && is_written_by_other(active);
+
+    let step =
+        record_digests(target, active, may_be_new).or_else(|| record_crashes(target, active))?;
+    findings.watch_pods();
+    Some(step)
+}
+
+/// Only a Release that Belay has deployed has the registry's digests.
+fn record_digests(target: &Target<'_>, active: &Release, may_be_new: bool) -> Option<Step> {
+    let pods = target.pods()?;
+    if target.config.repo.fixed_tag().is_some() || target.config.image_check == ImageCheck::Skip {
+        return None;
+    }
+    let lacks_digest = |container: &&ContainerName| {
+        let image = target.image_in(active, container);
+        image.is_some_and(|image| image.digest.is_none() && !image.asked.contains('@'))
+    };
+
+    let stored = Digests::of(active, &target.settings.prefix);
+    let mut digests = stored.clone();
+    for container in target.config.containers.iter().filter(lacks_digest) {
+        let serving = pods.iter().filter(|pod| pod.is_new && pod.ready && !pod.deleting);
+        let running: Vec<_> = serving
+            .filter_map(|pod| {
+                let facts = pod.containers.iter().find(|facts| facts.name == *container)?;
+                Some((pod.created, facts.digest.as_ref()?))
+            })
+            .collect();
+
+        let name = container.to_string();
+        let is_settled = stored.ran.get(&name).is_some_and(|recorded| {
+            !may_be_new || running.iter().any(|(_, digest)| *digest == recorded)
+        });
+        // If the pods differ, the oldest has worked for longest.
+        if !is_settled && let Some((_, digest)) = running.into_iter().min() {
+            digests.ran.insert(name, digest.clone());
+        }
+    }
+    (digests != stored).then(|| rebuild::write(active, &digests))
+}
+
+/// Pods that are merely unready do not count, because that is what an outage looks like.
+fn record_crashes(target: &Target<'_>, active: &Release) -> Option<Step> {
+    let is_unavailable =
+        condition(active, AVAILABLE).is_some_and(|available| available.status == "False");
+    let is_recorded = was_crashing(active);
+    let crash = if is_unavailable {
+        target.was.note(Note::CrashLoop).map(|note| note.message.to_owned())
+    } else if has_failed(active) && is_proven(active) {
+        target.failing_pod()
+    } else if is_recorded {
+        return update_release(active, |status| {
+            status.conditions.retain(|condition| condition.type_ != Note::CrashLoop.as_str());
+        });
+    } else {
+        None
+    };
+
+    let message = crash.filter(|_| !is_recorded)?;
+    update_release(active, |status| {
+        put(&mut status.conditions, Note::CrashLoop, ConditionStatus::True, &message, target.now);
+    })
+}
