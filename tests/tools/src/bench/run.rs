@@ -19,7 +19,7 @@ use super::{
 };
 
 /// Every figure.
-pub const FIGURES: [Figure; 52] = [
+pub const FIGURES: [Figure; 54] = [
     // 1,000 look-ups on a Deployment with 20 managers of 300 fields.
     Figure {
         name: "ownership/lookup",
@@ -270,6 +270,17 @@ pub const FIGURES: [Figure; 52] = [
         name: "post-renderer/helm4-upgrade-ratio",
         at_most: 1.05,
         measure: Measure::Ratio(post_renderer::helm4_upgrade_ratio),
+    },
+    // The same with 30 followed workloads. Under Helm 3, each gets a patch in every upgrade.
+    Figure {
+        name: "post-renderer/helm3-many-workloads-ratio",
+        at_most: 1.5,
+        measure: Measure::Ratio(post_renderer::helm3_many_workloads_ratio),
+    },
+    Figure {
+        name: "post-renderer/helm4-many-workloads-ratio",
+        at_most: 1.15,
+        measure: Measure::Ratio(post_renderer::helm4_many_workloads_ratio),
     },
     // The same with `--fields all`, on a chart of 60 objects. A controller owns a field in ten of them.
     Figure {

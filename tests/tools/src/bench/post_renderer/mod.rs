@@ -148,22 +148,32 @@ fn size_of(program: &str) -> Result<f64> {
 
 /// Helm 3's `helm upgrade` with belay, relative to `cat` as the post-renderer.
 pub fn helm3_upgrade_ratio() -> Result<Ratio> {
-    upgrade::ratio(Binary::Helm3, 0)
+    upgrade::ratio(Binary::Helm3, 1, 0)
 }
 
 /// Like `helm3_upgrade_ratio`, for Helm 4, which uses server-side apply.
 pub fn helm4_upgrade_ratio() -> Result<Ratio> {
-    upgrade::ratio(Binary::Helm4, 0)
+    upgrade::ratio(Binary::Helm4, 1, 0)
+}
+
+/// Like `helm3_upgrade_ratio`, for a chart with 30 followed workloads.
+pub fn helm3_many_workloads_ratio() -> Result<Ratio> {
+    upgrade::ratio(Binary::Helm3, 30, 0)
+}
+
+/// Like `helm3_many_workloads_ratio`, for Helm 4.
+pub fn helm4_many_workloads_ratio() -> Result<Ratio> {
+    upgrade::ratio(Binary::Helm4, 30, 0)
 }
 
 /// Helm 3's `helm upgrade` with `--fields all` on 60 objects, relative to `cat`.
 pub fn helm3_all_fields_ratio() -> Result<Ratio> {
-    upgrade::ratio(Binary::Helm3, 10)
+    upgrade::ratio(Binary::Helm3, 1, 10)
 }
 
 /// Like `helm3_all_fields_ratio`, for Helm 4.
 pub fn helm4_all_fields_ratio() -> Result<Ratio> {
-    upgrade::ratio(Binary::Helm4, 10)
+    upgrade::ratio(Binary::Helm4, 1, 10)
 }
 
 /// Wall-clock time for one target, relative to an equivalent script of kubectl and yq.

@@ -20,7 +20,8 @@ const PAIRS: usize = 80;
 /// The size of the chart with `--fields all`.
 const OBJECTS: usize = 60;
 
-/// The target's index in the chart.
+/// The index of the target that has an HPA. Further followed workloads come after the chart's other
+/// documents.
 const TARGET: usize = 1;
 
 /// Wall-clock time of `helm upgrade --post-renderer belay`, relative to `--post-renderer cat`.
@@ -31,9 +32,9 @@ const TARGET: usize = 1;
 /// fields, for which belay gets `--fields all`.
 ///
 /// Fails if an upgrade takes a field from its owner.
-pub(super) fn ratio(helm: Binary, foreign: usize) -> Result<Ratio> {
+pub(super) fn ratio(helm: Binary, workloads: usize, foreign: usize) -> Result<Ratio> {
     let bed = Bed::start()?;
-    let release = Release::new(&bed, helm, foreign)?;
+    let release = Release::new(&bed, helm, workloads, foreign)?;
     let cat = release
         .steady("cat", &["--set".into(), format!("tag={LIVE_TAG},replicas=5,ca=pem").into()])?;
     let all = (foreign > 0).then(|| "--post-renderer-args=--fields=all".into());
@@ -60,6 +61,8 @@ struct Release<'a> {
     helm: PathBuf,
     chart: PathBuf,
     nothing: PathBuf,
+    /// The indices of the followed workloads.
+    targets: Vec<usize>,
     foreign: usize,
     environment: Vec<(&'static str, OsString)>,
 }
@@ -70,7 +73,7 @@ struct Side {
 }
 
 impl<'a> Release<'a> {
-    fn new(bed: &'a Bed, helm: Binary, foreign: usize) -> Result<Self> {
+    fn new(bed: &'a Bed, helm: Binary, workloads: usize, foreign: usize) -> Result<Self> {
         let workspace = &bed.workspace;
         let chart =
             workspace.file("chart/Chart.yaml", "apiVersion: v2\nname: shop\nversion: 0.1.0\n")?;
@@ -83,6 +86,12 @@ impl<'a> Release<'a> {
             .replace("replicas: 2", "replicas: {{ .Values.replicas }}");
         workspace.file("chart/templates/injected.yaml", &injected(foreign, "{{ .Values.ca }}"))?;
         workspace.file("chart/templates/deployment.yaml", &template)?;
+        let further: Vec<_> = (OBJECTS..).take(workloads - 1).collect();
+        for index in &further {
+            let template = stream::target(*index, "{{ .Values.tag }}");
+            workspace.file(&format!("chart/templates/further-{index}.yaml"), &template)?;
+        }
+        let targets = [vec![TARGET], further].concat();
         let documents = if foreign > 0 { OBJECTS - foreign - 1 } else { 4 };
         let others = stream::stream(Size { documents, bytes: documents * 1_000 }, 0).bytes;
         workspace.file("chart/templates/others.yaml", &others)?;
@@ -107,7 +116,7 @@ impl<'a> Release<'a> {
         ];
         let nothing = workspace.file("nothing", "")?;
         workspace.programs.path("belay")?;
-        Ok(Self { bed, helm: bed.tool(helm)?, chart, nothing, foreign, environment })
+        Ok(Self { bed, helm: bed.tool(helm)?, chart, nothing, targets, foreign, environment })
     }
 
     fn helm(&self, verb: &str, namespace: &str) -> Result<Job> {
@@ -125,15 +134,17 @@ impl<'a> Release<'a> {
         let get =
             "get deployments,configmaps -o jsonpath={.items[*].spec.replicas}{.items[*].data.ca}";
         let live = self.kubectl(namespace, get)?.replace(' ', "");
-        ensure!(live == format!("5{}", "pem".repeat(self.foreign)), "an upgrade left {live}");
-        self.bed.require_rolled(namespace, TARGET)
+        let expected =
+            format!("5{}{}", "2".repeat(self.targets.len() - 1), "pem".repeat(self.foreign));
+        ensure!(live == expected, "an upgrade left {live}");
+        self.targets.iter().try_for_each(|index| self.bed.require_rolled(namespace, *index))
     }
 
     /// Installs the release, applies the operator's image, and runs the measured upgrade once.
     fn steady(&self, post_renderer: &str, values: &[OsString]) -> Result<Side> {
         let namespace = wait::block_on(self.bed.cluster.namespace(post_renderer))??;
         self.helm("install", &namespace)?.run()?;
-        self.bed.roll(&namespace, &[TARGET])?;
+        self.bed.roll(&namespace, &self.targets)?;
         let name = stream::name(TARGET);
         self.kubectl(&namespace, &format!("autoscale deployment/{name} --name=outside --max=9"))?;
         self.kubectl(&namespace, &format!("scale deployment/{name} --replicas=5"))?;
