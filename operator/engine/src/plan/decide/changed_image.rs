@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     annotations::is_helm,
-    history::{has_failed, is_proven, is_same, tag},
+    history::{has_failed, is_known_to_fail, is_same, tag},
     message::Message,
     plan::{
         findings::{Findings, Progress, Stall, gitops_message},
@@ -86,7 +86,7 @@ fn repair<'a>(
         return Continue(if is_due { ImageChange::Accepted } else { ImageChange::Contested });
     }
     // Only an update tries a failed version again.
-    let is_in_doubt = has_failed(release) && !is_proven(release);
+    let is_in_doubt = is_known_to_fail(release);
     // Writing a bare tag back would let the nodes choose the image.
     if is_in_doubt
         || target.is_blocked(release)
