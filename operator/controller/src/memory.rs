@@ -68,6 +68,8 @@ pub(crate) struct State {
     pub(crate) dry_run: Option<Arc<DryRun>>,
     /// The last apply or dry run, if it was refused.
     pub(crate) refused: Option<Refused>,
+    /// The updates that admission has denied since the last accepted apply.
+    pub(crate) denied: Vec<Refused>,
     /// The last write of a pause, if it was refused.
     pub(crate) pause_refused: Option<PauseRefused>,
     /// The open watch of the pods. `JumpGuard` keeps the clock from jumping meanwhile.
@@ -226,12 +228,8 @@ impl State {
 
     /// Stores a refused apply, and counts how often in a row it was refused in that way.
     pub(crate) fn refuse(&mut self, intent: &Intent, cause: Refusal, at: Timestamp) {
-        let Intent { release, attempt, generation, .. } = intent.clone();
-        let old =
-            self.refused.as_ref().filter(|old| old.release == release && old.attempt == attempt);
-        let old = old.filter(|old| mem::discriminant(&old.cause) == mem::discriminant(&cause));
-        let times = old.map_or(0, |old| old.times).saturating_add(1);
-        self.refused = Some(Refused { release, attempt, times, generation, at, cause });
+        let refused = Refused::record(self.refused.as_ref(), &mut self.denied, intent, cause, at);
+        self.refused = Some(refused);
         self.dry_run = None;
     }
 
@@ -241,6 +239,7 @@ impl State {
         self.refused.take_if(|refused| {
             refused.attempt.is_none() && !matches!(refused.cause, Refusal::Conflict { .. })
         });
+        self.denied.retain(|denied| denied.release != intent.release);
         self.dry_run = Some(Arc::new(DryRun { intent, at }));
     }
 

@@ -173,7 +173,11 @@ impl Operator {
             Done::AnalysisRun(run) => self.stores.put(*run),
             Done::Job => self.memory.of(key, |state| state.job_refused = None),
             Done::Applied { workload, surprise } => {
-                self.memory.of(key, |state| (state.refused, state.dry_run) = (None, None));
+                self.memory.of(key, |state| {
+                    state.refused = None;
+                    state.denied = Vec::new();
+                    state.dry_run = None;
+                });
                 if let Some(surprise) = surprise {
                     let message = belay_api::limits::clip(&surprise, 1_000);
                     let notice = Notice::of(EventReason::UnexpectedOwnership, message);

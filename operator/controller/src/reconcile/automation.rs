@@ -44,7 +44,8 @@ impl Operator {
             refused: state.job_refused.as_deref().cloned(),
         });
         let (migration, dry_runs) = (migration.unwrap_or_default(), self.dry_runs(target));
-        Automation { policies, analysis, migration, dry_runs }
+        let denied = self.memory.with(key, |state| state.denied.clone()).unwrap_or_default();
+        Automation { policies, analysis, migration, dry_runs, denied }
     }
 
     pub(super) fn look_up_migration(self: &Arc<Self>, key: &Key, query: &Query) {

@@ -4,6 +4,7 @@
 //! here may hold a secret, because users attach a saved [`Observed`] to bug reports.
 
 mod fact;
+mod refused;
 mod scaler;
 mod workload;
 
@@ -15,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     fact::Fact,
+    refused::Refused,
     scaler::{ClaimFacts, HpaFacts, PauseKey, PauseKind, Scaler, ScalerFacts},
     workload::{ContainerState, HeldBy, Undo, WorkloadFacts},
 };
@@ -93,6 +95,9 @@ pub struct Automation {
     /// lost with the process.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub dry_runs: BTreeMap<String, Arc<DryRun>>,
+    /// The updates that admission has denied since the last accepted apply, latest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub denied: Vec<Refused>,
 }
 
 /// An apply that the API server has accepted as a dry run.
@@ -344,24 +349,6 @@ pub struct Limitations {
     pub pods_pending: bool,
     /// Whether nodes cannot be read, so that images' platforms are not checked.
     pub no_platforms: bool,
-}
-
-/// A refused apply.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Refused {
-    /// The name of the Release that was being applied.
-    pub release: String,
-    /// The Rollback's attempt, or `None` for an update.
-    #[serde(default)]
-    pub attempt: Option<i32>,
-    /// The number of consecutive refusals.
-    #[serde(default)]
-    pub times: u32,
-    /// The workload's generation at the time. The refusal does not apply to another generation.
-    pub generation: i64,
-    pub at: Timestamp,
-    pub cause: Refusal,
 }
 
 /// A refused write to a ScaledObject's pause.

@@ -29,6 +29,9 @@ pub use self::{
 };
 use crate::version::{Rank, VersionId};
 
+/// How many lower versions Belay tries if admission denies the chosen one. Each gets a Release.
+pub(crate) const FALLBACKS: usize = 8;
+
 /// A version that a source lists: a GitHub release, or a tag of a registry, which has only its name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -120,6 +123,8 @@ pub struct Selection {
     pub candidates: Vec<Candidate>,
     /// The index of the chosen candidate.
     choice: Option<usize>,
+    /// The lower candidates that have passed every gate too, best first.
+    fallbacks: Vec<Candidate>,
     /// The tags that the annotations allow and that are newer than the running version, best first. They may
     /// still be blocked or waiting.
     pub updates: Vec<String>,
@@ -186,5 +191,10 @@ impl Selection {
 
     pub(crate) fn selected(&self) -> Option<Selected> {
         self.chosen().cloned().map(Selected)
+    }
+
+    /// The versions that may deploy in place of the chosen one, best first.
+    pub(crate) fn fallbacks(&self) -> impl Iterator<Item = Selected> {
+        self.fallbacks.iter().cloned().map(Selected)
     }
 }

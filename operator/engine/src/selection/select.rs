@@ -6,7 +6,7 @@ use belay_api::{AnnotationPrefix, limits, target::Gate};
 use jiff::Timestamp;
 
 use super::{
-    Candidate, ListedVersion, Obstacle, Running, RunningVersion, Selection, Versions,
+    Candidate, FALLBACKS, ListedVersion, Obstacle, Running, RunningVersion, Selection, Versions,
     gates::{Concern, Gates, Ranked, Refusal},
     running::Mismatch,
     scope::Scope,
@@ -77,6 +77,14 @@ pub fn select(settings: &TargetSettings, context: &Context<'_>) -> Selection {
     let mut refusals: Vec<_> = all.iter().map(|one| gates.judge(one, &mut selection)).collect();
     refuse_ties(&all, &mut refusals, &gates);
     selection.choice = choose(&all, &mut refusals);
+    let below_choice = all.iter().zip(&refusals).skip(selection.choice.unwrap_or(all.len()));
+    selection.fallbacks = below_choice
+        .filter(|(_, refusal)| {
+            refusal.as_ref().is_some_and(|refusal| refusal.gate == Gate::Outranked)
+        })
+        .map(|(ranked, _)| candidate(ranked, None))
+        .take(FALLBACKS)
+        .collect();
     gates.thin_out(&all, &mut refusals);
     let (mut unclear, mut no_images, mut is_notable) = (Vec::new(), Vec::new(), Vec::new());
     // Without any release of the running product, "up to date" would be a guess.

@@ -23,6 +23,7 @@ impl Case {
         for lookup in &decided.lookups {
             if let Lookup::DryRun { target, intent } = lookup {
                 if self.is_accepted(intent) {
+                    self.observed.automation.denied.retain(|old| old.release != intent.release);
                     let dry_run = DryRun { intent: *intent.clone(), at: at(self.now) };
                     self.observed.automation.dry_runs.insert(target.clone(), dry_run.into());
                     self.observed
@@ -264,18 +265,16 @@ impl Case {
     fn is_accepted(&mut self, intent: &Intent) -> bool {
         let workload = self.workload().clone();
         self.observed.automation.dry_runs.clear();
-        let Some(cause) = self.refusals.pop().or_else(|| conflict(&workload, intent)) else {
+        let unsigned = intent.images.iter().find(|image| self.unsigned.contains(&image.image));
+        let denial = unsigned
+            .map(|image| Refusal::Denied { message: format!("{} is unsigned", image.image) });
+        let Some(cause) = self.refusals.pop().or_else(|| conflict(&workload, intent)).or(denial)
+        else {
             return true;
         };
-        let times = self.observed.refused.as_ref().map_or(1, |old| old.times + 1);
-        self.observed.refused = Some(Refused {
-            release: intent.release.clone(),
-            attempt: intent.attempt,
-            times,
-            generation: workload.rollout.generation,
-            at: at(self.now),
-            cause,
-        });
+        let last = self.observed.refused.as_ref();
+        let denied = &mut self.observed.automation.denied;
+        self.observed.refused = Some(Refused::record(last, denied, intent, cause, at(self.now)));
         false
     }
 
@@ -287,6 +286,7 @@ impl Case {
             return;
         }
         self.observed.refused = None;
+        self.observed.automation.denied.clear();
         for one in &intent.images {
             let containers = &mut self.workload().containers;
             let container = containers.iter_mut().find(|live| live.live.name == one.container);

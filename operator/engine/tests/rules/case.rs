@@ -82,6 +82,8 @@ pub(crate) struct Case {
     pub(crate) registry: BTreeMap<String, ImageAnswer>,
     /// Errors to return for applies, before any other check.
     pub(crate) refusals: Vec<belay_engine::observed::Refusal>,
+    /// The images that admission denies.
+    pub(crate) unsigned: BTreeSet<String>,
     pub(crate) version: u64,
     /// The reasons of all emitted events.
     pub(crate) event_reasons: BTreeSet<String>,
@@ -190,6 +192,7 @@ impl Case {
             fate: Fate::Succeeds,
             registry: BTreeMap::new(),
             refusals: Vec::new(),
+            unsigned: BTreeSet::new(),
             version: 1,
             event_reasons: BTreeSet::new(),
             keda: Keda::default(),

@@ -227,18 +227,53 @@ fn what_github_says_is_shown_and_moves_nothing(
 // --- Refusals.
 
 #[test]
-fn an_apply_that_admission_denies_is_tried_again_now_and_then() {
+fn an_apply_that_admission_denies_is_tried_again_soon_and_then_every_five_minutes() {
     let mut case = Case::new();
     case.publish("v1.1.0");
-    let denied = Refusal::Denied { message: "policy: no".to_owned() };
-    case.refusals = vec![denied.clone(), denied];
-    let steps = case.work(299);
-    assert_eq!(applies(&steps).len(), 1);
+    case.unsigned.insert(image("1.1.0"));
+    assert_eq!(applies(&case.work(14)).len(), 1);
     assert_eq!(case.stalled().as_deref(), Some("ApplyRefused"));
-    assert!(case.message("Stalled").contains("policy: no"));
-    assert_eq!(applies(&case.work(2)).len(), 1);
+    assert!(case.message("Stalled").contains("1.1.0 is unsigned"));
+    assert_eq!(applies(&case.work(1)).len(), 1);
+    case.work(HOUR);
+    assert_eq!(applies(&case.work(HOUR)).len(), 12);
+
+    case.unsigned.clear();
     assert_eq!(applies(&case.work(300)).len(), 1);
     assert_eq!((case.live(), case.stalled()), (image("1.1.0"), None));
+}
+
+#[rstest]
+#[case::the_highest(&["1.2.0"], None, "1.1.0")]
+#[case::the_two_highest(&["1.2.0", "1.1.0"], None, "1.0.1")]
+#[case::all(&["1.2.0", "1.1.0", "1.0.1"], None, "1.0.0")]
+#[case::with_a_gate_before_the_next(&["1.2.0"], Some("v1.1.0"), "1.0.1")]
+fn a_version_that_admission_denies_holds_no_lower_one_back(
+    #[case] unsigned: &[&str],
+    #[case] too_young: Option<&str>,
+    #[case] expected: &str,
+) {
+    let mut case = Case::new();
+    case.annotate(AnnotationKey::Range, "^1");
+    case.annotate(AnnotationKey::MinAge, "1m");
+    for tag in ["v1.0.1", "v1.1.0", "v1.2.0"] {
+        case.publish(tag);
+    }
+    for release in case.github().items.iter_mut().filter(|release| Some(&*release.tag) == too_young)
+    {
+        release.published = None;
+    }
+    case.unsigned = unsigned.iter().map(|version| image(version)).collect();
+
+    case.work(1);
+    assert_eq!(case.live(), image(expected));
+    case.work(HOUR);
+    assert!(case.message("Stalled").contains("1.2.0 is unsigned"), "{:#?}", case.status());
+    assert!(applies(&case.work(HOUR)).len() <= 12 * unsigned.len());
+
+    case.unsigned.remove(&image("1.2.0"));
+    case.work(300);
+    assert_eq!((case.live(), case.stalled()), (image("1.2.0"), None));
 }
 
 const OWN_POLICY: &str = "deployments.apps \"web\" is forbidden: ValidatingAdmissionPolicy \
@@ -320,7 +355,7 @@ fn a_refusal_stays_in_the_status_while_the_workload_scales(
 ) {
     let mut case = Case::new();
     case.publish("v1.1.0");
-    case.refusals = vec![refusal];
+    case.refusals = vec![refusal; 9];
     case.work(100);
     case.changed();
     case.workload().rollout.observed_generation -= 1;

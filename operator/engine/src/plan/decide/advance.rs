@@ -59,6 +59,7 @@ pub(super) fn choose(
         }
     }
     let Some(selected) = selection.selected() else { return Some((None, waiting)) };
+    let selected = pass_over_denied(target, &selection, selected, findings);
     let candidate = selected.candidate();
     let in_flight = own_move.or(foreign_rollout);
     let refusal = foreign_rollout.and(target.refusal(&target.release_name(&candidate.tag)));
@@ -71,6 +72,37 @@ pub(super) fn choose(
         return Some((None, waiting));
     }
     Some((Some(Cleared(selected)), waiting))
+}
+
+/// While a version that admission has denied waits for its retry, the next lower one may start. The
+/// members of a group must choose alike, and do not see each other's refusals.
+fn pass_over_denied(
+    target: &Target<'_>,
+    selection: &Selection,
+    best: Selected,
+    findings: &mut Findings,
+) -> Selected {
+    let waits_until = |selected: &Selected| {
+        let name = target.release_name(&selected.candidate().tag);
+        let denied =
+            target.observed.automation.denied.iter().find(|denied| denied.release == name)?;
+        Some(denied.retry_time()).filter(|retry| target.now < *retry)
+    };
+    let Some(retry) = waits_until(&best).filter(|_| target.peers.is_empty()) else { return best };
+    findings.wake(retry);
+
+    for lower in selection.fallbacks() {
+        if let Some(retry) = waits_until(&lower) {
+            findings.wake(retry);
+            continue;
+        }
+        if let Some((stall, message)) = target.refusal(&target.release_name(&best.candidate().tag))
+        {
+            findings.stall(stall, message);
+        }
+        return lower;
+    }
+    best
 }
 
 /// Stalls the target if no update will come until a person changes a setting.

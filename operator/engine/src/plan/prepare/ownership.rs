@@ -1,7 +1,7 @@
 //! Decides whether an apply may be sent or forced, from the API server's last answer.
 
-use belay_api::{Duration, gates::WaitReason};
-use jiff::{SignedDuration, Timestamp};
+use belay_api::gates::WaitReason;
+use jiff::Timestamp;
 
 use super::{Move, denial, dry_run};
 use crate::{
@@ -14,13 +14,8 @@ use crate::{
         findings::{Findings, Progress, Stall, gitops_message},
         target::Target,
     },
-    time,
 };
 
-/// Delay after a failed apply. It doubles with each failure, up to `MAX_RETRY_SECONDS`.
-const RETRY_SECONDS: u64 = 15;
-const MAX_RETRY_SECONDS: u64 = 300;
-const RETRY_DENIED: SignedDuration = SignedDuration::from_mins(5);
 /// After this many failed dry runs in a row the target stalls, so that somebody hears of it.
 const MAX_FAILURES: u32 = 3;
 
@@ -80,11 +75,8 @@ pub(super) fn last_refusal<'a>(
     release: &str,
     attempt: Option<i32>,
 ) -> Option<&'a Refused> {
-    target.observed.refused.as_ref().filter(|refused| {
-        refused.release == release
-            && refused.attempt == attempt
-            && refused.generation == target.workload.rollout.generation
-    })
+    let generation = target.workload.rollout.generation;
+    target.refused(release, attempt).filter(|refused| refused.generation == generation)
 }
 
 /// Whether to send a refused apply again with force, or why not to send it now.
@@ -94,16 +86,8 @@ pub(super) fn retry(
     force_against: &[&str],
 ) -> Result<bool, Obstacle> {
     // A Rollback retries by counting a new attempt.
-    let is_due = |retry| refused.attempt.is_none() && target.now >= retry;
-    let delay = RETRY_SECONDS << refused.times.saturating_sub(1).min(5);
-    let backoff = time::after(refused.at, Duration::from_secs(delay.min(MAX_RETRY_SECONDS)));
-    let denied = |message: &String, retry| {
-        if is_due(retry) {
-            Ok(false)
-        } else {
-            Err(Obstacle::Denied { message: message.clone(), retry })
-        }
-    };
+    let retry = refused.retry_time();
+    let is_due = refused.attempt.is_none() && target.now >= retry;
     let asks_first = refused.attempt.is_none() && dry_run::is_needed(target);
     match &refused.cause {
         Refusal::Conflict { managers } => {
@@ -117,16 +101,12 @@ pub(super) fn retry(
             let is_allowed = !managers.is_empty() && managers.iter().all(|one| may_force(one));
             if is_allowed { Ok(true) } else { Err(Obstacle::Conflict(managers.clone())) }
         }
-        // Retry sooner, because a whole group may be waiting. Admission often denies an image only
-        // because its signature is pushed a few minutes later.
-        Refusal::Denied { message } if asks_first => denied(message, backoff),
-        Refusal::Denied { message } => denied(message, time::plus(refused.at, RETRY_DENIED)),
-        Refusal::Failed { message } if asks_first && refused.times >= MAX_FAILURES => {
-            denied(message, backoff)
+        Refusal::Denied { .. } | Refusal::Failed { .. } if is_due => Ok(false),
+        Refusal::Failed { message } if !asks_first || refused.times < MAX_FAILURES => {
+            Err(Obstacle::Failed { message: message.clone(), retry })
         }
-        Refusal::Failed { message } => {
-            let (message, retry) = (message.clone(), backoff);
-            if is_due(retry) { Ok(false) } else { Err(Obstacle::Failed { message, retry }) }
+        Refusal::Denied { message } | Refusal::Failed { message } => {
+            Err(Obstacle::Denied { message: message.clone(), retry })
         }
     }
 }

@@ -30,7 +30,7 @@ use crate::{
     history::{History, created, is_proven, name},
     hold::HoldRecord,
     judge::{Facts, PodFacts, Terms, health},
-    observed::{Neighbours, Observed, Refusal, WorkloadFacts},
+    observed::{Neighbours, Observed, Refusal, Refused, WorkloadFacts},
     settings::Settings,
     workload::WorkloadKind,
 };
@@ -184,11 +184,16 @@ impl<'a> Target<'a> {
         format!("kubectl release {verb} {} -n {}", self.config.target, self.observed.namespace)
     }
 
+    /// The last refusal of an update to this Release, or of a Rollback's attempt.
+    pub(super) fn refused(&self, release: &str, attempt: Option<i32>) -> Option<&'a Refused> {
+        let mut known = self.observed.refused.iter().chain(&self.observed.automation.denied);
+        known.find(|refused| refused.release == release && refused.attempt == attempt)
+    }
+
     /// The stall that stays while Belay retries the update to this Release. It ignores the workload's
     /// generation, or else the stall would seem to end whenever an autoscaler changes the replicas.
     pub(super) fn refusal(&self, release: &str) -> Option<(Stall, &str)> {
-        let refused = self.observed.refused.as_ref();
-        match &refused.filter(|one| one.release == release && one.attempt.is_none())?.cause {
+        match &self.refused(release, None)?.cause {
             Refusal::Denied { message } => Some((Stall::ApplyRefused, message)),
             // Most conflicts are with Helm and are forced, so keep only a stall that the status already
             // shows.
