@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use super::Target;
 use crate::{
-    annotations::{Adopt, ContainerName, is_gitops, is_helm},
+    annotations::{Adopt, ContainerName, DeploymentTools, is_gitops},
     observed::HeldBy,
 };
 
@@ -62,12 +62,14 @@ impl<'a> Target<'a> {
 
     /// Whether a manager is a deployment tool, whose image Belay replaces without asking.
     pub(crate) fn is_tool(&self, owner: &HeldBy) -> bool {
-        let manager = owner.manager.as_str();
-        is_helm(manager)
-            // A server-side apply under this name does not come from `kubectl apply`.
-            || (manager == "kubectl-client-side-apply" && !owner.applies)
-            || self.settings.migrate_from.as_deref() == Some(manager)
-            || self.config.take_over.iter().any(|one| one == manager)
+        self.deployment_tools().contains(&owner.manager, owner.applies)
+    }
+
+    pub(crate) fn deployment_tools(&self) -> DeploymentTools<'_> {
+        DeploymentTools {
+            migrate_from: self.settings.migrate_from.as_deref(),
+            take_over: &self.config.take_over,
+        }
     }
 
     /// The field managers that the annotation `adopt` lets Belay force against. The annotation names a
