@@ -14,6 +14,7 @@ use super::{
     findings::Findings,
     migration,
     rollout::Rollout,
+    source::moved,
     target::Target,
 };
 use crate::{
@@ -37,6 +38,7 @@ pub(super) fn maintain(
         return busy;
     }
     start_analysis(target, rollout, findings)
+        .or_else(|| moved::adopt_copies(target, findings))
         .or_else(|| cull(target, wanted, findings))
         .map_or(Outcome::Idle, Outcome::Write)
 }

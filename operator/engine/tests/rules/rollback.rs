@@ -18,7 +18,7 @@ use rstest::rstest;
 
 use crate::{
     act::{applies, writes_workload},
-    case::{Case, DAY, Fate, HOUR, at, held_by, image, name_of},
+    case::{Case, DAY, Fate, HOUR, at, digest, held_by, image, name_of},
 };
 
 pub(crate) const OWN: &str = "by-hand";
@@ -110,6 +110,36 @@ fn a_release_of_another_repository_is_not_gone_to_even_by_force() {
     case.request_rollback(OWN, &name_of("v1.2.0"), User).force = true;
     assert!(!writes_workload(&case.work(100)));
     assert_eq!(rejection(&mut case), Some(Rejection::OtherRepository));
+}
+
+/// 1.2.0 ran from `old`, with the digest `a`. `copy` is the digest of its tag in today's repository.
+#[rstest]
+#[case::the_same_path("old.example/acme/web", Some('a'), None)]
+#[case::another_path("old.example/team/shop", Some('a'), None)]
+#[case::not_copied("old.example/acme/web", None, Some(Rejection::NotAllowed))]
+#[case::built_again("old.example/team/shop", Some('b'), Some(Rejection::OtherRepository))]
+fn after_a_move_to_another_registry_a_rollback_goes_to_the_copy(
+    #[case] old: &str,
+    #[case] copy: Option<char>,
+    #[case] expected: Option<Rejection>,
+) {
+    let mut case = history();
+    let images = &mut case.release_mut("v1.2.0").status.as_mut().unwrap().images;
+    images[0].asked = format!("{old}:1.2.0");
+    images[0].stored = None;
+    images[0].digest = Some(digest('a'));
+    case.registry.remove(&image("1.2.0"));
+    if let Some(letter) = copy {
+        case.serve("1.2.0", letter);
+    }
+    case.work(100);
+
+    case.request_rollback(OWN, &name_of("v1.2.0"), User);
+    let steps = case.work(200);
+
+    assert_eq!(rejection(&mut case), expected);
+    let applied = Vec::from_iter(expected.is_none().then(|| (image("1.2.0"), false)));
+    assert_eq!(applies(&steps), applied);
 }
 
 /// The same path on another host is no evidence that it is the same repository.

@@ -1,6 +1,7 @@
 //! What the plan knows about a target's source: GitHub's releases, a registry's tags, or one fixed tag.
 
 pub(super) mod fixed_tag;
+pub(super) mod moved;
 pub(super) mod passed_over;
 pub(super) mod rebuild;
 pub(super) mod registry;

@@ -1,0 +1,88 @@
+//! Keeps earlier versions as rollback destinations after a move to another registry.
+//!
+//! A Release records the images that ran, and after a move those name the old registry, which may be
+//! gone or no longer permitted. If the new repository has the same image, the Release names that
+//! copy from then on.
+
+use belay_api::{Duration, Release, annotations::ImageCheck, release::ContainerImage};
+
+use super::registry;
+use crate::{
+    digests::Digests,
+    history::{images, is_proven},
+    image::ImageRef,
+    observed::ImageAnswer,
+    plan::{Step, common::objects::update_release, findings::Findings, target::Target},
+};
+
+/// How often Belay looks for an image that has not been copied yet.
+const INTERVAL: Duration = Duration::from_secs(3600);
+
+/// Until the active Release has been healthy, the way back to the old registry must stay open.
+pub(crate) fn adopt_copies(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
+    let active = target.active.filter(|active| is_proven(active))?;
+    if target.config.image_check == ImageCheck::Skip {
+        return None;
+    }
+
+    target.releases().filter(|release| is_proven(release)).find_map(|release| {
+        let copies = images(release).iter().map(|image| in_repository_of(active, image));
+        let copies: Vec<_> = copies.collect::<Option<_>>()?;
+        // That is the Release itself if nothing has moved. Two Releases must not have the same images.
+        if target.releases().any(|other| asks_for(other, &copies)) {
+            return None;
+        }
+
+        let mut pairs = images(release).iter().zip(&copies);
+        if !pairs.all(|(image, copy)| is_copied(target, release, image, copy, findings)) {
+            return None;
+        }
+        update_release(release, |status| status.images = copies)
+    })
+}
+
+/// The same tag or digest in the repository that the container has in `active`.
+fn in_repository_of(active: &Release, image: &ContainerImage) -> Option<ContainerImage> {
+    let running = images(active).iter().find(|running| running.container == image.container)?;
+    let new = running.asked.parse::<ImageRef>().ok()?;
+    let old = image.asked.parse::<ImageRef>().ok()?;
+    if old.repository() == new.repository() {
+        return Some(image.clone());
+    }
+
+    let version = image.asked.strip_prefix(old.repository().spelled())?;
+    let asked = format!("{}{version}", new.repository().spelled());
+    Some(ContainerImage { asked, stored: None, ..image.clone() })
+}
+
+fn asks_for(release: &Release, wanted: &[ContainerImage]) -> bool {
+    let own = images(release).iter().map(|image| &image.asked);
+    own.eq(wanted.iter().map(|image| &image.asked))
+}
+
+fn is_copied(
+    target: &Target<'_>,
+    release: &Release,
+    image: &ContainerImage,
+    copy: &ContainerImage,
+    findings: &mut Findings,
+) -> bool {
+    if image.asked == copy.asked {
+        return true;
+    }
+    let answer = registry::head(target, &copy.asked, Some(INTERVAL), findings);
+    let Some(ImageAnswer::Present { digest, .. }) = answer.and_then(|answer| answer.value()) else {
+        return false;
+    };
+    if image.digest.is_some() {
+        return *digest == image.digest;
+    }
+
+    // Belay has not asked the registry about a version that Helm installed. A pod may report the
+    // digest of its own platform only, so another digest there proves nothing.
+    let ran = Digests::of(release, &target.settings.prefix).ran.remove(&image.container);
+    let [old, new] = [&image.asked, &copy.asked].map(|image| image.parse::<ImageRef>().ok());
+    let has_same_path =
+        old.zip(new).is_some_and(|(old, new)| old.repository().is_copy_of(new.repository()));
+    has_same_path || (ran.is_some() && ran == *digest)
+}
