@@ -14,21 +14,11 @@ use belay_workload::{
 };
 use serde_json::Value;
 
-use super::{field::kind_and_name, forecast::put, history::Previous, hooks, jobs, reference};
+use super::{
+    field::kind_and_name, forecast::put, history::Previous, hooks, jobs, kept::KeptImage, reference,
+};
 
-/// The settings that a member of a group takes from the workload that is already followed.
-const GROUP_SETTINGS: [AnnotationKey; 10] = [
-    AnnotationKey::Repo,
-    AnnotationKey::Image,
-    AnnotationKey::Range,
-    AnnotationKey::Prereleases,
-    AnnotationKey::TagPattern,
-    AnnotationKey::TagTemplate,
-    AnnotationKey::MinAge,
-    AnnotationKey::Approval,
-    AnnotationKey::Window,
-    AnnotationKey::Bake,
-];
+const ACCEPT_OPTION: &str = "`--post-renderer-args=--accept-image`";
 
 /// When an object's pods run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,6 +41,8 @@ pub struct Workload {
     /// Belay's annotations, without the prefix.
     pub settings: BTreeMap<String, String>,
     pub containers: Vec<LiveContainer>,
+    /// The images that its containers name in a command, an argument or a variable.
+    pub arguments: Vec<String>,
 }
 
 impl Workload {
@@ -93,6 +85,7 @@ impl Workload {
             runs,
             settings: settings.collect(),
             containers: containers.collect(),
+            arguments: arguments(object),
         })
     }
 
@@ -116,8 +109,23 @@ impl Workload {
         Self::of(&object, &previous.record().namespace, prefix)
     }
 
+    /// Whether a kept image is in one of its containers.
+    pub(crate) fn keeps(&self, image: &KeptImage) -> bool {
+        self.kind == image.kind && self.namespace == image.namespace && self.name == image.name
+    }
+
     pub fn setting(&self, key: AnnotationKey) -> Option<&str> {
         self.settings.get(key.as_str()).map(String::as_str)
+    }
+
+    /// Whether both describe the same object.
+    pub fn is(&self, other: &Self) -> bool {
+        self.kind == other.kind && self.namespace == other.namespace && self.name == other.name
+    }
+
+    /// For example `Deployment web`.
+    pub(crate) fn short_name(&self) -> String {
+        format!("{} {}", self.kind, self.name)
     }
 
     pub(crate) fn choice(&self) -> ContainerChoice<'_> {
@@ -164,6 +172,34 @@ impl Workload {
     }
 }
 
+/// The images with a version that a text names, such as `--executor=quay.io/acme/agent:v1.2.0`.
+pub fn images_in(text: &str) -> impl Iterator<Item = &str> {
+    let is_gap = |letter: char| !letter.is_ascii_alphanumeric() && !"._-/:@".contains(letter);
+    text.split(is_gap).filter(|word| {
+        word.contains('/')
+            && word.contains(':')
+            && reference(word).is_some_and(|image| image.tag().and_then(Version::find).is_some())
+    })
+}
+
+fn arguments(object: &Value) -> Vec<String> {
+    let fields = jobs::pod_spec(object).unwrap_or_default().split('.');
+    let pod = fields.fold(object, |value, field| &value[field]);
+    let mut images = Vec::new();
+    for container in items(&pod["containers"]).chain(items(&pod["initContainers"])) {
+        let variables = items(&container["env"]).map(|variable| &variable["value"]);
+        let texts = items(&container["command"]).chain(items(&container["args"])).chain(variables);
+        images.extend(texts.filter_map(Value::as_str).flat_map(images_in).map(str::to_owned));
+    }
+    images.sort();
+    images.dedup();
+    images
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
 /// For example `Deployment shop/web`.
 impl fmt::Display for Workload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -200,22 +236,17 @@ impl<'a> Chart<'a> {
         format!("`{}: {value}`", self.prefix.key(key))
     }
 
-    /// Advice on the annotations that make `others` move with the followed workload `leader`.
-    pub(crate) fn how_to_group(self, leader: &Workload, others: &[&Workload]) -> String {
-        let default = self.release.unwrap_or(&leader.name).replace('.', "-");
-        let group = self
-            .line(AnnotationKey::Group, leader.setting(AnnotationKey::Group).unwrap_or(&default));
-        let mut advice = format!("To move them together, give each the annotation {group}");
-        let unfollowed = others.iter().filter(|other| other.setting(AnnotationKey::Repo).is_none());
-        let unfollowed: Vec<_> = unfollowed.map(|other| other.name.as_str()).collect();
-        if !unfollowed.is_empty() {
-            let lines = GROUP_SETTINGS
-                .iter()
-                .filter_map(|key| Some(self.line(*key, leader.setting(*key)?)));
-            let lines: Vec<_> = lines.collect();
-            advice = format!("{advice}, and {} also {}", unfollowed.join(", "), lines.join(", "));
+    /// Advice for a workload whose versions need more than a new image: let Helm deploy them.
+    pub(crate) fn how_to_ship(self, workload: &Workload) -> String {
+        let advice = format!("deploy minor and major versions with Helm and {ACCEPT_OPTION}");
+        if matches!(workload.setting(AnnotationKey::Approval), Some("minor" | "all")) {
+            return format!("{advice}, instead of approving them");
         }
-        advice
+        format!(
+            "add {} wherever {} is, and {advice}",
+            self.line(AnnotationKey::Approval, "minor"),
+            self.prefix.key(AnnotationKey::Repo),
+        )
     }
 }
 
@@ -226,7 +257,8 @@ pub(crate) mod tests {
     use super::*;
 
     /// Parses objects that are separated by `;`. Each has a kind or `hook`, a name, settings as
-    /// `@KEY=VALUE`, and containers as `NAME=IMAGE`. An image that starts with `:` is of the
+    /// `@KEY=VALUE`, containers as `NAME=IMAGE`, and an argument of the first as `--image=IMAGE`.
+    /// An image that starts with `:` is of the
     /// repository that `FOLLOW` follows.
     pub(crate) fn workloads(chart: &str) -> Vec<Workload> {
         let chart = chart.replace("FOLLOW", "@repo=oci://r.example/till @range=^4");
@@ -241,6 +273,8 @@ pub(crate) mod tests {
         for (key, value) in words.iter().filter_map(|word| word.split_once('=')) {
             if let Some(setting) = key.strip_prefix('@') {
                 annotations.insert(format!("belay.dev/{setting}"), value.into());
+            } else if key == "--image" {
+                pod["containers"][0]["args"] = json!([format!("{key}={value}")]);
             } else {
                 let name: ContainerName = key.parse().unwrap();
                 let list = pod[name.list()].as_array_mut().unwrap();

@@ -44,7 +44,7 @@ impl KeptImage {
     /// Returns a warning if the chart has changed the image and that change is not applied. There
     /// is none for a placeholder that is not an image reference, which was never meant to run.
     /// `unapproved` are the target's versions that wait for an approval.
-    pub fn warning(&self, unapproved: &[String], settings: &Settings) -> Option<String> {
+    pub(crate) fn warning(&self, unapproved: &[String], settings: &Settings) -> Option<String> {
         let doubt = match &self.change {
             Change::No => return None,
             Change::Yes => String::new(),
@@ -57,6 +57,12 @@ impl KeptImage {
         if wanted == running || is_pinned(wanted, running) && version(wanted).is_some() {
             return None;
         }
+        if let Some(live) =
+            reference(running).filter(|live| live.repository() != chart.repository())
+        {
+            return Some(self.unapplied_move(&chart, &live));
+        }
+
         let order = compare(wanted, running);
         let versions = reference(running).filter(|_| order.is_some_and(Ordering::is_ne));
         let overridden = match (chart.tag(), versions.as_ref().and_then(ImageRef::tag)) {
@@ -95,6 +101,20 @@ impl KeptImage {
             );
         }
         Some(format!("{}: the chart's {overridden}{doubt}. {advice}", self.workload()))
+    }
+
+    /// With the running tag, the move changes no version.
+    fn unapplied_move(&self, chart: &ImageRef, live: &ImageRef) -> String {
+        let other_tag = live.tag().filter(|tag| Some(*tag) != chart.tag());
+        let set_tag = other_tag.map(|tag| format!("set the chart's tag to {tag} and "));
+        format!(
+            "{}: the chart's image {} is overridden by the live {}. To move it to {}, {}{ACCEPT}",
+            self.workload(),
+            self.chart.trim(),
+            self.live,
+            chart.repository(),
+            set_tag.unwrap_or_default(),
+        )
     }
 }
 
@@ -275,6 +295,22 @@ mod tests {
         assert_eq!(waiting.is_some_and(|line| line.contains(approve)), is_waiting);
         let rollback = "`kubectl release rollback tills -n shop --context=a`";
         assert_eq!(line.map(|line| line.contains(rollback)), expected);
+    }
+
+    #[test]
+    fn a_move_to_another_registry_is_advised_with_the_running_tag() {
+        let kept = KeptImage {
+            chart: "new.example/acme/till:4.0.0".to_owned(),
+            live: "old.example/acme/till:4.2.0".to_owned(),
+            target: Some("till".to_owned()),
+            change: Change::Yes,
+            ..KeptImage::default()
+        };
+
+        let line = kept.warning(&[], &Settings::default()).unwrap();
+
+        let advice = format!("new.example/acme/till, set the chart's tag to 4.2.0 and {ACCEPT}");
+        assert!(line.ends_with(&advice), "{line}");
     }
 
     #[rstest]

@@ -1,5 +1,11 @@
 //! Finds what will not work in a chart's settings. `belay` says each hint when it first applies,
 //! and `kubectl release doctor` whenever it is asked.
+//!
+//! People follow the first line that they read, so Helm's log gets one message for each application,
+//! with everything that it needs.
+
+mod application;
+mod overrides;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,9 +17,12 @@ use belay_workload::{
     version::Version,
 };
 
+pub(crate) use self::application::Application;
 use super::{
     chart::{Chart, Runs, Workload},
+    kept::KeptImage,
     reference,
+    skew::{self, Advice},
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -25,8 +34,12 @@ pub enum Topic {
     OtherProduct,
     /// Belay's updates do not run a hook that has the followed image.
     SkippedHook,
-    /// Workloads of one image are not in a group.
+    /// Workloads of one version are not in a group.
     Ungrouped,
+    /// A followed pod has another container of that version.
+    LeftOut,
+    /// Only Helm can change an image of that version, such as one in an argument.
+    OutOfReach,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,21 +49,25 @@ pub struct Hint {
     pub workload: String,
     pub problem: String,
     pub fix: String,
+    /// Whether it rests on a guess, or on something that the user may have accepted.
+    pub is_note: bool,
 }
 
 impl Hint {
     fn new(topic: Topic, workload: &Workload, problem: String, fix: String) -> Self {
-        Self { topic, workload: workload.to_string(), problem, fix }
+        Self { topic, workload: workload.to_string(), problem, fix, is_note: false }
     }
 
     /// What stays the same while the cause does. Images and the names of hooks change with versions.
     fn cause(&self) -> (Topic, &str, Option<&str>) {
-        let is_stable = matches!(self.topic, Topic::InvalidSetting | Topic::Ungrouped);
+        let is_stable =
+            !matches!(self.topic, Topic::OtherProduct | Topic::SkippedHook | Topic::OutOfReach);
         (self.topic, &self.workload, is_stable.then_some(&self.problem))
     }
 
-    pub fn sentence(&self) -> String {
-        format!("{}: {}. {}", self.workload, self.problem, self.fix)
+    /// Whether its fix makes the parts of an application run one version.
+    fn ends_a_skew(&self) -> bool {
+        matches!(self.topic, Topic::Ungrouped | Topic::LeftOut | Topic::OutOfReach | Topic::Kind)
     }
 }
 
@@ -67,55 +84,75 @@ pub fn kind_limit(kind: &str) -> Option<String> {
 
 impl<'a> Chart<'a> {
     pub fn hints(self) -> Vec<Hint> {
+        let (mut hints, applications) = self.review();
+        hints.extend(applications.iter().flat_map(Application::hints));
+        hints
+    }
+
+    /// The hints about single workloads, and the applications of the others.
+    fn review(self) -> (Vec<Hint>, Vec<Application<'a>>) {
         let mut hints = Vec::new();
-        let mut versions: BTreeMap<_, Vec<&Workload>> = BTreeMap::new();
+        let mut leaders = Vec::new();
         let originals = self.originals();
         for workload in self.workloads.iter().filter(|workload| workload.runs == Runs::Always) {
             if workload.setting(AnnotationKey::Repo).is_none() {
                 hints.extend(self.missing_repo(workload));
             } else if let Some(hint) = self.other_product(workload, &originals) {
                 hints.push(hint);
-            } else {
-                hints.extend(self.kind(workload));
+            } else if workload.is_followable() {
                 hints.extend(self.invalid_settings(workload));
-                if let Some(image) = followed_image(workload) {
-                    let repo = workload.setting(AnnotationKey::Repo);
-                    let version = (repo, image.tag().map(str::to_owned));
-                    versions.entry(version).or_default().push(workload);
-                }
+                leaders.push(workload);
+            } else {
+                hints.extend(self.never_followed(workload));
             }
         }
-        let mut by_image: BTreeMap<&str, Vec<&Workload>> = BTreeMap::new();
-        for workload in self.workloads.iter().filter(|workload| workload.is_followable()) {
-            for container in &workload.containers {
-                by_image.entry(&container.image).or_default().push(workload);
-            }
-        }
-        // Helm 3 and Helm 4 order a chart's documents differently.
-        for mut followed in versions.into_values() {
-            followed.sort_by_key(|workload| {
-                (workload.kind == WorkloadKind::CronJob.as_str(), &workload.name)
-            });
-            hints.extend(followed.iter().find_map(|workload| self.skipped_hook(workload)));
-            let images = followed.iter().flat_map(|workload| workload.followed());
-            let images: BTreeSet<_> = images.map(|container| container.image.as_str()).collect();
-            let same_image = images.into_iter().filter_map(|image| by_image.get(image)).flatten();
-            hints.extend(
-                followed.first().and_then(|leader| self.ungrouped(leader, same_image.copied())),
-            );
-        }
-        hints
+        (hints, Application::all(self, leaders))
     }
 
-    /// The hints that did not apply to an earlier revision. `earlier` is called only if there are any.
-    pub fn new_hints(self, earlier: impl FnOnce() -> Vec<Workload>) -> Vec<Hint> {
-        let mut hints = self.hints();
-        if !hints.is_empty() {
-            let said = Chart { workloads: &earlier(), ..self }.hints();
-            let said: BTreeSet<_> = said.iter().map(Hint::cause).collect();
-            hints.retain(|hint| !said.contains(&hint.cause()));
+    /// The messages for Helm's log. They have the hints that did not apply to the `earlier` revision,
+    /// which is asked for only if there are any, and the parts that run another version than `kept`.
+    pub fn advice(
+        self,
+        kept: &[KeptImage],
+        earlier: impl FnOnce() -> Vec<Workload>,
+    ) -> Vec<Advice> {
+        let (mut hints, applications) = self.review();
+        hints.extend(applications.iter().flat_map(Application::hints));
+        let said = if hints.is_empty() {
+            Vec::new()
+        } else {
+            Chart { workloads: &earlier(), ..self }.hints()
+        };
+        let said: BTreeSet<_> = said.iter().map(Hint::cause).collect();
+
+        let mut by_workload: BTreeMap<String, Advice> = BTreeMap::new();
+        for application in &applications {
+            if let Some(skew) = skew::of_application(application, kept) {
+                by_workload.insert(application.leader.to_string(), skew);
+            }
         }
-        hints
+        let skewed: BTreeSet<_> = by_workload.keys().cloned().collect();
+
+        for hint in &hints {
+            let Hint { workload, problem, fix, .. } = hint;
+            let is_due = skewed.contains(workload) && hint.ends_a_skew();
+            let text = if is_due && hint.topic != Topic::Kind {
+                // The versions have said what the problem is.
+                fix.clone()
+            } else if is_due || !said.contains(&hint.cause()) {
+                format!("{problem}. {fix}")
+            } else {
+                continue;
+            };
+
+            if let Some(advice) = by_workload.get_mut(workload) {
+                advice.sentence = format!("{}. {}", advice.sentence, capitalized(&text));
+            } else {
+                let advice = Advice { is_harm: false, sentence: format!("{workload}: {text}") };
+                by_workload.insert(workload.clone(), advice);
+            }
+        }
+        by_workload.into_values().collect()
     }
 
     fn missing_repo(self, workload: &Workload) -> Option<Hint> {
@@ -126,24 +163,14 @@ impl<'a> Chart<'a> {
         Some(Hint::new(Topic::InvalidSetting, workload, problem, format!("Add {repo}")))
     }
 
-    fn kind(self, workload: &Workload) -> Option<Hint> {
-        let kind = &workload.kind;
-        let problem = kind_limit(kind)?;
-        let fix = if workload.is_followable() {
-            format!("Unless it does, add {kind} to that list")
-        } else {
-            format!(
-                "It gets only the chart's image, so remove {} from it",
-                self.prefix.key(AnnotationKey::Repo)
-            )
-        };
+    fn never_followed(self, workload: &Workload) -> Option<Hint> {
+        let problem = kind_limit(&workload.kind)?;
+        let repo = self.prefix.key(AnnotationKey::Repo);
+        let fix = format!("It gets only the chart's image, so remove {repo} from it");
         Some(Hint::new(Topic::Kind, workload, problem, fix))
     }
 
     fn invalid_settings(self, workload: &Workload) -> Vec<Hint> {
-        if !workload.is_followable() {
-            return Vec::new();
-        }
         let with_prefix =
             |(name, value): (&String, &String)| (format!("{}/{name}", self.prefix), value.clone());
         let subject = Subject {
@@ -249,64 +276,43 @@ impl<'a> Chart<'a> {
         Some(Hint::new(Topic::OtherProduct, workload, problem, fix))
     }
 
-    /// `None` if no hook has a followed image, or if the workload or its group has a migration.
+    /// `None` if no hook has an image that the workload or its group follows, or if they have a
+    /// migration.
     pub fn skipped_hook(self, workload: &'a Workload) -> Option<Hint> {
-        let followed = workload.followed();
+        let members = self.workloads.iter().filter(|other| workload.is_in_group_with(other));
+        let followed: Vec<_> = members.chain([workload]).flat_map(Workload::followed).collect();
         let hooks = self.workloads.iter().filter(|hook| {
             hook.runs == Runs::AtUpgrades
                 && followed.iter().any(|container| hook.runs_a_version_of(&container.image))
         });
-        let hooks: Vec<_> = hooks.map(|hook| format!("{} {}", hook.kind, hook.name)).collect();
+        let hooks: Vec<_> = hooks.map(Workload::short_name).collect();
         if hooks.is_empty() || self.migration(workload).is_some() {
             return None;
         }
-        let (hook, uses, them) =
-            if hooks.len() == 1 { ("hook", "uses", "it") } else { ("hooks", "use", "them") };
+
+        let noun = if hooks.len() == 1 { "hook" } else { "hooks" };
         let problem = format!(
-            "the Helm {hook} {} {uses} the followed image, and Belay does not run hooks: a new \
-             version starts without {them}",
+            "Belay does not run hooks, so its updates start a new version without the Helm {noun} {}",
             hooks.join(" and "),
         );
         let fix = format!(
-            "If a hook migrates data, copy its Job into a suspended CronJob, and name that in the \
-             annotation {}. Or deploy only patches by themselves ({}), and the other versions with \
-             Helm and --accept-image, which runs the hooks",
+            "If a hook migrates data, {}. Or copy its Job into a suspended CronJob, and name that \
+             in {}",
+            self.how_to_ship(workload),
             self.prefix.key(AnnotationKey::Before),
-            self.line(AnnotationKey::Approval, "minor"),
         );
         Some(Hint::new(Topic::SkippedHook, workload, problem, fix))
     }
+}
 
-    /// `same_image` are the workloads with an image that follows the leader's source and version.
-    fn ungrouped(
-        self,
-        leader: &'a Workload,
-        same_image: impl Iterator<Item = &'a Workload>,
-    ) -> Option<Hint> {
-        let mut same_image: Vec<_> = same_image.collect();
-        same_image.sort_by_key(|other| (&other.kind, &other.name));
-        same_image.dedup();
-        let templates: BTreeSet<_> =
-            same_image.iter().filter_map(|other| other.setting(AnnotationKey::Before)).collect();
-        let is_outside = |other: &&Workload| {
-            *other != leader
-                && other.namespace == leader.namespace
-                && !leader.is_in_group_with(other)
-                && (other.kind != WorkloadKind::CronJob.as_str()
-                    || !templates.contains(other.name.as_str()))
-        };
-        let outside: Vec<_> = same_image.iter().copied().filter(is_outside).collect();
-        if outside.is_empty() {
-            return None;
-        }
-        let names: Vec<_> =
-            outside.iter().map(|other| format!("{} {}", other.kind, other.name)).collect();
-        let problem = format!(
-            "the chart gives it the same version as {}, but they are not in a group",
-            names.join(", ")
-        );
-        Some(Hint::new(Topic::Ungrouped, leader, problem, self.how_to_group(leader, &outside)))
+/// Starts a sentence with a capital, unless it starts with the key of an annotation.
+fn capitalized(text: &str) -> String {
+    let mut text = text.to_owned();
+    let is_key = text.split(' ').next().is_some_and(|word| word.contains('/'));
+    if !is_key && let Some(first) = text.get_mut(..1) {
+        first.make_ascii_uppercase();
     }
+    text
 }
 
 fn followed_image(workload: &Workload) -> Option<ImageRef> {
@@ -320,14 +326,17 @@ fn is_named_like(repo: &str, image: &ImageRef) -> bool {
 }
 
 /// An example for the annotation `container`: the containers of the image that is named like the
-/// source, or else those of the first container's image.
+/// source, or else those of the first container's image, with the other images of that product.
 fn likely_containers(workload: &Workload) -> Option<String> {
     let repo = workload.setting(AnnotationKey::Repo)?;
     let likely = workload.containers.iter().min_by_key(|container| {
         let is_named = reference(&container.image).is_some_and(|image| is_named_like(repo, &image));
         (!is_named, container.name.is_init)
     })?;
-    let same = workload.containers.iter().filter(|container| container.image == likely.image);
+    let same = workload.containers.iter().filter(|container| {
+        container.image == likely.image
+            || application::are_siblings(&container.image, &likely.image)
+    });
     Some(same.map(|container| container.name.to_string()).collect::<Vec<_>>().join(","))
 }
 
@@ -355,7 +364,7 @@ mod tests {
     #[case::never("ScaledJob web FOLLOW app=:4.0", &[(Topic::Kind, "does not follow ScaledJobs")])]
     #[case::a_database(
         "Deployment web FOLLOW app=:4.0; StatefulSet db FOLLOW db=postgres:17",
-        &[(Topic::OtherProduct, "StatefulSet shop/db: its settings follow oci://r.example/till, but it runs postgres:17")],
+        &[(Topic::OtherProduct, "its settings follow oci://r.example/till, but it runs postgres:17")],
     )]
     #[case::a_renamed_copy("Deployment web FOLLOW app=m.example/pos:4.0", &[(Topic::OtherProduct, "`belay.dev/image: m.example/pos`")])]
     #[case::a_database_and_github(
@@ -365,27 +374,106 @@ mod tests {
     #[case::two_images_of_one_release("Deployment ui @repo=acme/till c=ui:v4.0; Deployment web @repo=acme/till app=:4.0", &[])]
     #[case::a_companion_image(
         "Deployment web FOLLOW app=:4.0; Deployment stream FOLLOW app=till-stream:4.0",
-        &[(Topic::Ungrouped, "give each the annotation `belay.dev/group: till`")],
+        &[(Topic::Ungrouped, "annotations to stream, web: `belay.dev/group: till`")],
     )]
     #[case::a_hook("Deployment web FOLLOW app=:4.0; hook schema run=:4.0", &[(Topic::SkippedHook, "hook Job schema")])]
     #[case::a_hook_of_another_image("Deployment web FOLLOW app=:4.0; hook wait run=:tools", &[])]
     #[case::a_migration("Deployment web FOLLOW @before=schema app=:4.0; CronJob schema run=:4.0; hook schema run=:4.0", &[])]
     #[case::a_worker(
         "Deployment web FOLLOW app=:4.0; Deployment worker app=:4.0",
-        &[(Topic::Ungrouped, "`belay.dev/group: till`, and worker also `belay.dev/repo: oci://r.example/till`, `belay.dev/range: ^4`")],
+        &[(Topic::Ungrouped, "to web, worker: `belay.dev/group: till`; to worker: `belay.dev/repo: oci://r.example/till`, `belay.dev/range: ^4`")],
     )]
     #[case::followed_apart("Deployment web FOLLOW app=:4.0; Deployment worker FOLLOW app=:4.0", &[(Topic::Ungrouped, "Deployment worker")])]
     #[case::a_group("Deployment web FOLLOW @group=g app=:4.0; Deployment worker FOLLOW @group=g app=:4.0", &[])]
+    #[case::a_worker_of_another_kind("Deployment web FOLLOW app=:4.0; StatefulSet queue app=:4.0", &[(Topic::Ungrouped, "`kinds` lists StatefulSet")])]
+    #[case::another_image_of_the_product("Deployment web FOLLOW app=:4.0; Deployment jobs app=r.example/till-jobs:4.0", &[(Topic::Ungrouped, "Deployment jobs")])]
+    #[case::in_the_same_pod("Deployment web FOLLOW app=:4.0 ctl=r.example/ctl:4.0", &[(Topic::LeftOut, "to web: `belay.dev/container: app,ctl`")])]
+    #[case::in_an_argument("Deployment web FOLLOW app=:4.0 --image=r.example/agent:4.0", &[(Topic::OutOfReach, "r.example/agent in an argument of Deployment web")])]
+    #[case::in_a_daemon_set("Deployment web FOLLOW app=:4.0; DaemonSet node app=r.example/node:4.0", &[(Topic::OutOfReach, "add `belay.dev/approval: minor`")])]
+    #[case::a_listed_container("Deployment web FOLLOW @container=app app=:4.0 ctl=r.example/ctl:4.0", &[])]
+    #[case::in_a_hook("Deployment web FOLLOW app=:4.0; hook schema run=r.example/schema:4.0", &[(Topic::OutOfReach, "to Job schema")])]
+    #[case::another_folder("Deployment web FOLLOW app=:4.0; Deployment db app=r.example/vendor/db:4.0", &[])]
+    #[case::another_tag("Deployment web FOLLOW app=:4.0; Deployment db app=r.example/db:2.1", &[])]
+    #[case::official_images("Deployment web @repo=acme/web app=nginx:4.0; Deployment db app=redis:4.0", &[])]
+    #[case::a_source_of_its_own("Deployment web FOLLOW app=:4.0; Deployment find @repo=oci://r.example/find @range=^4 app=r.example/find:4.0", &[])]
+    #[case::a_monorepo(
+        "Deployment web @repo=acme/all @tag-pattern=web/{version} app=r.example/web:4.0; \
+         Deployment api @repo=acme/all @tag-pattern=api/{version} app=r.example/api:4.0; \
+         Deployment mail app=r.example/mail:4.0",
+        &[],
+    )]
     fn what_will_not_work_is_said_once(#[case] chart: &str, #[case] expected: &[(Topic, &str)]) {
         let now = workloads(chart);
         let prefix = AnnotationPrefix::default();
         let review = Chart { workloads: &now, prefix: &prefix, release: Some("till") };
-        let hints = review.new_hints(Vec::new);
+        let hints = review.hints();
         assert_eq!(hints.len(), expected.len(), "{hints:#?}");
         for (hint, (topic, words)) in hints.iter().zip(expected) {
-            assert!(hint.topic == *topic && hint.sentence().contains(words), "{}", hint.sentence());
+            let text = format!("{}. {}", hint.problem, hint.fix);
+            assert!(hint.topic == *topic && text.contains(words), "{hint:#?}");
         }
+
+        let advice = review.advice(&[], Vec::new);
+        assert_eq!(advice.len(), expected.len(), "{advice:#?}");
+        assert!(advice.iter().all(|advice| !advice.is_harm), "{advice:#?}");
         let earlier = chart.replace("4.0", "3.9").replace("hook schema", "hook schema-39");
-        assert_eq!(review.new_hints(|| workloads(&earlier)), []);
+        assert_eq!(review.advice(&[], || workloads(&earlier)), []);
+    }
+
+    /// Adds the annotations of a message to the workloads that it names.
+    fn paste(message: &str, workloads: &mut [Workload]) {
+        let (_, additions) = message.split_once("add these annotations to ").unwrap();
+        let additions = additions.split("`. ").next().unwrap();
+        for addition in additions.split("; to ") {
+            let (names, lines) = addition.split_once(": ").unwrap();
+            let names: Vec<_> = names.split(", ").collect();
+            for line in lines.split('`').skip(1).step_by(2) {
+                let (key, value) = line.trim_start_matches("belay.dev/").split_once(": ").unwrap();
+                for workload in workloads.iter_mut().filter(|any| names.contains(&&*any.name)) {
+                    workload.settings.insert(key.to_owned(), value.trim_matches('"').to_owned());
+                }
+            }
+        }
+    }
+
+    /// `followed` is how many containers Belay updates afterwards.
+    #[rstest]
+    #[case::many_images(
+        "Deployment core FOLLOW @image=r.example/till @approval=minor app=:4.0; \
+         Deployment store store=r.example/store:4.0 ctl=r.example/ctl:4.0 stats=stats:1.0; \
+         StatefulSet scan scan=r.example/scan:4.0; CronJob tidy run=:4.0; hook schema run=:4.0",
+        5
+    )]
+    #[case::a_sidecar_on_github(
+        "Deployment web @repo=acme/till app=:4.0; Deployment worker proxy=envoy:1.0 app=:4.0",
+        2
+    )]
+    #[case::settings_that_differ(
+        "Deployment web FOLLOW app=:4.0; Deployment worker FOLLOW @approval=all @group=g app=:4.0",
+        2
+    )]
+    #[case::only_an_init_container(
+        "Deployment web FOLLOW app=:4.0; Deployment edge app=nginx:1.0 init:copy=r.example/assets:4.0",
+        2
+    )]
+    fn one_message_is_enough_in_one_round(#[case] chart: &str, #[case] followed: usize) {
+        let mut workloads = workloads(chart);
+        let prefix = AnnotationPrefix::default();
+        let chart = Chart { workloads: &workloads, prefix: &prefix, release: Some("till") };
+        let [advice] = &chart.advice(&[], Vec::new)[..] else { panic!("not one message") };
+
+        paste(&advice.sentence, &mut workloads);
+
+        let hints = Chart { workloads: &workloads, prefix: &prefix, release: Some("till") }.hints();
+        let is_told =
+            |hint: &Hint| advice.sentence.contains(hint.problem.split(", and ").next().unwrap());
+        assert!(hints.iter().all(is_told), "{}\n{hints:#?}", advice.sentence);
+        assert!(hints.iter().all(|hint| matches!(hint.topic, Topic::Kind | Topic::SkippedHook)));
+        assert_eq!(workloads.iter().flat_map(Workload::followed).count(), followed);
+        let members = workloads.iter().filter(|workload| workload.runs == Runs::Always);
+        let settings = members.map(|member| {
+            [AnnotationKey::Group, AnnotationKey::Approval].map(|key| member.setting(key))
+        });
+        assert_eq!(settings.collect::<BTreeSet<_>>().len(), 1, "{}", advice.sentence);
     }
 }

@@ -1,127 +1,159 @@
-//! Names the places that get another version than a followed container, although the chart gives
-//! both the same image. [`jobs`](crate::jobs) names the Jobs and CronJobs among them.
+//! Names the parts of an application that get another version than its followed workload in this
+//! upgrade. [`jobs`](crate::jobs) names the Jobs and CronJobs of the followed image.
 
-use std::{cmp::Ordering, collections::BTreeMap};
+use std::cmp::Ordering;
 
-use belay_api::annotations::AnnotationKey;
-use belay_workload::LiveContainer;
+use belay_workload::WorkloadKind;
 
 use super::{
-    chart::{Chart, Runs, Workload},
+    chart::Workload,
     history::Change,
     kept::{ACCEPT, KeptImage, compare, is_same_version, leader},
-    review::kind_limit,
+    reference,
+    review::Application,
 };
 
-/// A place that runs another version.
+/// A message for Helm's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Skew {
-    /// Whether this upgrade takes the place ahead of the followed workload.
+pub struct Advice {
+    /// Whether this upgrade takes a place of the followed image ahead of the followed workload.
     pub is_harm: bool,
     pub sentence: String,
 }
 
-impl Chart<'_> {
-    /// The containers of lasting workloads.
-    pub fn skews(self, kept: &[KeptImage]) -> Vec<Skew> {
-        let mut by_image: BTreeMap<&str, Vec<&KeptImage>> = BTreeMap::new();
-        for image in kept {
-            by_image.entry(&image.chart).or_default().push(image);
-        }
-        let mut skews = Vec::new();
-        for workload in self.workloads {
-            if workload.runs != Runs::Always || workload.kind == "CronJob" {
-                continue;
-            }
-            for container in &workload.containers {
-                let Some(kept) = by_image.get(container.image.as_str()) else { continue };
-                skews.extend(self.skew(workload, container, kept));
-            }
-        }
-        skews
-    }
+/// A container or an argument.
+struct Place<'a> {
+    name: String,
+    workload: &'a Workload,
+    is_argument: bool,
+    /// Its image in the chart.
+    chart: &'a str,
+    /// Set if it keeps another image than the chart's.
+    kept: Option<&'a KeptImage>,
+}
 
-    /// `kept` are the places at which the container's image in the chart is replaced.
-    fn skew(
-        self,
-        workload: &Workload,
-        container: &LiveContainer,
-        kept: &[&KeptImage],
-    ) -> Option<Skew> {
-        let is_here = |image: &&KeptImage| is_of(image, workload);
-        let own = kept
-            .iter()
-            .copied()
-            .filter(is_here)
-            .find(|image| image.container == container.name.name);
-        let runs = own.map_or(&container.image, |own| &own.live);
-        let followed = || kept.iter().copied().filter(|image| image.target.is_some());
-        let neighbour =
-            followed().find(is_here).filter(|_| own.is_none_or(|own| own.target.is_none()));
-        let leader =
-            neighbour.or_else(|| leader(&container.image, &workload.namespace, followed()))?;
-        let leading = self.workloads.iter().find(|other| is_of(leader, other))?;
-        // The operator reports on the containers and members that it follows. Of another kind than
-        // Deployment that is certain only once it has updated the workload.
-        let is_member = leading.is_in_group_with(workload);
-        let is_watched =
-            workload.kind == "Deployment" || own.is_some_and(|own| own.target.is_some());
-        let is_reported = neighbour.is_none() && (leading == workload || (is_member && is_watched));
-        if is_reported || is_same_version(runs, &leader.live) {
-            return None;
-        }
-        let (problem, advice) = if neighbour.is_some() {
-            let mut names: Vec<_> = workload.followed().iter().map(|other| &other.name).collect();
-            let same = workload.containers.iter().filter(|other| other.image == container.image);
-            let missing: Vec<_> =
-                same.map(|other| &other.name).filter(|name| !names.contains(name)).collect();
-            names.extend(missing);
-            let names: Vec<_> = names.iter().map(ToString::to_string).collect();
-            let line = self.line(AnnotationKey::Container, &names.join(","));
-            (
-                format!(
-                    "its container {} runs {runs} and {} runs {}",
-                    container.name, leader.container, leader.live
-                ),
-                format!("To move them together from now on, set {line}"),
-            )
-        } else {
-            let advice = if let Some(limit) = kind_limit(&workload.kind).filter(|_| is_member) {
-                limit
-            } else if workload.is_followable() && workload.namespace == leading.namespace {
-                self.how_to_group(leading, &[workload])
-            } else {
-                "Belay cannot move them together, so set the chart's tag to the running one"
-                    .to_owned()
-            };
-            (format!("it runs {runs} and {leading} runs {}", leader.live), advice)
-        };
-        let is_ahead = compare(runs, &leader.live) == Some(Ordering::Greater);
-        Some(Skew {
-            is_harm: is_ahead && own.is_none() && leader.change != Change::No,
-            sentence: format!(
-                "{workload}: {problem}, although the chart gives both the same image. {advice}"
-            ),
-        })
+impl Place<'_> {
+    fn image(&self) -> &str {
+        self.kept.map_or(self.chart, |kept| &kept.live)
     }
 }
 
-fn is_of(image: &KeptImage, workload: &Workload) -> bool {
-    image.name == workload.name
-        && image.kind == workload.kind
-        && image.namespace == workload.namespace
+/// Says which parts run which version. `None` if they all run the same one.
+pub(crate) fn of_application(application: &Application<'_>, kept: &[KeptImage]) -> Option<Advice> {
+    let is_followed_part = |image: &&KeptImage| {
+        image.target.is_some() && application.parts.iter().any(|part| part.workload.keeps(image))
+    };
+    let followed = || kept.iter().filter(is_followed_part);
+    let first = followed().find(|image| application.leader.keeps(image)).or(followed().next())?;
+    let running = leader(&first.chart, &application.leader.namespace, followed())?;
+    let leading = application.parts.iter().find(|part| part.workload.keeps(running))?.workload;
+
+    let mut places = places_on_their_own(application, leading, running, kept);
+    places.retain(|place| {
+        // A guess that is wrong would otherwise be repeated at every upgrade.
+        let is_due =
+            running.change != Change::No || !application.is_guess(place.workload, place.chart);
+        is_due && !has_same_version(place.image(), &running.live)
+    });
+    if places.is_empty() {
+        return None;
+    }
+
+    let goes_ahead = |place: &Place<'_>| {
+        place.kept.is_none()
+            && place.chart == running.chart
+            && !place.is_argument
+            && compare(place.chart, &running.live) == Some(Ordering::Greater)
+    };
+    let others =
+        places.iter().map(|place| format!("{} gets {}", place.name, version(place.image())));
+    Some(Advice {
+        is_harm: running.change != Change::No && places.iter().any(goes_ahead),
+        sentence: format!(
+            "{leading}: it runs {}, but {}",
+            version(&running.live),
+            others.collect::<Vec<_>>().join(", and ")
+        ),
+    })
+}
+
+/// The places that the operator does not keep on the version of `leading`.
+fn places_on_their_own<'a>(
+    application: &Application<'a>,
+    leading: &Workload,
+    running: &KeptImage,
+    kept: &'a [KeptImage],
+) -> Vec<Place<'a>> {
+    let mut places = Vec::new();
+    for part in &application.parts {
+        let workload = part.workload;
+        let followed = workload.followed();
+        for container in &part.containers {
+            let own = kept
+                .iter()
+                .find(|image| workload.keeps(image) && image.container == container.name.name);
+            // That the operator follows another kind than Deployment is certain only once it has
+            // updated the workload.
+            let is_updated = own.is_some_and(|own| own.target.is_some());
+            let is_watched = is_updated
+                || (followed.contains(container)
+                    && workload.kind == WorkloadKind::Deployment.as_str());
+            let moves_along =
+                is_watched && (workload == leading || leading.is_in_group_with(workload));
+            let gets_live_image =
+                workload.kind == WorkloadKind::CronJob.as_str() && container.image == running.chart;
+            if moves_along || gets_live_image {
+                continue;
+            }
+
+            let name = if workload == leading {
+                format!("its container {}", container.name)
+            } else {
+                workload.short_name()
+            };
+            if places.iter().all(|place: &Place<'_>| place.name != name) {
+                places.push(Place {
+                    name,
+                    workload,
+                    is_argument: false,
+                    chart: &container.image,
+                    kept: own,
+                });
+            }
+        }
+        for image in &part.arguments {
+            let name = format!("an argument of {}", workload.short_name());
+            places.push(Place { name, workload, is_argument: true, chart: image, kept: None });
+        }
+    }
+    places
+}
+
+fn has_same_version(left: &str, right: &str) -> bool {
+    match reference(left).zip(reference(right)) {
+        Some((left, right)) if !left.repository().is_copy_of(right.repository()) => {
+            left.tag() == right.tag()
+        }
+        _ => is_same_version(left, right),
+    }
+}
+
+/// An image without its repository, to keep the message short.
+fn version(image: &str) -> &str {
+    let name = image.rsplit('/').next().unwrap_or(image);
+    name.split_once(':').map_or(name, |(_, version)| version)
 }
 
 /// Names a hook that Helm 3 keeps from the post-renderer, and that gets the chart's image in place
 /// of a kept one. `hook` is from the deployed revision, and so may have an earlier version.
-pub fn hidden_hook(hook: &Workload, kept: &[KeptImage]) -> Option<Skew> {
+pub fn hidden_hook(hook: &Workload, kept: &[KeptImage]) -> Option<Advice> {
     let kept = kept.iter().find(|kept| {
         kept.target.is_some()
             && !is_same_version(&kept.chart, &kept.live)
             && hook.runs_a_version_of(&kept.chart)
     })?;
     let accept = if kept.is_behind_chart() { format!(", or {ACCEPT}") } else { String::new() };
-    Some(Skew {
+    Some(Advice {
         is_harm: kept.is_behind_chart(),
         sentence: format!(
             "the hook {} {} runs {} and {} runs {}, because Helm 3 hides hooks from post-renderers. \
@@ -141,7 +173,7 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
-    use crate::chart::tests::workloads;
+    use crate::chart::{Chart, Runs, tests::workloads};
 
     /// The container `app` of the Deployment `web` keeps 4.2. `expected` has some words of the only
     /// line, and whether `--strict` refuses it.
@@ -155,7 +187,7 @@ mod tests {
         "Deployment web FOLLOW @container=app app=:4.0 init:copy=:4.0",
         Some(("`belay.dev/container: app,init:copy`", false)),
     )]
-    #[case::a_worker_behind("Deployment web FOLLOW app=:4.0; Deployment worker run=:4.0", Some(("worker also", false)))]
+    #[case::a_worker_behind("Deployment web FOLLOW app=:4.0; Deployment worker run=:4.0", Some(("it runs 4.2, but Deployment worker gets 4.0. To move them together", false)))]
     #[case::a_worker_ahead("Deployment web FOLLOW app=:4.5; Deployment worker run=:4.5", Some(("`belay.dev/group: till`", true)))]
     #[case::a_member(
         "Deployment web FOLLOW @group=g app=:4.0; Deployment worker FOLLOW @group=g run=:4.0",
@@ -165,7 +197,9 @@ mod tests {
         "Deployment web FOLLOW @group=g app=:4.0; StatefulSet queue FOLLOW @group=g run=:4.0",
         Some(("`kinds` lists StatefulSet", false)),
     )]
-    #[case::a_scaled_job("Deployment web FOLLOW app=:4.0; ScaledJob batch run=:4.0", Some(("set the chart's tag", false)))]
+    #[case::a_scaled_job("Deployment web FOLLOW app=:4.0; ScaledJob batch run=:4.0", Some(("ScaledJob batch gets 4.0. If the versions must match", false)))]
+    #[case::another_image_ahead("Deployment web FOLLOW app=:4.5; Deployment jobs run=r.example/jobs:4.5", Some(("Deployment jobs gets 4.5", false)))]
+    #[case::an_argument_ahead("Deployment web FOLLOW app=:4.5 --image=:4.5", Some(("an argument of Deployment web gets 4.5", false)))]
     #[case::a_hook_behind("Deployment web FOLLOW app=:4.0; hook schema run=:4.0", Some(("hook Job schema", false)))]
     #[case::a_hook_ahead("Deployment web FOLLOW app=:4.5; hook schema run=:4.2", Some(("runs r.example/till:4.5", true)))]
     #[case::a_hook_of_another_image("Deployment web FOLLOW app=:4.5; hook wait run=:tools", None)]
@@ -186,8 +220,8 @@ mod tests {
             change: Change::Yes,
         }];
         let prefix = AnnotationPrefix::default();
-        let mut skews =
-            Chart { workloads: &workloads, prefix: &prefix, release: Some("till") }.skews(&kept);
+        let chart = Chart { workloads: &workloads, prefix: &prefix, release: Some("till") };
+        let mut skews = chart.advice(&kept, || workloads.clone());
         let hooks = workloads.iter().filter(|hook| hook.runs == Runs::AtUpgrades);
         skews.extend(hooks.filter_map(|hook| hidden_hook(hook, &kept)));
         assert_eq!(skews.len(), usize::from(expected.is_some()), "{skews:?}");

@@ -63,10 +63,10 @@ fn keep_fields<'i>(
 
     let mut decisions = Decisions::draft(&run, &facts, report)?;
     check::give_up_invalid_values(&run, &reader, &facts, &mut decisions.fields);
-    decisions.complete(&run, &facts, report)?;
+    decisions.complete(&run, report)?;
 
     let output = edit::apply(&run, manifest, &decisions, report)?;
-    check::output(&run, &reader, &decisions, &output, report)?;
+    check::output(&run, &reader, &facts, &decisions, &output, report)?;
     refuse_if_strict(context, report)?;
 
     if let Some(connection) = &reader.connection {

@@ -11,7 +11,7 @@ pub(super) use self::validate::give_up_invalid_values;
 use crate::{
     program::{
         decide::Decisions,
-        read::{Reader, Run},
+        read::{Facts, Reader, Run},
     },
     report::Report,
 };
@@ -19,6 +19,7 @@ use crate::{
 pub(super) fn output(
     run: &Run<'_>,
     reader: &Reader,
+    facts: &Facts<'_>,
     decisions: &Decisions<'_>,
     output: &[u8],
     report: &mut Report,
@@ -29,6 +30,6 @@ pub(super) fn output(
         report.warn(newline::warnings(run));
     }
     report.warn(replacement::warnings(run));
-    review::chart(run, decisions, report);
+    review::chart(run, facts, decisions, report);
     Ok(())
 }

@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 
 use belay_connect::file;
 use belay_render_rules::{
-    chart::{Chart, Runs, Workload},
-    kept,
-    review::Hint,
-    skew::{self, Skew},
+    chart::{Chart, Runs, Workload, images_in},
+    kept::{self, KeptImage},
+    skew::{self, Advice},
 };
 use belay_workload::{LiveContainer, is_setting};
 use memchr::memmem::Finder;
@@ -15,38 +14,53 @@ use memchr::memmem::Finder;
 use crate::{
     program::{
         decide::Decisions,
-        read::{self, Run},
+        read::{self, Facts, Run},
     },
     report::Report,
     scan::HOOK_ANNOTATION,
 };
 
-pub(super) fn chart(run: &Run<'_>, decisions: &Decisions<'_>, report: &mut Report) {
+pub(super) fn chart(
+    run: &Run<'_>,
+    facts: &Facts<'_>,
+    decisions: &Decisions<'_>,
+    report: &mut Report,
+) {
     let Run { context, manifest, observed, settings, .. } = run;
     let kept = &decisions.kept;
     let prefix = &context.cli.annotation_prefix;
     let is_mentioned = Finder::new(&format!("{prefix}/")).find(manifest.input).is_some();
     let is_followed = run.lasting().any(|workload| workload.followed_containers().next().is_some());
-    if context.cli.offline || !(is_mentioned || is_followed) {
+    let is_of_interest = is_mentioned || is_followed || !kept.is_empty();
+    if context.cli.offline || !is_of_interest {
         return;
     }
     let mut workloads = rendered(run);
     // Helm 3 shows a post-renderer no hooks, but those of the deployed revision are in its record.
     let record =
         if settings.hides_hooks && is_followed { observed.deployed_record() } else { None };
-    let mut skews = Vec::new();
+    let mut advice = Vec::new();
     if let Some(record) = record {
         for manifest in &record.upgrade_hooks {
             let hooks = hooks(run, manifest);
             if record.hooks.contains(manifest) {
-                skews.extend(hooks.iter().filter_map(|hook| skew::hidden_hook(hook, kept)));
+                advice.extend(hooks.iter().filter_map(|hook| skew::hidden_hook(hook, kept)));
             }
             workloads.extend(hooks);
         }
     }
+
     let chart = Chart { workloads: &workloads, prefix, release: observed.release.as_deref() };
-    skews.extend(chart.skews(kept));
-    for Skew { is_harm, sentence } in skews {
+    let unapproved = |image: &KeptImage| {
+        let target = (image.namespace.clone(), image.target.clone().unwrap_or_default());
+        facts.unapproved.get(&target).map_or(&[][..], Vec::as_slice)
+    };
+    report.warn(chart.overrides(kept, unapproved, settings));
+
+    // The operator reports on settings that are all from kubectl, so their hints count as said.
+    let earlier = || if is_mentioned { deployed(run, &workloads) } else { workloads.clone() };
+    advice.extend(chart.advice(kept, earlier));
+    for Advice { is_harm, sentence } in advice {
         if is_harm {
             report.warn([sentence]);
         } else {
@@ -54,11 +68,6 @@ pub(super) fn chart(run: &Run<'_>, decisions: &Decisions<'_>, report: &mut Repor
         }
     }
     report.hint(acceptances(run, decisions, chart));
-    // The operator reports on settings that are all from kubectl.
-    if is_mentioned {
-        let hints = chart.new_hints(|| deployed(run, &workloads));
-        report.hint(hints.iter().map(Hint::sentence));
-    }
 }
 
 /// The objects of this run that have a pod template.
@@ -80,6 +89,7 @@ fn rendered(run: &Run<'_>) -> Vec<Workload> {
             runs: Runs::Always,
             settings,
             containers: containers.collect(),
+            arguments: Vec::new(),
         }
     };
     let mut workloads: Vec<_> = run.lasting().map(scanned).collect();
@@ -87,18 +97,30 @@ fn rendered(run: &Run<'_>) -> Vec<Workload> {
     let words = [HOOK_ANNOTATION, "ScaledJob", "Rollout"].map(Finder::new);
     let definition = Finder::new("CustomResourceDefinition");
     let (objects, _) = manifest.objects(|body| {
-        words.iter().any(|word| word.find(body).is_some())
-            && containers.find(body).is_some()
+        containers.find(body).is_some()
             && definition.find(body).is_none()
+            && (words.iter().any(|word| word.find(body).is_some()) || may_have_image_argument(body))
     });
     let prefix = &context.cli.annotation_prefix;
     let others = objects
         .iter()
         .filter_map(|object| Workload::of(&object.value, &observed.namespace, prefix));
-    workloads.extend(others.filter(|other| {
-        other.runs != Runs::Always || matches!(&*other.kind, "ScaledJob" | "Rollout")
-    }));
+    for other in others {
+        if other.runs != Runs::Always || matches!(&*other.kind, "ScaledJob" | "Rollout") {
+            workloads.push(other);
+        } else if let Some(scanned) = workloads.iter_mut().find(|known| known.is(&other)) {
+            scanned.arguments = other.arguments;
+        }
+    }
     workloads
+}
+
+/// Spares most documents a full parse.
+fn may_have_image_argument(document: &[u8]) -> bool {
+    String::from_utf8_lossy(document).lines().any(|line| {
+        let is_image_field = line.trim_start_matches([' ', '-']).starts_with("image:");
+        !is_image_field && images_in(line).next().is_some()
+    })
 }
 
 fn set_by_hand(workload: &read::Workload<'_>) -> BTreeMap<String, String> {

@@ -114,14 +114,17 @@ impl Check<'_> {
             match upgrade.danger(settings) {
                 Some(danger) if danger.is_certain && is_automatic => refusals.push(danger.sentence),
                 Some(danger) => {
-                    let line =
-                        format!("{}; {}", danger.sentence, way_back::advice(previous.record()));
-                    // An accepted image cannot arrive in any other way.
+                    let record = previous.record();
+                    let advice = way_back::advice(record);
+                    // An accepted image cannot arrive in any other way, so the fields do not matter.
                     let mut images = self.decisions.pods.iter().flat_map(|pod| &pod.verdicts);
                     if images.any(|verdict| verdict.is_accepted) {
-                        report.hint([line]);
+                        let revision = record.revision;
+                        report.hint([format!(
+                            "a rollback to revision {revision} may fail; {advice}"
+                        )]);
                     } else {
-                        report.warn([line]);
+                        report.warn([format!("{}; {advice}", danger.sentence)]);
                     }
                 }
                 None => {}

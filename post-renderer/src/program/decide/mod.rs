@@ -53,12 +53,7 @@ impl<'a> Decisions<'a> {
     }
 
     /// Works out what follows from the decisions, and reports them. Fails if one of them does.
-    pub(crate) fn complete(
-        &mut self,
-        run: &'a Run<'a>,
-        facts: &Facts<'_>,
-        report: &mut Report,
-    ) -> Result<(), String> {
+    pub(crate) fn complete(&mut self, run: &'a Run<'a>, report: &mut Report) -> Result<(), String> {
         let settings = &run.settings;
         if run.context.parent.helm().is_some_and(Invocation::is_dry_run) {
             let secrets = self.fields.iter_mut().filter(|field| field.keeps_a_secret());
@@ -70,11 +65,6 @@ impl<'a> Decisions<'a> {
         self.merge_image_verdicts(false);
         if self.failures().is_none() {
             self.kept = images::kept(run, &self.pods);
-        }
-        for image in &self.kept {
-            let target = (image.namespace.clone(), image.target.clone().unwrap_or_default());
-            let unapproved = facts.unapproved.get(&target).map_or(&[][..], Vec::as_slice);
-            report.warn(image.warning(unapproved, settings));
         }
         self.merge_image_verdicts(true);
 

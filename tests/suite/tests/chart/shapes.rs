@@ -98,7 +98,7 @@ async fn the_containers_of_one_image_move_together(
 async fn nothing_runs_ahead_unnamed_and_the_log_has_the_remedy(#[case] way: Way) -> Result<()> {
     let story = Story::start("shapes", way, "warn").await?;
     let said = story.upgrade(&format!("{STRICT} --set=worker=true,hook=true")).await?;
-    ensure!(said.contains("hook Job db-migrate-hook") == (way != Way::Helm3), "{said}");
+    ensure!(said.contains("Helm hook Job db-migrate-hook") == (way != Way::Helm3), "{said}");
     ensure!(story.plugin("doctor").await?.contains("RL304"));
     story.moves_to("1.0.1", "1.0.1 1 1.0.1").await?;
 
@@ -106,7 +106,10 @@ async fn nothing_runs_ahead_unnamed_and_the_log_has_the_remedy(#[case] way: Way)
     story.bed.wait("the offer", || release(&story.bed, "web", "1.1.0")).await?;
     let said = story.upgrade("--set=tag=1.1.0").await?;
     story.has("job/db-migrate-hook", if way == Way::Helm3 { "1.1.0" } else { "1.0.1" }).await?;
-    ensure!(said.contains("db-migrate-hook") && said.contains("/worker: it runs"), "{said}");
+    ensure!(
+        said.contains("db-migrate-hook") && said.contains("but Deployment worker gets"),
+        "{said}"
+    );
 
     let quoted = || said.split('`').skip(1).step_by(2);
     let lines: Vec<_> = quoted().filter(|line| line.starts_with("belay.dev/")).collect();
@@ -116,10 +119,11 @@ async fn nothing_runs_ahead_unnamed_and_the_log_has_the_remedy(#[case] way: Way)
     story.upgrade(&format!("--values={}", values.path().display())).await?;
     story.has("deploy/worker", "1.0.1").await?;
 
-    let approve = quoted().find_map(|line| line.strip_prefix("kubectl release approve "));
-    let approve = approve.and_then(|words| words.split(" -n ").next()).context("no approval")?;
-    let approve = format!("approve {approve} --yes");
-    story.bed.wait("the new member to see the version", || story.plugin(&approve)).await?;
+    // An approval would start 1.1.0 without its migration.
+    ensure!(!said.contains("kubectl release approve"), "{said}");
+    let option = quoted().find(|word| word.starts_with("--")).context("no option")?;
+    story.upgrade(option).await?;
+    story.has("job/db-migrate-hook", "1.1.0").await?;
     story.is_healthy_on("1.1.0", "1.1.0 1 1.1.0").await?;
     story.has("deploy/worker", "1.1.0").await?;
     assert_eq!(story.upgrade(STRICT).await?, "");

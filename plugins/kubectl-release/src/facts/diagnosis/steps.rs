@@ -11,6 +11,7 @@ use belay_engine::history::{is_proven, tag};
 use super::{Cause, Evidence, Origin};
 use crate::facts::{
     explanation::{Explanation, NO_WAY_BACK, Names},
+    helm::{Source, review},
     history::remedy,
     obstacle::{is_block, selection_note},
     setup::Problem,
@@ -18,6 +19,8 @@ use crate::facts::{
 
 pub const PUBLISH: &str = "publish a release that corrects the cause";
 
+const WITH_HELM: &str = "if the chart's hook migrates data, set the chart's tag to the new version \
+    and upgrade with --post-renderer-args=--accept-image; otherwise:";
 const HISTORY: &str = "kubectl release history {t}";
 const ALLOW: &str = "kubectl release resume {t} --allow TAG";
 
@@ -53,7 +56,23 @@ pub(super) fn find(evidence: &Evidence<'_>, cause: Option<&Cause>, setup: &[Prob
         next.retain(|step| step != PUBLISH && step != NO_WAY_BACK);
         next.splice(..0, rescue);
     }
-    Steps { next: without_repeats(next), retry }
+    let mut next = without_repeats(next);
+    offer_helm_before_approval(evidence, &mut next);
+    Steps { next, retry }
+}
+
+/// An approval starts a version without the chart's hooks, one of which may migrate data.
+fn offer_helm_before_approval(evidence: &Evidence<'_>, next: &mut Vec<String>) {
+    let Some(approval) = next.iter().position(|step| step.starts_with("kubectl release approve "))
+    else {
+        return;
+    };
+    let skipped_hook = evidence.live.and_then(|live| {
+        review::skipped_hook(&Source::of(live, &evidence.snapshot.helm), live, evidence.prefix)
+    });
+    if skipped_hook.is_some() {
+        next.insert(approval, WITH_HELM.to_owned());
+    }
 }
 
 fn for_cause(evidence: &Evidence<'_>, cause: &Cause) -> Vec<String> {

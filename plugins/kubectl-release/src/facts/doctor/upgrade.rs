@@ -168,7 +168,8 @@ impl<'a> Upgrade<'a> {
             .filter(|hint| !matches!(hint.topic, Topic::Kind | Topic::SkippedHook))
             .map(|hint| {
                 let message = format!("{}: {}", hint.workload, hint.problem);
-                self.finding(Check::Chart, Level::Warning, message).fix(hint.fix)
+                let level = if hint.is_note { Level::Note } else { Level::Warning };
+                self.finding(Check::Chart, level, message).fix(hint.fix)
             })
             .collect()
     }

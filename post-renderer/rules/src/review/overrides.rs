@@ -1,0 +1,127 @@
+//! Tells the user about images that the chart changes and that do not arrive.
+//!
+//! People do what this message says, so it looks at the whole chart. An approval starts a version
+//! without the chart's hooks, and so it is not offered if one of them may migrate data.
+
+use belay_workload::image::ImageRef;
+
+use crate::{Settings, chart::Chart, kept::KeptImage, reference};
+
+/// The warning about one image, and the other workloads that it stands for.
+struct Override<'k> {
+    image: &'k KeptImage,
+    line: String,
+    others: Vec<&'k str>,
+}
+
+impl Chart<'_> {
+    /// Returns one warning for each application. `unapproved` returns the versions of an image's
+    /// target that wait for an approval.
+    pub fn overrides<'u>(
+        self,
+        kept: &[KeptImage],
+        unapproved: impl Fn(&KeptImage) -> &'u [String],
+        settings: &Settings,
+    ) -> Vec<String> {
+        let mut overrides: Vec<Override<'_>> = Vec::new();
+        for image in kept {
+            let Some(line) = self.override_of(image, unapproved(image), settings) else { continue };
+            match overrides.iter_mut().find(|earlier| moves_with(image, earlier.image)) {
+                Some(earlier) if earlier.image.name == image.name => {}
+                Some(earlier) => earlier.others.push(&image.name),
+                None => overrides.push(Override { image, line, others: Vec::new() }),
+            }
+        }
+
+        let sentence = |Override { line, mut others, .. }: Override<'_>| {
+            others.dedup();
+            if others.is_empty() {
+                return line;
+            }
+            format!("{line}. That also covers {} in its group", others.join(", "))
+        };
+        overrides.into_iter().map(sentence).collect()
+    }
+
+    fn override_of(
+        self,
+        image: &KeptImage,
+        unapproved: &[String],
+        settings: &Settings,
+    ) -> Option<String> {
+        if unapproved.is_empty() || !image.is_behind_chart() || !self.approval_skips_a_hook(image) {
+            return image.warning(unapproved, settings);
+        }
+        let line = image.warning(&[], settings)?;
+        Some(format!("{line}. Do not approve that version instead, which skips the chart's hooks"))
+    }
+
+    fn approval_skips_a_hook(self, image: &KeptImage) -> bool {
+        let own = self.workloads.iter().find(|workload| workload.keeps(image));
+        own.and_then(|own| self.skipped_hook(own)).is_some()
+    }
+}
+
+/// Whether one step takes both images up to the chart's version.
+fn moves_with(image: &KeptImage, other: &KeptImage) -> bool {
+    let is_same_workload = image.kind == other.kind && image.name == other.name;
+    let is_same_group = image.group.is_some() && image.group == other.group;
+    let has_same_tag = |left: &str, right: &str| {
+        reference(left).as_ref().map(ImageRef::tag) == reference(right).as_ref().map(ImageRef::tag)
+    };
+    image.namespace == other.namespace
+        && (is_same_workload || is_same_group)
+        && image.is_behind_chart()
+        && has_same_tag(&image.chart, &other.chart)
+        && has_same_tag(&image.live, &other.live)
+}
+
+#[cfg(test)]
+mod tests {
+    use belay_api::AnnotationPrefix;
+    use rstest::rstest;
+
+    use super::*;
+    use crate::{
+        chart::{Runs, tests::workloads},
+        history::Change,
+    };
+
+    /// All followed containers run 4.2, and 4.5 waits for an approval.
+    #[rstest]
+    #[case::no_hook("Deployment web FOLLOW app=:4.5", "`kubectl release approve web 4.5")]
+    #[case::a_hook("Deployment web FOLLOW app=:4.5; hook schema run=:4.5", "Do not approve")]
+    #[case::a_hook_and_a_migration(
+        "Deployment web FOLLOW @before=schema app=:4.5; hook schema run=:4.5",
+        "`kubectl release approve web 4.5"
+    )]
+    #[case::a_hook_of_another_member(
+        "Deployment jobs @repo=acme/till @group=g app=r.example/jobs:4.5; \
+         Deployment web @repo=acme/till @group=g app=:4.5; hook schema run=:4.5",
+        "hooks. That also covers web in its group"
+    )]
+    fn one_warning_has_the_step_that_runs_the_migration(#[case] chart: &str, #[case] words: &str) {
+        let workloads = workloads(chart);
+        let lasting = workloads.iter().filter(|workload| workload.runs == Runs::Always);
+        let kept = lasting.map(|workload| KeptImage {
+            kind: workload.kind.clone(),
+            namespace: workload.namespace.clone(),
+            name: workload.name.clone(),
+            container: "app".to_owned(),
+            chart: workload.containers[0].image.clone(),
+            live: workload.containers[0].image.replace("4.5", "4.2"),
+            target: Some(workload.name.clone()),
+            group: workload.settings.get("group").cloned(),
+            change: Change::Yes,
+        });
+        let prefix = AnnotationPrefix::default();
+        let chart = Chart { workloads: &workloads, prefix: &prefix, release: None };
+        let waiting = ["4.5".to_owned()];
+
+        let lines = chart.overrides(&kept.collect::<Vec<_>>(), |_| &waiting, &Settings::default());
+
+        let [line] = &lines[..] else { panic!("{lines:#?}") };
+        assert!(line.contains(words), "{line}");
+        assert_ne!(line.contains("release approve"), line.contains("--accept-image"), "{line}");
+    }
+}
