@@ -62,7 +62,7 @@ pub const ANALYSIS_PASSED: &str = "AnalysisPassed";
 pub const CONTAINERS_STARTED: &str = "ContainersStarted";
 /// The Release condition that tracks the workload's availability after the bake.
 pub const AVAILABLE: &str = "Available";
-/// The Release condition that is present if something else may explain why its last run failed.
+/// The Release condition that says whether it is to blame for the failure of its last run.
 pub const AT_FAULT: &str = "AtFault";
 /// The Release condition that is present from the request for its approval until the update goes on.
 pub const APPROVAL_REQUESTED: &str = "ApprovalRequested";

@@ -129,8 +129,9 @@ named_values! {
         RolledBackByPerson = "RolledBackByPerson" => [ALLOW],
         /// True: a manual Rollback interrupted its rollout.
         Superseded = "Superseded" => [ALLOW],
-        /// True, for one hour and at most twice: it failed, but is not at fault. For example, its
-        /// pods lacked a node or a Secret, or the previous version failed too.
+        /// True: it failed, but is not at fault. For example, its pods lacked a node or a Secret,
+        /// or the previous version failed too. The block lasts an hour, and twice as long after
+        /// each try, up to a day. If a try takes the workload down, it waits for `allow`.
         BlockedTemporarily = "BlockedTemporarily" => [ALLOW],
         /// False: `allow` named it and it may be tried once more.
         [reserved] Allowed = "Allowed",
@@ -226,12 +227,21 @@ named_values! {
     /// Reasons of a Release's [`AtFault`](crate::conditions::AT_FAULT).
     #[non_exhaustive]
     pub enum AtFaultReason {
-        /// Unknown: somebody changed the pod template before the verdict. False once only the pods
-        /// of that change have failed.
+        /// False: somebody changed the pod template before the verdict, and its pods from before
+        /// that change still served.
         TemplateChanged = "TemplateChanged" => ["correct the last change of the pod template"],
         /// False: the version that Belay went back to failed too.
         PreviousFailedToo = "PreviousFailedToo"
             => ["look for an outage or a wrong setting that hits every version"],
+        /// False: its pods were unready during the bake, and Ready again as soon as the rollback's.
+        PodsRecovered = "PodsRecovered" => ["look for a short outage at that time"],
+        /// False: most of its pods served.
+        FewPodsFailed = "FewPodsFailed" => ["check the nodes on which the pods failed"],
+        /// False: only a container that Belay does not update failed.
+        OtherContainerFailed = "OtherContainerFailed"
+            => ["check the container that the message names"],
+        /// True: its pods did worse than the previous version's under the same conditions.
+        DidWorse = "DidWorse" => [STATUS],
     }
 }
 

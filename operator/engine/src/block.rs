@@ -18,8 +18,8 @@ use crate::{
 /// Size limit of the annotation.
 const MAX_LENGTH: usize = 4096;
 
-/// How many times a failure that is not the release's fault gives only a temporary block.
-pub const MAX_TEMPORARY: i32 = 2;
+/// Tells users why a block for which [`Block::needs_person`] holds does not end.
+pub const NEEDS_PERSON: &str = "another try would stop every pod, so a person must allow it";
 
 /// The ordinal in the block of a failed migration, which comes before any activation.
 pub const MIGRATION: i64 = 0;
@@ -142,6 +142,11 @@ impl Block {
     /// Whether the block is still in effect.
     pub fn counts_at(&self, now: Timestamp) -> bool {
         self.until.is_none_or(|until| now < until)
+    }
+
+    /// Whether the release is not to blame, but Belay will not try it again by itself.
+    pub fn needs_person(&self) -> bool {
+        self.reason == BlockedReason::BlockedTemporarily && self.until.is_none()
     }
 
     /// Whether the block refuses this release. Versions above `from` are allowed, as is a hotfix

@@ -13,7 +13,7 @@ pub use crate::history::is_healthy;
 use crate::{
     Timestamp,
     annotations::{Source, annotation},
-    block::{Block, MAX_TEMPORARY},
+    block::Block,
     history::{Evidence, activations, has_failed, last_activation, verdict},
 };
 
@@ -87,8 +87,9 @@ fn block(release: &Release, prefix: &AnnotationPrefix) -> Option<Block> {
 fn failed_by_itself(release: &Release, prefix: &AnnotationPrefix) -> bool {
     has_failed(release)
         && block(release, prefix).is_some_and(|block| {
+            // Earlier versions of Belay made the third block last, whoever was at fault.
             let ran_out_of_tries =
-                block.count > MAX_TEMPORARY && Evidence::of(release, false) != Evidence::Faulty;
+                block.count >= 3 && Evidence::of(release, false) != Evidence::Faulty;
             block.reason == BlockedReason::RolloutFailed && !ran_out_of_tries
         })
 }

@@ -151,6 +151,9 @@ table! {
         Copies = "copies", Place::Own,
         /// On a Release: the range of versions that it blocks, the expiry, and a count.
         Blocked = "blocked", Place::Own,
+        /// On a Release that has failed: how many of its pods failed and in which containers, how
+        /// the previous version's did, and what follows from that.
+        Comparison = "comparison", Place::Own,
         /// On a ScaledObject: who claims the pause.
         PauseOwner = "pause-owner", Place::Own,
         /// On a ScaledObject: when the pause expires (RFC 3339).

@@ -243,7 +243,7 @@ named_values! {
         /// The annotations of the group's members differ, as they do for a moment during `helm upgrade`.
         /// No update starts, and after a minute the members stall with `GroupMismatch`.
         GroupDiffers = "GroupDiffers",
-        /// A container keeps crashing after the bake, so the target is not Ready.
+        /// A container keeps crashing: in a rollout while the old pods serve, or after the bake.
         CrashLoop = "CrashLoop" => ["kubectl logs POD --previous"],
         /// The message is the command that ends the stall.
         NextCommand = "NextCommand",

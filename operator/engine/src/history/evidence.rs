@@ -4,6 +4,7 @@ use belay_api::{
     NamedValue as _, Release,
     conditions::{AT_FAULT, CONTAINERS_STARTED},
     gates::Verdict,
+    reasons::AtFaultReason,
     release::Activation,
     target::Note,
 };
@@ -46,7 +47,8 @@ impl Evidence {
         let not_started = reason(release, CONTAINERS_STARTED);
         let is_the_clusters_fault = reason(release, "Healthy")
             .is_some_and(|cause| is_environmental(cause, not_started, fail_fast));
-        if is_the_clusters_fault || excuse(release).is_some() {
+        let did_worse = reason(release, AT_FAULT) == Some(AtFaultReason::DidWorse);
+        if (is_the_clusters_fault && !did_worse) || excuse(release).is_some() {
             Self::Excused
         } else {
             Self::Faulty

@@ -28,6 +28,9 @@ pub struct Facts {
     pub available: i32,
     /// How many of the desired pods the strategy allows to be unavailable. It is 0 for `Recreate`.
     pub max_unavailable: i32,
+    /// Whether the strategy is `Recreate`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub recreates: bool,
     pub progressing: Option<ProgressingFacts>,
     /// `spec.progressDeadlineSeconds`.
     pub progress_deadline: Option<i32>,
@@ -62,6 +65,11 @@ impl Facts {
             KindFacts::CronJob => false,
         };
         self.replicas != self.updated || has_not_come_up
+    }
+
+    /// Whether a rollout stops every old pod before a new one serves.
+    pub(crate) fn rolls_with_downtime(&self) -> bool {
+        self.recreates || (1..=self.max_unavailable).contains(&self.wanted)
     }
 
     /// How long a Ready pod takes to become available, during which the rollout shows no progress. Only a
@@ -144,11 +152,18 @@ pub struct PodFacts {
     pub uid: String,
     /// Whether it was created from the current pod template.
     pub is_new: bool,
+    /// Whether exactly one change led from its template to the current one. Only a Deployment's
+    /// revisions show that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_previous: bool,
     pub created: Timestamp,
     /// `status.startTime`, which is absent until a kubelet has accepted the pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started: Option<Timestamp>,
     pub ready: bool,
+    /// When `ready` last changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ready_changed: Option<Timestamp>,
     /// A hash of the images in its spec. Pods of two templates share it if only a setting differs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub images: Option<u64>,

@@ -7,7 +7,7 @@ use super::{ContainerFacts, PodFacts, Problem, pods};
 use crate::time;
 
 /// One restart is common while a pod starts, for example before its sidecar listens.
-const RESTARTS: i32 = 2;
+pub(crate) const RESTARTS: i32 = 2;
 /// The kubelet restarts a container at once, unless it has crashed shortly before.
 const BACK_OFF: SignedDuration = SignedDuration::from_secs(5);
 /// The kubelet forgets a container's crashes once it has run for this long.
@@ -81,14 +81,6 @@ pub(crate) fn starting_until(
     let newest = pods::new(all).map(|pod| pod.created).max();
     let created = unready().map(|pod| pod.created).min().or(newest)?;
     (created >= served).then(|| time::after(created, deadline))
-}
-
-/// The pod of the current template that has run for longest without being ready, and since when.
-pub(crate) fn longest_unready(all: &[PodFacts]) -> Option<(Timestamp, String)> {
-    let unready = pods::containers(all).filter(|(_, container)| !container.ready);
-    let started = unready.filter_map(|(pod, container)| Some((container.started?, pod)));
-    let (since, pod) = started.min_by_key(|(since, _)| *since)?;
-    Some((since, pods::not_ready(pod)))
 }
 
 /// Describes a pod of the current template that keeps crashing or cannot pull its image.

@@ -4,12 +4,14 @@
 //! even `ProgressDeadlineExceeded` can describe an earlier rollout, some for milliseconds and some
 //! indefinitely. The verdict therefore rests on the replica counts of the current generation.
 
+mod comparison;
 mod container;
 mod facts;
 pub(crate) mod health;
 mod pod;
-mod pods;
+pub(crate) mod pods;
 mod rollout;
+mod sample;
 mod stuck;
 
 use belay_api::{
@@ -20,14 +22,15 @@ use belay_api::{
 };
 use jiff::Timestamp;
 
-pub(crate) use self::pods::{has_other_template, old_pods_remain, own_pod_fails};
 pub use self::{
+    comparison::Comparison,
     container::Problem,
     facts::{
         Availability, ContainerFacts, Exit, Facts, KindFacts, PodFacts, ProgressingFacts,
         ReplicaFailure, StatefulSetFacts,
     },
     rollout::judge,
+    sample::Sample,
     stuck::stuck_pods,
 };
 use crate::annotations::ContainerName;

@@ -38,9 +38,12 @@ impl PodFacts {
             name: metadata.name.clone().unwrap_or_default(),
             uid: metadata.uid.clone().unwrap_or_default(),
             is_new,
+            is_previous: false,
             created: metadata.creation_timestamp.as_ref().map_or(Timestamp::MIN, |time| time.0),
             started: status.and_then(|status| status.start_time.as_ref()).map(|time| time.0),
             ready: is(conditions, "Ready", "True"),
+            ready_changed: find(conditions, "Ready")
+                .and_then(|ready| Some(ready.last_transition_time.as_ref()?.0)),
             images: pod.spec.as_ref().and_then(images),
             deleting: metadata.deletion_timestamp.is_some(),
             grace_ends: metadata.deletion_timestamp.as_ref().map(|time| time.0),

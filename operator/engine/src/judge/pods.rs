@@ -6,19 +6,21 @@ use belay_api::{
 };
 use jiff::Timestamp;
 
-use super::{ContainerFacts, Facts, Failure, PodFacts, Problem, Terms, Trouble, TroubleKind};
+use super::{
+    ContainerFacts, Facts, Failure, PodFacts, Problem, Sample, Terms, Trouble, TroubleKind,
+};
 use crate::time;
 
 /// The number of restarts that proves a crash loop.
-const CRASHES: i32 = 3;
+pub(super) const CRASHES: i32 = 3;
 /// The longest quotation from another program's message.
 const MAX_MESSAGE: usize = 500;
 
 /// A problem that can fail a rollout before its deadline.
-pub(super) struct EarlyFailure {
+pub(crate) struct EarlyFailure {
     /// When the problem will have lasted long enough.
-    pub(super) due: Timestamp,
-    pub(super) failure: Failure,
+    pub(crate) due: Timestamp,
+    pub(crate) failure: Failure,
 }
 
 /// Finds the problem that fails the rollout soonest. While the workload is degraded, every pull
@@ -50,14 +52,31 @@ pub(super) fn early_failure(
                 }
                 Problem::ImagePull | Problem::Crash => return None,
             };
-            // The time that a pod spent waiting for a node does not count.
-            let since = pod.started.unwrap_or(pod.created).max(terms.applied);
-            let due = time::plus(since, container.grace_period(time::signed(terms.fast)));
+            let due = due(pod, container, terms);
             let failure = Failure { reason, message: describe(pod, container)?, not_started };
             Some((EarlyFailure { due, failure }, container.exit.is_none()))
         })
         .min_by_key(|(early, lacks_exit)| (early.due, *lacks_exit))
         .map(|(early, _)| early)
+}
+
+/// When a container's problem will have lasted long enough. The time that its pod spent waiting for
+/// a node does not count.
+fn due(pod: &PodFacts, container: &ContainerFacts, terms: &Terms) -> Timestamp {
+    let since = pod.started.unwrap_or(pod.created).max(terms.applied);
+    time::plus(since, container.grace_period(time::signed(terms.fast)))
+}
+
+/// Finds a container that has restarted three times without becoming ready, whether or not it runs
+/// at this moment.
+pub(crate) fn crash_loop(pods: &[PodFacts], terms: &Terms) -> Option<EarlyFailure> {
+    let (pod, container) = containers(pods).find(|(pod, container)| {
+        container.problem() == Some(Problem::Crash)
+            && container.restarts >= CRASHES
+            && pod.created >= terms.applied
+    })?;
+    let failure = Failure::new(HealthyReason::CrashLoopBackOff, describe(pod, container)?);
+    Some(EarlyFailure { due: due(pod, container, terms), failure })
 }
 
 /// Whether the container is in a crash loop. A running container is allowed one more restart, because its
@@ -159,7 +178,7 @@ pub(super) fn stuck(pods: &[PodFacts], terms: &Terms) -> Option<(String, bool)> 
     }
 }
 
-pub(super) fn not_ready(pod: &PodFacts) -> String {
+fn not_ready(pod: &PodFacts) -> String {
     let Some(container) = pod.containers.iter().find(|one| one.running && !one.ready) else {
         return format!("pod {} is not ready", pod.name);
     };
@@ -204,6 +223,13 @@ pub(super) fn evidence_against(
     })
 }
 
+/// Whether so few pods fail that the bake may wait for them. A pod that was created after
+/// `succeeded` and is still starting counts for neither side.
+pub(super) fn only_few_fail(pods: &[PodFacts], succeeded: Timestamp, max_unavailable: i32) -> bool {
+    let started = new(pods).filter(|pod| pod.ready || was_there(pod, succeeded) || is_broken(pod));
+    Sample::of(started, |pod| pod.is_failing(succeeded)).is_small_minority(max_unavailable)
+}
+
 /// Whether the pod existed before the rollout succeeded. Both times are whole seconds, so a pod created in
 /// the same second may be a replacement, and does not count.
 fn was_there(pod: &PodFacts, succeeded: Timestamp) -> bool {
@@ -221,13 +247,8 @@ pub(crate) fn has_other_template(pods: &[PodFacts]) -> bool {
     before_change(pods).next().is_some()
 }
 
-/// Whether the release also fails without that change.
-pub(crate) fn own_pod_fails(pods: &[PodFacts]) -> bool {
-    before_change(pods).any(|pod| !pod.deleting && !pod.disrupted && is_broken(pod))
-}
-
 /// Whether the release's pods from before that change still serve.
-pub(super) fn own_pods_serve(pods: &[PodFacts]) -> bool {
+pub(crate) fn own_pods_serve(pods: &[PodFacts]) -> bool {
     let mut staying = before_change(pods).filter(|pod| !pod.deleting && !pod.disrupted).peekable();
     staying.peek().is_some()
         && staying.all(|pod| {
@@ -285,8 +306,17 @@ fn restarts(pod: &PodFacts, container: &ContainerFacts) -> String {
 
 /// The pods of the current template that count as evidence. Evicted pods do not, although they
 /// remain with their containers terminated.
-pub(super) fn new(pods: &[PodFacts]) -> impl Iterator<Item = &PodFacts> + Clone {
+pub(crate) fn new(pods: &[PodFacts]) -> impl Iterator<Item = &PodFacts> + Clone {
     pods.iter().filter(|pod| pod.is_new && !pod.deleting && !pod.disrupted)
+}
+
+/// The pods of earlier versions that were there when a run began at `started`, and still are.
+pub(crate) fn old(pods: &[PodFacts], started: Timestamp) -> impl Iterator<Item = &PodFacts> {
+    let images = new(pods).find_map(|pod| pod.images);
+    pods.iter().filter(move |pod| {
+        let has_other_images = images.is_none() || pod.images != images;
+        !pod.is_new && !pod.deleting && !pod.disrupted && pod.created <= started && has_other_images
+    })
 }
 
 pub(super) fn containers(pods: &[PodFacts]) -> impl Iterator<Item = (&PodFacts, &ContainerFacts)> {

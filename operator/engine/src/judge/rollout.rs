@@ -238,7 +238,12 @@ impl Judge<'_> {
                 Progress { bake_since: None, bake_total: None, broken_since: None, ..progress };
             return self.baking(interrupted, succeeded);
         }
-        if let Some(message) = pods::keeps_restarting(known, succeeded, self.terms) {
+        // A few failing pods only interrupt the bake. Their node may be the cause, and if the
+        // release is, more will follow.
+        let only_few_fail = pods::only_few_fail(known, succeeded, self.facts.max_unavailable);
+        if !only_few_fail
+            && let Some(message) = pods::keeps_restarting(known, succeeded, self.terms)
+        {
             return failed(progress, Failure::new(HealthyReason::BakeFailed, message));
         }
         if self.is_success(&progress) {
@@ -250,7 +255,11 @@ impl Judge<'_> {
         progress.bake_total = None;
         let evidence = match self.facts.pods.as_deref() {
             Some(pods) => {
-                let evidence = pods::evidence_against(pods, succeeded, self.terms);
+                let evidence = if only_few_fail {
+                    None
+                } else {
+                    pods::evidence_against(pods, succeeded, self.terms)
+                };
                 if evidence.is_none() {
                     progress.broken_since = None;
                 }

@@ -78,6 +78,7 @@ impl<'a> Message<'a> {
 fn summary(kind: Kind) -> &'static str {
     match kind {
         Kind::Failed => "failed",
+        Kind::Crashing => "crashing",
         Kind::Blocked => "blocked",
         Kind::Withdrawn => "withdrawn",
         Kind::Restored => "restored after Helm",
@@ -108,6 +109,7 @@ fn line(event: &Event) -> String {
     let way = part(" from", from) + &part(" to", to);
     let what = match event.kind {
         Kind::Failed => format!("failed to update{way}"),
+        Kind::Crashing => format!("keeps crashing in its update{way}"),
         Kind::Blocked => format!("is blocked from updating{}", part(" to", to)),
         Kind::Withdrawn => format!("runs a withdrawn version{}", part(":", from)),
         Kind::Restored => format!("runs its version again{}", part(":", to)),

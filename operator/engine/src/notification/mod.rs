@@ -46,6 +46,8 @@ pub struct Event {
 pub enum Kind {
     #[serde(rename = "release.failed")]
     Failed,
+    #[serde(rename = "release.crashing")]
+    Crashing,
     #[serde(rename = "release.blocked")]
     Blocked,
     #[serde(rename = "release.withdrawn")]

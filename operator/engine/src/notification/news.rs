@@ -214,7 +214,20 @@ impl Subject<'_> {
                 messages.withdrawn.as_ref(),
             )
         });
-        stall.into_iter().chain(withdrawn).chain(hold).chain(observed).collect()
+        let crashing = self.crashing(before, &after.conditions);
+        stall.into_iter().chain(withdrawn).chain(crashing).chain(hold).chain(observed).collect()
+    }
+
+    /// Announces a crash loop during a rollout, whose verdict may be a whole deadline away.
+    fn crashing(&self, before: &[Condition], after: &[Condition]) -> Option<Event> {
+        let note = find(after, Note::CrashLoop.as_str())?;
+        let is_unjudged =
+            |release: &&Release| open_activation(release).is_some_and(|run| run.verdict.is_none());
+        let release = self.releases.iter().copied().find(is_unjudged)?;
+        let is_new = find(before, Note::CrashLoop.as_str()).is_none();
+        is_new.then(|| {
+            self.event(Kind::Crashing, self.predecessor(release), Some(tag(release)), note)
+        })
     }
 
     /// Announces that a hold or a freeze has begun or ended.
@@ -256,6 +269,7 @@ impl Subject<'_> {
             Kind::Restored => "rollback",
             Kind::Stalled | Kind::Offered => "why",
             Kind::Failed
+            | Kind::Crashing
             | Kind::Withdrawn
             | Kind::RollbackFailed
             | Kind::Unavailable

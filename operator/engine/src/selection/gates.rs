@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     annotations::TargetSettings,
-    block::Block,
+    block::{Block, NEEDS_PERSON},
     time,
     version::{Rank, TagPattern, Version, suffix},
 };
@@ -376,6 +376,7 @@ fn describe_block(block: &Block) -> String {
         BlockedReason::RolledBackByHelm => format!("rolled back{to} by Helm"),
         BlockedReason::RolledBackByPerson => format!("rolled back{to} by hand"),
         BlockedReason::Superseded => format!("interrupted by a Rollback{to}"),
+        _ if block.needs_person() => format!("it failed and is not at fault{back}; {NEEDS_PERSON}"),
         BlockedReason::BlockedTemporarily => format!("blocked for a while{back}"),
         _ => "was blocked".to_owned(),
     }

@@ -55,6 +55,7 @@ impl WorkloadObject {
         });
         Facts {
             paused: self.spec.paused,
+            recreates: self.spec.strategy.type_.as_deref() == Some("Recreate"),
             max_unavailable,
             progressing: self.condition("Progressing").map(|condition| ProgressingFacts {
                 reason: text(&condition.reason),
@@ -98,6 +99,7 @@ impl WorkloadObject {
             // Such a strategy holds a rollout as `spec.paused` does, so no deadline may run.
             paused: unsupported.is_some(),
             max_unavailable: if is_recreated { 0 } else { at_once },
+            recreates: is_recreated,
             availability: Some(Availability { available, since: self.status_written() }),
             kind: KindFacts::StatefulSet(StatefulSetFacts {
                 update_revision: self.status.update_revision.clone(),

@@ -12,6 +12,7 @@ use belay_engine::{
 use crate::{
     kubelet::{Application, Pod},
     namespace::HOUR,
+    strategy::{Rollouts, Strategy},
     world::{US, World, at, held, live, origin},
 };
 
@@ -55,6 +56,7 @@ pub(crate) struct Deployment {
     last_update: i64,
     availability: Option<Availability>,
     pub(crate) application: Application,
+    pub(crate) rollouts: Rollouts,
     pub(crate) pods: Vec<Pod>,
     /// The deleted pods that still run. The status does not count them.
     pub(crate) terminating: Vec<Pod>,
@@ -103,6 +105,7 @@ impl Deployment {
             last_update: created,
             availability: None,
             application: Application::default(),
+            rollouts: Rollouts::default(),
             pods: Vec::new(),
             terminating: Vec::new(),
             ended: BTreeMap::new(),
@@ -123,7 +126,7 @@ impl Deployment {
             && pod.images.iter().zip(&self.containers).all(|(one, part)| *one == part.image)
     }
 
-    fn numbers(&self) -> (i32, i32, i32) {
+    pub(crate) fn numbers(&self) -> (i32, i32, i32) {
         let all = count(&self.pods, |_| true);
         (all, count(&self.pods, |pod| self.is_new(pod)), count(&self.pods, |pod| pod.ready))
     }
@@ -169,7 +172,8 @@ impl Deployment {
             applied: Applied { owned, edited },
             helm_wrote: None,
             rollout: Facts {
-                max_unavailable: 0,
+                max_unavailable: self.max_unavailable(),
+                recreates: self.rollouts.strategy == Some(Strategy::Recreate),
                 generation: self.generation,
                 observed_generation: self.observed_generation,
                 images_are_stored: false,
@@ -192,7 +196,11 @@ impl Deployment {
 
     pub(crate) fn pod_facts(&self) -> Vec<PodFacts> {
         let all = self.pods.iter().chain(&self.terminating);
-        all.map(|pod| pod.facts(&self.containers[0].name, self.is_new(pod))).collect()
+        let facts = |pod| PodFacts {
+            is_previous: self.is_previous(pod),
+            ..pod.facts(&self.containers[0].name, self.is_new(pod))
+        };
+        all.map(facts).collect()
     }
 
     /// Whether every replica runs the current template and is ready.
@@ -221,6 +229,7 @@ impl World {
             return false;
         }
         deployment.observed_generation = deployment.generation;
+        deployment.note_revision();
         self.count();
         self.touch(false);
         true
@@ -249,7 +258,8 @@ impl World {
             deployment.reason = "ProgressDeadlineExceeded";
             deployment.last_update = self.now;
         }
-        let available = available >= deployment.wanted;
+        deployment.note_service(self.now);
+        let available = available >= deployment.wanted - deployment.max_unavailable();
         if deployment.availability.is_none_or(|old| old.available != available) {
             deployment.availability = Some(Availability { available, since: Some(at(self.now)) });
             return true;
@@ -262,6 +272,9 @@ impl World {
     pub(crate) fn controller_acts(&mut self) -> bool {
         if self.deployment.kind == WorkloadKind::StatefulSet {
             return self.stateful_set_acts();
+        }
+        if let Some(strategy) = self.deployment.rollouts.strategy {
+            return self.follow_strategy(strategy);
         }
         let (replicas, updated, available) = self.deployment.numbers();
         let deployment = &self.deployment;
@@ -306,7 +319,7 @@ impl World {
         true
     }
 
-    fn create_pod(&mut self) {
+    pub(crate) fn create_pod(&mut self) {
         self.next += 1;
         let containers = &self.deployment.containers;
         let pod = Pod {

@@ -8,6 +8,7 @@ use belay_engine::{
 use crate::world::{World, at, number_of, origin};
 
 const CRASH: &str = "CrashLoopBackOff";
+const SIDECAR_CRASH: &str = "CrashLoopBackOff of the proxy";
 const NO_IMAGE: &str = "ImagePullBackOff";
 const NEVER_READY: &str = "Pending";
 /// The value of `env` on which every version crashes.
@@ -32,6 +33,34 @@ pub(crate) enum Outage {
     FailProbe,
 }
 
+/// Trouble that hits only some pods.
+#[derive(Debug, Clone)]
+pub(crate) enum Ailment {
+    /// The pod of this name fails its probe.
+    Pod(String),
+    /// The pods of this image fail.
+    Image(String, Outage),
+    /// No node can pull this image, and the pods that run it go on.
+    PullLimit(String),
+    /// The proxy crashes in every pod that was created since then.
+    Sidecar { since: i64 },
+}
+
+impl Ailment {
+    fn effect_on(&self, pod: &Pod) -> Option<&'static str> {
+        match self {
+            Self::Pod(name) if pod.name == *name => Some(NEVER_READY),
+            Self::Image(image, Outage::Crash) if pod.runs(image) => Some(CRASH),
+            Self::Image(image, Outage::FailProbe) if pod.runs(image) => Some(NEVER_READY),
+            Self::PullLimit(image) if pod.runs(image) && pod.ready_changed.is_none() => {
+                Some(NO_IMAGE)
+            }
+            Self::Sidecar { since } if pod.created >= *since => Some(SIDECAR_CRASH),
+            _ => None,
+        }
+    }
+}
+
 /// A pod, with the template that it was created from.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Pod {
@@ -46,6 +75,7 @@ pub(crate) struct Pod {
     /// When it will be gone, if it has been deleted.
     pub(crate) ends: Option<i64>,
     pub(crate) ready: bool,
+    pub(crate) ready_changed: Option<i64>,
     pub(crate) waiting: Option<&'static str>,
     pub(crate) restarts: i32,
     pub(crate) has_node: bool,
@@ -84,7 +114,7 @@ impl Pod {
             return PodFacts { unschedulable: Some("0/2 nodes are available".into()), ..pending };
         }
         let running = self.waiting.is_none();
-        let container = ContainerFacts {
+        let mut container = ContainerFacts {
             waiting: self.waiting.map(ToOwned::to_owned),
             message: self.waiting.map(|_| "manifest unknown".to_owned()),
             restarts: self.restarts,
@@ -95,9 +125,14 @@ impl Pod {
             started: running.then(|| at(self.started)),
             ..ContainerFacts::new(container.clone())
         };
+        if self.waiting == Some(SIDECAR_CRASH) {
+            container.name = "proxy".parse().unwrap();
+            container.waiting = Some(CRASH.to_owned());
+        }
         PodFacts {
             started: Some(at(self.created)),
             ready: self.ready,
+            ready_changed: Some(at(self.ready_changed.unwrap_or(self.created))),
             containers: vec![container],
             ..pending
         }
@@ -169,6 +204,9 @@ impl World {
 
     /// What keeps a pod from working, whatever its image.
     fn trouble_of(&self, pod: &Pod) -> Option<&'static str> {
+        if let Some(effect) = self.ailments.iter().find_map(|ailment| ailment.effect_on(pod)) {
+            return Some(effect);
+        }
         match self.outage {
             _ if pod.env == WRONG_SETTING => Some(CRASH),
             Some(Outage::Crash) => Some(CRASH),
@@ -207,6 +245,9 @@ impl World {
         let before = (pod.ready, pod.waiting);
         pod.troubled_since = trouble.map(|_| pod.troubled_since.unwrap_or(now));
         pod.advance(own.or(trouble), self.deployment.application, now);
+        if before.0 != pod.ready {
+            pod.ready_changed = Some(now);
+        }
         before != (pod.ready, pod.waiting)
     }
 
@@ -225,6 +266,7 @@ impl World {
         let pod = &mut self.deployment.pods[index];
         if pod.ready {
             pod.ready = false;
+            pod.ready_changed = Some(self.now);
         } else {
             (pod.waiting, pod.restarts, pod.crashes) = (None, 0, 0);
         }

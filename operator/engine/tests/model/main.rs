@@ -28,6 +28,8 @@ mod random;
 mod restore;
 mod rules;
 mod scenarios;
+mod situations;
+mod strategy;
 mod trouble;
 mod truth;
 mod verbs;

@@ -7,7 +7,7 @@ use belay_api::{NamedValue as _, Release, Rollback, annotations::AnnotationKey, 
 use belay_engine::{
     Timestamp,
     observed::{DryRun, Fact, ImageAnswer, Observed, Refusal, Refused, TargetRecord},
-    plan::{Intent, Lookup, Plan, Step, plan},
+    plan::{Intent, Lookup, Plan, RecordKind, Step, plan},
     settings::Settings,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
@@ -219,24 +219,15 @@ impl World {
             }
             Step::BlockRelease { name, value, .. }
             | Step::RecordMigration { name, value, .. }
-            | Step::Annotate {
-                key: AnnotationKey::Digests | AnnotationKey::Held | AnnotationKey::HelmUpgrade,
-                name,
-                value,
-                ..
-            } => {
+            | Step::Annotate { kind: RecordKind::Release, name, value, .. } => {
                 let key = match step {
-                    Step::BlockRelease { .. } => "belay.dev/blocked",
-                    Step::Annotate { key: AnnotationKey::Held, .. } => "belay.dev/held",
-                    Step::Annotate { key: AnnotationKey::HelmUpgrade, .. } => {
-                        "belay.dev/helm-upgrade"
-                    }
-                    Step::Annotate { .. } => "belay.dev/digests",
-                    _ => "belay.dev/migration",
+                    Step::BlockRelease { .. } => AnnotationKey::Blocked,
+                    Step::Annotate { key, .. } => *key,
+                    _ => AnnotationKey::Migration,
                 };
                 let release = named(&mut self.seen.releases, name);
                 let annotations = release.metadata.annotations.get_or_insert_default();
-                annotations.insert(key.to_owned(), value.clone());
+                annotations.insert(self.settings.prefix.key(key), value.clone());
                 release.metadata.resource_version = Some(version);
             }
             Step::AnnotateWorkload { annotations, .. } => {
@@ -477,7 +468,7 @@ fn brief(step: &Step) -> String {
         Step::CreateRollback(one) => format!("create {:?}: {}", one.metadata.name, one.spec.reason),
         Step::BlockRelease { name, value, .. }
         | Step::RecordMigration { name, value, .. }
-        | Step::Annotate { key: AnnotationKey::Digests, name, value, .. } => {
+        | Step::Annotate { name, value, .. } => {
             format!("annotate {name}: {value}")
         }
         other => format!("{other:?}").chars().take(400).collect(),

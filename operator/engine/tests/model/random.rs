@@ -544,9 +544,11 @@ impl Sequence {
         // Longer than all of the operator's delays combined: a day after repeated reverts, and an hour
         // for each missing image.
         let mut last_write = self.shop.work(48 * HOUR)?;
-        if last_write > self.shop.now() - HOUR {
-            // A version that has failed for its surroundings gets two more tries, a day apart.
-            last_write = self.shop.work(72 * HOUR)?;
+        // A version that cannot start is tried once a day, so there is rest only between two tries.
+        for hours in [5, 72, 5] {
+            if last_write > self.shop.now() - HOUR {
+                last_write = self.shop.work(hours * HOUR)?;
+            }
         }
         let is_waiting = self.shop.members.iter().any(|one| one.annotation("window").is_some());
         if last_write > self.shop.now() - HOUR && !is_waiting {

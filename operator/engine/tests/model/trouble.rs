@@ -90,15 +90,6 @@ fn an_outage_during_the_bake_leaves_no_damage(
     shop.expect_after(2 * HOUR, "1.1.0", "Ready");
 }
 
-#[test]
-fn an_outage_that_does_not_end_costs_three_tries() {
-    let mut shop = Namespace::updating("1.1.0", PROBED);
-    shop.suffer(Outage::Crash, 8 * HOUR).unwrap();
-    shop.expect_after(HOUR, "1.0.0", "RolledBack");
-    let blocked = block(shop.web().release_of("1.1.0").unwrap()).unwrap();
-    assert_eq!((blocked.count, blocked.until), (3, None));
-}
-
 #[rstest]
 fn a_bad_image_is_blocked_for_good(
     #[values(PROBED, NO_PROBE, Application { start_seconds: 80, ..PROBED })]
@@ -110,20 +101,22 @@ fn a_bad_image_is_blocked_for_good(
 }
 
 #[rstest]
-#[case::its_own_pods_serve(PROBED, 90, 0)]
-#[case::nobody_corrects_it_in_time(PROBED, 2_000, 1)]
-#[case::its_own_pods_are_replaced(NO_PROBE, 90, 1)]
+#[case::its_own_pods_serve(PROBED, 90, None)]
+#[case::nobody_corrects_it_in_time(PROBED, 2_000, Some("False/TemplateChanged"))]
+#[case::its_own_pods_are_replaced(NO_PROBE, 90, Some("False/PreviousFailedToo"))]
 fn a_wrong_setting_during_the_bake_is_not_the_releases_fault(
     #[case] application: Application,
     #[case] seconds: i64,
-    #[case] rollbacks: usize,
+    #[case] excuse: Option<&str>,
 ) {
     let mut shop = Namespace::updating("1.1.0", Application { stop_seconds: 2, ..application });
     shop.mistype(0, seconds).unwrap();
+    if let Some(excuse) = excuse {
+        let at_fault = shop.condition_of("1.1.0", "AtFault");
+        assert!(at_fault.starts_with(excuse), "{at_fault}");
+    }
     shop.expect_after(2 * HOUR, "1.1.0", "Ready");
-    let all = shop.web().rollbacks();
-    assert_eq!(all.len(), rollbacks);
-    assert!(all.iter().all(|rollback| rollback.spec.reason.contains("change to the pod template")));
+    assert_eq!(shop.web().rollbacks().len(), usize::from(excuse.is_some()));
 }
 
 #[rstest]

@@ -8,7 +8,7 @@
 //!
 //! - Belay had no comparison: it never saw the proven version fail as well. For example, the outage
 //!   ended just as the rollback started, or there was no rollback.
-//! - The version has used up its three tries.
+//! - An earlier try had no comparison, and a person has allowed another that failed too.
 //! - The member that took its group back has left, and the others cannot tell why it did.
 
 use std::collections::BTreeSet;
@@ -38,6 +38,8 @@ pub(crate) struct Truth {
     unwanted: BTreeSet<String>,
     /// It has failed, and nothing has shown that its surroundings were the cause.
     uncompared: BTreeSet<String>,
+    /// It has failed again after such a failure.
+    blamed_before: BTreeSet<String>,
     /// The times at which Helm wrote an image that nobody wanted.
     pub(crate) accidents: BTreeSet<i64>,
     /// It has passed a bake, and no update to it has failed since.
@@ -98,7 +100,7 @@ impl World {
                 truth.proven.remove(&version);
             }
             if !truth.proven.contains(&version) && (!was_mistyped || self.outage.is_some()) {
-                truth.uncompared.insert(version);
+                truth.blamed_before.extend(truth.uncompared.replace(version));
             }
         }
         Ok(())
@@ -163,16 +165,17 @@ impl Namespace {
         for release in member.releases() {
             let (Some(version), Some(block)) = (number(release), block(release)) else { continue };
             let explains = |world: &World| {
-                let Truth { bad, unwanted, uncompared, .. } = &world.truth;
-                [bad, unwanted, uncompared].iter().any(|versions| versions.contains(&version))
+                let Truth { bad, unwanted, uncompared, blamed_before, .. } = &world.truth;
+                [bad, unwanted, uncompared, blamed_before]
+                    .iter()
+                    .any(|versions| versions.contains(&version))
             };
             // A member that has followed its group back takes the block over when no other has it.
             let has_followed = member.rollbacks().iter().any(is_group_rollback);
             let has_cause = explains(member)
                 || (has_followed
                     && (self.peers(index).any(explains) || self.ledger.has_lost_a_member))
-                || block.ordinal == MIGRATION
-                || block.count >= 3;
+                || block.ordinal == MIGRATION;
             if block.until.is_none() && !has_cause {
                 return Err(format!("the good version {version} is blocked for good"));
             }

@@ -24,7 +24,7 @@ use crate::{
     digests::{Habits, version_in},
     jobs::Jobs,
     keda::{Keda, ScaledObject},
-    kubelet::Outage,
+    kubelet::{Ailment, Outage},
     promises::Past,
     truth::Truth,
 };
@@ -116,6 +116,8 @@ pub(crate) struct World {
     pub(crate) past: Past,
     pub(crate) truth: Truth,
     pub(crate) outage: Option<Outage>,
+    /// The first that applies to a pod counts.
+    pub(crate) ailments: Vec<Ailment>,
     /// How the other members last read it, and its [`Self::stored_version`] then.
     pub(crate) as_peer: Option<((u64, usize), Arc<Peer>)>,
     /// Images that crash in this workload, whatever their version says.
@@ -209,6 +211,7 @@ impl World {
             past: Past::default(),
             truth: Truth::default(),
             outage: None,
+            ailments: Vec::new(),
             as_peer: None,
             crashing: BTreeSet::new(),
             unsigned: BTreeSet::new(),

@@ -53,6 +53,7 @@ fn a_failure_is_blocked_then_rolled_back_once() {
         .iter()
         .map(|step| match step {
             Step::ReleaseStatus { .. } => "release",
+            Step::Annotate { key: AnnotationKey::Comparison, .. } => "compare",
             Step::BlockRelease { .. } => "block",
             Step::CreateRollback(_) => "create",
             Step::RollbackStatus { .. } => "rollback",
@@ -63,8 +64,8 @@ fn a_failure_is_blocked_then_rolled_back_once() {
     assert_eq!(
         kinds,
         [
-            // Record the verdict, the block and its condition, then create the Rollback.
-            "release", "block", "release", "create",
+            // Record the pods, the verdict, the block and its condition, then create the Rollback.
+            "compare", "release", "block", "release", "create",
             // Start the Rollback, block the Releases in between and report that, count the attempt,
             // and apply.
             "rollback", "block", "release", "rollback", "apply",
@@ -132,12 +133,17 @@ fn all_between_is_refused_and_above_is_free() {
 }
 
 #[test]
-fn a_cause_outside_the_release_blocks_for_an_hour_and_twice_at_most() {
+fn a_cause_outside_the_release_blocks_for_longer_each_time_up_to_a_day() {
     let mut case = Case::new();
     case.publish("v1.1.0");
-    let mut blocks = Vec::new();
-    for _ in 0..3 {
+    let mut hours = Vec::new();
+    for _ in 0..7 {
         case.fate = Fate::Hangs;
+        if !hours.is_empty() {
+            let until = case.block("v1.1.0").unwrap().until.unwrap();
+            case.work(until.as_second() - case.now - 1);
+            assert_eq!(case.live(), image("1.0.0"));
+        }
         while case.live() != image("1.1.0") {
             case.work(10);
         }
@@ -154,20 +160,12 @@ fn a_cause_outside_the_release_blocks_for_an_hour_and_twice_at_most() {
         assert_eq!(case.live(), image("1.0.0"));
         let block = case.block("v1.1.0").unwrap();
         let ended = case.last("v1.1.0").end_time.unwrap().0.as_second();
-        let lasts = block.until.map(|until| until.as_second() - ended);
-        let waiting = case.status().waiting.clone().and_then(|one| one.reason.known());
-        let for_a_while = block.until.map(|_| WaitReason::BlockExpires);
-        assert_eq!(waiting, for_a_while);
-        blocks.push((block.reason, lasts.is_some_and(|lasts| (3_590..=3_600).contains(&lasts))));
+        let waiting = case.status().waiting.clone().and_then(|waiting| waiting.reason.known());
+        assert_eq!(block.reason, BlockedReason::BlockedTemporarily);
+        assert_eq!(waiting, Some(WaitReason::BlockExpires));
+        hours.push((block.until.unwrap().as_second() - ended + 10) / HOUR);
     }
-    assert_eq!(
-        blocks,
-        [
-            (BlockedReason::BlockedTemporarily, true),
-            (BlockedReason::BlockedTemporarily, true),
-            (BlockedReason::RolloutFailed, false)
-        ]
-    );
+    assert_eq!(hours, [1, 2, 4, 8, 16, 24, 24]);
 }
 
 /// The deadline passes before the cause has persisted for the required 30 seconds.

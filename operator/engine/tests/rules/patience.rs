@@ -1,13 +1,18 @@
 //! Transient failures.
 
 use belay_api::{annotations::AnnotationKey, gates::Verdict};
-use belay_engine::{neighbours, notification::Kind, observed::Fact};
+use belay_engine::{
+    judge::{ContainerFacts, PodFacts},
+    neighbours,
+    notification::Kind,
+    observed::Fact,
+};
 use rstest::rstest;
 use serde_json::{from_value, json};
 
 use crate::{
     act::applies,
-    case::{Case, Fate, HOUR, at, image},
+    case::{Case, DAY, Fate, HOUR, at, image},
     news::news,
 };
 
@@ -36,11 +41,11 @@ fn a_release_that_heals_within_the_deadline_is_healthy(
 }
 
 #[rstest]
-#[case("ErrImagePull", false, 3)]
-#[case("CreateContainerConfigError", false, 3)]
+#[case("ErrImagePull", false, 5)]
+#[case("CreateContainerConfigError", false, 5)]
 #[case("CrashLoopBackOff", false, 1)]
 #[case("ErrImagePull", true, 1)]
-fn a_fault_of_the_environment_gets_three_tries_and_holds_no_other_target_back(
+fn a_fault_of_the_environment_is_tried_again_and_holds_no_other_target_back(
     #[case] reason: &str,
     #[case] fail_fast: bool,
     #[case] tries: i64,
@@ -56,9 +61,40 @@ fn a_fault_of_the_environment_gets_three_tries_and_holds_no_other_target_back(
         let prefix = case.settings.prefix.clone();
         let trial = neighbours::Trial::of(case.release_mut("v1.1.0"), &prefix);
         assert_eq!(trial.is_none(), tries > 1);
-        case.wait(HOUR);
+        case.wait(DAY);
     }
     assert_eq!(case.last("v1.1.0").ordinal, tries);
+}
+
+#[test]
+fn a_crash_loop_beside_healthy_old_pods_is_announced_once_before_its_verdict() {
+    let mut case = Case::new();
+    case.fate = Fate::Hangs;
+    case.publish("v1.1.0");
+    case.work(5);
+
+    let mut announced = Vec::new();
+    for (restarts, running) in [(2, false), (3, true), (3, false), (4, true), (4, false)] {
+        let container = ContainerFacts {
+            waiting: (!running).then(|| "CrashLoopBackOff".to_owned()),
+            restarts,
+            running,
+            ..ContainerFacts::new("app".parse().unwrap())
+        };
+        let old = PodFacts { created: at(case.now - DAY), ready: true, ..PodFacts::default() };
+        let new = PodFacts {
+            is_new: true,
+            created: at(case.now),
+            containers: vec![container],
+            ..PodFacts::default()
+        };
+        case.observed.pods = Fact::known(vec![old, new], at(case.now));
+        let events = news(&mut case, 40).into_iter();
+        announced.extend(events.map(|event| (restarts, event.kind, event.from, event.to)));
+    }
+    let expected = (3, Kind::Crashing, Some("v1.0.0".to_owned()), Some("v1.1.0".to_owned()));
+    assert_eq!(announced, [expected]);
+    assert_eq!(case.verdict("v1.1.0"), None);
 }
 
 #[test]

@@ -1,11 +1,12 @@
-//! Trouble that one moment would misjudge: an outage of every version, and pods that are Ready
-//! between their crashes.
+//! Trouble that one moment would misjudge: an outage of every version, a setting that changes during
+//! a rollout, and pods that are Ready between their crashes.
 
-use std::fs;
+use std::{fs, path::PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
 use belay_api::{conditions::find, target::TargetStatus};
 use belay_testkit::{cluster::real_node::RealNode, fate::Fate, wait};
+use jiff::Timestamp;
 use k8s_openapi::{api::core::v1::ContainerStatus, apimachinery::pkg::apis::meta::v1::Condition};
 use kube::api::ListParams;
 use serde_json::json;
@@ -17,8 +18,8 @@ use crate::{
 
 pub(crate) const NAME: &str = "evidence";
 
-/// The database goes down during a bake, and stays down until the rollback has failed too.
-pub(crate) async fn outage(node: &RealNode, images: &Images<'_>) -> Result<()> {
+/// Takes the database down during the bake of a good release. Removing the returned file ends that.
+async fn begin_outage<'n>(node: &'n RealNode, images: &Images<'_>) -> Result<(App<'n>, PathBuf)> {
     let flags = app::flags(node)?;
     let app = App::install(node, images, NAME, |spec| {
         app::mount_flags(spec, &flags);
@@ -29,12 +30,19 @@ pub(crate) async fn outage(node: &RealNode, images: &Images<'_>) -> Result<()> {
     .await?;
     app.release(images, Fate::Ready, belay_api::Duration::from_secs(60)).await?;
     app.condition("Healthy", |healthy| healthy.reason == "Baking").await?;
-    fs::write(flags.join("down"), "")?;
+    let down = flags.join("down");
+    fs::write(&down, "")?;
+    Ok((app, down))
+}
+
+/// The database stays down until the rollback has failed too.
+pub(crate) async fn outage(node: &RealNode, images: &Images<'_>) -> Result<()> {
+    let (app, down) = begin_outage(node, images).await?;
     let is_stalled = |status: &TargetStatus| holds(status, "Stalled");
     app.status("the rollback to fail too", is_stalled).await?;
     ensure!(!container(&app, "1.0.0").await?.ready, "the outage spared the proven version");
 
-    fs::remove_file(flags.join("down"))?;
+    fs::remove_file(down)?;
     let has_recovered = |status: &TargetStatus| holds(status, "Ready") && !is_stalled(status);
     app.status("the target to recover by itself", has_recovered).await?;
     let status = status(&app).await?;
@@ -42,6 +50,52 @@ pub(crate) async fn outage(node: &RealNode, images: &Images<'_>) -> Result<()> {
     ensure!(container(&app, &current).await?.ready, "{current} does not serve");
     let blocks = status.blocked.iter().map(|block| (block.from.as_str(), block.until.is_some()));
     ensure!(blocks.eq([("v1.1.0", true)]), "expected one temporary block: {:?}", status.blocked);
+    Ok(())
+}
+
+/// The database is back when the rollback's pod has run for 20 seconds, less than a minute after it
+/// went down. That is too short for this pod to fail by itself.
+pub(crate) async fn short_outage(node: &RealNode, images: &Images<'_>) -> Result<()> {
+    let (app, down) = begin_outage(node, images).await?;
+    app.condition("Healthy", |healthy| healthy.reason == "BakeFailed").await?;
+    wait::until("the rollback's pod to run for 20 seconds", TIMEOUT, || async {
+        let state = container(&app, "1.0.0").await?.state;
+        let started =
+            state.and_then(|state| state.running?.started_at).context("it does not run")?;
+        ensure!(
+            Timestamp::now().duration_since(started.0).as_secs() >= 20,
+            "it began at {started:?}"
+        );
+        Ok(())
+    })
+    .await?;
+    fs::remove_file(down)?;
+
+    app.ready("RolledBack").await?;
+    let at_fault = app.condition("AtFault", |_| true).await?;
+    ensure!(at_fault.status == "False", "the release is blamed: {at_fault:?}");
+    let ends =
+        |status: &TargetStatus| status.blocked.first().is_some_and(|block| block.until.is_some());
+    app.status("the block to get an end", ends).await
+}
+
+/// Somebody raises the log level to see why a release crashes, and its next pod crashes too.
+pub(crate) async fn changed_setting(node: &RealNode, images: &Images<'_>) -> Result<()> {
+    let app = App::install(node, images, NAME, |spec| {
+        spec["template"]["spec"]["containers"][0]["readinessProbe"] = app::probe("READY");
+    })
+    .await?;
+    app.release(images, Fate::CrashLoop, belay_api::Duration::from_secs(150)).await?;
+    app.status("the crash loop to be reported", |status| holds(status, "CrashLoop")).await?;
+    app.kubectl(&["set", "env", "deployment/web", "LOG=debug"], "").await?;
+
+    app.condition("Healthy", |healthy| healthy.status == "False").await?;
+    app.rolled_back().await?;
+    let at_fault = app.condition("AtFault", |_| true).await?;
+    ensure!(at_fault.reason == "DidWorse", "the release is excused: {at_fault:?}");
+    let status = status(&app).await?;
+    let blocks = status.blocked.iter().map(|block| (block.from.as_str(), block.until.is_some()));
+    ensure!(blocks.eq([("v1.1.0", false)]), "expected one lasting block: {:?}", status.blocked);
     Ok(())
 }
 

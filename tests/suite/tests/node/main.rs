@@ -124,6 +124,26 @@ async fn an_outage_during_a_bake_leaves_no_lasting_damage() -> Result<()> {
 }
 
 #[tokio::test]
+async fn a_short_outage_does_not_block_a_release_for_good() -> Result<()> {
+    real_node::isolated("a_short_outage_does_not_block_a_release_for_good", async |node| {
+        let images = Images::new(node).await?;
+        install(node, &images, &[app::repository(evidence::NAME)], &[]).await?;
+        evidence::short_outage(node, &images).await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn a_changed_setting_does_not_excuse_a_crashing_release() -> Result<()> {
+    real_node::isolated("a_changed_setting_does_not_excuse_a_crashing_release", async |node| {
+        let images = Images::new(node).await?;
+        install(node, &images, &[app::repository(evidence::NAME)], &[]).await?;
+        evidence::changed_setting(node, &images).await
+    })
+    .await
+}
+
+#[tokio::test]
 async fn a_crash_loop_without_a_probe_is_never_ready() -> Result<()> {
     real_node::isolated("a_crash_loop_without_a_probe_is_never_ready", async |node| {
         let images = Images::new(node).await?;

@@ -33,7 +33,7 @@ impl SetFacts {
     }
 }
 
-/// Returns the uid of the ReplicaSet for the workload's current template.
+/// Returns the ReplicaSet for the workload's current template.
 ///
 /// The Deployment controller compares whole templates. Belay changes only images, so it compares
 /// those: right after an update, the highest revision is still the old ReplicaSet. An admission
@@ -42,7 +42,7 @@ impl SetFacts {
 pub(super) fn current<'s>(
     sets: impl Iterator<Item = &'s SetFacts> + Clone,
     workload: &WorkloadFacts,
-) -> Option<&'s str> {
+) -> Option<&'s SetFacts> {
     let has_images = |set: &&SetFacts| {
         set.images.len() == workload.containers.len()
             && workload.containers.iter().all(|container| {
@@ -51,12 +51,8 @@ pub(super) fn current<'s>(
     };
     let newest = |set: &&SetFacts| set.revision;
     let rollout = &workload.rollout;
-    sets.clone()
-        .filter(has_images)
-        .max_by_key(newest)
-        .or_else(|| {
-            let seen = rollout.observed_generation >= rollout.generation;
-            seen.then(|| sets.max_by_key(newest)).flatten()
-        })
-        .map(|set| set.uid.as_str())
+    sets.clone().filter(has_images).max_by_key(newest).or_else(|| {
+        let seen = rollout.observed_generation >= rollout.generation;
+        seen.then(|| sets.max_by_key(newest)).flatten()
+    })
 }

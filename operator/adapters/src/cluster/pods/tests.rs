@@ -106,6 +106,15 @@ fn new_pods_are_those_of_the_current_template(
     assert_eq!(line(&view.facts(&deployment(image, seen))), expected);
 }
 
+#[test]
+fn previous_pods_are_those_of_the_revision_before_the_current_one() {
+    let sets = [set("older", "8", "i:1"), set("old", "9", "i:1"), set("new", "10", "i:2")];
+    let view = view_with(&sets, &[pod("a", "older"), pod("b", "old"), pod("c", "new")]);
+    let facts = view.facts(&deployment("i:2", true));
+    let previous = facts.get().unwrap().iter().filter(|pod| pod.is_previous);
+    assert_eq!(previous.map(|pod| &pod.name).collect::<Vec<_>>(), ["b"]);
+}
+
 #[rstest]
 #[case::the_newest_of_equal_images(&["3", "4"], "a b+")]
 #[case::no_revision_is_the_oldest(&["", "4"], "a b+")]

@@ -294,12 +294,15 @@ impl View {
             }),
             KindFacts::Deployment | KindFacts::CronJob => {
                 let is_own = sets.values().any(|set| set.uid == pod.owner);
-                is_own.then(|| current == Some(pod.owner.as_str()))
+                is_own.then(|| current.is_some_and(|set| set.uid == pod.owner))
             }
         };
-        let facts = pods
-            .values()
-            .filter_map(|pod| Some(PodFacts { is_new: is_new(pod)?, ..pod.facts.clone() }));
+        let previous_revision = current.map(|set| set.revision.saturating_sub(1));
+        let previous = sets.values().find(|set| Some(set.revision) == previous_revision);
+        let facts = pods.values().filter_map(|pod| {
+            let is_previous = previous.is_some_and(|set| set.uid == pod.owner);
+            Some(PodFacts { is_new: is_new(pod)?, is_previous, ..pod.facts.clone() })
+        });
         Fact::known(facts.collect(), read)
     }
 }

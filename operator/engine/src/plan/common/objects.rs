@@ -2,6 +2,7 @@
 
 use belay_api::{
     Release,
+    annotations::AnnotationKey,
     conditions::{ConditionStatus, ReleaseState, State, find},
     reasons::{HealthyReason, ReleaseReadyReason},
     release::ReleaseStatus,
@@ -12,7 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use crate::{
     block::Block,
     history::name,
-    plan::{Precondition, Step},
+    plan::{Precondition, RecordKind, Step},
 };
 
 /// The type of a revision that was recorded from the running image, because no published release matched
@@ -72,6 +73,16 @@ pub(crate) fn write_block(release: &Release, block: &Block) -> Step {
         name: name(release).to_owned(),
         from: Precondition::of(&release.metadata),
         value: block.to_annotation(),
+    }
+}
+
+pub(crate) fn annotate_release(release: &Release, key: AnnotationKey, value: String) -> Step {
+    Step::Annotate {
+        kind: RecordKind::Release,
+        name: name(release).to_owned(),
+        from: Precondition::of(&release.metadata),
+        key,
+        value,
     }
 }
 

@@ -211,6 +211,9 @@ pub(super) fn gate_of(
         findings.stall(Stall::BreakerOpen, Message::advising(&message, advice));
         return Some((Gate::Blocked, message));
     }
+    if !is_allowed && let Some(message) = target.retry_obstacle(&candidate.tag) {
+        return Some((Gate::Blocked, message));
+    }
     if let Some(message) = fixed_tag::unsteady(target, candidate, findings).filter(|_| !is_allowed)
     {
         return Some((Gate::Age, message));

@@ -1,12 +1,10 @@
 //! Stops updates after repeated automatic Rollbacks.
 
-use belay_api::Rollback;
+use belay_api::{Rollback, reasons::BlockedReason};
 use jiff::Timestamp;
 
 use crate::{
-    history::{
-        Evidence, created, excuse, from_release, is_healthy, last_activation, rollback_name,
-    },
+    history::{Evidence, created, excuse, from_release, last_activation, rollback_name},
     plan::{common::rollback_status::counts_until, target::Target},
 };
 
@@ -29,13 +27,17 @@ fn counts(target: &Target<'_>, rollback: &Rollback) -> bool {
     let Some(from) = from_release(rollback).and_then(|name| target.history.release(name)) else {
         return true;
     };
-    let is_last_try = |last| rollback_name(last) == rollback_name(rollback);
-    match target.history.system_rollback(from) {
-        _ if excuse(from).is_some() => false,
-        Some(last) => is_last_try(last) || target.evidence(from) != Evidence::Excused,
-        None => {
-            let tried = last_activation(from).map(|run| run.start_time.0);
-            !(is_healthy(from) && tried > created(&rollback.metadata))
-        }
+    if excuse(from).is_some() {
+        return false;
     }
+    if let Some(last) = target.history.system_rollback(from) {
+        return rollback_name(last) == rollback_name(rollback)
+            || target.evidence(from) != Evidence::Excused;
+    }
+
+    let was_tried_again =
+        last_activation(from).map(|run| run.start_time.0) > created(&rollback.metadata);
+    let was_excused =
+        target.block(from).is_some_and(|block| block.reason == BlockedReason::BlockedTemporarily);
+    !(was_tried_again && (was_excused || target.evidence(from) == Evidence::Proven))
 }

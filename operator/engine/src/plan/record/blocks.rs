@@ -7,7 +7,7 @@ use belay_api::{
 };
 
 use crate::{
-    block::{Block, MIGRATION, Mark},
+    block::{Block, MIGRATION, Mark, NEEDS_PERSON},
     history::{excuse, is_healthy, must_roll_back, open_activation, version},
     migration::Outcome,
     plan::{
@@ -72,10 +72,12 @@ fn mirror(
         // A failed migration writes the block before it records the failure. Wait for that record,
         // because the notification is sent when this condition changes and should quote the error.
         (Some(Outcome::Running), _) if block.ordinal == MIGRATION => return None,
-        (_, Some(to)) if block.ordinal != MIGRATION => match excuse(release) {
-            Some(excuse) => format!("rolled back to {}; {}", to.tag, excuse.message),
-            None => format!("rolled back to {}", to.tag),
-        },
+        (_, Some(to)) if block.ordinal != MIGRATION => {
+            let mut parts = vec![format!("rolled back to {}", to.tag)];
+            parts.extend(excuse(release).map(|excuse| excuse.message.clone()));
+            parts.extend(block.needs_person().then(|| NEEDS_PERSON.to_owned()));
+            parts.join("; ")
+        }
         _ => String::new(),
     };
     update_release(release, |status| {

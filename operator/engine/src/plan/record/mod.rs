@@ -4,9 +4,10 @@
 
 mod activation;
 mod availability;
-mod blame;
 mod blocks;
+mod comparison;
 mod running_tag;
+mod second_look;
 mod verdict;
 
 pub(super) use self::activation::activate;
@@ -31,7 +32,7 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
     let analysis = target.observed.automation.analysis.as_ref();
     let step = step
         .or_else(|| target.history.record_analysis(analysis?, Deployer::Belay, findings))
-        .or_else(|| blame::take_back(target, findings))
+        .or_else(|| second_look::record(target, findings))
         .or_else(|| blocks::record(target, findings));
     (Rollout { service, ..rollout }, step)
 }

@@ -15,10 +15,13 @@ use belay_api::{
 };
 use jiff::Timestamp;
 
-use super::blame;
+use super::comparison::{self, Run};
 use crate::{
     history::{condition, is_healthy, open_activation, reason, tag},
-    judge::{Failure, RolloutState, Terms, has_other_template, judge, old_pods_remain},
+    judge::{
+        Failure, RolloutState, Terms, judge,
+        pods::{has_other_template, old_pods_remain},
+    },
     plan::{
         Step,
         common::objects::{Health, put, put_health, update_release},
@@ -50,12 +53,14 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
     let terms = Terms { awaits_resume, ..target.terms(open.start_time.0) };
     let judgement = judge(&target.rollout_facts(), &terms, &progress, target.now);
     findings.wake_at(judgement.wake);
-    let mut state = judgement.state;
-    if let RolloutState::Failed(failure) = &mut state
-        && blame::is_other_change(target, active)
-    {
-        failure.message = format!("{}: {}", blame::OTHER_CHANGE, failure.message);
+    let state = judgement.state;
+
+    let run = Run { release: active, activation: open, terms: &terms, progress: &progress };
+    let comparison = comparison::compare(target, &run, &state, findings);
+    if let Some(step) = comparison.as_ref().and_then(|new| comparison::store(target, active, new)) {
+        return (Rollout { state: Some(state), ..Rollout::default() }, Some(step));
     }
+
     let message = describe(target, active, &state, findings);
     let awaits_resume = awaits_resume && matches!(state, RolloutState::Baking { .. });
     if awaits_resume {
@@ -65,7 +70,9 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
         status.progress =
             Some(judgement.progress).filter(|one| *one != release::Progress::default());
         store(&state, &message, status, target.now);
-        blame::store_other_change(target, active, &state, status);
+        let has_failed = matches!(state, RolloutState::Failed(_));
+        let at_verdict = if has_failed { comparison.as_ref() } else { None };
+        comparison::show(at_verdict, "the previous version", status, target.now);
     });
     (Rollout { state: Some(state), awaits_resume, ..Rollout::default() }, step)
 }

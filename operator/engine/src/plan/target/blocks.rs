@@ -1,17 +1,24 @@
 //! The blocks on a target's Releases, and the annotation `allow` that overrides them once.
 
-use belay_api::{Release, reasons::BlockedReason};
+use belay_api::{Release, conditions::AVAILABLE, reasons::BlockedReason};
+use jiff::{SignedDuration, Timestamp};
 
 use super::{Member, Target};
 use crate::{
     approval::Rejected,
-    block::{Allowed, Block, MAX_TEMPORARY, MIGRATION, Mark},
-    history::{Evidence, activations, created, is_same, last_activation, tag},
+    block::{Allowed, Block, MIGRATION, Mark},
+    history::{
+        Evidence, activations, condition, created, excuse, has_failed, is_same, last_activation,
+        tag,
+    },
     migration::Record,
     plan::{Step, common::objects::write_block},
     time,
     version::Rank,
 };
+
+/// The pause before another try doubles up to this.
+const LONGEST_PAUSE: SignedDuration = SignedDuration::from_hours(24);
 
 impl<'a> Target<'a> {
     /// Every block, expired ones too, with the Release that carries it.
@@ -113,6 +120,32 @@ impl<'a> Target<'a> {
         Evidence::of(release, self.config.fail_fast)
     }
 
+    /// When a release that is not to blame gets another try, after it has failed `count` times.
+    ///
+    /// `None` if a person must decide, because a try takes the workload down. A release that the
+    /// cluster kept from starting gets a second try even then.
+    pub(crate) fn next_try(&self, release: &Release, count: i32) -> Option<Timestamp> {
+        if self.workload.rollout.rolls_with_downtime() && (count > 1 || excuse(release).is_some()) {
+            return None;
+        }
+        let doublings = u32::try_from(count.saturating_sub(1)).unwrap_or_default();
+        let first = time::signed(self.settings.windows.temporary_block);
+        let pause = first.saturating_mul(2_i32.saturating_pow(doublings));
+        Some(time::plus(self.now, pause.min(LONGEST_PAUSE)))
+    }
+
+    /// Why the next try of a version waits: what explained its failure may still be there while the
+    /// running version fails.
+    pub(crate) fn retry_obstacle(&self, version: &str) -> Option<String> {
+        excuse(self.history.release(&self.release_name(version))?)?;
+        let active = self.active?;
+        let is_failing = has_failed(active)
+            || condition(active, AVAILABLE).is_some_and(|available| available.status == "False")
+            || self.workload.rollout.availability.is_some_and(|state| !state.available)
+            || self.failing_pod().is_some();
+        is_failing.then(|| format!("it gets another try once {} is healthy", tag(active)))
+    }
+
     /// Blocks a Release whose activation `ordinal` failed, unless that is done or it is proven.
     pub(crate) fn block_failure(&self, release: &Release, ordinal: i64) -> Option<Step> {
         let reason = match self.evidence(release) {
@@ -178,14 +211,12 @@ impl<'a> Target<'a> {
     ) -> Step {
         let (old, extended) = (self.block(from), self.block_of(from, ordinal));
         let count = old.map_or(0, |old| old.count).saturating_add(i32::from(extended.is_none()));
-        let (reason, until) = match reason {
-            BlockedReason::BlockedTemporarily if count <= MAX_TEMPORARY => {
-                let end = time::after(self.now, self.settings.windows.temporary_block);
-                (reason, Some(extended.and_then(|old| old.until).unwrap_or(end)))
-            }
-            BlockedReason::BlockedTemporarily => (BlockedReason::RolloutFailed, None),
-            _ => (reason, None),
+        let until = match extended {
+            _ if reason != BlockedReason::BlockedTemporarily => None,
+            Some(old) if old.reason == reason => old.until,
+            _ => self.next_try(from, count),
         };
+
         // If `allow` only bypassed the breaker, no block has recorded its use yet.
         let allow = self.config.allow.as_deref().filter(|allow| self.has_tag(from, allow));
         let used = allow.map(|allow| Allowed { value: allow.to_owned(), ordinal });

@@ -105,7 +105,9 @@ fn is_behind(member: &Member, summary: &Summary, options: &Options) -> bool {
         || is_held_up(summary)
         || unstarted(member, summary).is_some()
         || (summary.progressing.is_none() && wanted.is_some() && wanted != current)
-        || [Note::NextReleaseUnclear, Note::Withdrawn, Note::PauseOverdue].iter().any(is_urgent)
+        || [Note::CrashLoop, Note::NextReleaseUnclear, Note::Withdrawn, Note::PauseOverdue]
+            .iter()
+            .any(is_urgent)
         || !newer(member, options).is_empty()
 }
 

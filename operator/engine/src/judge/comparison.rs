@@ -1,0 +1,52 @@
+//! The annotation `comparison` of a Release that has failed. This is a stored format.
+//!
+//! The pods that show who is to blame are soon gone, so Belay stores what it has seen of them.
+
+use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, reasons::AtFaultReason};
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::Sample;
+use crate::annotations::annotation;
+
+/// How the pods of one run did, beside those of the previous version.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Comparison {
+    /// The ordinal of the run.
+    pub ordinal: i64,
+    pub release: Sample,
+    /// It counts no pods until Belay has seen one of the previous version.
+    pub previous: Sample,
+    /// Absent while the rollback's pods have yet to show it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub finding: Option<AtFaultReason>,
+    /// Set if the previous version's pods have failed only beside the release's, which may have
+    /// caused that.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub provisional: bool,
+    /// When the release's pods were gone, if the old pods were still failing then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub release_gone: Option<Timestamp>,
+}
+
+impl Comparison {
+    /// `None` if the annotation is missing or damaged. The Release's conditions and its block keep
+    /// what was concluded from it.
+    pub fn of(release: &Release, prefix: &AnnotationPrefix) -> Option<Self> {
+        serde_json::from_str(annotation(&release.metadata, prefix, AnnotationKey::Comparison)?).ok()
+    }
+
+    pub fn to_annotation(&self) -> String {
+        // Serializing strings and numbers cannot fail.
+        serde_json::to_string(self).unwrap_or_default()
+    }
+
+    pub(crate) fn is_final(&self) -> bool {
+        self.finding.is_some() && !self.provisional
+    }
+
+    pub(crate) fn did_worse(&self) -> bool {
+        self.finding == Some(AtFaultReason::DidWorse)
+    }
+}

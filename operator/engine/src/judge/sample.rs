@@ -1,0 +1,98 @@
+//! Counts how the pods of one version are doing, so that two versions can be compared.
+
+use std::{collections::BTreeSet, fmt};
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::{ContainerFacts, PodFacts, health::RESTARTS, pods::CRASHES};
+
+/// How the pods of one version did at one moment. It is part of a stored format.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Sample {
+    pub pods: usize,
+    pub failed: usize,
+    /// The containers in which they failed, as `NAME` or `init:NAME`.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub containers: BTreeSet<String>,
+    /// Whether one of those containers had crashed repeatedly.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub crashed: bool,
+}
+
+impl Sample {
+    /// Pods that were deleted or evicted say nothing about their version, and are left out.
+    pub(crate) fn of<'p>(
+        pods: impl IntoIterator<Item = &'p PodFacts>,
+        mut fails: impl FnMut(&PodFacts) -> bool,
+    ) -> Self {
+        let mut sample = Self::default();
+        for pod in pods.into_iter().filter(|pod| !pod.deleting && !pod.disrupted) {
+            sample.pods += 1;
+            if !fails(pod) {
+                continue;
+            }
+
+            sample.failed += 1;
+            for container in failing_containers(pod) {
+                sample.containers.insert(container.name.to_string());
+                sample.crashed |= container.restarts >= RESTARTS;
+            }
+        }
+        sample
+    }
+
+    /// Whether most pods serve, and the others are at most a quarter or as many as the workload's
+    /// strategy allows to be unavailable.
+    pub(crate) fn is_small_minority(&self, max_unavailable: i32) -> bool {
+        let tolerated = usize::try_from(max_unavailable).unwrap_or_default().max(self.pods / 4);
+        (1..=tolerated).contains(&self.failed) && self.failed.saturating_mul(2) < self.pods
+    }
+
+    /// Whether there are pods, and at most one of four or more fails.
+    pub(crate) fn serves(&self) -> bool {
+        self.pods > 0 && (self.failed == 0 || (self.failed == 1 && self.is_small_minority(0)))
+    }
+
+    /// Whether most pods fail, or as large a share as of the release's.
+    pub(crate) fn is_as_bad_as(&self, release: &Self) -> bool {
+        let has_as_large_a_share =
+            self.failed.saturating_mul(release.pods) >= release.failed.saturating_mul(self.pods);
+        self.failed.saturating_mul(2) > self.pods
+            || (self.failed > 0 && release.failed > 0 && has_as_large_a_share)
+    }
+}
+
+impl fmt::Display for Sample {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of {} pods", self.failed, self.pods)?;
+        if self.containers.is_empty() {
+            return Ok(());
+        }
+        let names: Vec<_> = self.containers.iter().map(String::as_str).collect();
+        write!(f, ", in {}", names.join(" and "))
+    }
+}
+
+/// A container that is down often makes the others unready, so those count only if none is down.
+fn failing_containers(pod: &PodFacts) -> Vec<&ContainerFacts> {
+    let is_down = |container: &&ContainerFacts| {
+        container.problem().is_some() || (container.running && container.restarts >= CRASHES)
+    };
+    let down: Vec<_> = pod.containers.iter().filter(is_down).collect();
+    if !down.is_empty() {
+        return down;
+    }
+    pod.containers.iter().filter(|container| container.running && !container.ready).collect()
+}
+
+impl PodFacts {
+    /// Whether it is unready or has restarted after `since`. Without a readiness probe, a pod is
+    /// Ready between its crashes.
+    pub(crate) fn is_failing(&self, since: Timestamp) -> bool {
+        let has_restarted =
+            |container: &ContainerFacts| container.restarts > 0 && container.started > Some(since);
+        !self.ready || self.containers.iter().any(has_restarted)
+    }
+}

@@ -1,0 +1,175 @@
+//! Decides who is to blame for a failure.
+//!
+//! An outage, a busy node or a wrong setting can fail a good release, and none of them may excuse
+//! a bad one. So there is one rule: a release is to blame if its pods do worse than the previous
+//! version's pods under the same conditions.
+//!
+//! During the rollout, the old pods are the comparison. If they are gone, fail too or have other
+//! settings, `second_look` asks the rollback's pods.
+
+use belay_api::{
+    Release,
+    annotations::AnnotationKey,
+    conditions::{AT_FAULT, ConditionStatus},
+    gates::Verdict,
+    reasons::{AtFaultReason, HealthyReason},
+    release::{Activation, Progress, ReleaseStatus},
+    target::Note,
+};
+use jiff::Timestamp;
+
+use crate::{
+    history::{activations, verdict},
+    judge::{Comparison, Failure, RolloutState, Sample, Terms, is_environmental, pods},
+    plan::{
+        Step,
+        common::objects::{annotate_release, put},
+        findings::Findings,
+        target::Target,
+    },
+    time,
+};
+
+/// The run that is being judged.
+pub(super) struct Run<'r> {
+    pub(super) release: &'r Release,
+    pub(super) activation: &'r Activation,
+    pub(super) terms: &'r Terms,
+    pub(super) progress: &'r Progress,
+}
+
+/// The comparison that the run must have before its state is stored, if it needs one.
+pub(super) fn compare(
+    target: &Target<'_>,
+    run: &Run<'_>,
+    state: &RolloutState,
+    findings: &mut Findings,
+) -> Option<Comparison> {
+    let failure = match state {
+        RolloutState::Failed(failure) => Some(failure),
+        RolloutState::Rolling { .. } if crashes_beside_old_pods(target, run, findings) => None,
+        _ => return None,
+    };
+    if let Some(earlier) = earlier_proof(target, run) {
+        return Some(Comparison { ordinal: run.activation.ordinal, ..earlier });
+    }
+
+    // A release that the cluster kept from starting has proved nothing.
+    let was_kept_from_starting = failure.is_some_and(|failure| {
+        is_environmental(failure.reason, failure.not_started, run.terms.fail_fast)
+    });
+    (!was_kept_from_starting).then(|| look(target, run, failure))
+}
+
+/// Stores a comparison, unless the Release has one of that run with the same result. Counts that
+/// keep changing must not put the verdict off.
+pub(super) fn store(target: &Target<'_>, release: &Release, new: &Comparison) -> Option<Step> {
+    let is_stored = Comparison::of(release, &target.settings.prefix)
+        .is_some_and(|old| old.ordinal == new.ordinal && old.finding == new.finding);
+    (!is_stored).then(|| write(release, new))
+}
+
+pub(super) fn write(release: &Release, comparison: &Comparison) -> Step {
+    annotate_release(release, AnnotationKey::Comparison, comparison.to_annotation())
+}
+
+/// Reports a crash loop that may use the whole deadline, because the old pods serve. Returns whether
+/// it has lasted long enough to count against the release.
+fn crashes_beside_old_pods(target: &Target<'_>, run: &Run<'_>, findings: &mut Findings) -> bool {
+    if run.terms.is_rollback || run.terms.fail_fast {
+        return false;
+    }
+    let reported = target.was.note(Note::CrashLoop);
+    let Some(all) = target.pods() else {
+        if let Some(note) = reported {
+            findings.note(Note::CrashLoop, note.message);
+        }
+        return false;
+    };
+    let Some(crash_loop) = pods::crash_loop(all, run.terms) else { return false };
+
+    let started = run.terms.applied;
+    let old_pods_serve =
+        Sample::of(pods::old(all, started), |pod| pod.is_failing(started)).serves();
+    if old_pods_serve || reported.is_some() {
+        findings.note(Note::CrashLoop, crash_loop.failure.message);
+    }
+    old_pods_serve && findings.has_come(crash_loop.due, target.now)
+}
+
+/// A stored comparison that nothing later can overturn. Only the release itself can, by working
+/// after all.
+fn earlier_proof(target: &Target<'_>, run: &Run<'_>) -> Option<Comparison> {
+    let stored = Comparison::of(run.release, &target.settings.prefix)?;
+    let stands = if stored.ordinal == run.activation.ordinal {
+        let awaits_rollback = stored.finding.is_none() && stored.previous.serves();
+        (stored.did_worse() || awaits_rollback) && run.progress.succeeded_time.is_none()
+    } else {
+        let runs = activations(run.release).iter().filter(|run| run.ordinal >= stored.ordinal);
+        let verdicts: Vec<_> = runs.filter_map(verdict).collect();
+        stored.did_worse()
+            && verdicts.first() == Some(&Verdict::Failed)
+            && !verdicts.contains(&Verdict::Healthy)
+    };
+    stands.then_some(stored)
+}
+
+/// Compares the pods that exist now.
+fn look(target: &Target<'_>, run: &Run<'_>, failure: Option<&Failure>) -> Comparison {
+    let all = target.observed.pods.value().map(Vec::as_slice).unwrap_or_default();
+    let started = run.terms.applied;
+    let served = run.progress.succeeded_time.as_ref().map_or(started, |time| time.0);
+
+    // Pods that flap are often all Ready at the moment of the verdict.
+    let flaps = failure.is_some_and(|failure| failure.reason == HealthyReason::BakeUnstable);
+    let release = Sample::of(pods::new(all), |pod| {
+        let is_back_lately = |changed| target.now < time::after(changed, run.terms.bake);
+        pod.is_failing(served) || (flaps && pod.ready_changed.is_some_and(is_back_lately))
+    });
+    let previous = Sample::of(pods::old(all, started), |pod| pod.is_failing(started));
+
+    let is_followed =
+        |name: &String| run.terms.followed.iter().any(|followed| followed.to_string() == *name);
+    let finding = if !release.containers.is_empty() && !release.containers.iter().any(is_followed) {
+        Some(AtFaultReason::OtherContainerFailed)
+    } else if release.is_small_minority(target.workload.rollout.max_unavailable) {
+        Some(AtFaultReason::FewPodsFailed)
+    } else if pods::own_pods_serve(all) {
+        Some(AtFaultReason::TemplateChanged)
+    } else if previous.serves() && pods::old(all, started).all(|pod| pod.is_previous) {
+        Some(AtFaultReason::DidWorse)
+    } else {
+        None
+    };
+    let ordinal = run.activation.ordinal;
+    Comparison { ordinal, release, previous, finding, ..Comparison::default() }
+}
+
+/// Copies the finding into the condition `AtFault`, where `Evidence` and users read it.
+pub(super) fn show(
+    comparison: Option<&Comparison>,
+    previous_tag: &str,
+    status: &mut ReleaseStatus,
+    now: Timestamp,
+) {
+    let Some(Comparison { finding: Some(finding), release, previous, .. }) = comparison else {
+        return status.conditions.retain(|condition| condition.type_ != AT_FAULT);
+    };
+    let message = match finding {
+        AtFaultReason::DidWorse => "its pods did worse than the previous version's".to_owned(),
+        AtFaultReason::PreviousFailedToo if previous.failed == 0 => {
+            format!("{previous_tag} failed too")
+        }
+        AtFaultReason::PreviousFailedToo => format!("{previous_tag} failed too: {previous}"),
+        AtFaultReason::PodsRecovered => {
+            format!("its pods were ready again as soon as those of {previous_tag}")
+        }
+        AtFaultReason::FewPodsFailed => format!("only a few pods failed: {release}"),
+        AtFaultReason::OtherContainerFailed => {
+            format!("only another image's container failed: {release}")
+        }
+        _ => "only the pods of a later change to the pod template failed".to_owned(),
+    };
+    let at_fault = ConditionStatus::from(*finding == AtFaultReason::DidWorse);
+    put(&mut status.conditions, *finding, at_fault, &message, now);
+}

@@ -1,0 +1,245 @@
+//! Completes a comparison with the pods of the version that Belay went back to.
+//!
+//! The Rollback does not wait for this. The release stays blocked until these pods fail too, and
+//! it is to blame once they have served for a bake's time.
+
+use std::slice;
+
+use belay_api::{
+    Release,
+    conditions::CONTAINERS_STARTED,
+    reasons::{AtFaultReason, BlockedReason, HealthyReason},
+};
+use jiff::{SignedDuration, Timestamp};
+
+use super::comparison;
+use crate::{
+    block::Block,
+    history::{
+        Evidence, condition, excuse, from_release, has_failed, is_healthy, is_system,
+        last_activation, reason, tag,
+    },
+    judge::{Comparison, ContainerFacts, PodFacts, Sample, health, is_environmental, pods},
+    plan::{
+        Step,
+        common::objects::{update_release, write_block},
+        findings::Findings,
+        target::Target,
+    },
+    time,
+};
+
+/// Pods that recover together report it up to one default probe period apart.
+const PROBE_PERIOD: SignedDuration = SignedDuration::from_secs(10);
+
+pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
+    let previous = target.active?;
+    let rollback = target.history.rollback_to(previous).filter(|rollback| is_system(rollback))?;
+    let release = target.history.release(from_release(rollback)?)?;
+    let run = last_activation(release)?;
+    let block = target.block_of(release, run.ordinal)?;
+    let started = run.start_time.0;
+    let rolled_back = run.end_time.as_ref()?.0;
+    let look = Look { target, release, previous, started, rolled_back };
+
+    let stored = Comparison::of(release, &target.settings.prefix);
+    let Some(stored) = stored.filter(|stored| stored.ordinal == run.ordinal) else {
+        if excuse(release).is_some() || target.evidence(release) == Evidence::Excused {
+            return None;
+        }
+        // A policy, an analysis or an earlier version of Belay left it without counting its pods.
+        let uncounted = Comparison { ordinal: run.ordinal, ..Comparison::default() };
+        let new = look.update(&uncounted, findings).filter(|new| !new.did_worse())?;
+        return Some(comparison::write(release, &new));
+    };
+    update_release(release, |status| {
+        comparison::show(Some(&stored), tag(previous), status, target.now);
+    })
+    .or_else(|| adjust_block(target, release, block))
+    .or_else(|| Some(comparison::write(release, &look.update(&stored, findings)?)))
+}
+
+/// Gives the block the length that follows from the finding.
+fn adjust_block(target: &Target<'_>, release: &Release, block: &Block) -> Option<Step> {
+    // A person who goes back at the same time means it to stay.
+    if !target.history.pending().all(is_system) {
+        return None;
+    }
+    let (reason, until) = match block.reason {
+        BlockedReason::RolloutFailed | BlockedReason::RolledBack if excuse(release).is_some() => {
+            (BlockedReason::BlockedTemporarily, target.next_try(release, block.count))
+        }
+        BlockedReason::BlockedTemporarily if target.evidence(release) == Evidence::Faulty => {
+            (BlockedReason::RolloutFailed, None)
+        }
+        _ => return None,
+    };
+    Some(write_block(release, &Block { reason, until, ..block.clone() }))
+}
+
+struct Look<'l> {
+    target: &'l Target<'l>,
+    /// The Release that failed.
+    release: &'l Release,
+    previous: &'l Release,
+    /// When the failed run began.
+    started: Timestamp,
+    rolled_back: Timestamp,
+}
+
+impl Look<'_> {
+    /// The comparison, if there is something new to store.
+    fn update(&self, stored: &Comparison, findings: &mut Findings) -> Option<Comparison> {
+        if stored.is_final() {
+            return None;
+        }
+        let target = self.target;
+        let conclude = |finding, previous| Comparison {
+            previous,
+            finding: Some(finding),
+            provisional: false,
+            ..stored.clone()
+        };
+        let all = target.pods().unwrap_or_default();
+        let at_present = Sample::of(pods::new(all), |pod| pod.is_failing(self.rolled_back));
+
+        if let Some(healthy) = self.healthy_since()
+            && findings.has_come(time::after(healthy, target.config.bake), target.now)
+        {
+            // Old pods that recover only after the release's pods have gone count against it.
+            return Some(if stored.provisional && stored.release_gone.is_none() {
+                conclude(AtFaultReason::PreviousFailedToo, stored.previous.clone())
+            } else {
+                conclude(AtFaultReason::DidWorse, at_present)
+            });
+        }
+        if target.has_pods() {
+            findings.watch_pods();
+        }
+        if target.observed.limitations.pods_pending {
+            return None;
+        }
+
+        // If the rollback keeps pods from before the release, only the image had changed.
+        let keeps_old_pods = pods::new(all).any(|pod| pod.created < self.started);
+        let is_undecided = stored.finding.is_none();
+        if is_undecided && keeps_old_pods && stored.previous.serves() {
+            return Some(conclude(AtFaultReason::DidWorse, stored.previous.clone()));
+        }
+        let are_alone = keeps_old_pods && self.pods_of_release(all).next().is_none();
+        let unready = Sample::of(pods::new(all), |pod| !pod.ready);
+        if are_alone && stored.release_gone.is_none() && unready.is_as_bad_as(&stored.release) {
+            return Some(Comparison { release_gone: Some(target.now), ..stored.clone() });
+        }
+
+        let lasting = Sample::of(pods::new(all), |pod| self.keeps_failing(pod, stored, findings));
+        let new = if lasting.is_as_bad_as(&stored.release) {
+            let provisional = keeps_old_pods && !are_alone;
+            Comparison { provisional, ..conclude(AtFaultReason::PreviousFailedToo, lasting) }
+        } else if is_undecided && self.has_previous_failed(&at_present, stored) {
+            let provisional = keeps_old_pods;
+            Comparison { provisional, ..conclude(AtFaultReason::PreviousFailedToo, at_present) }
+        } else if is_undecided && self.has_release_recovered(all, &stored.release) {
+            conclude(AtFaultReason::PodsRecovered, at_present)
+        } else {
+            return None;
+        };
+        (is_undecided || new.is_final()).then_some(new)
+    }
+
+    fn healthy_since(&self) -> Option<Timestamp> {
+        let healthy = condition(self.previous, "Healthy")?;
+        is_healthy(self.previous).then_some(healthy.last_transition_time.0)
+    }
+
+    fn pods_of_release<'p>(&self, all: &'p [PodFacts]) -> impl Iterator<Item = &'p PodFacts> {
+        let run = self.started..=self.rolled_back;
+        all.iter().filter(move |pod| !pod.is_new && !pod.disrupted && run.contains(&pod.created))
+    }
+
+    /// Whether the previous version's rollout has failed, although its pods could start.
+    fn has_previous_failed(&self, at_present: &Sample, stored: &Comparison) -> bool {
+        let not_started = reason(self.previous, CONTAINERS_STARTED);
+        let has_started = reason(self.previous, "Healthy")
+            .is_some_and(|cause| !is_environmental(cause, not_started, false));
+        has_failed(self.previous)
+            && has_started
+            && (at_present.pods == 0 || at_present.is_as_bad_as(&stored.release))
+    }
+
+    /// Whether a pod of the previous version fails for longer than a missed probe or a normal
+    /// start. This does not wait for its verdict, because an outage may end before that.
+    fn keeps_failing(&self, pod: &PodFacts, stored: &Comparison, findings: &mut Findings) -> bool {
+        let now = self.target.now;
+        let crash_loops = health::crash_loops(slice::from_ref(pod), None, now);
+        findings.wake_at(crash_loops.wake);
+        if !crash_loops.pods.is_empty() {
+            // A container may still wait out the back-off of a crash that the release caused.
+            let last_runs = pod.containers.iter().filter_map(|container| container.exit.as_ref());
+            let last_run = last_runs.filter_map(|exit| exit.started).max();
+            return match (stored.release_gone, last_run) {
+                (None, _) => true,
+                (Some(gone), Some(last_run)) => last_run > gone,
+                (Some(gone), None) => findings.has_come(time::plus(gone, self.patience()), now),
+            };
+        }
+
+        let restarts_after_its_bake = |container: &ContainerFacts| {
+            container.restarts >= health::RESTARTS
+                && self.healthy_since().is_some_and(|healthy| container.started > Some(healthy))
+        };
+        pod.containers.iter().any(restarts_after_its_bake)
+            || self.overdue_at(pod, stored).is_some_and(|overdue| findings.has_come(overdue, now))
+    }
+
+    /// When a pod that runs without being Ready counts as failed.
+    fn overdue_at(&self, pod: &PodFacts, stored: &Comparison) -> Option<Timestamp> {
+        let unready = pod.containers.iter().filter(|container| !container.ready);
+        let running = unready.filter_map(|container| container.started).min()?;
+        let changed = pod.ready_changed.unwrap_or(self.rolled_back);
+        let since = running.max(changed).max(stored.release_gone.unwrap_or(Timestamp::MIN));
+        if pod.created < self.rolled_back || (changed > running && self.has_rolled_out()) {
+            return Some(time::plus(since, self.patience()));
+        }
+
+        // A new pod is more than slow if it takes longer than the release's whole rollout did. If
+        // the release was only unready, a pod that is unready too needs little more to show that.
+        let usual = match succeeded(self.release) {
+            Some(succeeded) => time::between(self.started, succeeded),
+            None => time::signed(self.target.config.deadline),
+        };
+        let margin = if stored.release.crashed { self.patience() } else { PROBE_PERIOD / 2 };
+        Some(time::plus(time::plus(since, usual), margin))
+    }
+
+    /// How long a pod of the release may be unready during its bake.
+    fn patience(&self) -> SignedDuration {
+        time::signed(self.target.settings.windows.fast_failure)
+    }
+
+    fn has_rolled_out(&self) -> bool {
+        is_healthy(self.previous) || succeeded(self.previous).is_some()
+    }
+
+    /// Whether pods that became unready during the bake are Ready again, and no later than those of
+    /// the previous version.
+    fn has_release_recovered(&self, all: &[PodFacts], at_verdict: &Sample) -> bool {
+        let was_only_unready = !at_verdict.crashed
+            && reason(self.release, "Healthy") == Some(HealthyReason::BakeFailed);
+        let has_served_alone = pods::new(all).any(|pod| {
+            let is_long_ago = |changed| time::plus(changed, PROBE_PERIOD) < self.target.now;
+            pod.ready && pod.ready_changed.is_some_and(is_long_ago)
+        });
+        let ready = self.pods_of_release(all).filter(|pod| pod.ready).count();
+        was_only_unready
+            && !has_served_alone
+            && at_verdict.failed > 0
+            && ready > at_verdict.pods.saturating_sub(at_verdict.failed)
+            && self.pods_of_release(all).all(|pod| pod.ready || pod.deleting)
+    }
+}
+
+/// When the rollout of the last run succeeded. A healthy run does not keep this.
+fn succeeded(release: &Release) -> Option<Timestamp> {
+    Some(release.status.as_ref()?.progress.as_ref()?.succeeded_time.as_ref()?.0)
+}
