@@ -4,7 +4,8 @@
 //! an upgrade. Rewording one changes what Belay does with objects that users already have. No other
 //! message of Belay's may steer a decision: use an enum, a reason or a field.
 //!
-//! One more is public API and so lives in `belay-api`: `Activation::changed_by`.
+//! Those about why a run began or ended are read only by `history::causes`, for runs that have no
+//! stored cause. One of them is public API and so lives in `belay-api`: `Activation::changed_by`.
 
 use belay_api::{AnnotationPrefix, names::is_dns1123_subdomain};
 

@@ -154,6 +154,8 @@ table! {
         /// On a Release that has failed: how many of its pods failed and in which containers, how
         /// the previous version's did, and what follows from that.
         Comparison = "comparison", Place::Own,
+        /// On a Release: why each of its activations began, and which field manager ended it.
+        RunCauses = "run-causes", Place::Own,
         /// On a ScaledObject: who claims the pause.
         PauseOwner = "pause-owner", Place::Own,
         /// On a ScaledObject: when the pause expires (RFC 3339).

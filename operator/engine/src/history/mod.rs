@@ -2,6 +2,7 @@
 //!
 //! A missing status reads as an empty one.
 
+mod causes;
 mod evidence;
 mod release;
 mod rollback;
@@ -14,7 +15,7 @@ use belay_api::{
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-pub use self::{evidence::*, release::*, rollback::*};
+pub use self::{causes::*, evidence::*, release::*, rollback::*};
 use crate::{annotations::annotation, settings::Settings};
 
 /// The Releases and Rollbacks of one target, whether Belay or a pipeline deploys it.

@@ -11,12 +11,9 @@ use belay_api::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
+use super::{Began, Cause, began};
 pub use crate::version::APPLICATION;
-use crate::{
-    stored::{FIRST_PIN, REPAIR, RESTORE, github_initiator, registry_initiator, updated_with},
-    text,
-    version::VersionId,
-};
+use crate::{text, version::VersionId};
 
 pub fn name(release: &Release) -> &str {
     release.metadata.name.as_deref().unwrap_or_default()
@@ -141,28 +138,28 @@ fn failed_analysis<'r>(release: &'r Release, kind: &str) -> Option<&'r str> {
 
 /// Whether one of Belay's updates began the activation.
 pub fn is_update(release: &Release, activation: &Activation) -> bool {
-    let own = [github_initiator(tag(release)), registry_initiator(tag(release))];
-    activation.initiator.as_ref().is_some_and(|initiator| own.contains(initiator))
+    began(release, activation) == Began::Update
 }
 
 /// Whether Belay began the activation by itself: with an update, a first pin, a restore or a repair.
 pub fn is_applied(release: &Release, activation: &Activation) -> bool {
-    let initiator = activation.initiator.as_deref().unwrap_or_default();
-    [FIRST_PIN, RESTORE, REPAIR].contains(&initiator) || is_update(release, activation)
+    matches!(
+        began(release, activation),
+        Began::Update | Began::FirstPin | Began::Restore | Began::Repair
+    )
 }
 
 /// Whether the Release exists only because Belay pinned the digest that was already running, and no update
 /// has deployed it since.
 pub fn is_first_pin(release: &Release) -> bool {
     let all = activations(release);
-    all.first().is_some_and(|first| first.initiator.as_deref() == Some(FIRST_PIN))
-        && !all.iter().any(|one| is_update(release, one))
+    all.first().is_some_and(|first| began(release, first) == Began::FirstPin)
+        && !all.iter().any(|run| is_update(release, run))
 }
 
 /// The open activation, if it is an update that has passed the gates of this group.
 pub fn group_update<'r>(release: &'r Release, group: &str) -> Option<&'r Activation> {
-    let is_the_groups = condition(release, "Active")?.message == updated_with(group);
-    open_activation(release).filter(|_| is_the_groups)
+    open_activation(release).filter(|run| Cause::of(release, run).group.as_deref() == Some(group))
 }
 
 /// The reason with which the Release is about to become active, unless that is an update or a Rollback.

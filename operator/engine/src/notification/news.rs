@@ -24,14 +24,13 @@ use crate::{
     annotations::{annotation, is_helm},
     approval::pinned_images,
     history::{
-        self, activations, analysis_failure, condition, excuse, from_release, has_ended,
-        has_failed, is_system, label, last_activation, name, open_activation, tag, to_release,
-        verdict,
+        self, Began, activations, analysis_failure, began, changed_by, condition, excuse,
+        from_release, has_ended, has_failed, is_system, label, last_activation, name,
+        open_activation, tag, to_release, verdict,
     },
     message::Message,
     migration::{has_succeeded, newer_schema},
     plan::Messages,
-    stored::{REPAIR, RESTORE},
     text,
     version::{Rank, TagPattern},
 };
@@ -110,9 +109,9 @@ impl Subject<'_> {
     /// meant to go back, and must learn how to do that.
     fn restored(&self, before: &Release, after: &Release) -> Option<Event> {
         let [.., replaced, run] = activations(after) else { return None };
-        let manager = replaced.changed_by().filter(|manager| is_helm(manager))?;
+        let manager = changed_by(after, replaced).filter(|manager| is_helm(manager))?;
         let is_new = last_activation(before).is_none_or(|last| last.ordinal != run.ordinal);
-        let is_put_back = matches!(run.initiator.as_deref(), Some(REPAIR | RESTORE));
+        let is_put_back = matches!(began(after, run), Began::Repair | Began::Restore);
         if !is_new || !is_put_back || run.workload != replaced.workload {
             return None;
         }

@@ -15,7 +15,11 @@ use super::{
     Step, common::objects::FROM_IMAGE, findings::Findings, saved_settings::SavedSettings,
     target::Target,
 };
-use crate::{digests::Digests, history::APPLICATION, image::ImageRef};
+use crate::{
+    digests::Digests,
+    history::{APPLICATION, Began, Cause, causes_annotation},
+    image::ImageRef,
+};
 
 #[derive(Clone, Copy)]
 pub(crate) enum Origin<'o> {
@@ -74,10 +78,19 @@ pub(crate) fn create_release(
         annotations.insert(prefix.key(AnnotationKey::Held), copy);
     }
 
+    // With the likely cause of its first run, an update and a baseline need no write for that.
+    let cause = if target.has_history() {
+        Cause::update(target.config.group.as_deref())
+    } else {
+        Cause::new(Began::Other)
+    };
+    annotations
+        .insert(prefix.key(AnnotationKey::RunCauses), causes_annotation(&[(1, cause)].into()));
+
     Step::CreateRelease(Box::new(Release {
         metadata: ObjectMeta {
             name: Some(target.release_name(tag)),
-            annotations: (!annotations.is_empty()).then_some(annotations),
+            annotations: Some(annotations),
             labels: Some([target.history.target_label()].into()),
             namespace: Some(target.observed.namespace.clone()),
             ..ObjectMeta::default()

@@ -5,6 +5,7 @@ use std::{mem::take, sync::Arc};
 use belay_api::{Release, ReleaseTarget, rollback::InitiatorType, target::Gate};
 use belay_engine::{
     Timestamp,
+    history::{Began, Cause, activations},
     observed::{Fact, SourceAnswer, TargetRecord, WorkloadFacts},
 };
 use rstest::rstest;
@@ -63,6 +64,45 @@ fn objects_of_the_first_version_keep_history_blocks_and_holds(
         (&now.active, &now.blocked, &now.hold, &now.conditions),
         (&status.active, &status.blocked, &status.hold, &status.conditions)
     );
+}
+
+/// The causes of the runs of a Release.
+fn causes(case: &mut Case, tag: &str) -> Vec<(Began, Option<String>)> {
+    let release = case.release_mut(tag);
+    let causes = activations(release).iter().map(|run| Cause::of(release, run));
+    causes.map(|cause| (cause.began, cause.changed_by)).collect()
+}
+
+#[rstest]
+fn a_run_keeps_its_causes_in_an_annotation_or_else_in_its_texts(
+    #[values(true, false)] is_annotated: bool,
+) {
+    let mut case = Case::new();
+    case.publish("v1.1.0");
+    case.work(2 * HOUR);
+    case.write("helm", false, &image("1.0.0"));
+    case.work(HOUR);
+
+    let release = case.release_mut("v1.1.0");
+    if is_annotated {
+        for run in &mut release.status.as_mut().unwrap().activations {
+            run.initiator = Some("reworded".to_owned());
+            run.message = None;
+        }
+    } else {
+        release.metadata.annotations.as_mut().unwrap().remove("belay.dev/run-causes").unwrap();
+    }
+    let expected = [(Began::Update, Some("helm".to_owned())), (Began::Repair, None)];
+    assert_eq!(causes(&mut case, "v1.1.0"), expected);
+}
+
+#[test]
+fn a_rollback_is_no_repair_whatever_its_principal_is_called() {
+    let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
+    let rollback = case.request_rollback("back", "", InitiatorType::User);
+    "repair".clone_into(&mut rollback.initiated_by.principal);
+    case.work(HOUR);
+    assert_eq!(causes(&mut case, "v1.0.0").pop(), Some((Began::Rollback, None)));
 }
 
 /// Saves all statuses, and then drops them as a restore does.

@@ -54,6 +54,7 @@ fn a_failure_is_blocked_then_rolled_back_once() {
         .map(|step| match step {
             Step::ReleaseStatus { .. } => "release",
             Step::Annotate { key: AnnotationKey::Comparison, .. } => "compare",
+            Step::Annotate { key: AnnotationKey::RunCauses, .. } => "cause",
             Step::BlockRelease { .. } => "block",
             Step::CreateRollback(_) => "create",
             Step::RollbackStatus { .. } => "rollback",
@@ -69,8 +70,8 @@ fn a_failure_is_blocked_then_rolled_back_once() {
             // Start the Rollback, block the Releases in between and report that, count the attempt,
             // and apply.
             "rollback", "block", "release", "rollback", "apply",
-            // End one activation, start the other, and record the success.
-            "release", "release", "release", "rollback",
+            // End one activation, store the cause of the other, start it, and record the success.
+            "release", "cause", "release", "release", "rollback",
         ][..kinds.len()]
     );
     case.work(200);

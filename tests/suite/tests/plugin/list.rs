@@ -66,7 +66,7 @@ async fn a_list_is_one_row_for_each_target() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_list_shows_what_is_observed_migrating_or_never_started() -> Result<()> {
+async fn a_list_shows_what_is_observed_crashing_migrating_or_never_started() -> Result<()> {
     let scene = Scene::new("unusual").await?;
     let progressing = |reason| {
         anyhow::Ok(json!([
@@ -85,7 +85,13 @@ async fn a_list_shows_what_is_observed_migrating_or_never_started() -> Result<()
         "conditions": progressing("Migrating")?,
     });
     let first = json!({"conditions": progressing("FirstSight")?});
+    let crashing = json!({"conditions": [
+        condition("Ready", "Unknown", "Progressing", "", 41)?,
+        condition("Progressing", "True", "Rolling", "", 41)?,
+        condition("CrashLoop", "True", "CrashLoop", "pod a app CrashLoopBackOff", 41)?,
+    ]});
     let cases = [
+        ("crashing", "1.9.0", crashing, ["Progressing", "web:1.9.0"]),
         ("observed", "1.9.0", observed, ["Observed", "observe:1.9.1"]),
         ("migrating", "1.9.0", migrating, ["Progressing", "migration:v1.9.1"]),
         ("rebuilt", "no-pull", first, ["Progressing", "web:no-pull"]),

@@ -6,12 +6,11 @@ use jiff::Timestamp;
 
 use crate::{
     history::{
-        activations, condition, is_applied, is_same, is_update, last_activation, name,
-        open_activation, reason, verdict,
+        Began, activations, began, changed_by, condition, is_applied, is_same, is_update,
+        last_activation, name, open_activation, reason, verdict,
     },
     observed::HeldBy,
     plan::target::{NOBODY, Replaced, Target},
-    stored::ACCEPTED,
     time,
 };
 
@@ -83,7 +82,7 @@ fn by_tool<'a>(target: &Target<'a>, replaced: Replaced<'a>, manager: &'a str) ->
     }
     if let Some(acceptance) = target.acceptance() {
         // A chart that moves to another repository brings its old tag along, unasked.
-        let is_lower = acceptance == ACCEPTED && target.live_version().1.is_below(&from);
+        let is_lower = acceptance == Began::Accepted && target.live_version().1.is_below(&from);
         return if is_lower { Meaning::Rollback(change) } else { Meaning::Choice(change) };
     }
     if let Some(release) = target.kept_by_upgrade(change.replaced.release)
@@ -129,19 +128,19 @@ fn takes_back_its_choice(target: &Target<'_>, left: &Release) -> bool {
 
 /// Whether a tool has only written again what a person had put in place of that Release.
 fn repeats_a_persons_choice(target: &Target<'_>, replaced: &Replaced<'_>) -> bool {
-    let Some(manager) = replaced.activation.changed_by() else { return false };
-    let writer = HeldBy { manager: manager.to_owned(), applies: false, time: None };
+    let Some(manager) = changed_by(replaced.release, replaced.activation) else { return false };
+    let writer = HeldBy { manager: manager.clone(), applies: false, time: None };
     let mut runs = target.active.into_iter().flat_map(activations);
     !target.is_tool(&writer)
         && !target.is_unpinned()
         && runs.any(|run| {
-            run.start_time.0 >= replaced.ended && run.initiator.as_deref() == Some(manager)
+            run.start_time.0 >= replaced.ended && run.initiator.as_ref() == Some(&manager)
         })
 }
 
 fn is_untried_choice(release: &Release) -> bool {
     activations(release).iter().all(|run| {
-        run.initiator.as_deref().is_some_and(|by| is_helm(by) || by == ACCEPTED)
+        (run.initiator.as_deref().is_some_and(is_helm) || began(release, run) == Began::Accepted)
             && verdict(run) == Some(Verdict::Superseded)
     })
 }
@@ -151,7 +150,7 @@ fn unrepaired<'a>(target: &Target<'a>, last: &Replaced<'a>) -> Option<Replaced<'
     let release = *target.line().last()?;
     let activation = last_activation(release)?;
     let is_unrepaired = target.is_of_this_workload(activation)
-        && activation.changed_by().is_some()
+        && changed_by(release, activation).is_some()
         && !is_untried_choice(release)
         && target.rank(last.release).is_below(&target.rank(release))
         && !target.is_blocked_in_group(release);

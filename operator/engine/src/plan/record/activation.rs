@@ -2,6 +2,7 @@
 
 use belay_api::{
     Release,
+    annotations::AnnotationKey,
     conditions::{
         ANALYSIS_PASSED, ANALYSIS_STARTED, AT_FAULT,
         ConditionStatus::{False, True, Unknown},
@@ -20,17 +21,21 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::{
     history::{
-        activations, announced, attempts, condition, forget_runs, from_release, has_failed,
-        last_activation, must_roll_back, name, open_activation, tag, to_release,
+        Began, Cause, activations, announced, attempts, began, causes, causes_annotation,
+        condition, forget_runs, from_release, has_failed, last_activation, must_roll_back, name,
+        open_activation, tag, to_release,
     },
     image::ImageRef,
     plan::{
         Step,
-        common::objects::{Health, put, put_health, update_release},
+        common::objects::{Health, annotate_release, put, put_health, update_release},
         findings::Findings,
         target::Target,
     },
-    stored::{FIRST_PIN, REPAIR, RESTORE, github_initiator, registry_initiator, updated_with},
+    stored::{
+        ACCEPTED, ACCEPTED_REPOSITORY, FIRST_PIN, REPAIR, RESTORE, UNDONE, github_initiator,
+        registry_initiator, updated_with,
+    },
 };
 
 /// Ends an activation before it begins the next, so that at most one Release is ever active.
@@ -47,15 +52,50 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
             .filter(|open| must_roll_back(ended) && !target.is_of_this_workload(open));
         return failed
             .and_then(|open| target.block_failure(ended, open.ordinal))
+            .or_else(|| store_end(target, ended))
             .or_else(|| update_release(ended, |status| end(target, ended, status, findings)));
     }
     let active = target.active?;
-    update_release(active, |status| {
-        if open_activation(active).is_none() {
-            begin(target, active, status, findings);
-        }
-        store_images(target, status);
+    if open_activation(active).is_some() {
+        return update_release(active, |status| store_images(target, status));
+    }
+
+    let start = start(target, active);
+    let ordinal = next_ordinal(activations(active));
+    store_cause(active, ordinal, &start.cause).or_else(|| {
+        update_release(active, |status| {
+            begin(target, active, &start, status, findings);
+            store_images(target, status);
+        })
     })
+}
+
+fn next_ordinal(runs: &[Activation]) -> i64 {
+    runs.last().map_or(1, |last| last.ordinal.saturating_add(1))
+}
+
+/// Stores the cause of a run, unless that is done, and drops those of forgotten runs.
+fn store_cause(release: &Release, ordinal: i64, cause: &Cause) -> Option<Step> {
+    let mut all = causes(release);
+    if all.get(&ordinal) == Some(cause) {
+        return None;
+    }
+    all.retain(|stored, _| activations(release).iter().any(|run| run.ordinal == *stored));
+    all.insert(ordinal, cause.clone());
+    Some(annotate_release(release, AnnotationKey::RunCauses, causes_annotation(&all)))
+}
+
+/// Stores who ends the open run. A run without a stored cause keeps that in its message alone.
+fn store_end(target: &Target<'_>, release: &Release) -> Option<Step> {
+    let run = open_activation(release)?;
+    let stored = causes(release).remove(&run.ordinal)?;
+    let changed_by = changer(target, run).map(str::to_owned);
+    store_cause(release, run.ordinal, &Cause { changed_by, ..stored })
+}
+
+/// The field manager that has taken the images of a run that is about to end, unless that is Belay.
+fn changer<'a>(target: &Target<'a>, run: &Activation) -> Option<&'a str> {
+    (target.is_of_this_workload(run) && !target.owns_images()).then(|| target.owner())
 }
 
 fn end(
@@ -84,8 +124,7 @@ fn end(
     last.end_time = Some(Time(applied.unwrap_or(target.now).max(last.start_time.0)));
     if !target.is_of_this_workload(last) {
         last.message = Some("the workload was recreated".to_owned());
-    } else if !target.owns_images() {
-        let owner = target.owner();
+    } else if let Some(owner) = changer(target, last) {
         last.message = Some(Activation::changed_by_message(owner));
         let message = format!("{owner} changed the image away from {}", tag(release));
         findings.event(EventReason::ImageChanged, message);
@@ -105,10 +144,12 @@ fn end(
 fn begin(
     target: &Target<'_>,
     release: &Release,
+    Start { cause, reason, initiator }: &Start,
     status: &mut ReleaseStatus,
     findings: &mut Findings,
 ) {
-    let (now, Cause { reason, initiator, message }) = (target.now, cause(target, release));
+    let now = target.now;
+    let message = cause.group.as_deref().map(updated_with).unwrap_or_default();
     let ends = target.releases().filter_map(|one| Some(last_activation(one)?.end_time.as_ref()?.0));
     let last_end = ends.max();
     // An apply that changed nothing leaves an older time in `managedFields`.
@@ -116,8 +157,8 @@ fn begin(
     let workload = Some(ActivationWorkload { uid: target.workload.uid.clone() });
     let previous = target.last_active().map(|one| target.history.reference(one));
     status.signature.get_or_insert_with(|| release.config().signature().as_str().to_owned());
-    activate(status, start, &initiator, workload, previous);
-    put(&mut status.conditions, ReleaseState::from(reason), True, &message, now);
+    activate(status, start, initiator, workload, previous);
+    put(&mut status.conditions, ReleaseState::from(*reason), True, &message, now);
     let (healthy, ready) = ((Unknown, HealthyReason::Rolling), ReleaseReadyReason::Rolling);
     put_health(status, &Health { healthy, ready, message: "" }, now);
     let required = ReleaseState::from(RollbackRequiredReason::RolloutInProgress);
@@ -125,48 +166,58 @@ fn begin(
     findings.event(EventReason::Active, format!("{} is active, by {initiator}", tag(release)));
 }
 
-/// Why a Release became active.
-struct Cause {
+/// Why a Release becomes active, for rules and for people.
+struct Start {
+    cause: Cause,
     reason: ActiveReason,
     initiator: String,
-    message: String,
 }
 
-fn cause(target: &Target<'_>, release: &Release) -> Cause {
-    let cause = |reason, initiator: &str| Cause {
-        reason,
-        initiator: initiator.to_owned(),
-        message: String::new(),
-    };
-    // A failed rollout that has recovered is activated again only to get a new verdict, so it keeps its
-    // cause. It loses the message, by which the other members would take it for a new update of the group.
-    if let Some(active) = condition(release, "Active").filter(|one| one.status == "True")
+impl Start {
+    fn new(began: Began, reason: ActiveReason, initiator: &str) -> Self {
+        Self { cause: Cause::new(began), reason, initiator: initiator.to_owned() }
+    }
+}
+
+fn start(target: &Target<'_>, release: &Release) -> Start {
+    // A failed rollout that has recovered is activated again only to get a new verdict, so it keeps
+    // its cause. It loses the group, or the other members would take it for a new update.
+    if let Some(active) = condition(release, "Active").filter(|active| active.status == "True")
         && let Some(last) = last_activation(release).filter(|last| target.is_of_this_workload(last))
         && let (Ok(reason), Some(initiator)) = (active.reason.parse(), &last.initiator)
     {
-        return cause(reason, initiator);
+        return Start::new(began(release, last), reason, initiator);
     }
     if !target.has_applied(release) {
-        let is_first = target.releases().all(|one| activations(one).is_empty());
+        let is_first = target.releases().all(|other| activations(other).is_empty());
         let reason = if is_first { ActiveReason::Baseline } else { ActiveReason::WrittenByOther };
-        return cause(reason, target.acceptance().unwrap_or_else(|| target.owner()));
+        let began = target.acceptance().unwrap_or(Began::Other);
+        let initiator = match began {
+            Began::Accepted => ACCEPTED,
+            Began::AcceptedRepository => ACCEPTED_REPOSITORY,
+            Began::Undone => UNDONE,
+            _ => target.owner(),
+        };
+        return Start::new(began, reason, initiator);
     }
-    let mut attempted = target.history.pending().filter(|one| attempts(one).is_some());
-    if let Some(rollback) = attempted.find(|one| to_release(one) == Some(name(release))) {
-        return cause(ActiveReason::Applied, &rollback.spec.initiated_by.principal);
+    let mut attempted = target.history.pending().filter(|rollback| attempts(rollback).is_some());
+    if let Some(rollback) = attempted.find(|rollback| to_release(rollback) == Some(name(release))) {
+        let principal = &rollback.spec.initiated_by.principal;
+        return Start::new(Began::Rollback, ActiveReason::Applied, principal);
     }
+
     match announced(release) {
-        Some(reason @ ActiveReason::Baseline) => cause(reason, FIRST_PIN),
-        Some(reason @ ActiveReason::Restored) => cause(reason, RESTORE),
-        Some(reason) => cause(reason, REPAIR),
+        Some(reason @ ActiveReason::Baseline) => Start::new(Began::FirstPin, reason, FIRST_PIN),
+        Some(reason @ ActiveReason::Restored) => Start::new(Began::Restore, reason, RESTORE),
+        Some(reason) => Start::new(Began::Repair, reason, REPAIR),
         None => {
             let initiator = if target.config.repo.is_registry() {
-                registry_initiator
+                registry_initiator(tag(release))
             } else {
-                github_initiator
+                github_initiator(tag(release))
             };
-            let message = target.config.group.as_deref().map(updated_with).unwrap_or_default();
-            Cause { message, ..cause(ActiveReason::Applied, &initiator(tag(release))) }
+            let cause = Cause::update(target.config.group.as_deref());
+            Start { cause, reason: ActiveReason::Applied, initiator }
         }
     }
 }
@@ -198,7 +249,7 @@ pub(crate) fn activate(
     workload: Option<ActivationWorkload>,
     previous: Option<ReleaseRef>,
 ) {
-    let ordinal = status.activations.last().map_or(1, |last| last.ordinal.saturating_add(1));
+    let ordinal = next_ordinal(&status.activations);
     status.activations.push(Activation {
         ordinal,
         start_time: Time(start),

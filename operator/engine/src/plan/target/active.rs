@@ -11,8 +11,8 @@ use jiff::{SignedDuration, Timestamp};
 use super::{Member, Target};
 use crate::{
     history::{
-        activations, created, images, is_applied, is_written_by_other, last_activation, name,
-        open_activation, tag,
+        activations, changed_by, created, images, is_applied, is_written_by_other, last_activation,
+        name, open_activation, tag,
     },
     time,
 };
@@ -76,7 +76,7 @@ impl<'a> Target<'a> {
         }
         let release = self.last_active()?;
         let activation = last_activation(release).filter(|last| self.is_of_this_workload(last))?;
-        activation.changed_by()?;
+        changed_by(release, activation)?;
         Some(Replaced { release, activation, ended: activation.end_time.as_ref()?.0 })
     }
 

@@ -12,9 +12,10 @@ use jiff::Timestamp;
 use super::Target;
 use crate::{
     annotations::{annotation, is_helm},
-    history::{activations, images, is_applied, is_same, last_activation, open_activation},
+    history::{
+        Began, activations, began, images, is_applied, is_same, last_activation, open_activation,
+    },
     image::ImageRef,
-    stored::{ACCEPTED, ACCEPTED_REPOSITORY, UNDONE},
 };
 
 impl<'a> Target<'a> {
@@ -81,7 +82,7 @@ impl<'a> Target<'a> {
 
         let run = last_activation(replaced).filter(|run| run.start_time.0 >= start.time)?;
         let initiator = run.initiator.as_deref().unwrap_or_default();
-        let came_with_upgrade = is_accepted(run)
+        let came_with_upgrade = is_accepted(replaced, run)
             || (is_helm(initiator) && !has_image(replaced, |image| mark.lists(image)));
         if came_with_upgrade {
             // That version may need the settings which the rollback has removed.
@@ -109,27 +110,30 @@ impl<'a> Target<'a> {
         self.line().into_iter().rfind(|release| !is_same(release, replaced)).or(Some(replaced))
     }
 
-    /// The initiator of the live image, if Helm was right to write it: a person has accepted it, or
+    /// Why Helm was right to write the live image, if it was: a person has accepted it, or
     /// undoing an upgrade has brought it back. The activation remembers that, because the next
     /// upgrade replaces the mark.
-    pub(crate) fn acceptance(&self) -> Option<&'a str> {
-        let recorded =
-            self.active.and_then(open_activation).and_then(|run| run.initiator.as_deref());
-        if matches!(recorded, Some(ACCEPTED | ACCEPTED_REPOSITORY | UNDONE)) {
+    pub(crate) fn acceptance(&self) -> Option<Began> {
+        let recorded = self.active.and_then(|active| Some(began(active, open_activation(active)?)));
+        if matches!(recorded, Some(Began::Accepted | Began::AcceptedRepository | Began::Undone)) {
             return recorded;
         }
 
         let mark = self.upgrade_mark()?;
         let replaced = self.last_active();
         // The image is accepted once. If it comes again, somebody has forgotten the post-renderer.
-        let has_arrived = self.releases().flat_map(activations).any(|run| {
-            run.start_time.0 >= mark.time() && is_accepted(run) && run.end_time.is_some()
+        let has_arrived = self.releases().any(|release| {
+            activations(release).iter().any(|run| {
+                run.start_time.0 >= mark.time()
+                    && is_accepted(release, run)
+                    && run.end_time.is_some()
+            })
         });
         let is_again =
             has_arrived && replaced.is_some_and(|ran| !has_image(ran, |image| mark.keeps(image)));
         if is_again || !self.has_written_during(&mark, |image| mark.accepts(image)) {
             let kept = self.kept_by_upgrade(replaced?)?;
-            return self.history.is_active(kept).then_some(UNDONE);
+            return self.history.is_active(kept).then_some(Began::Undone);
         }
 
         let repository = |image: &str| Some(image.parse::<ImageRef>().ok()?.repository().clone());
@@ -137,12 +141,12 @@ impl<'a> Target<'a> {
         let mut before = replaced.into_iter().flat_map(images);
         let stays =
             before.any(|image| repository(image.stored.as_ref().unwrap_or(&image.asked)) == live);
-        Some(if stays { ACCEPTED } else { ACCEPTED_REPOSITORY })
+        Some(if stays { Began::Accepted } else { Began::AcceptedRepository })
     }
 }
 
-fn is_accepted(run: &Activation) -> bool {
-    matches!(run.initiator.as_deref(), Some(ACCEPTED | ACCEPTED_REPOSITORY))
+fn is_accepted(release: &Release, run: &Activation) -> bool {
+    matches!(began(release, run), Began::Accepted | Began::AcceptedRepository)
 }
 
 fn has_image(release: &Release, is_wanted: impl Fn(&str) -> bool) -> bool {

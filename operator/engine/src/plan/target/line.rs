@@ -10,8 +10,10 @@ use jiff::Timestamp;
 use super::Target;
 use crate::{
     block::Block,
-    history::{activations, is_applied, is_same, is_update, name, tag, to_release, verdict},
-    stored::{REPAIR, RESTORE},
+    history::{
+        Began, activations, began, changed_by, is_applied, is_same, is_update, name, tag,
+        to_release, verdict,
+    },
 };
 
 type Run<'a> = (&'a Release, &'a Activation);
@@ -35,10 +37,10 @@ impl<'a> Target<'a> {
         for run @ (release, activation) in runs {
             // What a repair or a restore replaces ran by accident, and is no way back.
             if newcomer.take_if(|added| !is_same(added, release)).is_some()
-                && previous.is_some_and(|(_, ended): Run<'_>| {
-                    ended.workload == activation.workload && ended.changed_by().is_none()
+                && previous.is_some_and(|(left, ended): Run<'_>| {
+                    ended.workload == activation.workload && changed_by(left, ended).is_none()
                 })
-                && matches!(activation.initiator.as_deref(), Some(REPAIR | RESTORE))
+                && matches!(began(release, activation), Began::Repair | Began::Restore)
             {
                 line.pop();
             }
@@ -55,7 +57,7 @@ impl<'a> Target<'a> {
                 }
                 Some(place) if is_rollback => line.truncate(place),
                 // A restore passes over the versions that the group has left meanwhile.
-                Some(place) if activation.initiator.as_deref() == Some(RESTORE) => {
+                Some(place) if began(release, activation) == Began::Restore => {
                     line.truncate(place);
                 }
                 // Helm reverted the image, or Belay repaired it afterwards. Neither changes the line.
@@ -89,7 +91,7 @@ impl<'a> Target<'a> {
     /// Whether the second activation began with a Rollback, or with another field manager's write that
     /// Belay treated as a rollback.
     fn is_rollback(&self, (left, ended): Run<'_>, (release, began): Run<'_>) -> bool {
-        let was_replaced = ended.changed_by().is_some() || ended.workload != began.workload;
+        let was_replaced = changed_by(left, ended).is_some() || ended.workload != began.workload;
         let has_only_failed = verdict(ended) == Some(Verdict::Failed) && began.ordinal == 1;
         // A later block of the same Release replaces the earlier one, and only counts it.
         let is_blocked = self.block(left).is_some_and(|block| {

@@ -160,7 +160,9 @@ fn when_somebody_changes_the_image_it_goes_in_the_next_mutation() {
     let mut case = rolling();
     case.wait(60);
     case.write("kubectl-edit", false, &image("1.0.0"));
-    let steps = case.reconcile_until_idle();
+    let mut steps = case.reconcile_until_idle();
+    // The causes of both activations are stored in writes of their own.
+    steps.retain(|step| !matches!(step, Step::Annotate { .. }));
     let Some(Step::ReleaseStatus { status, .. }) = steps.first() else { panic!("{steps:?}") };
     let last = status.activations.last().unwrap();
     assert_eq!(last.verdict.as_ref().unwrap().known(), Some(Verdict::Superseded));
