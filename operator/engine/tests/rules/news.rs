@@ -281,3 +281,14 @@ fn a_poll_without_an_answer_does_not_repeat_a_stall(#[case] poll: Fact<SourceAns
     }
     assert_eq!(events.iter().map(|event| event.kind).collect::<Vec<_>>(), [Kind::Stalled]);
 }
+
+#[test]
+fn whoever_ran_helm_learns_how_to_go_back_on_purpose() {
+    let mut case = Case::moved(DAY, Some(DAY));
+    case.write("helm", false, &crate::case::image("1.0.0"));
+
+    let events = news(&mut case, DAY);
+
+    let told: Vec<_> = events.iter().map(|event| (event.kind, &*event.next)).collect();
+    assert_eq!(told, [(Kind::Restored, "kubectl release rollback web -n shop")]);
+}
