@@ -98,8 +98,8 @@ fn undoing_an_upgrade_leaves_the_version_that_ran_before_it(
     for seconds in [10, DAY] {
         case.work(seconds);
         assert_eq!(case.live(), image(version));
-        let blocks = case.status().blocked.iter().map(|block| block.from.clone());
-        assert_eq!(Vec::from_iter(blocks), Vec::from_iter(blocked));
+        let blocks: Vec<_> = case.status().blocked.iter().map(|block| block.from.clone()).collect();
+        assert_eq!(blocks, Vec::from_iter(blocked));
     }
 }
 
