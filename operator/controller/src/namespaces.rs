@@ -135,8 +135,8 @@ impl Namespaces {
     }
 }
 
-/// An API server that is starting may answer 403, which must not end a freeze. The log says once what
-/// the missing permission means, and not at every poll.
+/// An API server that is starting may answer 403, which must not end a freeze. The log says once
+/// what the missing permission means, and not at every poll.
 fn forbidden(namespace: &str, last: Option<&NamespaceSettings>) -> NamespaceSettings {
     let mut settings = last.cloned().unwrap_or_default();
     if !settings.is_forbidden {

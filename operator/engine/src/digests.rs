@@ -1,7 +1,7 @@
 //! The annotation `digests` of a Release. This is a stored format.
 //!
-//! A tag may move, and the registry may delete an image index soon afterwards, so Belay records what
-//! it will need later.
+//! A tag may move, and the registry may delete an image index soon afterwards, so Belay records
+//! what it will need later.
 
 use std::collections::BTreeMap;
 
@@ -23,8 +23,8 @@ pub struct Digests {
     /// The images that only its migration runs, each with its digest.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub migration: Vec<String>,
-    /// By container: the digest that its pods ran, unless the status has the registry's. Some runtimes
-    /// report the manifest of their platform, so it need not equal the tag's digest.
+    /// By container: the digest that its pods ran, unless the status has the registry's. Some
+    /// runtimes report the manifest of their platform, so it need not equal the tag's digest.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub ran: BTreeMap<String, String>,
     /// For a fixed tag: the platforms of the nodes that its image lacks.

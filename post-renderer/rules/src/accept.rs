@@ -1,7 +1,7 @@
 //! Decides which of the chart's images `--accept-image` lets in.
 //!
-//! A chart's tags are usually behind the running versions. Somebody who raises the tag of `shop` and
-//! accepts it does not want `search`, in the same chart, to return to its old tag as well.
+//! A chart's tags are usually behind the running versions. Somebody who raises the tag of `shop`
+//! and accepts it does not want `search`, in the same chart, to return to its old tag as well.
 
 use std::cmp::Ordering;
 

@@ -32,7 +32,8 @@ pub struct FollowedImage<'a> {
 #[derive(Debug, Clone)]
 pub struct WorkloadUpgrade<'a> {
     pub containers: Vec<FollowedImage<'a>>,
-    /// The images in the revisions that a rollback of this upgrade may return to, if they are known.
+    /// The images in the revisions that a rollback of this upgrade may return to, if they are
+    /// known.
     pub restorable: Option<Vec<&'a str>>,
     /// Whether the release has not been upgraded since its install.
     pub is_first: bool,

@@ -1,8 +1,8 @@
 //! Finds what will not work in a chart's settings. `belay` says each hint when it first applies,
 //! and `kubectl release doctor` whenever it is asked.
 //!
-//! People follow the first line that they read, so Helm's log gets one message for each application,
-//! with everything that it needs.
+//! People follow the first line that they read, so Helm's log gets one message for each
+//! application, with everything that it needs.
 
 mod application;
 mod overrides;
@@ -109,8 +109,9 @@ impl<'a> Chart<'a> {
         (hints, Application::all(self, leaders))
     }
 
-    /// The messages for Helm's log. They have the hints that did not apply to the `earlier` revision,
-    /// which is asked for only if there are any, and the parts that run another version than `kept`.
+    /// The messages for Helm's log. They have the hints that did not apply to the `earlier`
+    /// revision, which is asked for only if there are any, and the parts that run another version
+    /// than `kept`.
     pub fn advice(
         self,
         kept: &[KeptImage],

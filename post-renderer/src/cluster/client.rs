@@ -57,8 +57,8 @@ impl Cluster {
         Ok(Self { service, server, token, first_answer: Arc::default() })
     }
 
-    /// When this run began to read, by the API server's clock. The operator compares that with times
-    /// from the cluster, and the clock of the machine that runs Helm may be wrong.
+    /// When this run began to read, by the API server's clock. The operator compares that with
+    /// times from the cluster, and the clock of the machine that runs Helm may be wrong.
     pub(crate) fn time_of_reading(&self) -> Option<Timestamp> {
         self.first_answer.get().copied()
     }

@@ -104,8 +104,8 @@ pub struct Cli {
 
     /// Let the chart's images replace the running ones in this run, as plain Helm would. The
     /// operator goes on from there, and takes a lower version for a rollback. If Belay follows
-    /// several images of the chart, only a tag that this upgrade changes can go down. With `=NAME` or
-    /// `=KIND/NAME`, accept only the image of that workload, whatever its tag; repeatable
+    /// several images of the chart, only a tag that this upgrade changes can go down. With `=NAME`
+    /// or `=KIND/NAME`, accept only the image of that workload, whatever its tag; repeatable
     #[arg(
         long,
         value_name = "WORKLOAD",

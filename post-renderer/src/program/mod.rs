@@ -1,5 +1,5 @@
-//! The program `belay`. Data flows one way, through the steps that `render` calls: read the cluster,
-//! decide, edit the manifests, check the result, and write.
+//! The program `belay`. Data flows one way, through the steps that `render` calls: read the
+//! cluster, decide, edit the manifests, check the result, and write.
 
 mod check;
 pub mod cli;

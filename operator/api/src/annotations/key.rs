@@ -133,15 +133,15 @@ table! {
         ReleaseLimit = "release-limit", Place::Namespace,
         /// On a workload, in the same write as the image: the name of the Release that runs.
         Release = "release", Place::Own,
-        /// On a workload, from the post-renderer: the images that ran before the last `helm upgrade`,
-        /// those that its rollback may bring back, and those that `--accept-image` lets in. The
-        /// operator saves a copy on a Release.
+        /// On a workload, from the post-renderer: the images that ran before the last
+        /// `helm upgrade`, those that its rollback may bring back, and those that `--accept-image`
+        /// lets in. The operator saves a copy on a Release.
         HelmUpgrade = "helm-upgrade", Place::Own,
         /// On a workload, from `helmGuard=keep`: the resourceVersion at which it last kept an
         /// image.
         Kept = "kept", Place::Own,
-        /// On a Release, and on a workload whose settings have changed: a copy of the settings, from
-        /// which Belay puts them back after `kubectl rollout undo`.
+        /// On a Release, and on a workload whose settings have changed: a copy of the settings,
+        /// from which Belay puts them back after `kubectl rollout undo`.
         Held = "held", Place::Own,
         /// Beside `hold`, on a workload or a Namespace: who set it with `kubectl release`, when and
         /// why.
@@ -171,9 +171,9 @@ table! {
         Journal = "journal", Place::Own,
         /// On a Release: the Job of its migration, and the result.
         Migration = "migration", Place::Own,
-        /// On a Release that Belay found running: the digests that its pods ran. On a Release of a fixed
-        /// tag: the manifests of its image, the platforms that it lacks, later indexes of that image, and
-        /// the digest of its migration's own image.
+        /// On a Release that Belay found running: the digests that its pods ran. On a Release of a
+        /// fixed tag: the manifests of its image, the platforms that it lacks, later indexes of
+        /// that image, and the digest of its migration's own image.
         Digests = "digests", Place::Own,
         /// On a ReleaseTarget: since when Belay has seen each tag that waits for `min-age`.
         Sightings = "sightings", Place::Own,

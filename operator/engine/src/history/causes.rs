@@ -1,8 +1,8 @@
 //! Why each run of a Release began and ended. The annotation `run-causes` is a stored format.
 //!
 //! A run's `initiator` and `message` are for people, and hold names that anybody can choose. Rules
-//! ask this module instead. It reads those texts only for a run that has no stored cause, because an
-//! earlier version of Belay or a pipeline began it.
+//! ask this module instead. It reads those texts only for a run that has no stored cause, because
+//! an earlier version of Belay or a pipeline began it.
 
 use std::collections::BTreeMap;
 

@@ -60,7 +60,8 @@ pub fn is_proven(release: &Release) -> bool {
     Evidence::of(release, false) == Evidence::Proven
 }
 
-/// Whether its last run has failed, and no earlier one speaks for it. Only an update tries it again.
+/// Whether its last run has failed, and no earlier one speaks for it. Only an update tries it
+/// again.
 pub fn is_known_to_fail(release: &Release) -> bool {
     must_roll_back(release) && !is_proven(release)
 }

@@ -105,8 +105,8 @@ impl Subject<'_> {
         events
     }
 
-    /// Announces that Belay has put a version back after Helm replaced it. Whoever ran Helm may have
-    /// meant to go back, and must learn how to do that.
+    /// Announces that Belay has put a version back after Helm replaced it. Whoever ran Helm may
+    /// have meant to go back, and must learn how to do that.
     fn restored(&self, before: &Release, after: &Release) -> Option<Event> {
         let [.., replaced, run] = activations(after) else { return None };
         let manager = changed_by(after, replaced).filter(|manager| is_helm(manager))?;

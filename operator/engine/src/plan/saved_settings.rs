@@ -6,9 +6,9 @@
 //! Release, and puts them back after an undo. A recreation or `helm upgrade --force` brings the
 //! settings that its author wants, so only a hold is put back then.
 //!
-//! `managedFields` show which settings an undo has written, but not who has removed one. So once the
-//! settings change, Belay saves them on the workload too. A person who removes a setting leaves that
-//! copy alone, while a write of all annotations removes it or brings back an older one.
+//! `managedFields` show which settings an undo has written, but not who has removed one. So once
+//! the settings change, Belay saves them on the workload too. A person who removes a setting leaves
+//! that copy alone, while a write of all annotations removes it or brings back an older one.
 
 use std::collections::BTreeMap;
 
@@ -182,8 +182,8 @@ impl<'a> SavedSettings<'a> {
         !saved.only_on_release && self.annotation(AnnotationKey::Held) != Some(&saved.text)
     }
 
-    /// For a workload with settings, but without a ReleaseTarget. If it has left Belay, an undo does
-    /// not bring it back, and a person who does starts without the earlier settings.
+    /// For a workload with settings, but without a ReleaseTarget. If it has left Belay, an undo
+    /// does not bring it back, and a person who does starts without the earlier settings.
     pub(super) fn before_following(&self) -> Option<Correction> {
         let mut runs = self.releases.iter().flat_map(|release| activations(release));
         let was_followed =
@@ -211,7 +211,8 @@ impl<'a> SavedSettings<'a> {
     }
 
     /// For a workload that has lost `repo`, or names another target. An undo to a ReplicaSet from
-    /// before Belay leaves none of Belay's annotations, so if some are left, a person removed `repo`.
+    /// before Belay leaves none of Belay's annotations, so if some are left, a person removed
+    /// `repo`.
     pub(super) fn before_unfollowing(&self) -> Option<Step> {
         let mut keys = self.workload.annotations.keys();
         if !self.live.contains_key(REPO) && keys.any(|key| self.prefix.strip(key).is_some()) {
@@ -296,8 +297,9 @@ impl<'a> SavedSettings<'a> {
         changes
     }
 
-    /// An undo owns only what it has changed. If that now equals the copy, somebody had edited it while
-    /// the operator was down. That edit may have forbidden the next update, so a person must decide.
+    /// An undo owns only what it has changed. If that now equals the copy, somebody had edited it
+    /// while the operator was down. That edit may have forbidden the next update, so a person must
+    /// decide.
     fn hold_for_unknown_values(&self, settings: &Values) -> Option<HoldRecord> {
         let saved = self.own()?;
         let written_before = saved.undo.as_ref().map(|undo| undo.written.as_slice());
@@ -358,8 +360,8 @@ impl<'a> SavedSettings<'a> {
             return Some(self.annotate([(name, Some(copy))].into()));
         };
 
-        // The copy stays on its Release until that is deleted, so that an update costs no write. That of
-        // a hold moves to the active Release, which is never deleted.
+        // The copy stays on its Release until that is deleted, so that an update costs no write.
+        // That of a hold moves to the active Release, which is never deleted.
         let keeper = keeper?;
         let has_copy = |release: &&Release| copy_on(release, self.prefix) == Some(&current.text);
         let holder = if is_held {

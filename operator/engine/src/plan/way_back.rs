@@ -1,7 +1,7 @@
 //! Records what only the running pods show, and a later rollback to their Release must know.
 //!
-//! A tag may move, so Belay needs the digest that worked. And a Release that was healthy once may be
-//! crashing by the time that it is replaced.
+//! A tag may move, so Belay needs the digest that worked. And a Release that was healthy once may
+//! be crashing by the time that it is replaced.
 
 use belay_api::{
     NamedValue as _, Release,

@@ -129,8 +129,8 @@ impl Gates<'_> {
             parts.suffix
         );
 
-        // Publishers push the variants of one version one after the other. But they retire a base image
-        // by raising its number, as from `alpine3.20` to `alpine3.21`.
+        // Publishers push the variants of one version one after the other. But they retire a base
+        // image by raising its number, as from `alpine3.20` to `alpine3.21`.
         let versions: BTreeSet<_> =
             newer.iter().map(|(_, version, _)| version.semantic()).collect();
         let is_certain = versions.len() > 1 || *difference == Difference::VariantNumber;

@@ -161,8 +161,8 @@ pub enum Obstacle {
     /// The next image tag cannot be derived from the running one. The message names the annotation
     /// to set.
     Form(String),
-    /// No tag can follow the running one, unless the publisher is still pushing them. The message names
-    /// the annotation to set.
+    /// No tag can follow the running one, unless the publisher is still pushing them. The message
+    /// names the annotation to set.
     Suspected(String),
 }
 

@@ -441,7 +441,8 @@ fn sidecar(play: &mut Play) {
     play.suffer(Ailment::Sidecar { since: now }, 900);
 }
 
-/// A version in between has passed its bake and then begun to crash. The release is meant to fix it.
+/// A version in between has passed its bake and then begun to crash. The release is meant to fix
+/// it.
 fn previous_crashes(play: &mut Play) {
     play.shop.publish("1.0.1");
     play.wait(BAKE + 30);
@@ -529,7 +530,8 @@ impl Play {
         assert!(self.web().runs(NEW));
     }
 
-    /// Plays the update until its pods have served for a while, which those of a bad release do too.
+    /// Plays the update until its pods have served for a while, which those of a bad release do
+    /// too.
     fn reach_bake(&mut self) {
         self.shop.publish(NEW);
         self.wait(BAKE / 4);

@@ -112,7 +112,8 @@ fn a_release_of_another_repository_is_not_gone_to_even_by_force() {
     assert_eq!(rejection(&mut case), Some(Rejection::OtherRepository));
 }
 
-/// 1.2.0 ran from `old`, with the digest `a`. `copy` is the digest of its tag in today's repository.
+/// 1.2.0 ran from `old`, with the digest `a`. `copy` is the digest of its tag in today's
+/// repository.
 #[rstest]
 #[case::the_same_path("old.example/acme/web", Some('a'), None)]
 #[case::another_path("old.example/team/shop", Some('a'), None)]

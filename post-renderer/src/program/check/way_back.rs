@@ -116,7 +116,8 @@ impl Check<'_> {
                 Some(danger) => {
                     let record = previous.record();
                     let advice = way_back::advice(record);
-                    // An accepted image cannot arrive in any other way, so the fields do not matter.
+                    // An accepted image cannot arrive in any other way, so the fields do not
+                    // matter.
                     let mut images = self.decisions.pods.iter().flat_map(|pod| &pod.verdicts);
                     if images.any(|verdict| verdict.is_accepted) {
                         let revision = record.revision;

@@ -42,7 +42,8 @@ pub(super) fn decide<'a>(run: &'a Run<'a>, decisions: &mut Decisions<'a>, report
     }
 }
 
-/// The mark can only be in the manifest if Helm creates the workload, or replaces it under `--force`.
+/// The mark can only be in the manifest if Helm creates the workload, or replaces it under
+/// `--force`.
 fn carried_mark(
     run: &Run<'_>,
     workload: &Workload<'_>,

@@ -1,4 +1,5 @@
-//! Step 2: asks the rules about each image and field, and reports their answers. It sends no request.
+//! Step 2: asks the rules about each image and field, and reports their answers. It sends no
+//! request.
 
 mod annotations;
 mod fields;
@@ -61,7 +62,8 @@ impl<'a> Decisions<'a> {
         }
         report.warn(self.fields.iter().flat_map(|field| field.warnings(settings)));
 
-        // A Job's image has a warning of its own, so it is merged only after the others are collected.
+        // A Job's image has a warning of its own, so it is merged only after the others are
+        // collected.
         self.merge_image_verdicts(false);
         if self.failures().is_none() {
             self.kept = images::kept(run, &self.pods);
@@ -89,8 +91,9 @@ impl<'a> Decisions<'a> {
             || self.fields.iter().any(|field| field.verdict.decision == FieldDecision::Strip)
     }
 
-    /// Merges a field verdict about a container's image (a hook's, for example) into that container's
-    /// verdict, where it replaces a pass. `of_jobs` selects the verdicts of that rule, or the others.
+    /// Merges a field verdict about a container's image (a hook's, for example) into that
+    /// container's verdict, where it replaces a pass. `of_jobs` selects the verdicts of that rule,
+    /// or the others.
     fn merge_image_verdicts(&mut self, of_jobs: bool) {
         self.fields.retain(|field| {
             if field.verdict.container.is_some() != of_jobs || !field.verdict.decision.keeps() {

@@ -124,8 +124,8 @@ fn read_records(
     runtime.block_on(read).map_err(|error| format!("its record could not be read: {error}"))
 }
 
-/// The remaining CronJobs are read only if a live workload is in a group, because the annotation may
-/// have been set with kubectl.
+/// The remaining CronJobs are read only if a live workload is in a group, because the annotation
+/// may have been set with kubectl.
 fn read_workloads(
     observed: &mut Observed,
     targets: &[&Target],

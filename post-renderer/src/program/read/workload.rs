@@ -137,7 +137,8 @@ impl<'a> Workload<'a> {
         let owners = found.annotators(key);
         let is_held_by_person =
             key == AnnotationKey::Hold && found.annotation(AnnotationKey::HeldBy).is_some();
-        // `kubectl rollout undo` brings back the values of an old ReplicaSet, which nobody has chosen.
+        // `kubectl rollout undo` brings back the values of an old ReplicaSet, which nobody has
+        // chosen.
         let is_undo = |owner: &Owner| {
             owner.manager == "kubectl"
                 && owner.operation == Operation::Update

@@ -1,5 +1,5 @@
-//! Undoing an upgrade that used `belay`, with the real operator. The result must not depend on where
-//! Helm runs, on who starts the rollback, or on whether the operator is up.
+//! Undoing an upgrade that used `belay`, with the real operator. The result must not depend on
+//! where Helm runs, on who starts the rollback, or on whether the operator is up.
 
 use anyhow::{Result, ensure};
 use belay_suite::operator::support::target;

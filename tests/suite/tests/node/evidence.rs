@@ -1,5 +1,5 @@
-//! Trouble that one moment would misjudge: an outage of every version, a setting that changes during
-//! a rollout, and pods that are Ready between their crashes.
+//! Trouble that one moment would misjudge: an outage of every version, a setting that changes
+//! during a rollout, and pods that are Ready between their crashes.
 
 use std::{fs, path::PathBuf};
 

@@ -124,8 +124,8 @@ fn report_obstacle(target: &Target<'_>, selection: &Selection, findings: &mut Fi
     }
 }
 
-/// For GitHub's releases: what to do if the best one lacks an image with the running suffix, and since
-/// when it does.
+/// For GitHub's releases: what to do if the best one lacks an image with the running suffix, and
+/// since when it does.
 fn missing_variant(target: &Target<'_>, selection: &Selection) -> Option<(Message, Timestamp)> {
     let best = selection.updates.first().filter(|_| !target.config.repo.is_registry())?;
     let since = select::missing_images(target).get(best)?.since;

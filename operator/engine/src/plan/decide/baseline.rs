@@ -24,8 +24,8 @@ use crate::{
     time,
 };
 
-/// Ends the version of a Release whose containers run different versions, if that of the first one has
-/// run in all of them before. The earlier Release remains a way back.
+/// Ends the version of a Release whose containers run different versions, if that of the first one
+/// has run in all of them before. The earlier Release remains a way back.
 const MIXED: &str = "+mixed";
 
 /// Waits for the workload's own rollout, then records what runs as the first Release. Returns

@@ -93,8 +93,8 @@ fn start<'a>(
     Ok(write(target.history.begin_rollback(rollback, from, to, findings)))
 }
 
-/// A Release that was crashing when it was replaced is the last choice, unless the ones before it never
-/// ran on the schema of its migration.
+/// A Release that was crashing when it was replaced is the last choice, unless the ones before it
+/// never ran on the schema of its migration.
 fn put_crashing_last(target: &Target<'_>, destinations: &mut [&Release]) {
     let has_migrated =
         |release: &&Release| group::migrates(target) || target.migration(release).is_some();

@@ -56,8 +56,8 @@ fn save(target: &Target<'_>, mut mark: UpgradeMark) -> Option<Step> {
     })
 }
 
-/// The guard lets an upgrade with `--accept-image` pass until that upgrade is over, and its rollback
-/// for as long as the accepted image runs. `last` is the mark of the last upgrade.
+/// The guard lets an upgrade with `--accept-image` pass until that upgrade is over, and its
+/// rollback for as long as the accepted image runs. `last` is the mark of the last upgrade.
 fn close_guard(target: &Target<'_>, last: &UpgradeMark, findings: &mut Findings) {
     let Some(mut mark) = target.mark_on_workload().filter(|mark| !mark.unguarded.is_empty()) else {
         return;

@@ -73,8 +73,8 @@ pub(super) fn write(release: &Release, comparison: &Comparison) -> Step {
     annotate_release(release, AnnotationKey::Comparison, comparison.to_annotation())
 }
 
-/// Reports a crash loop that may use the whole deadline, because the old pods serve. Returns whether
-/// it has lasted long enough to count against the release.
+/// Reports a crash loop that may use the whole deadline, because the old pods serve. Returns
+/// whether it has lasted long enough to count against the release.
 fn crashes_beside_old_pods(target: &Target<'_>, run: &Run<'_>, findings: &mut Findings) -> bool {
     if run.terms.is_rollback || run.terms.fail_fast {
         return false;

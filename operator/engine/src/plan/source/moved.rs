@@ -1,7 +1,7 @@
 //! Keeps earlier versions as rollback destinations after a move to another registry.
 //!
-//! A Release records the images that ran, and after a move those name the old registry, which may be
-//! gone or no longer permitted. If the new repository has the same image, the Release names that
+//! A Release records the images that ran, and after a move those name the old registry, which may
+//! be gone or no longer permitted. If the new repository has the same image, the Release names that
 //! copy from then on.
 
 use belay_api::{Duration, Release, annotations::ImageCheck, release::ContainerImage};
@@ -28,7 +28,8 @@ pub(crate) fn adopt_copies(target: &Target<'_>, findings: &mut Findings) -> Opti
     target.releases().filter(|release| is_proven(release)).find_map(|release| {
         let copies = images(release).iter().map(|image| in_repository_of(active, image));
         let copies: Vec<_> = copies.collect::<Option<_>>()?;
-        // That is the Release itself if nothing has moved. Two Releases must not have the same images.
+        // That is the Release itself if nothing has moved. Two Releases must not have the same
+        // images.
         if target.releases().any(|other| asks_for(other, &copies)) {
             return None;
         }

@@ -140,9 +140,9 @@ pub(crate) fn labels(target: &Target<'_>, image: &str) -> Option<String> {
     target.observed.images.get(image)?.value()?.details()?.labels(target.config.repo.fixed_tag()?)
 }
 
-/// Whether a Rollback stays away from a Release whose images are gone. An automatic one always does.
-/// For a fixed tag a user's Rollback without `force` does too, because registries often delete
-/// untagged digests.
+/// Whether a Rollback stays away from a Release whose images are gone. An automatic one always
+/// does. For a fixed tag a user's Rollback without `force` does too, because registries often
+/// delete untagged digests.
 pub(crate) fn avoids_gone_images(target: &Target<'_>, rollback: &Rollback) -> bool {
     is_system(rollback) || (target.config.repo.fixed_tag().is_some() && !rollback.spec.force)
 }
@@ -201,8 +201,9 @@ pub(crate) fn recheck(target: &Target<'_>, rollback: &Rollback, release: &Releas
             Some(ImageAnswer::Present { missing_platforms, .. })
                 if missing_platforms.iter().all(|platform| lacks.contains(platform))
         );
-        // A node may report a digest that the registry never had, or that of its own platform only. That
-        // does not show that the tag has moved, unless the tag now names the image that Belay leaves.
+        // A node may report a digest that the registry never had, or that of its own platform only.
+        // That does not show that the tag has moved, unless the tag now names the image that Belay
+        // leaves.
         let mut left = target.active.into_iter().flat_map(history::images);
         let has_moved =
             ran.is_from_registry || left.any(|image| image.digest.as_ref() == Some(tagged));

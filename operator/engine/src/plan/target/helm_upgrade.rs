@@ -38,8 +38,8 @@ impl<'a> Target<'a> {
         annotation(&release.metadata, &self.settings.prefix, AnnotationKey::HelmUpgrade)
     }
 
-    /// The mark of the last upgrade. The one on the workload may be older than the saved one, because
-    /// `--force` and `kubectl rollout undo` bring old annotations back.
+    /// The mark of the last upgrade. The one on the workload may be older than the saved one,
+    /// because `--force` and `kubectl rollout undo` bring old annotations back.
     pub(crate) fn upgrade_mark(&self) -> Option<UpgradeMark> {
         match (self.mark_on_workload(), self.saved_mark()) {
             (Some(own), Some(saved)) if own.time() < saved.time() || own.is_like(&saved) => {

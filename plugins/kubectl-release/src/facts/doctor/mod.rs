@@ -120,7 +120,8 @@ checks! {
     Hooks = "RL302",
     /// No Helm hook that Belay's updates skip, such as a migration, uses a followed image.
     SkippedHook = "RL303",
-    /// A chart's settings are valid, reach only the application, and group the workloads of one version.
+    /// A chart's settings are valid, reach only the application, and group the workloads of one
+    /// version.
     Chart = "RL304",
 }
 
