@@ -229,9 +229,10 @@ impl<'a> Application<'a> {
 
     /// Lists the annotations to add. Lines that go to the same workloads stand together.
     fn how_to_add(&self, with_group: bool) -> String {
+        let shared = if with_group { self.group_settings() } else { Vec::new() };
         let mut additions: Vec<Addition<'_>> = Vec::new();
         for part in self.movable() {
-            for line in self.missing_lines(part, with_group) {
+            for line in self.missing_lines(part, &shared) {
                 let name = part.workload.name.as_str();
                 match additions.iter_mut().find(|addition| addition.line == line) {
                     Some(addition) => addition.workloads.push(name),
@@ -250,15 +251,18 @@ impl<'a> Application<'a> {
         format!("To move them together, add these annotations {}", sentences.join("; "))
     }
 
-    fn missing_lines(&self, part: &Part<'a>, with_group: bool) -> Vec<String> {
-        let mut wanted = Vec::new();
-        if with_group {
-            let group = self.setting(AnnotationKey::Group).unwrap_or(&self.group);
-            wanted.push((AnnotationKey::Group, group.replace('.', "-")));
-            let agreed =
-                AGREED.iter().filter_map(|key| Some((*key, self.setting(*key)?.to_owned())));
-            wanted.extend(agreed);
-        }
+    /// The settings that every member of the application's group needs.
+    fn group_settings(&self) -> Vec<(AnnotationKey, String)> {
+        let group = self.setting(AnnotationKey::Group).unwrap_or(&self.group);
+        let mut settings = vec![(AnnotationKey::Group, group.replace('.', "-"))];
+
+        let agreed = AGREED.iter().filter_map(|key| Some((*key, self.setting(*key)?.to_owned())));
+        settings.extend(agreed);
+        settings
+    }
+
+    fn missing_lines(&self, part: &Part<'a>, shared: &[(AnnotationKey, String)]) -> Vec<String> {
+        let mut wanted = shared.to_vec();
         if part.workload.setting(AnnotationKey::Repo).is_none() {
             for key in INHERITED {
                 // Another image keeps its own repository.
