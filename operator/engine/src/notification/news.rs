@@ -112,7 +112,7 @@ impl Subject<'_> {
         let manager = changed_by(after, replaced).filter(|manager| is_helm(manager))?;
         let is_new = last_activation(before).is_none_or(|last| last.ordinal != run.ordinal);
         let is_put_back = matches!(began(after, run), Began::Repair | Began::Restore);
-        if !is_new || !is_put_back || run.workload != replaced.workload {
+        if !is_new || !is_put_back {
             return None;
         }
 

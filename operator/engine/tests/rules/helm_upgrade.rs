@@ -1,7 +1,6 @@
 //! What the operator makes of an upgrade with `belay`, and of its rollback.
 
 use belay_api::{annotations::AnnotationKey, rollback::InitiatorType};
-use belay_engine::plan::Step;
 use belay_workload::{UpgradeMark, UpgradeStart};
 use rstest::rstest;
 
@@ -115,11 +114,7 @@ fn a_mark_restores_no_blocked_version() {
 }
 
 fn is_guard_open(case: &mut Case) -> bool {
-    if let Some(Step::AnnotateWorkload { annotations, .. }) = case.plan().idle_step
-        && let Some(Some(mark)) = annotations.get("belay.dev/helm-upgrade")
-    {
-        return mark.contains("unguarded");
-    }
+    case.settle(0);
     case.workload().annotations["belay.dev/helm-upgrade"].contains("unguarded")
 }
 
