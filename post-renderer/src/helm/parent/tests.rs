@@ -211,8 +211,8 @@ fn a_running_process_is_read_exactly(
     child.wait().unwrap();
     let seen = seen.unwrap();
     assert_eq!(seen.arguments[1..], *arguments);
-    assert_eq!((seen.parent, seen.folder), (Some(std::process::id()), Some(folder.into())));
-    assert!(PathBuf::from(seen.executable.unwrap()).is_file());
+    assert_eq!((seen.parent, seen.folder), (Some(std::process::id()), Some(folder)));
+    assert!(seen.executable.unwrap().is_file());
     // Larger than any Linux process ID.
     assert!(read(1 << 30).unwrap_err().contains("could not be read"));
 }

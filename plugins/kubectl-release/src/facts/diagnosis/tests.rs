@@ -225,7 +225,8 @@ fn reasons_and_notes_of_a_newer_operator_are_shown_as_they_are() {
 
     let diagnosis = scene.diagnosis();
     assert_eq!(diagnosis.cause.unwrap().sentence(), "Eclipse: because");
-    assert_eq!(Vec::from_iter(diagnosis.remarks.iter().map(Remark::sentence)), ["Tide: mind"]);
+    let remarks: Vec<_> = diagnosis.remarks.iter().map(Remark::sentence).collect();
+    assert_eq!(remarks, ["Tide: mind"]);
 }
 
 #[rstest]
@@ -320,5 +321,6 @@ fn nobody_is_told_to_publish_while_a_newer_version_waits(
 #[case(Note::NoWayBack, true)]
 fn only_a_note_that_needs_a_person_is_a_warning(#[case] note: Note, #[case] is_warning: bool) {
     let remarks = ready().note(note, "words").diagnosis().remarks;
-    assert_eq!(Vec::from_iter(remarks.iter().map(|remark| remark.is_warning)), [is_warning]);
+    let warnings: Vec<_> = remarks.iter().map(|remark| remark.is_warning).collect();
+    assert_eq!(warnings, [is_warning]);
 }

@@ -142,6 +142,7 @@ mod tests {
             Finding::new(Check::Summary, Level::Ok, "g", "Ready"),
         ];
         let entries = entries(&findings, detail);
-        assert_eq!(Vec::from_iter(entries.iter().map(|entry| entry.objects.join(" "))), expected);
+        let objects: Vec<_> = entries.iter().map(|entry| entry.objects.join(" ")).collect();
+        assert_eq!(objects, expected);
     }
 }
