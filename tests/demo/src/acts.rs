@@ -251,9 +251,12 @@ async fn autoscaled(stage: &Stage) -> Result<String> {
         stage.kubectl(&format!("release doctor --release {}", service.name)).await?;
         let before = service.deployment().await?;
         let _ = service.helm("upgrade", UPGRADE).await?.ok()?;
-        // The autoscaler would soon undo a reset, but the generation would reveal it.
         let after = service.deployment().await?;
-        let is_untouched = before["metadata"]["generation"] == after["metadata"]["generation"];
+
+        // The autoscaler would soon undo a reset, but that would raise the generation twice.
+        // `belay`'s mark raises it only once.
+        let generation = |object: &Value| object["metadata"]["generation"].as_i64();
+        let is_untouched = generation(&after) <= generation(&before).map(|number| number + 1);
         ensure!(is_untouched && after["spec"]["replicas"] == 5, "{before} became {after}");
         tell::fact("still 5 replicas: no reset, and no conflict");
     }
