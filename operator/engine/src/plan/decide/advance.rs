@@ -136,7 +136,8 @@ fn missing_variant(target: &Target<'_>, selection: &Selection) -> Option<(Messag
     }
     let key = target.settings.prefix.key(AnnotationKey::TagTemplate);
     let message = format!(
-        "the registry has no image of {best} in the form {template}; if the publisher has retired that          form, set {key} to its successor"
+        "the registry has no image of {best} in the form {template}; if the publisher has retired \
+         that form, set {key} to its successor"
     );
     Some((message.into(), since))
 }
