@@ -84,12 +84,11 @@ pub fn kind_limit(kind: &str) -> Option<String> {
 
 impl<'a> Chart<'a> {
     pub fn hints(self) -> Vec<Hint> {
-        let (mut hints, applications) = self.review();
-        hints.extend(applications.iter().flat_map(Application::hints));
+        let (hints, _) = self.review();
         hints
     }
 
-    /// The hints about single workloads, and the applications of the others.
+    /// All hints, and the chart's applications.
     fn review(self) -> (Vec<Hint>, Vec<Application<'a>>) {
         let mut hints = Vec::new();
         let mut leaders = Vec::new();
@@ -106,7 +105,10 @@ impl<'a> Chart<'a> {
                 hints.extend(self.never_followed(workload));
             }
         }
-        (hints, Application::all(self, leaders))
+
+        let applications = Application::all(self, leaders);
+        hints.extend(applications.iter().flat_map(Application::hints));
+        (hints, applications)
     }
 
     /// The messages for Helm's log. They have the hints that did not apply to the `earlier`
@@ -117,8 +119,7 @@ impl<'a> Chart<'a> {
         kept: &[KeptImage],
         earlier: impl FnOnce() -> Vec<Workload>,
     ) -> Vec<Advice> {
-        let (mut hints, applications) = self.review();
-        hints.extend(applications.iter().flat_map(Application::hints));
+        let (hints, applications) = self.review();
         let said = if hints.is_empty() {
             Vec::new()
         } else {

@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use belay_api::{
     NamedValue as _, Release,
-    conditions::find,
+    conditions::{AVAILABLE, find},
     gates::Verdict,
     reasons::{ActiveReason, HealthyReason},
     release::{Activation, ContainerImage, Revision},
@@ -114,6 +114,11 @@ pub fn is_written_by_other(release: &Release) -> bool {
 /// Whether the last activation was judged healthy.
 pub fn is_healthy(release: &Release) -> bool {
     last_activation(release).and_then(verdict) == Some(Verdict::Healthy)
+}
+
+/// Whether it had too few available pods after it had become healthy.
+pub fn is_unavailable(release: &Release) -> bool {
+    condition(release, AVAILABLE).is_some_and(|available| available.status == "False")
 }
 
 /// Whether the rollout of the last activation failed.

@@ -25,8 +25,8 @@ use crate::{
     approval::pinned_images,
     history::{
         self, Began, activations, analysis_failure, began, changed_by, condition, excuse,
-        from_release, has_ended, has_failed, is_system, label, last_activation, name,
-        open_activation, tag, to_release, verdict,
+        from_release, has_ended, has_failed, is_system, is_unavailable, label, last_activation,
+        name, open_activation, tag, to_release, verdict,
     },
     message::Message,
     migration::{has_succeeded, newer_schema},
@@ -99,7 +99,7 @@ impl Subject<'_> {
         }
         events.extend(self.restored(before, after));
         events.extend(turned(AVAILABLE, "False").map(|lost| event(Kind::Unavailable, lost)));
-        let was_lost = condition(before, AVAILABLE).is_some_and(|one| one.status == "False");
+        let was_lost = is_unavailable(before);
         let is_back = turned(AVAILABLE, "True").filter(|_| was_lost);
         events.extend(is_back.map(|back| event(Kind::Available, back)));
         events

@@ -20,10 +20,10 @@ use belay_workload::is_setting;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::{Precondition, RecordKind, Step, target::Target};
+use super::{Step, common::objects::annotate_release, target::Target};
 use crate::{
     annotations::{Hold, annotation, nearest},
-    history::{activations, is_same, name},
+    history::{activations, is_same},
     hold::HoldRecord,
     observed::{Undo, WorkloadFacts},
     settings::Settings,
@@ -107,13 +107,7 @@ fn copy_on<'r>(release: &'r Release, prefix: &AnnotationPrefix) -> Option<&'r st
 }
 
 fn write_on(release: &Release, text: &str) -> Step {
-    Step::Annotate {
-        kind: RecordKind::Release,
-        name: name(release).to_owned(),
-        from: Precondition::of(&release.metadata),
-        key: AnnotationKey::Held,
-        value: text.to_owned(),
-    }
+    annotate_release(release, AnnotationKey::Held, text.to_owned())
 }
 
 /// A write that must come before anything else, because the annotations cannot be trusted.

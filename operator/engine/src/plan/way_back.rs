@@ -4,10 +4,7 @@
 //! be crashing by the time that it is replaced.
 
 use belay_api::{
-    NamedValue as _, Release,
-    annotations::ImageCheck,
-    conditions::{AVAILABLE, ConditionStatus},
-    target::Note,
+    NamedValue as _, Release, annotations::ImageCheck, conditions::ConditionStatus, target::Note,
 };
 
 use super::{
@@ -21,7 +18,7 @@ use crate::{
     annotations::ContainerName,
     digests::Digests,
     history::{
-        condition, has_failed, is_proven, is_written_by_other, open_activation, was_crashing,
+        has_failed, is_proven, is_unavailable, is_written_by_other, open_activation, was_crashing,
     },
 };
 
@@ -73,10 +70,8 @@ fn record_digests(target: &Target<'_>, active: &Release, may_be_new: bool) -> Op
 
 /// Pods that are merely unready do not count, because that is what an outage looks like.
 fn record_crashes(target: &Target<'_>, active: &Release) -> Option<Step> {
-    let is_unavailable =
-        condition(active, AVAILABLE).is_some_and(|available| available.status == "False");
     let is_recorded = was_crashing(active);
-    let crash = if is_unavailable {
+    let crash = if is_unavailable(active) {
         target.was.note(Note::CrashLoop).map(|note| note.message.to_owned())
     } else if has_failed(active) && is_proven(active) {
         target.failing_pod()

@@ -8,9 +8,11 @@ use jiff::SignedDuration;
 
 use crate::{
     block::Block,
-    history::{activations, is_same, name, open_activation, tag},
+    history::{activations, is_same, open_activation, tag},
     plan::{
-        Precondition, RecordKind, Step, common::objects::write_block, findings::Findings,
+        Step,
+        common::objects::{annotate_release, write_block},
+        findings::Findings,
         target::Target,
     },
     time,
@@ -47,13 +49,7 @@ fn save(target: &Target<'_>, mut mark: UpgradeMark) -> Option<Step> {
     }
 
     let keeper = target.keeper_of_mark().or_else(|| target.active_or_last())?;
-    Some(Step::Annotate {
-        kind: RecordKind::Release,
-        name: name(keeper).to_owned(),
-        from: Precondition::of(&keeper.metadata),
-        key: AnnotationKey::HelmUpgrade,
-        value,
-    })
+    Some(annotate_release(keeper, AnnotationKey::HelmUpgrade, value))
 }
 
 /// The guard lets an upgrade with `--accept-image` pass until that upgrade is over, and its

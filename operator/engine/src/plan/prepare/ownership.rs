@@ -5,7 +5,7 @@ use jiff::Timestamp;
 
 use super::{Move, denial, dry_run};
 use crate::{
-    annotations::{DeploymentTools, is_gitops},
+    annotations::is_gitops,
     history::name,
     message::Message,
     observed::{HeldBy, Refusal, Refused},
@@ -122,10 +122,7 @@ fn is_replaceable(target: &Target<'_>, manager: &str) -> bool {
     }
     let mut entries = of_images.into_iter().chain(of_annotation).filter(is_manager).peekable();
     // If a person's tool has changed an image, `decide` has stopped the update already.
-    let tools = DeploymentTools {
-        migrate_from: target.settings.migrate_from.as_deref(),
-        take_over: &target.config.take_over,
-    };
+    let tools = target.deployment_tools();
     let is_tool = |owner: &HeldBy| tools.may_lose_image(&owner.manager, owner.applies);
     // The API server gives this manager every field after `managedFields` were cleared.
     manager == belay_ownership::BEFORE_FIRST_APPLY

@@ -2,16 +2,11 @@
 //!
 //! Belay does not roll back when availability is lost; a policy can.
 
-use belay_api::{
-    Release,
-    conditions::{AVAILABLE, ConditionStatus},
-    reasons::AvailableReason,
-    target::Note,
-};
+use belay_api::{Release, conditions::ConditionStatus, reasons::AvailableReason, target::Note};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
-    history::condition,
+    history::{condition, is_unavailable},
     judge::{RolloutState, health},
     plan::{
         Step,
@@ -52,8 +47,7 @@ pub(super) fn record(
     if target.has_pods() && (is_short || crash_loop.is_some()) {
         findings.watch_pods();
     }
-    let was_lost =
-        condition(active, AVAILABLE).is_some_and(|available| available.status == "False");
+    let was_lost = is_unavailable(active);
     let service = if was_lost {
         after_loss(target, crash_loop.as_ref(), findings)
     } else {

@@ -13,11 +13,11 @@ use belay_api::{
 use super::registry;
 use crate::{
     digests::Digests,
-    history::{created, images, is_known_to_fail, name, tag, version},
+    history::{created, images, is_known_to_fail, tag, version},
     observed::{ImageAnswer, ImageDetails},
     plan::{
-        Precondition, RecordKind, Step,
-        common::objects::update_release,
+        Step,
+        common::objects::{annotate_release, update_release},
         findings::Findings,
         group,
         new_release::{Origin, create_release},
@@ -125,13 +125,7 @@ pub(crate) fn record(target: &Target<'_>) -> Option<Step> {
 }
 
 pub(crate) fn write(release: &Release, digests: &Digests) -> Step {
-    Step::Annotate {
-        kind: RecordKind::Release,
-        key: AnnotationKey::Digests,
-        name: name(release).to_owned(),
-        from: Precondition::of(&release.metadata),
-        value: digests.to_annotation(),
-    }
+    annotate_release(release, AnnotationKey::Digests, digests.to_annotation())
 }
 
 /// The active Release, if the registry has deleted the index that the workload names, and the tag points

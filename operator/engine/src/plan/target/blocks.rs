@@ -1,6 +1,6 @@
 //! The blocks on a target's Releases, and the annotation `allow` that overrides them once.
 
-use belay_api::{Release, conditions::AVAILABLE, reasons::BlockedReason};
+use belay_api::{Release, reasons::BlockedReason};
 use jiff::{SignedDuration, Timestamp};
 
 use super::{Member, Target};
@@ -8,8 +8,8 @@ use crate::{
     approval::Rejected,
     block::{Allowed, Block, MIGRATION, Mark},
     history::{
-        Evidence, activations, condition, created, excuse, has_failed, is_same, last_activation,
-        tag,
+        Evidence, activations, created, excuse, has_failed, is_same, is_unavailable,
+        last_activation, tag,
     },
     migration::Record,
     plan::{Step, common::objects::write_block},
@@ -140,7 +140,7 @@ impl<'a> Target<'a> {
         excuse(self.history.release(&self.release_name(version))?)?;
         let active = self.active?;
         let is_failing = has_failed(active)
-            || condition(active, AVAILABLE).is_some_and(|available| available.status == "False")
+            || is_unavailable(active)
             || self.workload.rollout.availability.is_some_and(|state| !state.available)
             || self.failing_pod().is_some();
         is_failing.then(|| format!("it gets another try once {} is healthy", tag(active)))

@@ -3,12 +3,12 @@
 use belay_api::{
     NamedValue,
     annotations::Mode,
-    conditions::{AVAILABLE, find as find_condition},
+    conditions::find as find_condition,
     gates::WaitReason,
     reasons::{HeldReason, TargetReadyReason},
     target::{Attention, Gate, Note, ProgressingReason, StalledReason, UpdateStep},
 };
-use belay_engine::history::{condition, last_activation, tag};
+use belay_engine::history::{is_unavailable, last_activation, tag};
 
 use super::Evidence;
 use crate::facts::{
@@ -134,11 +134,10 @@ fn stall(evidence: &Evidence<'_>) -> Option<Cause> {
 fn state(evidence: &Evidence<'_>) -> Option<Cause> {
     let state = evidence.state;
     let active = evidence.snapshot.active_release();
-    let available = active.and_then(|active| condition(active, AVAILABLE));
-    let is_unavailable = available.is_some_and(|available| available.status == "False");
+    let is_down = active.is_some_and(is_unavailable);
 
     let (severity, step) = match state.reason? {
-        TargetReadyReason::Failed if is_unavailable => (Severity::Broken, UpdateStep::Health),
+        TargetReadyReason::Failed if is_down => (Severity::Broken, UpdateStep::Health),
         TargetReadyReason::Failed => (Severity::Broken, UpdateStep::Rollout),
         TargetReadyReason::Unknown => (Severity::Unclear, UpdateStep::Policy),
         _ => return None,
