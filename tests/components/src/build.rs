@@ -255,7 +255,7 @@ mod tests {
     }
 
     fn build(go: &Path, cache: &Path) -> Result<PathBuf, ComponentError> {
-        ensure(go, crate::pins(), &Cache::at(cache), Component::Registry)
+        ensure(go, crate::pins(), &Cache::roomy(cache), Component::Registry)
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::{
     env, fs,
     fs::{File, TryLockError},
+    io,
     path::{Path, PathBuf},
 };
 
@@ -22,6 +23,8 @@ const WARM_BUILD_SPACE: u64 = 4 << 30;
 #[derive(Debug, Clone)]
 pub struct Cache {
     root: PathBuf,
+    /// Tests replace this, so that their results do not depend on the machine's disk.
+    free_bytes: fn(&Path) -> io::Result<u64>,
 }
 
 impl Cache {
@@ -34,11 +37,17 @@ impl Cache {
             .ok_or(ComponentError::NoCacheFolder)?;
         // Make it absolute, because tests and installers run in other folders.
         let root = std::path::absolute(&root).map_err(ComponentError::cache("find", &root))?;
-        Ok(Self { root })
+        Ok(Self::at(root))
     }
 
     pub fn at(root: impl Into<PathBuf>) -> Self {
-        Self { root: root.into() }
+        Self { root: root.into(), free_bytes }
+    }
+
+    /// A cache that always reports enough free space.
+    #[cfg(test)]
+    pub(crate) fn roomy(root: &Path) -> Self {
+        Self { root: root.to_owned(), free_bytes: |_| Ok(u64::MAX) }
     }
 
     pub fn root(&self) -> &Path {
@@ -108,13 +117,8 @@ impl Cache {
     }
 
     pub(crate) fn require(&self, wanted: u64) -> Result<(), ComponentError> {
-        #[cfg(unix)]
-        let free = rustix::fs::statvfs(&self.root)
-            .map(|stat| stat.f_bavail.saturating_mul(stat.f_frsize))
-            .map_err(|errno| ComponentError::cache("look at", &self.root)(errno.into()))?;
-        // On Windows only releases are packed, which needs no component.
-        #[cfg(not(unix))]
-        let free = u64::MAX;
+        let free = (self.free_bytes)(&self.root);
+        let free = free.map_err(ComponentError::cache("look at", &self.root))?;
         if free < wanted {
             return Err(ComponentError::CacheFull {
                 folder: self.root.clone(),
@@ -123,6 +127,19 @@ impl Cache {
         }
         Ok(())
     }
+}
+
+#[cfg(unix)]
+fn free_bytes(folder: &Path) -> io::Result<u64> {
+    let stat = rustix::fs::statvfs(folder)?;
+    Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
+}
+
+/// On Windows the project only packs releases, which needs no component.
+#[cfg(not(unix))]
+#[expect(clippy::unnecessary_wraps, reason = "the same signature as on Unix")]
+fn free_bytes(_folder: &Path) -> io::Result<u64> {
+    Ok(u64::MAX)
 }
 
 /// Hashes length-prefixed parts, so that different lists of parts give different keys.

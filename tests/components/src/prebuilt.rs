@@ -205,7 +205,7 @@ mod tests {
         let manager = bin.path().join(manager);
         symlink(crate::pins().join("testdata/package-manager"), &manager).unwrap();
         let installer = Installer::Manager(manager);
-        Package::of(Component::Helm3, "").unwrap().ensure(Some(&installer), &Cache::at(cache))
+        Package::of(Component::Helm3, "").unwrap().ensure(Some(&installer), &Cache::roomy(cache))
     }
 
     /// Installs a component with a fake cargo, whose name selects its behaviour.
@@ -214,7 +214,7 @@ mod tests {
         let cargo = bin.path().join(cargo);
         symlink(crate::pins().join("testdata/cargo"), &cargo).unwrap();
         let installer = Installer::Fetcher { cargo };
-        Package::of(component, "1.31.4").unwrap().ensure(Some(&installer), &Cache::at(cache))
+        Package::of(component, "1.31.4").unwrap().ensure(Some(&installer), &Cache::roomy(cache))
     }
 
     #[test]
