@@ -4,7 +4,7 @@
 apiVersion: v1
 type: postrenderer/v1
 name: belay
-version: 0.1.1
+version: 0.2.0
 runtime: subprocess
 config: {}
 runtimeConfig:
