@@ -47,7 +47,7 @@ impl fmt::Debug for Out {
     }
 }
 
-/// The output of a run, for tests.
+/// The output of a run, for tests and the dashboard.
 #[derive(Debug, Clone, Default)]
 pub struct Captured {
     pub stdout: Stream,
@@ -103,7 +103,7 @@ impl Out {
         }
     }
 
-    /// Uses in-memory streams and a fixed clock, for tests.
+    /// Uses in-memory streams and a fixed clock, for tests and the dashboard.
     pub fn captured(
         now: Timestamp,
         terminal: Terminal,

@@ -15,7 +15,25 @@ use crate::{
 pub struct Session<'a> {
     pub global: GlobalArgs,
     pub out: &'a mut Out,
+    /// Set if the person answers on the dashboard instead of a terminal.
+    pub review: Option<Review>,
     cluster: Option<Cluster>,
+}
+
+/// A confirmation that takes two runs of a verb. The first run only works out the plan. The second
+/// run goes on only if its plan is the one that the person has agreed to.
+#[derive(Debug, Default)]
+pub struct Review {
+    /// `None` in the first run.
+    pub agreed: Option<Vec<String>>,
+    /// The plan of this run. It stays `None` if the verb has nothing to do, or fails before.
+    pub plan: Option<Vec<String>>,
+}
+
+impl Review {
+    pub fn is_agreed(&self) -> bool {
+        self.plan.is_some() && self.plan == self.agreed
+    }
 }
 
 impl<'a> Session<'a> {
@@ -28,7 +46,17 @@ impl<'a> Session<'a> {
         let (stdout, stderr) = (colour(out.terminal.stdout), colour(out.terminal.stderr));
         out.style = Style { colour: stdout, ascii };
         out.error_style = Style { colour: stderr, ascii };
-        Self { global, out, cluster: None }
+        Self { global, out, review: None, cluster: None }
+    }
+
+    /// Starts a session for one action on the dashboard, which has a client already.
+    pub fn reviewed(
+        global: GlobalArgs,
+        out: &'a mut Out,
+        cluster: Cluster,
+        review: Review,
+    ) -> Self {
+        Self { global, out, review: Some(review), cluster: Some(cluster) }
     }
 
     /// Returns the client, building it on the first call.

@@ -19,7 +19,7 @@ use crate::{
     Cluster, Error, Exit, FIELD_MANAGER, Session,
     cli::change::{ChangeArgs, DryRun},
     facts::{history::find_digest, live::Live},
-    print::{Line, Paint, object},
+    print::{Line, Paint, Style, object},
     read::{Fact, Parts, Snapshot, lease::Outage, snapshot::installed},
 };
 
@@ -258,6 +258,12 @@ pub(super) fn confirm_plan(
     change: &ChangeArgs,
     session: &mut Session<'_>,
 ) -> Result<bool, Error> {
+    if let Some(review) = &mut session.review {
+        let lines = plan.into_iter().map(|line| line.plain_text(Style::default()));
+        review.plan = Some(lines.collect());
+        return Ok(review.is_agreed());
+    }
+
     let asks = asks && change.dry_run == DryRun::None;
     let is_prose = change.output.machine_format().is_none();
     for line in plan {
@@ -272,6 +278,19 @@ pub(super) fn confirm_plan(
         session.out.note("nothing was changed")?;
     }
     Ok(is_agreed)
+}
+
+/// Like [`confirm_plan`], for a verb that never asks. On the command line, only a dry run shows its
+/// plan.
+pub(super) fn preview_plan(
+    plan: Vec<Line>,
+    change: &ChangeArgs,
+    session: &mut Session<'_>,
+) -> Result<bool, Error> {
+    if change.dry_run == DryRun::None && session.review.is_none() {
+        return Ok(true);
+    }
+    confirm_plan(plan, false, "", change, session)
 }
 
 /// Prints the result of a write: `deployment.apps/web held`, or the object in the requested format.

@@ -4,13 +4,15 @@ use belay_api::{annotations::AnnotationKey, shell::quote};
 use clap::Args;
 
 use super::{
-    change::{Target, go_on, print_result, selected},
+    adopt::row,
+    change::{Target, go_on, preview_plan, print_result, selected},
     freeze::{self, Action},
 };
 use crate::{
     Error, Exit, Session,
     cli::change::{ChangeArgs, reason},
     facts::{chain::is_same, explanation::can_roll_back, plan::Destination},
+    print::Line,
     read::Parts,
 };
 
@@ -73,13 +75,18 @@ async fn hold(name: &str, args: &HoldArgs, session: &mut Session<'_>) -> Result<
         session.out.note(format!("unchanged: {name} is {words}"))?;
         return print_result(&target.workload, "unchanged", &args.change, session);
     }
+
+    let runs = target.snapshot.status().and_then(|status| status.current.clone());
+    let runs = runs.and_then(|current| current.tag.or(current.image)).unwrap_or_default();
+    if !preview_plan(plan(&target, &runs), &args.change, session)? {
+        return Ok(Exit::Done);
+    }
+
     let object = target.hold(value, args.reason.as_deref(), args.change.dry_run, session).await?;
     let exit = print_result(&object, "held", &args.change, session)?;
     if let Some(others) = target.others() {
         session.out.note(format!("note: this also stops updates of {others}"))?;
     }
-    let runs = target.snapshot.status().and_then(|status| status.current.clone());
-    let runs = runs.and_then(|current| current.tag.or(current.image)).unwrap_or_default();
     let mut hint = format!("kubectl release resume {said}");
     if value != NO_TAG && !is_same(&runs, value) {
         session.out.note(format!("note: {name} runs {runs}; a hold moves nothing by itself"))?;
@@ -94,4 +101,19 @@ async fn hold(name: &str, args: &HoldArgs, session: &mut Session<'_>) -> Result<
     }
     session.out.note(format!("hint: {hint}"))?;
     Ok(exit)
+}
+
+fn plan(target: &Target, runs: &str) -> Vec<Line> {
+    let mut lines = vec![
+        target.subject().heading("Hold"),
+        Line::new(),
+        row("runs", runs),
+        row("stops", "every update, until somebody resumes the target"),
+    ];
+    if let Some(others) = target.others() {
+        lines.push(row("also", format!("stops updates of {others}")));
+    }
+    lines.push(row("goes on", "a rollout in progress finishes, and rollbacks still work"));
+    lines.push(Line::new());
+    lines
 }

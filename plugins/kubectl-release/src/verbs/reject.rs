@@ -5,8 +5,9 @@ use belay_engine::approval::Rejected;
 use clap::Args;
 
 use super::{
+    adopt::row,
     approval,
-    change::{Target, print_result},
+    change::{Target, preview_plan, print_result},
     who,
 };
 use crate::{
@@ -17,6 +18,7 @@ use crate::{
         explanation::{NO_WAY_BACK, can_roll_back},
         plan::{Destination, active, running},
     },
+    print::Line,
     read::Snapshot,
 };
 
@@ -58,6 +60,11 @@ pub async fn run(args: &RejectArgs, session: &mut Session<'_>) -> Result<Exit, E
         };
         holders.push((holder.ok_or_else(hold)?, target.rejected_by(member, version).is_some()));
     }
+
+    if !preview_plan(plan(&target, version), &args.change, session)? {
+        return Ok(Exit::Done);
+    }
+
     let by = who::principal(&target.cluster, session).await;
     let add = |now: &Release| {
         let others = Rejected::all(now, &target.prefix).filter(|one| one.tag != version);
@@ -80,4 +87,18 @@ pub async fn run(args: &RejectArgs, session: &mut Session<'_>) -> Result<Exit, E
         quote(version)
     ))?;
     Ok(exit)
+}
+
+fn plan(target: &Target, version: &str) -> Vec<Line> {
+    let mut lines = vec![
+        target.subject().heading("Reject"),
+        Line::new(),
+        row("blocks", format!("{version}, until somebody allows it again")),
+        row("runs", running(&target.snapshot)),
+    ];
+    if let Some(others) = target.others() {
+        lines.push(row("also", format!("blocks it for {others}")));
+    }
+    lines.push(Line::new());
+    lines
 }
