@@ -17,6 +17,7 @@ use crate::{
         adopt::AdoptArgs,
         approve::ApproveArgs,
         completion::args::{CompleteArgs, CompletionArgs},
+        dashboard::DashboardArgs,
         doctor::args::DoctorArgs,
         history::args::HistoryArgs,
         hold::HoldArgs,
@@ -37,6 +38,7 @@ Read:
   status       the running and desired versions, and any problem
   history      the Releases of a target, or one timeline of all targets
   owners       who owns each field of an object
+  dashboard    a web page on this machine that shows the targets and acts on them
 Change:
   rollback     go back to an earlier Release
   hold         stop updates of a target, or freeze a namespace
@@ -168,6 +170,8 @@ Examples:
     /// Show who owns the fields of an object
     #[command(alias = "who")]
     Owners(OwnersArgs),
+    /// Serve a web page on this machine that shows the targets and acts on them
+    Dashboard(DashboardArgs),
     /// Show each step of a target's update, and where it stops
     Why(WhyArgs),
     /// Check the installation and every target

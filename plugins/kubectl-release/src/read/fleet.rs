@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use belay_api::{AnnotationPrefix, ReleaseTarget, target::TargetStatus};
-use belay_engine::workload::WorkloadKind;
+use belay_api::{AnnotationPrefix, Release, ReleaseTarget, target::TargetStatus};
+use belay_engine::{plan::pipeline_label, workload::WorkloadKind};
 use futures::{StreamExt as _, future::join_all, stream};
 use kube::{
     ResourceExt,
@@ -21,6 +21,7 @@ use crate::{
     error::Error,
     facts::{
         helm::{Declared, RELEASE_NAME, RELEASE_NAMESPACE, Source},
+        history::Entry,
         live::Live,
         summary::Summary,
     },
@@ -183,7 +184,20 @@ impl Cluster {
         }
     }
 
-    async fn workloads(
+    /// Lists the active Release of each target that a pipeline deploys.
+    pub async fn active_pipeline_releases(
+        &self,
+        namespace: Option<&str>,
+        prefix: &AnnotationPrefix,
+    ) -> Result<Vec<Release>, Error> {
+        let label = pipeline_label(prefix);
+        let listed = self.pages(&kind_of::<Release>(), namespace, Some(&label)).await?;
+        let releases = listed.into_iter().filter_map(|object| object.try_parse::<Release>().ok());
+        Ok(releases.filter(|release| Entry::of(release, [].into_iter()).is_active).collect())
+    }
+
+    /// Reads the workloads of these members.
+    pub async fn workloads(
         &self,
         namespace: Option<&str>,
         members: &mut [Member],

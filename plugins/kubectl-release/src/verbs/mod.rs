@@ -4,6 +4,7 @@
 pub mod adopt;
 pub mod approve;
 pub mod completion;
+pub mod dashboard;
 pub mod doctor;
 pub mod history;
 pub mod hold;

@@ -68,6 +68,7 @@ pub async fn resolve(verb: &mut Verb, session: &mut Session<'_>) -> Result<(), E
         Verb::Doctor(args) => (args.name.iter_mut().collect(), None),
         // `owners` takes an object of any kind.
         Verb::Owners(_)
+        | Verb::Dashboard(_)
         | Verb::Record(_)
         | Verb::Version(_)
         | Verb::Completion(_)

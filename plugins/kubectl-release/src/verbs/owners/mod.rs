@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 
 use self::args::OwnersArgs;
 pub use self::discover::{Kind, discover};
+pub(super) use self::summary::{looks_like, writes};
 use crate::{
     Error, Exit, Session,
     print::{

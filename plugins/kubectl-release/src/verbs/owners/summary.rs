@@ -72,7 +72,7 @@ pub(super) fn report(subject: &Subject) -> Value {
 }
 
 /// Summarizes a manager's fields for the WRITES column.
-fn writes(paths: &[FieldPath]) -> String {
+pub(crate) fn writes(paths: &[FieldPath]) -> String {
     let mut groups: Vec<(String, Vec<String>)> = Vec::new();
     for path in paths {
         let (group, field) = place(path.elements());
@@ -133,7 +133,7 @@ fn place(elements: &[Element]) -> (String, String) {
 }
 
 /// Guesses which tool a manager is. Any client can use any manager name.
-fn looks_like(entry: &Entry<'_>) -> &'static str {
+pub(crate) fn looks_like(entry: &Entry<'_>) -> &'static str {
     let applies = entry.operation() == Operation::Apply;
     match (entry.manager(), entry.subresource()) {
         ("helm", _) if applies => "Helm 4 (server-side)",

@@ -130,7 +130,7 @@ impl TargetView<'_> {
 
     /// Returns a note if the operator has not processed the live image yet. Its status is stale
     /// until then.
-    pub(super) fn stale_note(&self) -> Option<String> {
+    pub fn stale_note(&self) -> Option<String> {
         let reported = self.status.current.as_ref()?.image.as_deref()?;
         let container = self.followed().into_iter().next()?;
         (container.image != reported).then(|| {

@@ -94,21 +94,28 @@ pub(super) fn select(fleet: &mut Fleet, args: &StatusArgs, options: &Options) {
 }
 
 /// Whether a newer version does not run, or a person must act. A rollout that goes well is neither.
-fn is_behind(member: &Member, summary: &Summary, options: &Options) -> bool {
+pub(crate) fn is_behind(member: &Member, summary: &Summary, options: &Options) -> bool {
     let Some(status) = member.status() else { return true };
     let [current, wanted] = [
         status.current.as_ref().and_then(|it| it.tag.as_ref()),
         status.wanted.as_ref().and_then(|it| it.tag.as_ref()),
     ];
-    let is_urgent = |note: &Note| selection_note(status, *note).is_some();
-    matches!(summary.icon(), Icon::Bad | Icon::Warn)
-        || is_held_up(summary)
-        || unstarted(member, summary).is_some()
+    problem(member, summary).is_some()
         || (summary.progressing.is_none() && wanted.is_some() && wanted != current)
-        || [Note::CrashLoop, Note::NextReleaseUnclear, Note::Withdrawn, Note::PauseOverdue]
-            .iter()
-            .any(is_urgent)
         || !newer(member, options).is_empty()
+}
+
+/// Describes what is wrong with the target itself, whatever newer versions there are.
+pub(crate) fn problem(member: &Member, summary: &Summary) -> Option<String> {
+    const URGENT: [Note; 4] =
+        [Note::CrashLoop, Note::NextReleaseUnclear, Note::Withdrawn, Note::PauseOverdue];
+
+    if matches!(summary.icon(), Icon::Bad | Icon::Warn) || is_held_up(summary) {
+        return Some(summary.sentence());
+    }
+    let status = member.status()?;
+    let urgent_note = URGENT.into_iter().find_map(|note| selection_note(status, note));
+    unstarted(member, summary).or(urgent_note.map(str::to_owned))
 }
 
 /// Describes a first rollout that lacks pods. Belay has no Release to judge it by, and no earlier
@@ -136,7 +143,7 @@ pub(super) fn table(fleet: &Fleet, with_namespace: bool, options: &Options) -> T
 
 /// The newer versions that do not run, each with its gate and its line. Those that wait for a person come
 /// first.
-fn newer(member: &Member, options: &Options) -> Vec<(Gate, String, String)> {
+pub(crate) fn newer(member: &Member, options: &Options) -> Vec<(Gate, String, String)> {
     let Some(status) = member.status() else { return Vec::new() };
     let prefix = prefix_of(&member.target.value, options.prefix.as_ref());
     let own = |(gate, tag, line): Newer<'_>| (gate, tag.to_owned(), line);
@@ -148,7 +155,7 @@ fn newer(member: &Member, options: &Options) -> Vec<(Gate, String, String)> {
 }
 
 /// The version that the column WANTED shows in place of the one that runs, and why it waits.
-fn awaited(
+pub(crate) fn awaited(
     member: &Member,
     summary: &Summary,
     options: &Options,

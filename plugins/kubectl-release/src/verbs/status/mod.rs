@@ -7,15 +7,15 @@ mod follow;
 mod group;
 mod helm;
 mod line;
-mod list;
+pub(super) mod list;
 mod page;
 mod pipelines;
-mod refresh;
+pub(super) mod refresh;
 mod resumed;
 mod screen;
 mod tree;
 mod view;
-mod watch;
+pub(super) mod watch;
 
 pub use self::view::{Options, TargetView, seconds};
 

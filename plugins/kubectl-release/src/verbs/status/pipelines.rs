@@ -1,15 +1,13 @@
 //! `status` of targets that a pipeline deploys.
 
-use belay_api::Release;
-use belay_engine::plan::pipeline_label;
-use kube::{ResourceExt as _, api::ListParams};
+use kube::ResourceExt as _;
 
 use super::args::StatusArgs;
 use crate::{
     Cluster, Error, Exit, Session,
     facts::{automation, history::Entry, pipeline},
     print::{Icon, Line, Table, object},
-    read::{Snapshot, api::kind_of},
+    read::Snapshot,
     verbs::rows,
 };
 
@@ -45,25 +43,21 @@ pub(super) async fn table(
     if args.no_headers || args.output.machine_format().is_some() || args.is_narrowed() {
         return Ok(table);
     }
-    let label = pipeline_label(&session.global.annotation_prefix.clone().unwrap_or_default());
+
+    let prefix = session.global.annotation_prefix.clone().unwrap_or_default();
     let scope = cluster.scope(args.all_namespaces);
-    let listed =
-        cluster.list(&kind_of::<Release>(), scope, &ListParams::default().labels(&label)).await;
+    let listed = cluster.active_pipeline_releases(scope, &prefix).await;
     if let Err(error) = &listed {
         session.out.note(format!("note: targets of pipelines are unknown: {}", error.message))?;
     }
-    for release in listed.into_iter().flatten().filter_map(|one| one.try_parse::<Release>().ok()) {
+
+    for release in listed.into_iter().flatten() {
         let entry = Entry::of(&release, [].into_iter());
-        if entry.is_active {
-            let (namespace, target) =
-                (release.namespace().unwrap_or_default(), release.spec.config.target_name);
-            let status = Line::new().with(entry.paint(), entry.word);
-            table.row(
-                [namespace.into(), target.into(), status, entry.tag.into(), entry.name.into()]
-                    .into_iter()
-                    .skip(first),
-            );
-        }
+        let namespace = release.namespace().unwrap_or_default();
+        let target = release.spec.config.target_name;
+        let status = Line::new().with(entry.paint(), entry.word);
+        let cells = [namespace.into(), target.into(), status, entry.tag.into(), entry.name.into()];
+        table.row(cells.into_iter().skip(first));
     }
     Ok(table)
 }

@@ -19,14 +19,14 @@ const LEASE_TICKS: u32 = 3;
 
 /// An object changed, or a watch failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Signal {
+pub(crate) enum Signal {
     Changed,
     Refused,
 }
 
 /// What the watch should do next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Tick {
+pub(crate) enum Tick {
     /// Stop, because the timeout has expired.
     Timeout,
     /// Read again.
@@ -39,14 +39,14 @@ pub(super) enum Tick {
 
 /// How often a watch reads.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Rate {
+pub(crate) struct Rate {
     /// The minimum interval between reads.
-    pub(super) pace: Duration,
+    pub(crate) pace: Duration,
     /// The poll interval in seconds, for when watches fail.
-    pub(super) poll: u32,
+    pub(crate) poll: u32,
 }
 
-pub(super) struct Refresh {
+pub(crate) struct Refresh {
     signals: BoxStream<'static, Signal>,
     rate: Rate,
     /// Whether to poll, because changes may go unreported.
@@ -58,7 +58,7 @@ pub(super) struct Refresh {
 
 impl Refresh {
     /// Follows `signals` until `timeout` expires.
-    pub(super) fn new(
+    pub(crate) fn new(
         signals: BoxStream<'static, Signal>,
         rate: Rate,
         timeout: Option<Duration>,
@@ -71,11 +71,15 @@ impl Refresh {
     }
 
     /// Turns polling on for good if `is_needed`.
-    pub(super) fn poll_if(&mut self, is_needed: bool) {
+    pub(crate) fn poll_if(&mut self, is_needed: bool) {
         self.polls |= is_needed;
     }
 
-    pub(super) async fn next(&mut self) -> Tick {
+    pub(crate) fn is_polling(&self) -> bool {
+        self.polls
+    }
+
+    pub(crate) async fn next(&mut self) -> Tick {
         let deadline = self.deadline;
         let over = async {
             match deadline {
@@ -106,7 +110,7 @@ impl Refresh {
     }
 
     /// Like `next`, for output that has no ages to update.
-    pub(super) async fn next_for_lease(&mut self) -> Tick {
+    pub(crate) async fn next_for_lease(&mut self) -> Tick {
         loop {
             match self.next().await {
                 Tick::Interval => {}
@@ -117,7 +121,7 @@ impl Refresh {
 
     /// Waits out the minimum interval after the read that started at `read`. Drains pending
     /// signals, because the next read covers them.
-    pub(super) async fn throttle(&mut self, read: Instant) {
+    pub(crate) async fn throttle(&mut self, read: Instant) {
         #[expect(clippy::disallowed_methods, reason = "the pace of what a terminal shows")]
         sleep_until(read + self.rate.pace).await;
         while let Some(Some(signal)) = self.signals.next().now_or_never() {
@@ -127,7 +131,7 @@ impl Refresh {
 }
 
 /// Returns a signal for every event or error of a watch.
-pub(super) fn changes(
+pub(crate) fn changes(
     api: Api<DynamicObject>,
     config: watcher::Config,
 ) -> BoxStream<'static, Signal> {

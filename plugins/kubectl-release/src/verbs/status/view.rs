@@ -195,7 +195,7 @@ impl<'s> TargetView<'s> {
     }
 
     /// Describes a rollout's progress: `2 of 4 updated, 41s of 10m`.
-    pub(super) fn progress(&self, options: &Options) -> String {
+    pub fn progress(&self, options: &Options) -> String {
         let updated = self.live.as_ref().map(|live| {
             let replicas = live.replicas;
             let updated = if replicas.is_observed { replicas.updated } else { 0 };

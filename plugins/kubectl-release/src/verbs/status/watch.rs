@@ -222,7 +222,8 @@ fn timed_out(
     error.hint(format!("kubectl release why {name} -n {namespace}"))
 }
 
-fn signals(
+/// Watches a target, its workload and its pods.
+pub(crate) fn signals(
     cluster: &Cluster,
     namespace: &str,
     name: &str,

@@ -1,0 +1,292 @@
+//! Runs a verb for a button of the page.
+//!
+//! A button stands for a command line, which is parsed and run like a typed one. The verb runs once
+//! to show its plan. It runs again when the person confirms, and then writes only if its plan is
+//! still the same: see [`Review`].
+
+use askama::Template;
+use belay_api::shell::quote;
+use clap::Parser as _;
+use jiff::Timestamp;
+use serde::Deserialize;
+
+use super::{
+    Dashboard,
+    html::Frame,
+    links::{TargetId, encode},
+};
+use crate::{
+    Cluster, Error, Exit, Out, Session,
+    cli::{self, Cli},
+    out::Terminal,
+    session::Review,
+    verbs::{approve, hold, reject, resume, rollback},
+};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Verb {
+    Approve,
+    /// Approves a version, and does not wait for its window.
+    ApproveNow,
+    Reject,
+    Hold,
+    /// With a version, it also allows that version again.
+    Resume,
+    Rollback,
+}
+
+impl Verb {
+    fn name_in_query(self) -> &'static str {
+        match self {
+            Self::ApproveNow => "approve-now",
+            _ => self.command(),
+        }
+    }
+
+    fn command(self) -> &'static str {
+        match self {
+            Self::Approve | Self::ApproveNow => "approve",
+            Self::Reject => "reject",
+            Self::Hold => "hold",
+            Self::Resume => "resume",
+            Self::Rollback => "rollback",
+        }
+    }
+
+    fn label(self) -> &'static str {
+        match self {
+            Self::Approve => "Approve",
+            Self::ApproveNow => "Start now",
+            Self::Reject => "Reject",
+            Self::Hold => "Hold",
+            Self::Resume => "Resume",
+            Self::Rollback => "Roll back",
+        }
+    }
+
+    fn takes_reason(self) -> bool {
+        matches!(self, Self::Hold | Self::Rollback)
+    }
+}
+
+#[derive(Debug, Clone, Deserialize)]
+pub(super) struct Action {
+    pub(super) verb: Verb,
+    pub(super) target: TargetId,
+    pub(super) version: Option<String>,
+}
+
+/// A link to the plan of an action.
+#[derive(Template)]
+#[template(
+    ext = "html",
+    source = r#"<a class="button{% if is_primary %} primary{% endif %}" href="{{ href }}">{{ label }}</a>"#
+)]
+pub(super) struct Button {
+    label: &'static str,
+    href: String,
+    is_primary: bool,
+}
+
+impl askama::filters::HtmlSafe for Button {}
+
+/// What the form below a plan sends.
+#[derive(Deserialize)]
+pub(super) struct Confirmation {
+    /// The lines of the plan that the page showed, as JSON.
+    plan: String,
+    #[serde(default)]
+    reason: String,
+}
+
+#[derive(Template)]
+#[template(path = "action.html")]
+pub(super) struct ActionPage {
+    frame: Frame,
+    action: Action,
+    command: String,
+    reason: String,
+    /// Set while the verb waits for a confirmation.
+    plan: Option<Plan>,
+    /// Whether the person had confirmed another plan.
+    has_changed: bool,
+    is_done: bool,
+    /// What the verb printed besides its plan.
+    output: Vec<String>,
+    error: Option<Error>,
+}
+
+struct Plan {
+    heading: String,
+    rows: Vec<PlanRow>,
+    json: String,
+}
+
+struct PlanRow {
+    label: String,
+    text: String,
+}
+
+impl Plan {
+    /// Splits the lines at the gap that the terminal shows between label and text.
+    fn new(lines: &[String]) -> Self {
+        let mut filled = lines.iter().map(|line| line.trim()).filter(|line| !line.is_empty());
+        let heading = filled.next().unwrap_or_default().to_owned();
+        let rows = filled.map(|line| {
+            let (label, text) = line.split_once("  ").unwrap_or(("", line));
+            PlanRow { label: label.to_owned(), text: text.trim_start().to_owned() }
+        });
+        Self { heading, rows: rows.collect(), json: serde_json::json!(lines).to_string() }
+    }
+}
+
+impl Action {
+    pub(super) fn button(&self) -> Button {
+        let label = match (self.verb, &self.version) {
+            (Verb::Resume, Some(_)) => "Allow again",
+            (Verb::Rollback, Some(_)) => "Roll back to this",
+            (verb, _) => verb.label(),
+        };
+        Button { label, href: self.href(), is_primary: self.verb == Verb::Approve }
+    }
+
+    fn href(&self) -> String {
+        let href = format!("action?verb={}&target={}", self.verb.name_in_query(), self.target);
+        match &self.version {
+            Some(version) => format!("{href}&version={}", encode(version)),
+            None => href,
+        }
+    }
+
+    /// The words after `kubectl release`.
+    fn arguments(&self, reason: &str) -> Vec<String> {
+        let TargetId { namespace, name } = &self.target;
+        let mut words = [self.verb.command(), name, "-n", namespace].map(str::to_owned).to_vec();
+        if self.verb == Verb::ApproveNow {
+            words.push("--now".to_owned());
+        }
+        if self.verb.takes_reason() && !reason.trim().is_empty() {
+            words.push(format!("--reason={reason}"));
+        }
+
+        // A version must never be read as an option.
+        match (self.verb, &self.version) {
+            (_, None) => {}
+            (Verb::Rollback, Some(version)) => words.push(format!("--to={version}")),
+            (Verb::Resume, Some(version)) => words.push(format!("--allow={version}")),
+            (_, Some(version)) if version.starts_with('-') => {
+                words.extend(["--".to_owned(), version.clone()]);
+            }
+            (_, Some(version)) => words.push(version.clone()),
+        }
+        words
+    }
+
+    /// Without a confirmation, this only works out the plan.
+    pub(super) async fn run(
+        self,
+        dashboard: &Dashboard,
+        confirmation: Option<Confirmation>,
+    ) -> ActionPage {
+        let agreed = confirmation.as_ref().and_then(|form| serde_json::from_str(&form.plan).ok());
+        let was_confirmed = confirmation.is_some();
+        let reason = confirmation.map(|form| form.reason).unwrap_or_default();
+        let arguments = self.arguments(&reason);
+
+        let namespace = self.target.namespace.clone();
+        let mut global = dashboard.global.clone();
+        global.cluster.namespace = Some(namespace.clone());
+        let cluster = Cluster { namespace, has_namespace_flag: true, ..dashboard.cluster.clone() };
+        let environment = dashboard.environment.clone();
+        let (mut out, captured) =
+            Out::captured(Timestamp::now(), Terminal::default(), environment, "");
+
+        let mut session =
+            Session::reviewed(global, &mut out, cluster, Review { agreed, plan: None });
+        let result = run_verb(&arguments, &mut session).await;
+        let review = session.review.unwrap_or_default();
+
+        let is_agreed = review.is_agreed();
+        let plan = review.plan.filter(|_| !is_agreed).map(|lines| Plan::new(&lines));
+        let output = captured.stdout.text() + &captured.stderr.text();
+        // Without its context, a pasted command could reach another cluster.
+        let context =
+            dashboard.global.cluster.context.as_ref().map(|name| format!("--context={name}"));
+        let quoted: Vec<_> = context.iter().chain(&arguments).map(|word| quote(word)).collect();
+        ActionPage {
+            frame: Frame::new(dashboard, format!("{} {}", self.verb.label(), self.target)),
+            command: format!("kubectl release {}", quoted.join(" ")),
+            action: self,
+            reason,
+            has_changed: was_confirmed && plan.is_some(),
+            plan,
+            is_done: is_agreed && result.is_ok(),
+            output: output.lines().map(str::to_owned).collect(),
+            error: result.err(),
+        }
+    }
+}
+
+impl ActionPage {
+    pub(super) fn status(&self) -> http::StatusCode {
+        if self.error.is_some() || self.has_changed {
+            http::StatusCode::CONFLICT
+        } else {
+            http::StatusCode::OK
+        }
+    }
+}
+
+fn parse(arguments: &[String]) -> Result<cli::Verb, Error> {
+    let words = ["kubectl-release"].into_iter().chain(arguments.iter().map(String::as_str));
+    match Cli::try_parse_from(words) {
+        Ok(parsed) => Ok(parsed.verb),
+        Err(error) => {
+            let text = error.to_string();
+            let first_line = text.lines().next().unwrap_or_default();
+            Err(Error::usage(first_line.trim_start_matches("error: ")))
+        }
+    }
+}
+
+async fn run_verb(arguments: &[String], session: &mut Session<'_>) -> Result<Exit, Error> {
+    match parse(arguments)? {
+        cli::Verb::Approve(args) => Box::pin(approve::run(&args, session)).await,
+        cli::Verb::Reject(args) => Box::pin(reject::run(&args, session)).await,
+        cli::Verb::Hold(args) => Box::pin(hold::run(&args, session)).await,
+        cli::Verb::Resume(args) => Box::pin(resume::run(&args, session)).await,
+        cli::Verb::Rollback(args) => Box::pin(rollback::run(&args, session)).await,
+        _ => Err(Error::usage("the dashboard has no such action")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    #[rstest]
+    #[case(Verb::Approve, Some("v2"), "ignored", "approve cart -n shop v2")]
+    #[case(Verb::ApproveNow, Some("v2"), "", "approve cart -n shop --now v2")]
+    #[case(Verb::Reject, Some("--yes"), "", "reject cart -n shop -- --yes")]
+    #[case(Verb::Hold, None, "--all", "hold cart -n shop --reason=--all")]
+    #[case(Verb::Hold, None, " ", "hold cart -n shop")]
+    #[case(Verb::Resume, Some("v2"), "", "resume cart -n shop --allow=v2")]
+    #[case(Verb::Rollback, Some("--force"), "", "rollback cart -n shop --to=--force")]
+    fn a_button_stands_for_a_command_line_in_which_text_stays_text(
+        #[case] verb: Verb,
+        #[case] version: Option<&str>,
+        #[case] reason: &str,
+        #[case] expected: &str,
+    ) {
+        let target = TargetId::try_from("shop/cart".to_owned()).unwrap();
+        let action = Action { verb, target, version: version.map(str::to_owned) };
+
+        let arguments = action.arguments(reason);
+
+        assert_eq!(arguments.join(" "), expected);
+        parse(&arguments).unwrap();
+    }
+}

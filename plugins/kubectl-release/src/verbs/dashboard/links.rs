@@ -1,0 +1,153 @@
+//! Builds the addresses that the page links to. Whoever can write a Release chooses its URL, so
+//! only web addresses become links.
+
+use std::fmt;
+
+use askama::filters::urlencode_strict;
+use belay_api::{Release, names::is_dns1123_subdomain};
+use belay_engine::{
+    annotations::Source,
+    history::{revision, tag},
+};
+use http::Uri;
+use serde::Deserialize;
+
+/// Identifies a target in the query of the dashboard's own addresses.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "String")]
+pub(super) struct TargetId {
+    pub(super) namespace: String,
+    pub(super) name: String,
+}
+
+impl TryFrom<String> for TargetId {
+    type Error = &'static str;
+
+    /// Both names become part of a path on the API server, so nothing else may pass.
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        match text.split_once('/') {
+            Some((namespace, name))
+                if is_dns1123_subdomain(namespace) && is_dns1123_subdomain(name) =>
+            {
+                Ok(Self { namespace: namespace.to_owned(), name: name.to_owned() })
+            }
+            _ => Err("expected NAMESPACE/NAME"),
+        }
+    }
+}
+
+impl fmt::Display for TargetId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.namespace, self.name)
+    }
+}
+
+/// Encodes text for a path or a query.
+pub(super) fn encode(text: &str) -> String {
+    let Ok(encoded) = urlencode_strict(text);
+    encoded.to_string()
+}
+
+/// Returns the URL if it is `http` or `https`.
+pub(super) fn web_link(url: &str) -> Option<String> {
+    origin(url).map(|_| url.to_owned())
+}
+
+fn origin(url: &str) -> Option<String> {
+    let uri: Uri = url.parse().ok()?;
+    let scheme = uri.scheme_str().filter(|scheme| ["http", "https"].contains(scheme))?;
+    Some(format!("{scheme}://{}", uri.authority()?))
+}
+
+/// The links about the versions of one target.
+pub(super) struct VersionLinks<'r> {
+    releases: Vec<&'r Release>,
+    /// The repository's page on GitHub.
+    repository: Option<String>,
+}
+
+impl<'r> VersionLinks<'r> {
+    /// Only the operator knows whether the source is github.com or a company's own server, so the
+    /// host comes from the release notes that it has recorded.
+    pub(super) fn new(source: Option<&Source>, releases: Vec<&'r Release>) -> Self {
+        let host = releases.iter().filter_map(|release| recorded_url(release)).find_map(origin);
+        let repository = match (source, host) {
+            (Some(Source::Github(slug)), Some(host)) => Some(format!("{host}/{slug}")),
+            _ => None,
+        };
+        Self { releases, repository }
+    }
+
+    pub(super) fn notes(&self, version: &str) -> Option<String> {
+        let release = self.releases.iter().find(|release| tag(release) == version);
+        match release.and_then(|release| recorded_url(release)) {
+            Some(url) => web_link(url),
+            None => Some(format!("{}/releases/tag/{}", self.repository.as_ref()?, encode(version))),
+        }
+    }
+
+    pub(super) fn comparison(&self, from: &str, to: &str) -> Option<String> {
+        Some(format!("{}/compare/{}...{}", self.repository.as_ref()?, encode(from), encode(to)))
+    }
+}
+
+fn recorded_url(release: &Release) -> Option<&str> {
+    revision(release)?.metadata.as_ref()?.url.as_deref()
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+    use serde_json::json;
+
+    use super::*;
+
+    #[rstest]
+    #[case("https://git.example/acme/cart/releases/tag/v2#notes", true)]
+    #[case("http://ci.example:8080/job/7", true)]
+    #[case("javascript:alert(1)", false)]
+    #[case("javascript://git.example/%0Aalert(1)", false)]
+    #[case("data:text/html,hello", false)]
+    #[case("//git.example/acme", false)]
+    #[case("action?verb=hold", false)]
+    #[case("", false)]
+    fn only_a_web_address_becomes_a_link(#[case] url: &str, #[case] is_link: bool) {
+        assert_eq!(web_link(url).is_some(), is_link);
+    }
+
+    #[rstest]
+    #[case("shop/cart.v2", true)]
+    #[case("cart", false)]
+    #[case("shop/", false)]
+    #[case("shop/../secrets", false)]
+    #[case("shop/--all", false)]
+    fn a_target_is_a_namespace_and_a_name(#[case] text: &str, #[case] is_valid: bool) {
+        assert_eq!(TargetId::try_from(text.to_owned()).is_ok(), is_valid);
+    }
+
+    #[test]
+    fn links_to_github_use_the_host_of_the_recorded_release_notes() {
+        let notes = "https://git.example/acme/cart/releases/tag/v1.0.0";
+        let revision =
+            json!({ "name": "application", "id": "v1.0.0", "metadata": { "url": notes } });
+        let release = json!({
+            "metadata": {}, "config": { "targetName": "cart", "revisions": [revision] },
+        });
+        let release: Release = serde_json::from_value(release).unwrap();
+        let github: Source = "acme/cart".parse().unwrap();
+        let registry: Source = "oci://images.example/cart".parse().unwrap();
+
+        let links = VersionLinks::new(Some(&github), vec![&release]);
+        assert_eq!(links.notes("v1.0.0").unwrap(), notes);
+        assert_eq!(
+            links.notes("v1.1.0+a").unwrap(),
+            "https://git.example/acme/cart/releases/tag/v1.1.0%2Ba"
+        );
+        assert_eq!(
+            links.comparison("v1.0.0", "v1.1.0").unwrap(),
+            "https://git.example/acme/cart/compare/v1.0.0...v1.1.0"
+        );
+        assert_eq!(VersionLinks::new(Some(&github), Vec::new()).notes("v1.1.0"), None);
+        assert_eq!(VersionLinks::new(Some(&registry), vec![&release]).comparison("1", "2"), None);
+    }
+}

@@ -1,0 +1,300 @@
+//! The list of all targets, in sections by how much they need a person.
+
+use askama::Template;
+use belay_api::{
+    Release,
+    reasons::TargetReadyReason,
+    target::{Attention, CandidateStatus, Gate},
+};
+use kube::ResourceExt as _;
+
+use super::{
+    Dashboard,
+    html::{Moment, icon_of, tone, without_command},
+    links::TargetId,
+};
+use crate::{
+    Error,
+    facts::{history::Entry, obstacle::is_block, summary::Summary},
+    print::Icon,
+    read::{
+        Fact,
+        fleet::{Depth, Fleet, Member},
+        lease::Outage,
+        snapshot::installed,
+    },
+    verbs::status::{Options, list},
+};
+
+/// What the list is made from.
+pub(super) struct Targets {
+    pub(super) fleet: Fleet,
+    /// The active Release of each target that a pipeline deploys.
+    pipelines: Fact<Vec<Release>>,
+    has_all_namespaces: bool,
+}
+
+impl Targets {
+    pub(super) async fn read(dashboard: &Dashboard) -> Result<Self, Error> {
+        let cluster = &dashboard.cluster;
+        let scope = dashboard.scope();
+        let prefix = dashboard.global.annotation_prefix.as_ref();
+        let pipeline_prefix = prefix.cloned().unwrap_or_default();
+
+        let (fleet, pipelines) = futures::join!(
+            cluster.fleet(scope, None, Depth::Target, prefix),
+            cluster.active_pipeline_releases(scope, &pipeline_prefix),
+        );
+        let mut fleet = fleet.map_err(installed)?;
+
+        // Workloads are far larger than ReleaseTargets, and every change reads the list again.
+        let mut unclear: Vec<_> =
+            fleet.members.extract_if(.., |member| needs_workload(member)).collect();
+        cluster.workloads(scope, &mut unclear, prefix).await;
+        fleet.members.append(&mut unclear);
+
+        cluster.check_operators(&mut fleet).await;
+        Ok(Self { fleet, pipelines: pipelines.into(), has_all_namespaces: scope.is_none() })
+    }
+}
+
+/// Whether the row depends on the workload: on its pods, or on its `tag-pattern`.
+fn needs_workload(member: &Member) -> bool {
+    let Some(status) = member.status() else { return false };
+    let is_out_of_range = |candidate: &CandidateStatus| candidate.known_gate() == Some(Gate::Range);
+    Summary::of(Some(status)).is_first_rollout() || status.candidates.iter().any(is_out_of_range)
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Urgency {
+    NeedsPerson,
+    InProgress,
+    Waiting,
+    UpToDate,
+}
+
+impl Urgency {
+    const ALL: [Self; 4] = [Self::NeedsPerson, Self::InProgress, Self::Waiting, Self::UpToDate];
+
+    fn title(self) -> &'static str {
+        match self {
+            Self::NeedsPerson => "Needs a person",
+            Self::InProgress => "In progress",
+            Self::Waiting => "Held or waiting",
+            Self::UpToDate => "Up to date",
+        }
+    }
+
+    fn tone(self) -> &'static str {
+        tone(match self {
+            Self::NeedsPerson => Icon::Warn,
+            Self::InProgress => Icon::Busy,
+            Self::Waiting => Icon::Idle,
+            Self::UpToDate => Icon::Good,
+        })
+    }
+}
+
+#[derive(Template)]
+#[template(path = "overview.html")]
+pub(super) struct Overview {
+    sections: Vec<Section>,
+    outages: Vec<Outage>,
+    /// What could not be read.
+    notices: Vec<String>,
+    has_all_namespaces: bool,
+}
+
+impl askama::filters::HtmlSafe for Overview {}
+
+struct Section {
+    urgency: Urgency,
+    rows: Vec<Row>,
+}
+
+struct Row {
+    urgency: Urgency,
+    target: TargetId,
+    icon: Icon,
+    state: String,
+    version: String,
+    /// The version that comes next.
+    next: Option<String>,
+    message: String,
+    since: Option<Moment>,
+}
+
+impl Overview {
+    pub(super) fn new(targets: &Targets, options: &Options) -> Self {
+        let Targets { fleet, pipelines, has_all_namespaces } = targets;
+        let followed = fleet.members.iter().map(|member| Row::new(fleet, member, options));
+        let deployed = pipelines.items().iter().map(|release| Row::of_pipeline(release, options));
+        let mut rows: Vec<_> = followed.chain(deployed).collect();
+        rows.sort_by_cached_key(|row| (row.icon != Icon::Bad, row.target.to_string()));
+
+        let sections = Urgency::ALL.map(|urgency| Section {
+            urgency,
+            rows: rows.extract_if(.., |row| row.urgency == urgency).collect(),
+        });
+
+        let mut notices: Vec<_> = fleet.operators.unchecked().collect();
+        if let Some(why) = pipelines.why() {
+            notices
+                .push(format!("Targets that a pipeline deploys are unknown: {}", why.describe()));
+        }
+        if let Some(why) = fleet.members.iter().find_map(unread_workload) {
+            notices.push(format!("Workloads are unknown: {why}"));
+        }
+        notices.extend(fleet.unread.iter().map(|why| format!("An object cannot be parsed: {why}")));
+
+        Self {
+            sections: sections.into(),
+            outages: fleet.operators.outages().cloned().collect(),
+            notices,
+            has_all_namespaces: *has_all_namespaces,
+        }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.sections.iter().all(|section| section.rows.is_empty())
+    }
+}
+
+fn unread_workload(member: &Member) -> Option<&str> {
+    let why = member.live.why()?;
+    why.should_report().then(|| why.describe())
+}
+
+impl Row {
+    fn new(fleet: &Fleet, member: &Member, options: &Options) -> Self {
+        let summary = fleet.summary(member);
+        let problem = list::problem(member, &summary);
+        let newer = list::newer(member, options);
+        // A block stands because somebody wanted it, or the state tells of the failure already.
+        let request = newer.iter().find(|(gate, ..)| {
+            matches!(gate.attention(), Attention::Requested | Attention::Needed) && !is_block(*gate)
+        });
+
+        let urgency = if problem.is_some() || request.is_some() {
+            Urgency::NeedsPerson
+        } else if summary.progressing.is_some() {
+            Urgency::InProgress
+        } else if !summary.is_ready() || list::is_behind(member, &summary, options) {
+            Urgency::Waiting
+        } else {
+            Urgency::UpToDate
+        };
+
+        let awaited = list::awaited(member, &summary, options);
+        // The message of `RolledBack` says only what runs. The blocked version says why.
+        let is_rolled_back = summary.reason == Some(TargetReadyReason::RolledBack);
+        let message = match (problem, request.or(awaited.as_ref())) {
+            (Some(problem), newer) if newer.is_none() || !is_rolled_back => problem,
+            (_, Some((Gate::Approval, tag, _))) => format!("{tag} waits for an approval"),
+            (_, Some((.., line))) => without_command(line).to_owned(),
+            (_, None) if urgency == Urgency::UpToDate => String::new(),
+            (_, None) => summary.sentence(),
+        };
+
+        let status = member.status();
+        let current = status.and_then(|status| status.current.clone()).unwrap_or_default();
+        let version = current.tag.or(current.image).unwrap_or_default();
+        let next = match awaited {
+            Some((gate, tag, _)) => Some(tag).filter(|_| !is_block(gate)),
+            None => status.and_then(|status| status.wanted.as_ref()?.tag.clone()),
+        };
+
+        let waits = request.is_some() && summary.is_ready();
+        let target = &member.target.value;
+        Self {
+            urgency,
+            target: TargetId {
+                namespace: target.namespace().unwrap_or_default(),
+                name: target.name_any(),
+            },
+            icon: if waits { Icon::Warn } else { summary.icon() },
+            next: next.filter(|next| *next != version),
+            version,
+            message,
+            since: summary.since.map(|since| Moment::new(since, options)),
+            state: if waits { "Waiting".to_owned() } else { summary.word },
+        }
+    }
+
+    fn of_pipeline(release: &Release, options: &Options) -> Self {
+        let entry = Entry::of(release, [].into_iter());
+        let (urgency, icon) = match icon_of(entry.paint()) {
+            Icon::Bad => (Urgency::NeedsPerson, Icon::Bad),
+            Icon::Warn => (Urgency::InProgress, Icon::Busy),
+            _ => (Urgency::UpToDate, Icon::Good),
+        };
+        Self {
+            urgency,
+            target: TargetId {
+                namespace: release.namespace().unwrap_or_default(),
+                name: release.spec.config.target_name.clone(),
+            },
+            icon,
+            state: entry.word,
+            version: entry.tag,
+            next: None,
+            message: entry.note.unwrap_or_else(|| "A pipeline deploys this target.".to_owned()),
+            since: entry.when.map(|when| Moment::new(when, options)),
+        }
+    }
+
+    fn tone(&self) -> &'static str {
+        tone(self.icon)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+    use serde_json::{Value, json};
+
+    use super::{super::target::tests::options, *};
+    use crate::read::Object;
+
+    fn member(state: &str, gate: Option<&str>) -> Member {
+        let condition = |kind: &str, reason: &str| {
+            json!({
+                "type": kind, "status": "True", "reason": reason, "message": "",
+                "lastTransitionTime": "2026-01-01T00:00:00Z",
+            })
+        };
+        let mut conditions = vec![condition("Ready", state)];
+        if state == "Progressing" {
+            conditions.push(condition("Progressing", "Rolling"));
+        }
+        let candidates: Vec<_> =
+            gate.iter().map(|gate| json!({ "tag": "v2", "gate": gate })).collect();
+        let target = json!({
+            "metadata": { "namespace": "shop", "name": "cart" },
+            "status": { "conditions": conditions, "candidates": candidates },
+        });
+        let target = Object { value: serde_json::from_value(target).unwrap(), raw: Value::Null };
+        Member { target, live: Fact::default(), chart: None }
+    }
+
+    #[rstest]
+    #[case("Stalled", None, Urgency::NeedsPerson)]
+    #[case("RolledBack", Some("Blocked"), Urgency::NeedsPerson)]
+    #[case("Unknown", None, Urgency::NeedsPerson)]
+    #[case("Ready", Some("Approval"), Urgency::NeedsPerson)]
+    #[case("Ready", Some("RegistryDenied"), Urgency::NeedsPerson)]
+    #[case("Progressing", None, Urgency::InProgress)]
+    #[case("Held", None, Urgency::Waiting)]
+    #[case("Ready", Some("Window"), Urgency::Waiting)]
+    #[case("Ready", Some("Blocked"), Urgency::Waiting)]
+    #[case("Ready", Some("Lower"), Urgency::UpToDate)]
+    fn state_and_gate_decide_the_section_of_a_target(
+        #[case] state: &str,
+        #[case] gate: Option<&str>,
+        #[case] expected: Urgency,
+    ) {
+        let row = Row::new(&Fleet::default(), &member(state, gate), &options());
+
+        assert_eq!(row.urgency, expected);
+    }
+}

@@ -1,0 +1,166 @@
+//! The dashboard's addresses. All are in one folder, so the pages link to each other by relative
+//! addresses and never contain the token.
+
+use std::{convert::Infallible, sync::Arc};
+
+use askama::Template;
+use axum::{
+    Form, Router,
+    extract::{Query, Request, State},
+    middleware::{self, Next},
+    response::{Html, IntoResponse, Redirect, Response, Sse},
+    routing::get,
+};
+use futures::stream;
+use http::{HeaderName, HeaderValue, StatusCode, Uri, header};
+use serde::Deserialize;
+use tokio::{runtime::Handle, sync::mpsc, task::spawn_blocking};
+
+use super::{
+    Dashboard,
+    action::{Action, Confirmation},
+    html::{Frame, render},
+    links::TargetId,
+    view::View,
+};
+use crate::Error;
+
+const STYLE: &str = include_str!("../../../assets/style.css");
+const SCRIPT: &str = include_str!("../../../assets/live.js");
+const ICON: &str = include_str!("../../../assets/icon.svg");
+
+const HEADERS: [(HeaderName, &str); 4] = [
+    (
+        header::CONTENT_SECURITY_POLICY,
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+         connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
+    ),
+    // This leaves out the path with the token. `no-referrer` would also hide a form's `Origin`.
+    (header::REFERRER_POLICY, "strict-origin"),
+    (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    (header::CACHE_CONTROL, "no-store"),
+];
+
+type Shared = State<Arc<Dashboard>>;
+
+pub(super) fn router(dashboard: Arc<Dashboard>) -> Router {
+    let mut router = Router::new()
+        .route("/{token}", get(add_slash))
+        .route("/{token}/", get(page))
+        .route("/{token}/events", get(events))
+        .route("/{token}/style.css", get(asset("text/css; charset=utf-8", STYLE)))
+        .route("/{token}/live.js", get(asset("text/javascript; charset=utf-8", SCRIPT)))
+        .route("/{token}/icon.svg", get(asset("image/svg+xml", ICON)));
+
+    let action = if dashboard.args.read_only {
+        let refusal = (StatusCode::FORBIDDEN, "This dashboard was started with --read-only.");
+        get(refusal).post(refusal)
+    } else {
+        get(show_plan).post(apply_plan)
+    };
+    router = router.route("/{token}/action", action);
+
+    router.layer(middleware::from_fn_with_state(dashboard.clone(), protect)).with_state(dashboard)
+}
+
+async fn protect(State(dashboard): Shared, request: Request, next: Next) -> Response {
+    let verdict = dashboard.guard.check(request.method(), request.uri().path(), request.headers());
+    let mut response = match verdict {
+        Ok(()) => next.run(request).await,
+        Err(refusal) => (StatusCode::FORBIDDEN, refusal.to_string()).into_response(),
+    };
+
+    for (name, value) in HEADERS {
+        response.headers_mut().insert(name, HeaderValue::from_static(value));
+    }
+    response
+}
+
+fn asset(
+    content_type: &'static str,
+    content: &'static str,
+) -> impl IntoResponse + Clone + Send + Sync + 'static {
+    ([(header::CONTENT_TYPE, content_type)], content)
+}
+
+async fn add_slash(uri: Uri) -> Redirect {
+    Redirect::temporary(&format!("{}/", uri.path()))
+}
+
+/// Without a target, a page lists all of them.
+#[derive(Deserialize)]
+struct Subject {
+    target: Option<TargetId>,
+}
+
+#[derive(Template)]
+#[template(path = "page.html")]
+struct Page {
+    frame: Frame,
+    target: Option<TargetId>,
+    namespace: Option<String>,
+    /// The HTML that events replace.
+    content: String,
+}
+
+async fn page(State(dashboard): Shared, Query(Subject { target }): Query<Subject>) -> Response {
+    let view = View::open(dashboard.clone(), target.clone()).await;
+
+    let title = target.as_ref().map_or_else(|| "Targets".to_owned(), TargetId::to_string);
+    let frame = Frame::new(&dashboard, title);
+    let namespace = dashboard.scope().map(str::to_owned);
+    let html = view.html().and_then(|content| render(&Page { frame, target, namespace, content }));
+    respond(StatusCode::OK, html)
+}
+
+async fn events(State(dashboard): Shared, Query(Subject { target }): Query<Subject>) -> Response {
+    let (sender, mut receiver) = mpsc::channel(1);
+    tokio::spawn(async move {
+        let follow = async { View::open(dashboard, target).await.follow(&sender).await };
+        tokio::select! {
+            _ = follow => {}
+            () = sender.closed() => {}
+        }
+    });
+
+    let events = stream::poll_fn(move |context| {
+        receiver.poll_recv(context).map(|event| event.map(Ok::<_, Infallible>))
+    });
+    Sse::new(events).into_response()
+}
+
+async fn show_plan(State(dashboard): Shared, Query(action): Query<Action>) -> Response {
+    run_action(dashboard, action, None).await
+}
+
+async fn apply_plan(
+    State(dashboard): Shared,
+    Query(action): Query<Action>,
+    Form(confirmation): Form<Confirmation>,
+) -> Response {
+    run_action(dashboard, action, Some(confirmation)).await
+}
+
+async fn run_action(
+    dashboard: Arc<Dashboard>,
+    action: Action,
+    confirmation: Option<Confirmation>,
+) -> Response {
+    // A verb cannot move between threads. On its own thread, it also finishes all its writes if the
+    // person closes the tab.
+    let runtime = Handle::current();
+    let task = spawn_blocking(move || runtime.block_on(action.run(&dashboard, confirmation)));
+    match task.await {
+        Ok(page) => respond(page.status(), render(&page)),
+        Err(error) => {
+            respond(StatusCode::OK, Err(Error::other(format!("run the action: {error}"))))
+        }
+    }
+}
+
+fn respond(status: StatusCode, html: Result<String, Error>) -> Response {
+    match html {
+        Ok(html) => (status, Html(html)).into_response(),
+        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
+    }
+}
