@@ -58,7 +58,7 @@ async fn install(stage: &Stage) -> Result<String> {
 }
 
 /// Installs a service, and waits until Belay has identified the running version.
-async fn install_service(service: Service<'_>) -> Result<()> {
+pub(super) async fn install_service(service: Service<'_>) -> Result<()> {
     service.publish("1.0.0").await?;
     let _ = service.helm("install", "--set image.tag=1.0.0").await?.ok()?;
     service.healthy("1.0.0").await?;

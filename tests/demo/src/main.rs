@@ -6,6 +6,7 @@
 mod acts;
 mod analysis;
 mod cast;
+mod dashboard;
 mod existing;
 mod files;
 mod service;
@@ -40,6 +41,9 @@ struct Options {
     /// Keeps everything running at the end until Ctrl-C, and prints how to connect.
     #[arg(long)]
     keep: bool,
+    /// Like --keep, and also starts `kubectl release dashboard` with something to approve.
+    #[arg(long)]
+    dashboard: bool,
     /// Polls GitHub every second instead of every two.
     #[arg(long)]
     fast: bool,
@@ -51,7 +55,7 @@ struct Options {
     #[arg(long, requires = "kubeconfig")]
     yes: bool,
     /// Records the output of --fast in docs/demo.cast, and its excerpt in docs/demo.md.
-    #[arg(long, conflicts_with_all = ["keda", "keep", "kubeconfig"])]
+    #[arg(long, conflicts_with_all = ["keda", "keep", "dashboard", "kubeconfig"])]
     record: bool,
     /// Only compares the output with the recording.
     #[arg(long, requires = "record")]
@@ -89,6 +93,7 @@ async fn run(options: Options) -> Result<ExitCode> {
             if !(options.keda
                 || options.rollouts
                 || options.keep
+                || options.dashboard
                 || options.kubeconfig.is_some()) =>
         {
             files::play()?;
@@ -158,7 +163,13 @@ async fn show(
         summary.add(act.title, outcome, start.elapsed());
     }
     summary.print(begun.elapsed());
-    if options.keep {
+
+    let _dashboard = if options.dashboard {
+        Some(unless_interrupted(Box::pin(dashboard::start(stage))).await?)
+    } else {
+        None
+    };
+    if options.keep || options.dashboard {
         stage.keep().await?;
     }
     Ok(())

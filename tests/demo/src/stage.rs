@@ -25,6 +25,7 @@ use serde_json::{Value, json};
 
 use super::{
     Options,
+    dashboard::{CART, SEARCH},
     existing::Existing,
     service::{Service, is_ready},
     tell,
@@ -73,7 +74,7 @@ impl Stage {
         let registry = Registry::start(cluster).await?;
         let github = GitHub::start().await?;
         github.set_limits(LimitSettings::off())?;
-        let repositories = [WEB, API].map(|name| format!("acme/{name}"));
+        let repositories = [WEB, API, CART, SEARCH].map(|name| format!("acme/{name}"));
         for repository in &repositories {
             github.create_repository(repository)?;
         }

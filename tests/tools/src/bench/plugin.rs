@@ -22,6 +22,7 @@ use kube::{
     api::{ApiResource, DynamicObject, Patch, PatchParams, PostParams},
 };
 use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use super::stats::{MIN_PAIRS, Ratio, interleaved};
 use crate::bench::programs::Programs;
@@ -71,6 +72,65 @@ pub fn status_first_byte_ratio() -> Result<Ratio> {
 
 /// Total time of `kubectl-release status -A` with 1,000 targets. Fails if a row is missing.
 pub fn list_of_1000() -> Result<Vec<Duration>> {
+    let bed = bed_of_1000()?;
+    let plugin = Programs::find()?.path("kubectl-release")?;
+    let list = bed.run(&plugin, &["status", "-A"], &[], "NAMESPACE ");
+    let mut samples = Vec::new();
+    for number in 0..WARM_UP + LISTS {
+        let took = list.time()?;
+        ensure!(took.lines == TARGETS + 1, "the list has {} lines", took.lines);
+        if number >= WARM_UP {
+            samples.push(took.whole);
+        }
+    }
+    Ok(samples)
+}
+
+/// Time from the start of `kubectl-release dashboard -A` until the whole page with 1,000 targets has
+/// arrived. Fails if a row is missing.
+pub fn dashboard_of_1000() -> Result<Vec<Duration>> {
+    let bed = bed_of_1000()?;
+    let plugin = Programs::find()?.path("kubectl-release")?;
+    let client = reqwest::Client::builder().no_proxy().build()?;
+
+    let mut samples = Vec::new();
+    for number in 0..WARM_UP + LISTS {
+        let took = wait::block_on(time_dashboard(&plugin, &bed.kubeconfig, &client))??;
+        if number >= WARM_UP {
+            samples.push(took);
+        }
+    }
+    Ok(samples)
+}
+
+async fn time_dashboard(
+    plugin: &Path,
+    kubeconfig: &Path,
+    client: &reqwest::Client,
+) -> Result<Duration> {
+    let begun = Instant::now();
+    let mut dashboard = tokio::process::Command::new(plugin)
+        .args(["dashboard", "-A"])
+        .env_clear()
+        .env("KUBECONFIG", kubeconfig)
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .kill_on_drop(true)
+        .spawn()
+        .context("start the dashboard")?;
+    let stdout = dashboard.stdout.take().context("a program without standard output")?;
+    let address = BufReader::new(stdout).lines().next_line().await?;
+    let address = address.context("the dashboard printed no address")?;
+    let page = client.get(address).send().await?.text().await?;
+    let took = begun.elapsed();
+
+    dashboard.kill().await.context("stop the dashboard")?;
+    let rows = page.matches(r#"<li class="target">"#).count();
+    ensure!(rows == TARGETS, "the page has {rows} rows");
+    Ok(took)
+}
+
+fn bed_of_1000() -> Result<Bed> {
     let bed = Bed::start(Options::server_alone(), NAMESPACES)?;
     wait::block_on(async {
         let client = &bed.cluster.admin()?;
@@ -84,17 +144,7 @@ pub fn list_of_1000() -> Result<Vec<Duration>> {
             .try_collect::<()>()
             .await
     })??;
-    let plugin = Programs::find()?.path("kubectl-release")?;
-    let list = bed.run(&plugin, &["status", "-A"], &[], "NAMESPACE ");
-    let mut samples = Vec::new();
-    for number in 0..WARM_UP + LISTS {
-        let took = list.time()?;
-        ensure!(took.lines == TARGETS + 1, "the list has {} lines", took.lines);
-        if number >= WARM_UP {
-            samples.push(took.whole);
-        }
-    }
-    Ok(samples)
+    Ok(bed)
 }
 
 /// A control plane with namespaces and targets, in the state that the operator would leave them in.

@@ -19,7 +19,7 @@ use super::{
 };
 
 /// Every figure.
-pub const FIGURES: [Figure; 54] = [
+pub const FIGURES: [Figure; 55] = [
     // 1,000 look-ups on a Deployment with 20 managers of 300 fields.
     Figure {
         name: "ownership/lookup",
@@ -321,6 +321,11 @@ pub const FIGURES: [Figure; 54] = [
         name: "plugin/list-of-1000",
         at_most: 1.0,
         measure: Measure::Seconds(plugin::list_of_1000),
+    },
+    Figure {
+        name: "plugin/dashboard-of-1000",
+        at_most: 2.0,
+        measure: Measure::Seconds(plugin::dashboard_of_1000),
     },
 ];
 
