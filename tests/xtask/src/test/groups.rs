@@ -26,6 +26,9 @@ pub(crate) enum Group {
     Testbed,
     /// The operator, its chart and the kubectl plugin on the real control plane.
     Operator,
+    /// The dashboard in headless Chromium, and the static checks of its script. Needs `chromium`,
+    /// `chromedriver` and npm.
+    Browser,
     /// Everything that needs the real KEDA or its CRDs. Needs Go.
     Keda,
     /// `belay` and Helm as in a pod. Needs `unshare` and user namespaces.

@@ -1,0 +1,66 @@
+//! The dashboard in headless Chromium.
+
+mod script;
+mod webdriver;
+
+use anyhow::Result;
+use belay_suite::operator::Bed;
+use serde_json::json;
+
+use self::webdriver::{Browser, ENTER, TAB};
+use crate::served::{PATIENT, Served};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_person_finds_a_waiting_version_approves_it_and_rolls_it_back() -> Result<()> {
+    let bed = Bed::new("browser").await?;
+    let browser = Browser::start(bed.world.cluster).await?;
+    bed.release("v1.0.0").await?;
+    bed.create(&bed.web("1.0.0").annotation("belay.dev/approval", "all"), "helm").await?;
+    let operator = bed.operator()?;
+    bed.wait_for_healthy("web", "v1.0.0").await?;
+    let served = Served::start(&bed, &[PATIENT]).await?;
+
+    // The list follows the cluster without a reload, and keeps its filter and the focus.
+    browser.send("url", json!({ "url": served.address.as_str() })).await?;
+    browser.sees(".targets", &["Up to date", "web", "1.0.0"]).await?;
+    browser.sees("#connection", &["Live"]).await?;
+    browser.press("/web 1.1.0").await?;
+    browser.sees("#no-match", &["No target matches"]).await?;
+    bed.release("v1.1.0").await?;
+    browser.sees(".targets", &["Needs a person", "v1.1.0 waits for an approval"]).await?;
+    browser.press(&format!("{TAB}{ENTER}")).await?;
+
+    browser.sees("#diagnosis", &["v1.1.0 waits for an approval"]).await?;
+    browser.sees("#versions a[href$='/acme/web/releases/tag/v1.1.0']", &["Release notes"]).await?;
+    browser.sees("#versions a[href$='/acme/web/compare/v1.0.0...v1.1.0']", &["Compare"]).await?;
+    browser.click("Approve").await?;
+    browser.sees("#plan", &["web from v1.0.0 to v1.1.0"]).await?;
+    browser.click("Approve").await?;
+    browser.sees("#result", &["approved"]).await?;
+    browser.click("Back to web").await?;
+    bed.wait_for_healthy("web", "v1.1.0").await?;
+    bed.wait_for_condition("web", "Ready", "Ready").await?;
+    browser.sees("#pods", &["1.1.0", "Running"]).await?;
+    browser.sees("#owners", &["belay-operator", "app.image"]).await?;
+
+    browser.click("Roll back").await?;
+    browser.sees("#plan", &["1.1.0 → 1.0.0"]).await?;
+    browser.evaluate("document.querySelector('[name=reason]').focus()").await?;
+    browser.press(&format!("<b>too slow</b>{ENTER}")).await?;
+    browser.sees("#result", &["rollback.belay.dev/", "created"]).await?;
+    browser.click("Back to web").await?;
+    browser.sees("#timeline", &["Rolled back to", "<b>too slow</b>", "approved by"]).await?;
+    bed.wait_for_healthy("web", "v1.0.0").await?;
+
+    browser.send("window/rect", json!({ "width": 500, "height": 800 })).await?;
+    let overflows = "document.documentElement.scrollWidth > window.innerWidth";
+    assert_eq!(browser.evaluate(overflows).await?, false);
+
+    // The browser logs each error of the script, and everything that the security policy blocks.
+    assert_eq!(browser.send("se/log", json!({ "type": "browser" })).await?, json!([]));
+
+    served.process.kill();
+    browser.sees("#disconnected", &["This page is out of date"]).await?;
+    browser.quit().await?;
+    operator.stop().await
+}

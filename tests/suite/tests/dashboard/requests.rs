@@ -1,0 +1,178 @@
+//! What needs no browser: who may ask, what an action does, and what a page says when reads fail.
+
+use anyhow::{Context as _, Result, ensure};
+use belay_api::target::Gate;
+use belay_suite::operator::{Bed, Wiring, support::gated};
+use belay_testkit::server::Server;
+use reqwest::{
+    StatusCode,
+    header::{CONTENT_SECURITY_POLICY, HOST, ORIGIN, REFERRER_POLICY},
+};
+use serde_json::json;
+use tokio::{io::copy_bidirectional, net::TcpStream, process::Command, sync::watch};
+
+use crate::served::{PATIENT, Served, has, plugin};
+
+fn action(bed: &Bed, query: &str) -> String {
+    format!("action?target={}/web&verb={query}", bed.namespace)
+}
+
+async fn is_held(bed: &Bed) -> Result<bool> {
+    let annotations = bed.deployments().get("web").await?.metadata.annotations;
+    Ok(annotations.unwrap_or_default().contains_key("belay.dev/hold"))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_address_is_guarded_and_read_only_refuses_actions() -> Result<()> {
+    let bed = Bed::new("guarded").await?;
+    let operator = bed.following(Wiring::default()).await?;
+    let served = Served::start(&bed, &[PATIENT, "--read-only"]).await?;
+    let hold = action(&bed, "hold");
+
+    for link in ["", "events", "live.js", &hold] {
+        let own = served.address.join(link)?;
+        let refused = [
+            served.client.get(served.address.join(&format!("/another-token/{link}"))?),
+            served.client.get(own.clone()).header(HOST, "shop.example"),
+            served.client.get(own).header(ORIGIN, "https://shop.example"),
+        ];
+        for request in refused {
+            assert_eq!(request.send().await?.status(), StatusCode::FORBIDDEN, "{link}");
+        }
+    }
+
+    let page = served.get(&format!("?target={}/web", bed.namespace)).await?;
+    has(page.headers()[CONTENT_SECURITY_POLICY].to_str()?, &["default-src 'none'"])?;
+    assert_eq!(page.headers()[REFERRER_POLICY], "strict-origin");
+    let html = page.text().await?;
+    has(&html, &["read-only", "v1.0.0"])?;
+    ensure!(!html.contains("action?"), "{html}");
+
+    assert_eq!(served.get(&hold).await?.status(), StatusCode::FORBIDDEN);
+    assert_eq!(served.confirm(&hold, &[]).await?.status(), StatusCode::FORBIDDEN);
+    operator.stop().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_action_shows_the_plan_of_the_command_line_and_applies_no_other() -> Result<()> {
+    let bed = Bed::new("plans").await?;
+    let operator = bed.following(Wiring::default()).await?;
+    let served = Served::start(&bed, &[PATIENT]).await?;
+    let kubeconfig = bed.world.cluster.admin_kubeconfig();
+
+    // The version changes while the person reads the plan.
+    let hold = action(&bed, "hold");
+    let outdated = served.plan(&hold).await?;
+    bed.release("v1.1.0").await?;
+    bed.wait_for_healthy("web", "v1.1.0").await?;
+    bed.wait_for_condition("web", "Ready", "Ready").await?;
+    let refused = served.confirm(&hold, &outdated).await?;
+    assert_eq!(refused.status(), StatusCode::CONFLICT);
+    has(&refused.text().await?, &["The plan has changed", "1.1.0"])?;
+    assert!(!is_held(&bed).await?);
+
+    bed.annotate("web", "approval", json!("all")).await?;
+    gated(&bed, "web", "v1.1.0", Gate::Lower).await?;
+    bed.release("v1.2.0").await?;
+    gated(&bed, "web", "v1.2.0", Gate::Approval).await?;
+    for (query, command) in [
+        ("approve&version=v1.2.0", "approve web v1.2.0"),
+        ("reject&version=v1.2.0", "reject web v1.2.0"),
+        ("hold", "hold web"),
+        ("resume&version=v1.2.0", "resume web --allow v1.2.0"),
+        ("rollback", "rollback web"),
+    ] {
+        let words: Vec<_> = command.split(' ').chain(["--dry-run", PATIENT]).collect();
+        bed.wait(&format!("the page to show the plan of `{command}`"), || async {
+            let plan = served.plan(&action(&bed, query)).await?.join("\n");
+            let output = Command::from(plugin(&bed, &kubeconfig, &words)?).output().await?;
+            let printed = String::from_utf8(output.stdout)?;
+            ensure!(plan.lines().count() > 2 && printed.starts_with(&plan), "{plan}\n{printed}");
+            Ok(())
+        })
+        .await?;
+    }
+    assert!(!is_held(&bed).await?);
+    gated(&bed, "web", "v1.2.0", Gate::Approval).await?;
+
+    let apply = async |query| {
+        let link = action(&bed, query);
+        let answer = served.confirm(&link, &served.plan(&link).await?).await?;
+        has(&answer.text().await?, &["has accepted the change"])
+    };
+    apply("reject&version=v1.2.0").await?;
+    gated(&bed, "web", "v1.2.0", Gate::Blocked).await?;
+    apply("hold").await?;
+    assert!(is_held(&bed).await?);
+    apply("resume").await?;
+    assert!(!is_held(&bed).await?);
+    operator.stop().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_missing_permission_and_a_stopped_operator_show_on_the_page() -> Result<()> {
+    let bed = Bed::new("viewer").await?;
+    let operator = bed.following(Wiring::default()).await?;
+    let rules = json!([
+        { "apiGroups": ["belay.dev"], "resources": ["releasetargets"], "verbs": ["get", "list"] },
+        { "apiGroups": ["apps"], "resources": ["deployments"], "verbs": ["get"] },
+        { "apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["get"] },
+    ]);
+    let cluster = bed.world.cluster;
+    let access = cluster.account(&bed.namespace, "viewer", &rules).await?;
+    let kubeconfig = cluster.write_kubeconfig(&bed.namespace, &access)?;
+    let served = Served::start_as(&bed, &kubeconfig, &[PATIENT]).await?;
+
+    let page = served.html(&format!("?target={}/web", bed.namespace)).await?;
+    has(&page, &["Pods could not be read", "Releases could not be read", "forbidden"])?;
+    has(&served.html("?target=default/web").await?, &["nothing to show", "forbidden"])?;
+
+    let hold = action(&bed, "hold");
+    let refused = served.confirm(&hold, &served.plan(&hold).await?).await?;
+    has(&refused.text().await?, &["That did not work", "RoleBinding to the role edit"])?;
+
+    let mut events = served.events("events").await?;
+    events.until(&["data: polling"]).await?;
+    operator.stop().await?;
+    events.until(&["No operator is running", "Unknown"]).await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn without_the_api_server_the_page_is_marked_as_old_until_it_returns() -> Result<()> {
+    let bed = Bed::new("cut-off").await?;
+    let operator = bed.following(Wiring::default()).await?;
+
+    let server = &bed.world.cluster.admin_access().server;
+    let upstream = server.strip_prefix("https://").context("no TLS")?.to_owned();
+    let (is_cut, cut) = watch::channel(false);
+    let relay = Server::start(move |mut client| {
+        let upstream = upstream.clone();
+        let mut cut = cut.clone();
+        async move {
+            let pass = async {
+                copy_bidirectional(&mut client, &mut TcpStream::connect(upstream).await?).await
+            };
+            tokio::select! {
+                biased;
+                _ = cut.wait_for(|is_cut| *is_cut) => {}
+                _ = pass => {}
+            }
+        }
+    })
+    .await?;
+    let served = Served::start(&bed, &[&format!("--server=https://{}", relay.address)]).await?;
+
+    let mut events = served.events(&format!("events?target={}/web", bed.namespace)).await?;
+    events.until(&["v1.0.0", "verb=hold"]).await?;
+
+    is_cut.send(true)?;
+    let old = events.until(&["This page is out of date", "data old", "v1.0.0"]).await?;
+    ensure!(!old.contains("action?"), "{old}");
+
+    bed.annotate("web", "hold", json!("true")).await?;
+    is_cut.send(false)?;
+    let current = events.until(&["verb=resume"]).await?;
+    ensure!(!current.contains("out of date"), "{current}");
+    operator.stop().await
+}
