@@ -95,10 +95,14 @@ async fn an_action_shows_the_plan_of_the_command_line_and_applies_no_other() -> 
     assert!(!is_held(&bed).await?);
     gated(&bed, "web", "v1.2.0", Gate::Approval).await?;
 
+    // The operator may still change a plan in answer to the action before.
     let apply = async |query| {
         let link = action(&bed, query);
-        let answer = served.confirm(&link, &served.plan(&link).await?).await?;
-        has(&answer.text().await?, &["has accepted the change"])
+        bed.wait(&format!("{query} to be accepted"), || async {
+            let answer = served.confirm(&link, &served.plan(&link).await?).await?;
+            has(&answer.text().await?, &["has accepted the change"])
+        })
+        .await
     };
     apply("reject&version=v1.2.0").await?;
     gated(&bed, "web", "v1.2.0", Gate::Blocked).await?;
@@ -113,6 +117,7 @@ async fn an_action_shows_the_plan_of_the_command_line_and_applies_no_other() -> 
 async fn a_missing_permission_and_a_stopped_operator_show_on_the_page() -> Result<()> {
     let bed = Bed::new("viewer").await?;
     let operator = bed.following(Wiring::default()).await?;
+    bed.wait_for_condition("web", "Ready", "Ready").await?;
     let rules = json!([
         { "apiGroups": ["belay.dev"], "resources": ["releasetargets"], "verbs": ["get", "list"] },
         { "apiGroups": ["apps"], "resources": ["deployments"], "verbs": ["get"] },

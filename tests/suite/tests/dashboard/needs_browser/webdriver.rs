@@ -2,7 +2,7 @@
 
 use std::{env, path::PathBuf, process::Command};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use belay_testkit::{
     Cluster,
     process::{Process, free_port},
@@ -105,7 +105,8 @@ impl Browser {
         wait::until(&format!("{selector} to show {parts:?}"), 2 * wait::SOON, || async {
             let text = self.evaluate(&expression).await?;
             let Some(text) = text.as_str() else {
-                anyhow::bail!("the page shows {}", self.evaluate("document.body.innerText").await?)
+                let page = self.evaluate("document.body.innerText").await?;
+                bail!("the page shows {page}");
             };
             has(text, parts)
         })
