@@ -10,6 +10,7 @@
 //! [`split`] cuts the input into documents as Helm does. [`scan`] finds the workloads and the byte
 //! ranges of their images. `belay-render-rules` decides what to keep. [`splice`] edits only
 //! those bytes, and [`verify`] checks the result with an independent parser before it is written.
+//! These four modules come from `belay-editor`, which the kubectl plugin uses too.
 //!
 //! Around the core, [`helm`] parses the command line of the parent Helm, [`locate`] works out where
 //! Helm applies, [`cluster`] reads from there, and [`report`] describes the run. [`program`]
@@ -34,21 +35,12 @@
 //! ```
 
 pub mod cluster;
-#[doc(hidden)]
-pub mod fuzzing;
 pub mod helm;
 pub mod install_plugin;
 pub mod locate;
-mod parallel;
 pub mod program;
 pub mod report;
-pub mod scan;
-pub mod splice;
-pub mod split;
-pub mod verify;
 
-/// Size limit of the input, in bytes.
-pub const MAX_INPUT: usize = 256 << 20;
-
-/// Nesting limit of a document.
-pub const MAX_NESTING: usize = 512;
+#[doc(hidden)]
+pub use belay_editor::fuzzing;
+pub use belay_editor::{MAX_INPUT, MAX_NESTING, scan, splice, split, verify};

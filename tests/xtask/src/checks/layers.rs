@@ -1,7 +1,7 @@
 //! Checks the dependencies between crates, and the top-level files.
 //!
 //! The rules are those of docs/architecture.md: `api ← ownership ← workload ← engine ← adapters ←
-//! controller`, and `workload ← rules ← post-renderer`.
+//! controller`, and `workload ← rules ← editor ← post-renderer`.
 
 use std::collections::BTreeSet;
 
@@ -13,13 +13,14 @@ use super::{
 const CHECK: &str = "layers";
 
 /// The crates outside tests/, each with the workspace crates that it may use.
-const LAYERS: [(&str, &[&str]); 11] = [
+const LAYERS: [(&str, &[&str]); 12] = [
     ("belay-api", &[]),
     ("belay-commit", &[]),
     ("belay-connect", &[]),
     ("belay-ownership", &["belay-api"]),
     ("belay-workload", &["belay-api", "belay-ownership"]),
     ("belay-render-rules", &["belay-api", "belay-ownership", "belay-workload"]),
+    ("belay-editor", &["belay-connect", "belay-ownership", "belay-workload", "belay-render-rules"]),
     ("belay-engine", &["belay-api", "belay-ownership", "belay-workload"]),
     ("belay-adapters", &["belay-api", "belay-connect", "belay-ownership", "belay-engine"]),
     (
@@ -42,6 +43,7 @@ const LAYERS: [(&str, &[&str]); 11] = [
             "belay-ownership",
             "belay-workload",
             "belay-render-rules",
+            "belay-editor",
         ],
     ),
     (
@@ -53,13 +55,20 @@ const LAYERS: [(&str, &[&str]); 11] = [
             "belay-ownership",
             "belay-engine",
             "belay-render-rules",
+            "belay-editor",
         ],
     ),
 ];
 
 /// Crates that do no I/O. belay-api depends on kube only for its derive macros.
-const WITHOUT_IO: [&str; 5] =
-    ["belay-api", "belay-engine", "belay-ownership", "belay-render-rules", "belay-workload"];
+const WITHOUT_IO: [&str; 6] = [
+    "belay-api",
+    "belay-editor",
+    "belay-engine",
+    "belay-ownership",
+    "belay-render-rules",
+    "belay-workload",
+];
 const IO_CRATES: [&str; 3] = ["hyper", "reqwest", "tokio"];
 
 /// The allowed top-level entries, apart from dotfiles.
@@ -177,6 +186,7 @@ mod tests {
     #[case("belay-operator", "normal", "belay-adapters")]
     #[case("belay-post-renderer", "build", "belay-render-rules")]
     #[case("kubectl-release", "normal", "belay-ownership")]
+    #[case("kubectl-release", "normal", "belay-editor")]
     #[case("belay-api", "dev", "belay-testkit")]
     #[case("belay-api", "dev", "tokio")]
     #[case("belay-adapters", "normal", "tokio")]
@@ -194,6 +204,7 @@ mod tests {
     #[case("belay-post-renderer", "normal", "belay-engine")]
     #[case("belay-post-renderer", "dev", "belay-adapters")]
     #[case("kubectl-release", "normal", "belay-adapters")]
+    #[case("kubectl-release", "normal", "belay-post-renderer")]
     #[case("belay-operator", "normal", "belay-testkit")]
     #[case("belay-api", "build", "belay-testkit")]
     fn every_other_use_is_a_finding(#[case] name: &str, #[case] kind: &str, #[case] used: &str) {

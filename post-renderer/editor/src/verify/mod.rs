@@ -105,6 +105,11 @@ pub fn same_values(input: &[u8], output: &[u8]) -> Result<(), VerifyError> {
     map_chunks(&changed, |chunk| chunk.iter().try_for_each(check)).map(drop)
 }
 
+/// Whether the second parser can read the first document of a text.
+pub(crate) fn is_readable(text: &str) -> bool {
+    Node::read(text).is_ok()
+}
+
 fn check_documents(
     manifest: &Manifest<'_>,
     after: &[Document],

@@ -4,10 +4,10 @@
 //! [`crate::verify`] before writing it.
 
 mod comment;
-mod preserve;
-mod scalar;
+pub(crate) mod preserve;
+pub(crate) mod scalar;
 mod strip;
-mod text;
+pub(crate) mod text;
 
 use std::{
     borrow::Cow,
@@ -110,13 +110,13 @@ pub enum SpliceError {
 
 /// A replacement for a range of the input.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Change {
+pub(crate) struct Change {
     range: Range<usize>,
     text: String,
 }
 
 impl Change {
-    fn new(range: Range<usize>, text: String) -> Self {
+    pub(crate) fn new(range: Range<usize>, text: String) -> Self {
         Self { range, text }
     }
 }
@@ -233,7 +233,7 @@ fn change(
     )
 }
 
-fn replace(input: &[u8], mut changes: Vec<Change>) -> Vec<u8> {
+pub(crate) fn replace(input: &[u8], mut changes: Vec<Change>) -> Vec<u8> {
     changes.sort_by_key(|change| (change.range.start, change.range.end));
     let added: usize = changes.iter().map(|change| change.text.len()).sum();
     let mut output = Vec::with_capacity(input.len() + added);

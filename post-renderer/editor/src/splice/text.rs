@@ -4,12 +4,12 @@
 
 use std::ops::Range;
 
-pub(super) fn line_start(input: &[u8], at: usize) -> usize {
+pub(crate) fn line_start(input: &[u8], at: usize) -> usize {
     memchr::memrchr2(b'\n', b'\r', &input[..at]).map_or(0, |end| end + 1)
 }
 
 /// Returns the end of the line that contains `at`, before its line break.
-pub(super) fn line_end(input: &[u8], at: usize) -> usize {
+pub(crate) fn line_end(input: &[u8], at: usize) -> usize {
     memchr::memchr2(b'\n', b'\r', &input[at..]).map_or(input.len(), |end| at + end)
 }
 
@@ -32,7 +32,7 @@ pub(super) fn before_break(input: &[u8], at: usize) -> usize {
 }
 
 /// Returns the style of line break (LF or CRLF) used at `at`.
-pub(super) fn line_break(input: &[u8], at: usize) -> &'static str {
+pub(crate) fn line_break(input: &[u8], at: usize) -> &'static str {
     let end = line_end(input, at);
     match (&input[end..after_break(input, end)], &input[..line_start(input, at)]) {
         (b"\r\n", _) | (b"", [.., b'\r', b'\n']) => "\r\n",

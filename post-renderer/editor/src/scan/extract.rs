@@ -212,12 +212,35 @@ impl<'t, 'a> Extractor<'t, 'a> {
     /// Returns the layout of the field at a path of keys and indices.
     pub(crate) fn field(&self, path: &FieldPath) -> Option<Layout> {
         let (Element::Field(key), above) = path.elements().split_last()? else { return None };
-        let step = |found, element: &Element| match element {
-            Element::Field(key) => self.get(found, key).ok()?,
-            Element::Index(at) => self.items(found).nth(usize::try_from(*at).ok()?),
+        let mut map = self.resolve(self.tree.root?);
+        for element in above {
+            map = self.step(map, element).ok()??;
+        }
+        self.layout(map, key).ok()?
+    }
+
+    /// Follows a path as far as it leads. Returns the node there, and the number of steps taken.
+    pub(crate) fn deepest(
+        &self,
+        root: NodeId,
+        path: &FieldPath,
+    ) -> Result<(NodeId, usize), ParseError> {
+        let mut found = self.resolve(root);
+        for (depth, element) in path.elements().iter().enumerate() {
+            let Some(next) = self.step(found, element)? else { return Ok((found.node, depth)) };
+            found = next;
+        }
+        Ok((found.node, path.elements().len()))
+    }
+
+    fn step(&self, found: Found, element: &Element) -> Result<Option<Found>, ParseError> {
+        Ok(match element {
+            Element::Field(key) => self.get(found, key)?,
+            Element::Index(at) => {
+                usize::try_from(*at).ok().and_then(|at| self.items(found).nth(at))
+            }
             Element::Key(_) | Element::Value(_) => None,
-        };
-        self.layout(above.iter().try_fold(self.resolve(self.tree.root?), step)?, key).ok()?
+        })
     }
 
     /// Returns `None` if `map` is not a mapping.

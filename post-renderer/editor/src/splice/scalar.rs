@@ -6,14 +6,14 @@ use serde_json::Value;
 
 /// How a scalar is quoted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Style {
+pub(crate) enum Style {
     /// Unquoted if that is safe, otherwise double-quoted.
     Plain,
     Single,
     Double,
 }
 
-pub(super) fn write(value: &Value, style: Style) -> String {
+pub(crate) fn write(value: &Value, style: Style) -> String {
     match (value.as_str(), style) {
         (Some(text), Style::Plain) if is_plain(text) => text.to_owned(),
         (Some(text), Style::Single) if !text.contains(needs_escape) => {

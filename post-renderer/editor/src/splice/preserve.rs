@@ -38,8 +38,17 @@ pub(super) fn preserve(
         _ if layout.flow && is_null => Style::Double,
         _ => Style::Plain,
     };
-    let value = write(value, style);
-    let changes = match entry.form {
+    overwrite(input, layout, entry, write(value, style)).map(Some)
+}
+
+/// Returns the changes that put `value`, which is YAML already, in place of an entry's value.
+pub(crate) fn overwrite(
+    input: &[u8],
+    layout: &Layout,
+    entry: &Entry,
+    value: String,
+) -> Result<Vec<Change>, Obstacle> {
+    Ok(match entry.form {
         Form::Block => block(input, entry, value)?,
         Form::Collection if !is_flow(input, entry) => {
             let colon = text::colon_after(input, entry.key.end);
@@ -48,8 +57,7 @@ pub(super) fn preserve(
         }
         Form::Empty => vec![empty(input, layout, entry, &value)?],
         _ => vec![Change::new(entry.value.clone(), value)],
-    };
-    Ok(Some(changes))
+    })
 }
 
 /// Returns the end of a block scalar, excluding trailing line breaks.
@@ -70,7 +78,7 @@ fn is_flow(input: &[u8], entry: &Entry) -> bool {
 
 /// Returns the end of a mapping or sequence. In block style, that is the last line that is indented
 /// more than the key or has a dash in the key's column.
-pub(super) fn collection_end(input: &[u8], entry: &Entry) -> usize {
+pub(crate) fn collection_end(input: &[u8], entry: &Entry) -> usize {
     if is_flow(input, entry) {
         return entry.value.end;
     }

@@ -8,6 +8,7 @@ mod field;
 mod layout;
 mod libyaml;
 mod objects;
+pub(crate) mod origin;
 mod precheck;
 mod tree;
 
@@ -53,7 +54,8 @@ pub struct Manifest<'a> {
     pub documents: Vec<Document>,
     /// In document order.
     pub targets: Vec<Target>,
-    pub(crate) prefix: Cow<'a, str>,
+    /// Belay's annotation prefix, without a slash.
+    pub prefix: Cow<'a, str>,
 }
 
 /// A workload in the manifest.

@@ -1,0 +1,108 @@
+//! Finds where a value is written.
+//!
+//! Aliases and merge keys let a key take its value from another place of the document. A person
+//! would change it at that place, so that the keys which share it go on sharing it.
+
+use belay_connect::dialect::{Keep, to_standard_yaml};
+use belay_ownership::FieldPath;
+use granit_parser::ScalarStyle;
+
+use crate::scan::{
+    Entry, Form, Layout, NOT_STANDARD, Obstacle,
+    extract::Extractor,
+    layout::entries_of,
+    tree::{self, Kind, NodeId, Tree},
+    unicode_line_break,
+};
+
+/// The deepest part of a path that a document has.
+#[derive(Debug)]
+pub(crate) struct Origin {
+    pub(crate) place: Place,
+    /// How many elements of the path lead there.
+    pub(crate) depth: usize,
+    /// By how many columns the document indents a nested mapping, if it has one.
+    pub(crate) indent: Option<usize>,
+    /// Whether the last value is a block scalar, which a further line break would change.
+    pub(crate) ends_in_block: bool,
+}
+
+#[derive(Debug)]
+pub(crate) enum Place {
+    /// The document has no content.
+    Nothing,
+    Mapping(Layout),
+    /// Anything but a mapping, with the collection that holds it.
+    Value {
+        parent: Layout,
+        entry: Entry,
+    },
+}
+
+/// Follows `path` in the first document of `text` as far as it leads.
+pub(crate) fn origin(text: &str, path: &FieldPath) -> Result<Origin, Obstacle> {
+    if let Some(at) = unicode_line_break(text.as_bytes()) {
+        return Err(Obstacle { at, what: NOT_STANDARD });
+    }
+    let standard = to_standard_yaml(text, Keep::Spans);
+    let (tree, parsed) = tree::build(&standard, 0, tree::Keep::Everything);
+    parsed.map_err(|error| Obstacle { at: error.at, what: NOT_STANDARD })?;
+
+    let Some(root) = tree.root else {
+        return Ok(Origin { place: Place::Nothing, depth: 0, indent: None, ends_in_block: false });
+    };
+    let (node, depth) = Extractor::new(&tree, 0, "").deepest(root, path).map_err(|error| {
+        Obstacle { at: error.at, what: "its merge keys are too many to follow" }
+    })?;
+
+    let place = match layout_of(&tree, node) {
+        Some(layout) => Place::Mapping(layout),
+        None => value_at(&tree, node),
+    };
+    let is_empty = matches!(&place, Place::Value { entry, .. } if entry.form == Form::Empty);
+    let ends_in_block = matches!(
+        tree.nodes.last().map(|last| &last.kind),
+        Some(Kind::Scalar { style: ScalarStyle::Literal | ScalarStyle::Folded, .. })
+    );
+    Ok(Origin {
+        place: if node == root && is_empty { Place::Nothing } else { place },
+        depth,
+        indent: indent(text, &tree, root),
+        ends_in_block,
+    })
+}
+
+/// Returns `None` if the node is not a mapping.
+fn layout_of(tree: &Tree<'_>, node: NodeId) -> Option<Layout> {
+    let Kind::Mapping { entries, flow } = &tree.nodes[node].kind else { return None };
+    let at = tree.nodes[node].span.start;
+    Some(Layout { at, flow: *flow, entries: entries_of(tree, entries), ..Layout::default() })
+}
+
+fn value_at(tree: &Tree<'_>, node: NodeId) -> Place {
+    for (id, candidate) in tree.nodes.iter().enumerate() {
+        if let Kind::Mapping { entries, .. } = &candidate.kind
+            && let Some(index) = entries.iter().position(|&(_, value)| value == node)
+            && let Some(parent) = layout_of(tree, id)
+        {
+            return Place::Value { entry: parent.entries[index].clone(), parent };
+        }
+    }
+
+    // The root and the items of a list have no key, so the node stands in for it.
+    let entry = entries_of(tree, &[(node, node)]).remove(0);
+    Place::Value { parent: Layout::default(), entry }
+}
+
+fn indent(text: &str, tree: &Tree<'_>, root: NodeId) -> Option<usize> {
+    let column = |node: NodeId| {
+        let before = text.get(..tree.nodes[node].span.start)?;
+        Some(before.len() - before.rfind('\n').map_or(0, |at| at + 1))
+    };
+    let Kind::Mapping { entries, flow: false } = &tree.nodes[root].kind else { return None };
+    entries.iter().find_map(|&(key, value)| {
+        let Kind::Mapping { entries, flow: false } = &tree.nodes[value].kind else { return None };
+        let &(first_key, _) = entries.first()?;
+        column(first_key)?.checked_sub(column(key)?).filter(|&step| step > 0)
+    })
+}
