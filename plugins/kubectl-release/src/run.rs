@@ -104,6 +104,7 @@ async fn dispatch(verb: &mut Verb, session: &mut Session<'_>) -> Result<Exit, Er
         Verb::Adopt(args) => Box::pin(verbs::adopt::run(args, session)).await,
         Verb::Leave(args) => Box::pin(verbs::leave::run(args, session)).await,
         Verb::Record(args) => verbs::record::run(args, session).await,
+        Verb::Values(args) => Box::pin(verbs::values::run(args, session)).await,
         Verb::Owners(args) => verbs::owners::run(args, session).await,
         Verb::Dashboard(args) => Box::pin(verbs::dashboard::run(args, session)).await,
         Verb::Why(args) => verbs::why::run(args, session).await,

@@ -28,6 +28,7 @@ use crate::{
         resume::ResumeArgs,
         rollback::args::RollbackArgs,
         status::args::StatusArgs,
+        values::ValuesArgs,
         version::VersionArgs,
         why::WhyArgs,
     },
@@ -48,6 +49,7 @@ Change:
   adopt        let Belay take the image over from its current field manager
   leave        hand the image back to Helm
   record       record what a pipeline has deployed
+  values       write the running versions into Helm values files
 Diagnose:
   why          each step of an update, and where it stops
   doctor       checks of the installation and of every target
@@ -167,6 +169,8 @@ Examples:
     Leave(LeaveArgs),
     /// Record what a pipeline has deployed, as the active Release
     Record(RecordArgs),
+    /// Write the running versions of a Helm release into its values files
+    Values(ValuesArgs),
     /// Show who owns the fields of an object
     #[command(alias = "who")]
     Owners(OwnersArgs),

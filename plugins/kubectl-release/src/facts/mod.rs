@@ -20,4 +20,5 @@ pub mod pods;
 pub mod setup;
 pub mod summary;
 pub mod timeline;
+pub mod values;
 pub mod version;

@@ -8,6 +8,7 @@ pub mod fact;
 pub mod fleet;
 pub mod group;
 pub mod helm_release;
+mod installation;
 pub mod lease;
 pub mod slim;
 pub mod snapshot;

@@ -17,6 +17,7 @@ pub mod resume;
 pub mod rollback;
 mod rows;
 pub mod status;
+pub mod values;
 pub mod version;
 pub mod why;
 

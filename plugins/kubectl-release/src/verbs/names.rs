@@ -70,6 +70,7 @@ pub async fn resolve(verb: &mut Verb, session: &mut Session<'_>) -> Result<(), E
         Verb::Owners(_)
         | Verb::Dashboard(_)
         | Verb::Record(_)
+        | Verb::Values(_)
         | Verb::Version(_)
         | Verb::Completion(_)
         | Verb::Complete(_) => {

@@ -33,6 +33,7 @@ mod shown;
 mod status;
 mod tasks;
 mod terminal;
+mod values;
 mod why;
 
 use belay_suite::scripted_registry;

@@ -1,0 +1,171 @@
+//! What Helm's record of a release says about the chart's values, and about the containers that the
+//! chart rendered from them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use belay_api::AnnotationPrefix;
+use belay_engine::{annotations::ContainerName, image::ImageRef};
+use belay_render_rules::chart::Workload;
+use k8s_openapi::ByteString;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{
+    key::{Key, merge},
+    templates::Templates,
+};
+use crate::facts::helm::{
+    Record,
+    chart::{history, objects},
+};
+
+/// The values and templates of one revision. The values may be secret and must not be printed.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(from = "StoredRelease")]
+pub struct Chart {
+    /// The chart's own values. Helm adds those of each subchart that `Chart.yaml` lists, under its
+    /// alias.
+    pub defaults: Value,
+    /// What Helm got from files and `--set`.
+    pub supplied: Value,
+    /// Both together, as the templates saw them.
+    pub values: Value,
+    pub app_version: String,
+    /// Helm does not store the templates of subcharts.
+    pub templates: Templates,
+}
+
+impl Chart {
+    /// Whether `key` is empty, and a template may take `other` in its place.
+    pub fn falls_back(&self, key: &Key, other: &Key) -> bool {
+        key.text_in(&self.values).is_empty() && self.templates.combine(key, other)
+    }
+
+    /// Whether the release's values have this key, or a template names it.
+    pub fn has(&self, key: &Key) -> bool {
+        key.value_in(&self.values).is_some() || self.templates.mention(key)
+    }
+
+    /// Whether the chart is known to use anything under this top-level key.
+    pub fn knows(&self, key: &Key) -> bool {
+        key.is_global() || key.value_in(&self.defaults).is_some() || self.templates.mention(key)
+    }
+}
+
+/// A container in the release's manifest.
+#[derive(Debug, Clone)]
+pub struct Container {
+    pub kind: String,
+    pub namespace: String,
+    pub workload: String,
+    pub name: ContainerName,
+    /// The image that the chart rendered, if the record shows it.
+    pub rendered: Option<ImageRef>,
+    /// The key under which its subchart's values are. It is empty for the main chart.
+    pub subchart: Key,
+    /// Its template's path in its chart, such as `templates/web.yaml`.
+    pub template: String,
+    /// The label `app.kubernetes.io/version`, the only trace of a subchart's `appVersion`.
+    pub version_label: Option<String>,
+}
+
+impl Container {
+    pub fn is_in_subchart(&self) -> bool {
+        self.subchart != Key::default()
+    }
+}
+
+/// All containers of a revision, with the images from before the post-renderer.
+pub fn containers(record: &Record) -> Vec<Container> {
+    let sources = sources(&record.manifest);
+    let history = history(&record.namespace, Some(record));
+
+    let mut containers = Vec::new();
+    for stored in history.current() {
+        let Some(workload) = Workload::of_revision(stored, None, &AnnotationPrefix::default())
+        else {
+            continue;
+        };
+        let source = sources.get(&identity(stored.object())).copied().unwrap_or_default();
+        let (charts, template) = source.split_at(source.find("/templates/").unwrap_or(0));
+        let label = &stored.object()["metadata"]["labels"]["app.kubernetes.io/version"];
+
+        containers.extend(workload.containers.into_iter().map(|container| Container {
+            kind: workload.kind.clone(),
+            namespace: workload.namespace.clone(),
+            workload: workload.name.clone(),
+            name: container.name,
+            rendered: container.image.parse().ok(),
+            subchart: Key::of(charts.split("/charts/").skip(1)),
+            template: template.trim_start_matches('/').to_owned(),
+            version_label: label.as_str().map(str::to_owned),
+        }));
+    }
+    containers
+}
+
+/// The keys of the subcharts that have containers.
+pub fn subcharts<'c>(containers: impl Iterator<Item = &'c Container>) -> BTreeSet<Key> {
+    containers.map(|container| container.subchart.clone()).collect()
+}
+
+/// The template of each object, such as `shop/charts/api/templates/web.yaml`.
+fn sources(manifest: &str) -> BTreeMap<String, &str> {
+    let mut sources = BTreeMap::new();
+    for document in manifest.split("\n---") {
+        if let Some(source) = document.lines().find_map(|line| line.strip_prefix("# Source: ")) {
+            sources.extend(objects(document).0.iter().map(|object| (identity(object), source)));
+        }
+    }
+    sources
+}
+
+fn identity(object: &Value) -> String {
+    let metadata = &object["metadata"];
+    format!("{} {} {}", object["kind"], metadata["namespace"], metadata["name"])
+}
+
+#[derive(Deserialize)]
+struct StoredRelease {
+    chart: StoredChart,
+    #[serde(default)]
+    config: Value,
+}
+
+#[derive(Deserialize)]
+struct StoredChart {
+    #[serde(default)]
+    metadata: Value,
+    #[serde(default)]
+    values: Value,
+    templates: Option<Vec<StoredTemplate>>,
+}
+
+#[derive(Deserialize)]
+struct StoredTemplate {
+    name: String,
+    data: Option<ByteString>,
+}
+
+impl From<StoredRelease> for Chart {
+    fn from(release: StoredRelease) -> Self {
+        let mapping = |values: Value| if values.is_object() { values } else { json!({}) };
+        let defaults = mapping(release.chart.values);
+        let supplied = mapping(release.config);
+        let mut values = defaults.clone();
+        merge(&mut values, &supplied);
+
+        let files = release.chart.templates.into_iter().flatten().map(|template| {
+            let text = String::from_utf8_lossy(&template.data.unwrap_or_default().0).into_owned();
+            (template.name, text)
+        });
+        let app_version = release.chart.metadata["appVersion"].as_str().unwrap_or_default();
+        Self {
+            defaults,
+            supplied,
+            values,
+            app_version: app_version.to_owned(),
+            templates: Templates::new(files.collect()),
+        }
+    }
+}

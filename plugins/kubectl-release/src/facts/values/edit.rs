@@ -1,0 +1,82 @@
+//! Puts the settings into the user's files, and checks that nothing else has changed.
+
+use serde_json::{Value, json};
+
+use super::{
+    chart::Chart,
+    choice::option,
+    file::ValuesFile,
+    key::{Key, merge},
+    wanted::Wanted,
+};
+use crate::Error;
+
+/// What the files set together. Later files win.
+pub(super) fn together(files: &[ValuesFile]) -> Value {
+    let mut values = json!({});
+    for file in files {
+        merge(&mut values, &file.values);
+    }
+    values
+}
+
+/// What the chart would see if Helm got just these files.
+pub(super) fn effective(chart: &Chart, files: &[ValuesFile]) -> Value {
+    let mut values = chart.defaults.clone();
+    merge(&mut values, &together(files));
+    values
+}
+
+/// Writes one value into the last file that sets its key, or else into the last file. `all` has
+/// every value that may change with it.
+pub(super) fn apply(
+    chart: &Chart,
+    files: &mut [ValuesFile],
+    wanted: &Wanted,
+    all: &[Wanted],
+) -> Result<(), Error> {
+    let key = &wanted.setting.key;
+    let last = files.len().saturating_sub(1);
+    let index = files.iter().rposition(|file| file.sets(key)).unwrap_or(last);
+    let Some(file) = files.get_mut(index) else { return Ok(()) };
+    let attempt = format!("set {key} in {}", file.name);
+
+    let changed = file.set(&wanted.setting).map_err(|why| {
+        Error::other(format!("{attempt}: {why}"))
+            .hint(format!("set it to \"{}\" by hand", wanted.setting.value))
+    })?;
+
+    let is_intended = |changed: &Key| {
+        let mut settings = all.iter().map(|other| &other.setting);
+        settings.any(|other| other.key == *changed && other.value == wanted.setting.value)
+    };
+    let unintended: Vec<_> = changed
+        .iter()
+        .filter(|changed| !is_intended(changed) && !only_holds_anchors(chart, changed, all))
+        .collect();
+    if !unintended.is_empty() {
+        return Err(shared(&attempt, wanted, &unintended));
+    }
+
+    if key.text_in(&effective(chart, files)) != wanted.setting.value {
+        return Err(Error::other(format!("{attempt}: Helm would still not see the new value"))
+            .hint("look for a later file or document that replaces one of the key's parents"));
+    }
+    Ok(())
+}
+
+/// Whether the key is under a top-level key such as `x-defaults`, which the chart never reads.
+fn only_holds_anchors(chart: &Chart, key: &Key, all: &[Wanted]) -> bool {
+    let top = key.first(1);
+    !chart.knows(&top) && !all.iter().any(|wanted| wanted.setting.key.is_within(&top))
+}
+
+fn shared(attempt: &str, wanted: &Wanted, others: &[&Key]) -> Error {
+    let names: Vec<_> = others.iter().map(ToString::to_string).collect();
+    let keys = [&wanted.setting.key].into_iter().chain(others.iter().copied());
+    let options: Vec<_> = keys.map(|key| option(&wanted.target, key)).collect();
+    Error::other(format!("{attempt}: that would also change {}", names.join(", ")))
+        .cause("keys that share an anchor can only change together")
+        .hint(format!("if they all mean this version, add {}", options.join(" ")))
+        .hint("otherwise replace the alias with a value of its own")
+}

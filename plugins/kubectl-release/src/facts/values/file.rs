@@ -1,0 +1,119 @@
+//! A values file: its encoding, its text, and the values that Helm reads from it.
+
+use belay_connect::file::{self, FileError};
+use belay_editor::values::{SetError, set};
+use serde_json::{Value, json};
+
+use super::{key::Key, slot::Setting};
+
+#[derive(Debug, Clone)]
+pub struct ValuesFile {
+    /// As the user named it.
+    pub name: String,
+    encoding: Encoding,
+    /// Without a byte order mark.
+    pub text: String,
+    pub values: Value,
+}
+
+/// PowerShell's `>` writes UTF-16, and Notepad adds a byte order mark.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Encoding {
+    Utf8,
+    MarkedUtf8,
+    Utf16Little,
+    Utf16Big,
+}
+
+/// No variant quotes the file, which may hold secrets.
+#[derive(Debug, thiserror::Error)]
+pub enum ValuesError {
+    #[error(transparent)]
+    Unreadable(#[from] FileError),
+    #[error("it has several YAML documents, of which Helm 3 reads only the first")]
+    Documents,
+    #[error("it is not a mapping of keys to values")]
+    NotAMapping,
+    #[error("it is a Kubernetes object, and not a file of Helm values")]
+    Object,
+    #[error("SOPS has encrypted it, and an edit would break its checksum")]
+    Encrypted,
+    #[error(transparent)]
+    Edit(#[from] SetError),
+}
+
+impl ValuesFile {
+    pub fn parse(name: &str, bytes: &[u8]) -> Result<Self, ValuesError> {
+        let (encoding, text) = match bytes {
+            [0xff, 0xfe, rest @ ..] => (Encoding::Utf16Little, utf16(rest, u16::from_le_bytes)),
+            [0xfe, 0xff, rest @ ..] => (Encoding::Utf16Big, utf16(rest, u16::from_be_bytes)),
+            [0xef, 0xbb, 0xbf, rest @ ..] => (Encoding::MarkedUtf8, utf8(rest)),
+            _ => (Encoding::Utf8, utf8(bytes)),
+        };
+        let text = text.filter(|text| !text.contains('\0')).ok_or(FileError::Encoding)?;
+        Ok(Self { name: name.to_owned(), encoding, values: values(&text)?, text })
+    }
+
+    /// The file in the encoding that it came in.
+    pub fn bytes(&self) -> Vec<u8> {
+        let marked = format!("\u{feff}{}", self.text);
+        match self.encoding {
+            Encoding::Utf8 => self.text.clone().into_bytes(),
+            Encoding::MarkedUtf8 => marked.into_bytes(),
+            Encoding::Utf16Little => marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+            Encoding::Utf16Big => marked.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+        }
+    }
+
+    /// Whether Helm would take the key from this file. It takes a list from one file as a whole.
+    pub fn sets(&self, key: &Key) -> bool {
+        key.list().as_ref().unwrap_or(key).value_in(&self.values).is_some()
+    }
+
+    /// Edits the text and parses it again. Returns all keys whose values have changed, which are
+    /// several if an anchor ties them together.
+    pub fn set(&mut self, setting: &Setting) -> Result<Vec<Key>, ValuesError> {
+        let text = set(&self.text, setting.key.path(), &setting.value)?;
+        let edited = values(&text).map_err(|_| SetError::Invalid)?;
+
+        let root = Key::default();
+        let mut changed = root.leaves(&edited);
+        // An empty parent has become a mapping, and its new keys stand for it.
+        let kept = root.leaves(&self.values).into_iter();
+        changed.extend(kept.filter(|key| key.value_in(&edited).is_none()));
+        changed.retain(|key| key.value_in(&self.values) != key.value_in(&edited));
+
+        self.text = text;
+        self.values = edited;
+        Ok(changed)
+    }
+}
+
+fn utf8(bytes: &[u8]) -> Option<String> {
+    String::from_utf8(bytes.to_vec()).ok()
+}
+
+fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<String> {
+    let (pairs, []) = bytes.as_chunks() else { return None };
+    char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<_, _>>().ok()
+}
+
+fn values(text: &str) -> Result<Value, ValuesError> {
+    let mut documents = file::documents(text)?;
+    documents.retain(|document| !document.is_null());
+    if documents.len() > 1 {
+        return Err(ValuesError::Documents);
+    }
+
+    let values = documents.pop().unwrap_or_else(|| json!({}));
+    if !values.is_object() {
+        return Err(ValuesError::NotAMapping);
+    }
+    if ["apiVersion", "kind", "metadata"].iter().all(|key| values.get(key).is_some()) {
+        return Err(ValuesError::Object);
+    }
+    if values["sops"].get("mac").is_some() {
+        return Err(ValuesError::Encrypted);
+    }
+    Ok(values)
+}

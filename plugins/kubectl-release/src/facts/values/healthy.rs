@@ -1,0 +1,75 @@
+//! Chooses the version of a target that may go into Git.
+//!
+//! A rebuilt cluster starts whatever Git says, with no earlier version to roll back to. So Git gets
+//! the version that ran most recently among those that have been healthy, and gets none while that
+//! version is failing.
+
+use belay_api::{
+    NamedValue as _, Release,
+    conditions::find,
+    target::{Note, TargetStatus},
+};
+use belay_engine::{annotations::ContainerName, history, image::ImageRef};
+
+use crate::facts::live::short;
+
+/// The healthy version of one container.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Version {
+    pub image: ImageRef,
+    /// Whether the tag, such as `main`, stays the same from one version to the next.
+    pub is_fixed_tag: bool,
+}
+
+/// Why a target has no version for Git.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Unhealthy {
+    #[error("none of its versions has become healthy yet")]
+    Unproven,
+    #[error("{0} was healthy once, but has been failing since")]
+    Failing(String),
+    #[error("its Release {0} does not name the image of each container")]
+    NoImage(String),
+}
+
+pub(super) fn release<'r>(
+    status: &TargetStatus,
+    releases: impl Iterator<Item = &'r Release>,
+) -> Result<&'r Release, Unhealthy> {
+    let is_active = |release: &Release| status.active.as_deref() == Some(history::name(release));
+    let is_blocked =
+        |release: &Release| status.blocked.iter().any(|block| block.from == history::tag(release));
+
+    let proven = releases.filter(|release| history::is_proven(release));
+    let allowed = proven.filter(|release| is_active(release) || !is_blocked(release));
+    let latest = allowed.max_by_key(|release| {
+        let run = history::last_activation(release);
+        let ended = run.and_then(|run| Some(run.end_time.as_ref()?.0));
+        (is_active(release), run.map(|run| run.start_time.0), ended)
+    });
+    let latest = latest.ok_or(Unhealthy::Unproven)?;
+
+    let is_failing_now = history::is_unavailable(latest)
+        || find(&status.conditions, Note::CrashLoop.as_str()).is_some();
+    let has_failed = history::must_roll_back(latest) || history::was_crashing(latest);
+    if has_failed || (is_active(latest) && is_failing_now) {
+        let image = history::first_image(latest).map_or(history::tag(latest), short);
+        return Err(Unhealthy::Failing(image.to_owned()));
+    }
+    Ok(latest)
+}
+
+/// The image as Belay applied it. A webhook may have changed it afterwards, and would do so again.
+pub(super) fn version(release: &Release, container: &ContainerName) -> Result<Version, Unhealthy> {
+    let name = container.to_string();
+    let recorded = history::images(release).iter().find(|image| image.container == name);
+    let image = recorded.and_then(|image| image.asked.parse().ok());
+    let image = image.ok_or_else(|| Unhealthy::NoImage(history::name(release).to_owned()))?;
+    Ok(Version { image, is_fixed_tag: history::version(release).is_digest() })
+}
+
+/// Whether a container's live image is that of the Release.
+pub(super) fn runs(release: &Release, live_image: &str) -> bool {
+    let mut images = history::images(release).iter();
+    images.any(|image| image.asked == live_image || image.stored.as_deref() == Some(live_image))
+}

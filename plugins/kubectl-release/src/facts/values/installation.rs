@@ -1,0 +1,152 @@
+//! Joins Helm's record of a release with what Belay knows about its workloads.
+
+use belay_api::AnnotationPrefix;
+use belay_engine::{
+    history,
+    image::{ImageRef, Repository},
+};
+
+use super::{
+    chart::{Chart, Container},
+    healthy::{self, Unhealthy, Version},
+};
+use crate::{
+    Error,
+    facts::{
+        helm::{Declared, Record, Source},
+        live::{Live, short},
+        summary::Summary,
+    },
+    read::Snapshot,
+};
+
+/// A Helm release, with the state of the targets among its workloads.
+#[derive(Debug)]
+pub struct Installation {
+    pub(super) name: String,
+    pub(super) chart: Chart,
+    pub(super) images: Vec<Image>,
+    pub(super) notes: Vec<String>,
+}
+
+/// A container of the release.
+#[derive(Debug)]
+pub(super) struct Image {
+    pub(super) container: Container,
+    /// `None` if Belay does not update it.
+    pub(super) followed: Option<Followed>,
+}
+
+#[derive(Debug)]
+pub(super) struct Followed {
+    pub(super) target: String,
+    /// The repository of the live image.
+    pub(super) repository: Option<Repository>,
+    pub(super) version: Result<Version, Unhealthy>,
+}
+
+impl Image {
+    pub(super) fn target(&self) -> Option<&str> {
+        Some(&self.followed.as_ref()?.target)
+    }
+
+    pub(super) fn version(&self) -> Option<&Version> {
+        self.followed.as_ref()?.version.as_ref().ok()
+    }
+
+    /// The repository to look for in the values.
+    pub(super) fn repository(&self) -> Option<&Repository> {
+        match &self.container.rendered {
+            Some(rendered) => Some(rendered.repository()),
+            None => self.followed.as_ref()?.repository.as_ref(),
+        }
+    }
+}
+
+impl Installation {
+    /// `containers` are those of `record`. Each snapshot needs its workload and its Releases.
+    pub fn of(
+        record: Record,
+        chart: Chart,
+        containers: Vec<Container>,
+        targets: &[Snapshot],
+        prefix: Option<&AnnotationPrefix>,
+    ) -> Result<Self, Error> {
+        let images = containers.into_iter().map(|container| Image { container, followed: None });
+        let name = record.name.clone();
+        let mut installation = Self { name, chart, images: images.collect(), notes: Vec::new() };
+
+        let source = Source::Release(Box::new(record));
+        for snapshot in targets {
+            installation.add(snapshot, &source, &snapshot.prefix(prefix))?;
+        }
+        if installation.images.iter().all(|image| image.followed.is_none()) {
+            let name = &installation.name;
+            let mut error =
+                Error::other(format!("Belay updates no workload of the Helm release {name}"));
+            error.causes = installation.notes;
+            return Err(error.hint("kubectl release doctor says what a workload lacks"));
+        }
+        Ok(installation)
+    }
+
+    fn add(
+        &mut self,
+        snapshot: &Snapshot,
+        source: &Source,
+        prefix: &AnnotationPrefix,
+    ) -> Result<(), Error> {
+        let target = &snapshot.name;
+        let unknown = |why: &str| Error::other(format!("read the state of {target}: {why}"));
+        snapshot.required_target()?;
+        snapshot.releases.get().map_err(|why| unknown(why.describe()))?;
+        if let Some(why) = snapshot.unread.first() {
+            return Err(unknown(why));
+        }
+        let workload = snapshot.workload.get().map_err(|why| unknown(why.describe()))?;
+        let (Some(workload), Some(status)) = (workload, snapshot.status()) else {
+            return Err(unknown("its workload does not exist"));
+        };
+
+        if Summary::of(Some(status)).is_observed() {
+            self.notes.push(format!("{target} is left out, because Belay only observes it"));
+            return Ok(());
+        }
+        if let Some(outage) = snapshot.outage() {
+            self.notes.push(format!("{}, so what is healthy may have changed", outage.fact));
+        }
+
+        let live = Live::of(workload, prefix);
+        let release = healthy::release(status, snapshot.releases.values());
+        for running in live.followed(&status.containers, prefix) {
+            let in_chart = self.images.iter_mut().find(|Image { container, .. }| {
+                (&container.namespace, &container.kind) == (&snapshot.namespace, &live.kind)
+                    && (&container.workload, &container.name) == (&live.name, &running.name)
+            });
+            // A container that a webhook has added is none of the chart's.
+            let Some(image) = in_chart else { continue };
+
+            let declared = Declared::of(source, &live, running, prefix);
+            let live_image = running.image.parse::<ImageRef>().ok();
+            image.container.rendered = declared.and_then(|chart| chart.image.ok()?.parse().ok());
+            image.followed = Some(Followed {
+                target: target.clone(),
+                repository: live_image.map(|image| image.repository().clone()),
+                version: release
+                    .clone()
+                    .and_then(|release| healthy::version(release, &running.name)),
+            });
+
+            if let Ok(release) = &release
+                && !healthy::runs(release, &running.image)
+            {
+                self.notes.push(format!(
+                    "{target} is at {}, which is not known to be healthy, so the values get {}",
+                    short(&running.image),
+                    history::first_image(release).map_or(history::tag(release), short),
+                ));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,107 @@
+//! Works out how values files must change so that plain Helm renders the versions that run.
+//!
+//! Belay updates the cluster and never Git, so a rebuilt cluster would start old versions. A wrong
+//! edit is worse than none: it is merged unread, and takes effect only when the cluster is lost.
+//! Therefore any doubt about a key is an error, and then no file changes.
+//!
+//! `healthy` chooses each target's version, `search` and `choice` find its keys, `slot` spells the
+//! values, `wanted` collects them, and `edit` puts them into the files.
+
+pub mod chart;
+mod choice;
+mod edit;
+mod file;
+mod healthy;
+mod installation;
+mod key;
+mod search;
+mod slot;
+mod templates;
+mod wanted;
+
+pub use self::{choice::NamedKey, file::ValuesFile, installation::Installation};
+use self::{slot::Setting, wanted::Wanted};
+use crate::Error;
+
+#[derive(Debug)]
+pub struct Plan {
+    /// The files after the edit, in their order.
+    pub files: Vec<ValuesFile>,
+    /// One sentence for each value that changes.
+    pub changes: Vec<String>,
+    /// Lines for standard error.
+    pub notes: Vec<String>,
+    /// Whether every target has a healthy version.
+    pub is_complete: bool,
+}
+
+impl Installation {
+    /// Edits the files that Helm gets, given in Helm's order.
+    pub fn update(&self, files: &[ValuesFile], named: &[NamedKey]) -> Result<Plan, Error> {
+        let mut plan = self.empty_plan(files.to_vec());
+        let all = self.wanted(named, &mut plan)?;
+
+        let before = edit::effective(&self.chart, files);
+        for wanted in &all {
+            let Setting { key, value } = &wanted.setting;
+            let text = key.text_in(&before);
+            if text == *value
+                || (text == key.text_in(&self.chart.values) && self.stays(wanted, &all))
+            {
+                continue;
+            }
+
+            let is_in_a_file = files.iter().any(|file| file.sets(key));
+            if !is_in_a_file && key.value_in(&self.chart.supplied).is_some() {
+                plan.notes.push(format!(
+                    "warning: Helm last got {key} from --set or from another file; remove it \
+                     there, or it may override this value"
+                ));
+            }
+            edit::apply(&self.chart, &mut plan.files, wanted, &all)?;
+            plan.changes.push(format!("{} needs {key}: \"{value}\"", wanted.target));
+        }
+        Ok(plan)
+    }
+
+    /// Makes a file that has nothing but the versions.
+    pub fn new_file(&self, named: &[NamedKey]) -> Result<Plan, Error> {
+        let heading = format!(
+            "# The versions of the Helm release {}. Give Helm this file last.\n",
+            self.name
+        );
+        let file = ValuesFile::parse("a new file", heading.as_bytes());
+        let mut plan = self.empty_plan(vec![file.map_err(|why| Error::other(why.to_string()))?]);
+
+        let all = self.wanted(named, &mut plan)?;
+        for wanted in &all {
+            let Setting { key, value } = &wanted.setting;
+            if let Some(list) = key.list() {
+                return Err(Error::other(format!(
+                    "set {key} in a new file: Helm does not merge lists"
+                ))
+                .hint(format!("name the file that has {list} with -f")));
+            }
+            if !value.is_empty() || !key.text_in(&self.chart.values).is_empty() {
+                edit::apply(&self.chart, &mut plan.files, wanted, &all)?;
+            }
+        }
+        Ok(plan)
+    }
+
+    /// Whether the release's own value goes on rendering the version. An empty tag does so until the
+    /// key that it falls back to changes.
+    fn stays(&self, wanted: &Wanted, all: &[Wanted]) -> bool {
+        let mut changing = all.iter().filter(|other| !other.is_rendered);
+        wanted.is_rendered
+            && !changing.any(|other| self.chart.falls_back(&wanted.setting.key, &other.setting.key))
+    }
+
+    fn empty_plan(&self, files: Vec<ValuesFile>) -> Plan {
+        let notes = self.notes.iter().map(|note| format!("note: {note}")).collect();
+        Plan { files, changes: Vec::new(), notes, is_complete: true }
+    }
+}
+
+#[cfg(test)]
+mod tests;

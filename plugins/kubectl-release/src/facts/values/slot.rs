@@ -1,0 +1,186 @@
+//! The place of an image's version in the values, and how the chart wants it written there.
+
+use belay_engine::image::{ImageRef, Repository};
+use serde_json::Value;
+
+use super::{healthy::Version, key::Key};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Slot {
+    pub key: Key,
+    /// The key that names the image's repository, if one does.
+    pub repository: Option<Key>,
+    pub form: Form,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Form {
+    /// `ghcr.io/acme/web:1.2.0`
+    Reference,
+    /// `1.2.0`
+    Tag { affixes: Affixes, digest: DigestPlace },
+    /// The chart takes nothing but a digest.
+    Digest(DigestKey),
+}
+
+/// Where a chart that takes a tag can take a digest.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum DigestPlace {
+    Key(DigestKey),
+    /// `1.2.0@sha256:…`
+    AfterTag,
+    /// The tag may also go into a label, where a digest is invalid.
+    Nowhere,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct DigestKey {
+    pub key: Key,
+    /// Whether the value goes without `sha256:`.
+    pub is_bare: bool,
+}
+
+/// What a template puts around a value to make the tag, such as `v` or `-alpine`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Affixes {
+    prefix: String,
+    suffix: String,
+}
+
+/// A value that a key must have.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Setting {
+    pub key: Key,
+    pub value: String,
+}
+
+/// Why no value makes the chart render an image.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Misfit {
+    #[error("{0} names another repository")]
+    Repository(Key),
+    #[error("the chart makes the tag from {key} as {}VALUE{}", affixes.prefix, affixes.suffix)]
+    Affixes { key: Key, affixes: Affixes },
+    #[error("{0} takes a tag, and the image has none")]
+    NoTag(Key),
+    #[error("{0} takes a digest, and the image has none")]
+    NoDigest(Key),
+}
+
+impl Affixes {
+    pub fn prefix(prefix: &str) -> Self {
+        Self { prefix: prefix.to_owned(), suffix: String::new() }
+    }
+
+    /// `None` if `tag` was not made from `value`.
+    pub fn between(value: &str, tag: &str) -> Option<Self> {
+        let (prefix, suffix) = tag.split_once(value)?;
+        let is_usual = matches!(prefix, "" | "v") && (suffix.is_empty() || suffix.starts_with('-'));
+        if value.is_empty() || !is_usual {
+            return None;
+        }
+        Some(Self { prefix: prefix.to_owned(), suffix: suffix.to_owned() })
+    }
+
+    fn strip<'t>(&self, tag: &'t str) -> Option<&'t str> {
+        tag.strip_prefix(&self.prefix)?.strip_suffix(&self.suffix)
+    }
+}
+
+impl Slot {
+    /// The values with which the chart renders `version`. `files` are the values in the user's
+    /// files, and `recorded` those of the release.
+    pub(super) fn settings(
+        &self,
+        version: &Version,
+        files: &Value,
+        recorded: &Value,
+    ) -> Result<Vec<Setting>, Misfit> {
+        let image = &version.image;
+        let repository = self.repository_in(image.repository(), files, recorded)?;
+        let setting = |value| Setting { key: self.key.clone(), value };
+        let pinned = image.digest().map(|digest| format!("@{digest}")).unwrap_or_default();
+
+        match &self.form {
+            Form::Reference => {
+                let tag = image.tag().map(|tag| format!(":{tag}")).unwrap_or_default();
+                Ok(vec![setting(format!("{repository}{tag}{pinned}"))])
+            }
+            Form::Digest(digest) if image.digest().is_some() => Ok(vec![digest.setting(image)]),
+            Form::Digest(_) => Err(Misfit::NoDigest(self.key.clone())),
+            Form::Tag { affixes, digest } => {
+                let tag = image.tag().map(|tag| {
+                    let misfit =
+                        Misfit::Affixes { key: self.key.clone(), affixes: affixes.clone() };
+                    affixes.strip(tag).map(str::to_owned).ok_or(misfit)
+                });
+                match (tag.transpose()?, digest) {
+                    // Without a digest in the image this empties the key, because an old digest
+                    // would win over the new tag.
+                    (tag, DigestPlace::Key(digest)) => {
+                        Ok(tag.map(setting).into_iter().chain([digest.setting(image)]).collect())
+                    }
+                    (Some(tag), _) if self.drops_digest(version) => Ok(vec![setting(tag)]),
+                    (Some(tag), _) => Ok(vec![setting(tag + &pinned)]),
+                    (None, _) => Err(Misfit::NoTag(self.key.clone())),
+                }
+            }
+        }
+    }
+
+    /// Whether the image has a digest that is not written. A fixed tag such as `main` says nothing
+    /// without its digest, so it always gets one.
+    pub(super) fn drops_digest(&self, version: &Version) -> bool {
+        let Form::Tag { affixes, digest } = &self.form else { return false };
+        let has_no_place = match digest {
+            DigestPlace::Key(_) => false,
+            DigestPlace::AfterTag => !affixes.suffix.is_empty(),
+            DigestPlace::Nowhere => !affixes.suffix.is_empty() || !version.is_fixed_tag,
+        };
+        has_no_place && version.image.digest().is_some()
+    }
+
+    /// The repository as the values spell it. A file that has moved on to another repository must
+    /// not get this one's tag.
+    fn repository_in(
+        &self,
+        running: &Repository,
+        files: &Value,
+        recorded: &Value,
+    ) -> Result<String, Misfit> {
+        let Some(key) = &self.repository else { return Ok(running.spelled().to_owned()) };
+        let mut text = key.text_in(files);
+        if text.is_empty() {
+            text = key.text_in(recorded);
+        }
+
+        if !names_repository(&text, running) {
+            return Err(Misfit::Repository(key.clone()));
+        }
+        Ok(without_version(&text).to_owned())
+    }
+}
+
+impl DigestKey {
+    fn setting(&self, image: &ImageRef) -> Setting {
+        let digest = image.digest().unwrap_or_default();
+        let value = if self.is_bare { digest.trim_start_matches("sha256:") } else { digest };
+        Setting { key: self.key.clone(), value: value.to_owned() }
+    }
+}
+
+/// Whether a value names the repository or its end. The registry often has a key of its own.
+pub(super) fn names_repository(value: &str, repository: &Repository) -> bool {
+    let literal = without_version(value).rsplit("}}").next().unwrap_or_default();
+    let literal = literal.trim_start_matches('/');
+    repository.spelled().ends_with(&format!("/{literal}"))
+        || literal.parse().is_ok_and(|named| repository.is_copy_of(&named))
+}
+
+fn without_version(reference: &str) -> &str {
+    let name = reference.split('@').next().unwrap_or_default();
+    match name.rsplit_once(':') {
+        Some((repository, tag)) if !tag.contains('/') => repository,
+        _ => name,
+    }
+}

@@ -1,0 +1,187 @@
+//! Reads in a chart's templates which values make up an image.
+//!
+//! Values alone cannot tell two keys with the same image apart, nor show whether a template puts a
+//! `v` before an empty tag. This module does not run templates. It recognises the plain ways to
+//! write an image, and answers "unknown" for all others.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{key::Key, slot::Affixes};
+
+const APP_VERSION: &str = ".Chart.AppVersion";
+
+#[derive(Debug, Clone, Default)]
+pub struct Templates {
+    /// By their paths in the chart.
+    files: BTreeMap<String, String>,
+    /// The texts of `define`, by name.
+    named: BTreeMap<String, String>,
+}
+
+/// The `image:` lines of a template, and the lines of the named templates that those call.
+#[derive(Debug, Default)]
+pub struct ImageLines<'t> {
+    lines: Vec<&'t str>,
+    /// Whether a part of an image comes from a text that is not among the lines.
+    is_partial: bool,
+}
+
+/// What stands between `{{` and `}}`, with the text before it on its line.
+struct Action<'t> {
+    before: &'t str,
+    code: &'t str,
+}
+
+impl Templates {
+    pub fn new(mut files: BTreeMap<String, String>) -> Self {
+        files.remove("templates/NOTES.txt");
+        let definitions = files.values().flat_map(|text| text.split("define \"").skip(1));
+        let named = definitions.filter_map(|definition| {
+            let (name, rest) = definition.split_once('"')?;
+            Some((name.to_owned(), rest.split_once("}}")?.1.to_owned()))
+        });
+        let named = named.collect();
+        Self { files, named }
+    }
+
+    /// Whether any template names the key, or a key below it.
+    pub fn mention(&self, key: &Key) -> bool {
+        let mut named = self.files.values().flat_map(|text| words(text)).filter_map(key_of);
+        named.any(|named| named.is_within(key))
+    }
+
+    /// Whether a template writes `sha256:` itself, directly before this value.
+    pub fn add_algorithm(&self, key: &Key) -> bool {
+        let lines = self.files.values().flat_map(|text| text.lines());
+        lines.flat_map(actions).any(|action| action.before.ends_with("sha256:") && action.has(key))
+    }
+
+    /// Whether one action reads both keys, as when one is the default for the other.
+    pub fn combine(&self, key: &Key, other: &Key) -> bool {
+        let lines = self.files.values().flat_map(|text| text.lines());
+        lines.flat_map(actions).any(|action| action.has(key) && action.has(other))
+    }
+
+    /// Whether a tag goes only into images of this repository. A digest after it would break a
+    /// label, or the image of another repository.
+    pub fn use_only_with(&self, tag: &Key, repository: &Key) -> bool {
+        let in_images: BTreeSet<_> =
+            self.files.keys().flat_map(|path| self.image_lines(path).lines).collect();
+        let has = |line: &str, key: &Key| actions(line).any(|action| action.has(key));
+        let ending = format!(".{}", tag.name());
+
+        let lines = self.files.values().flat_map(|text| text.lines());
+        let mut with_a_tag = lines.filter(|line| words(line).any(|word| word.ends_with(&ending)));
+        with_a_tag.all(|line| {
+            let is_another_image =
+                line.contains("image:") && has(line, tag) && !has(line, repository);
+            in_images.contains(line) && !is_another_image
+        })
+    }
+
+    pub fn image_lines(&self, path: &str) -> ImageLines<'_> {
+        let file = self.files.get(path).map_or("", String::as_str);
+        let mut own = self.with_called(file.lines().collect()).lines;
+        own.retain(|line| line.contains("image:") && !line.trim_start().starts_with('#'));
+
+        let continues = |line: &&str| line.trim_end().ends_with([':', '>', '|', '-']);
+        let is_partial = own.is_empty() || own.iter().any(continues);
+        let all = self.with_called(own);
+        ImageLines { is_partial: is_partial || all.is_partial, ..all }
+    }
+
+    /// Adds the lines of every named template that these lines call, directly or not.
+    fn with_called<'t>(&'t self, mut lines: Vec<&'t str>) -> ImageLines<'t> {
+        let mut seen = BTreeSet::new();
+        let mut is_partial = false;
+        let mut next = 0;
+        while let Some(&line) = lines.get(next) {
+            next += 1;
+            for name in called(line).filter(|&name| seen.insert(name)) {
+                match self.named.get(name) {
+                    Some(text) => lines.extend(text.lines()),
+                    None => is_partial = true,
+                }
+            }
+        }
+        ImageLines { lines, is_partial }
+    }
+}
+
+impl ImageLines<'_> {
+    /// The values that the lines read. It is `None` if they may read others too, as through a
+    /// variable, `with` or `range`.
+    pub fn keys(&self) -> Option<BTreeSet<Key>> {
+        let is_open = |line: &&str| line.matches("{{").count() > line.matches("}}").count();
+        let mut own_lines = self.lines.iter().filter(|line| line.contains("image:")).copied();
+        if self.is_partial || own_lines.any(|line| is_open(&line)) {
+            return None;
+        }
+
+        let mut keys = BTreeSet::new();
+        for action in self.lines.iter().flat_map(|line| actions(line)) {
+            let passes_context = called(action.code).next().is_some();
+            for word in words(action.code).filter(|word| word.starts_with(['.', '$'])) {
+                let is_context = passes_context && matches!(word, "." | "$");
+                if let Some(key) = key_of(word) {
+                    keys.insert(key);
+                } else if !is_context && !word.contains(".Chart.") {
+                    return None;
+                }
+            }
+        }
+        Some(keys)
+    }
+
+    /// What the template would put around a tag in `key`, which was empty when it rendered `tag`.
+    pub fn affixes(&self, key: &Key, tag: &str, app_version: &str) -> Option<Affixes> {
+        let actions = self.lines.iter().flat_map(|line| actions(line));
+        actions.filter(|action| action.has(key)).find_map(|action| action.affixes(tag, app_version))
+    }
+}
+
+impl Action<'_> {
+    fn has(&self, key: &Key) -> bool {
+        words(self.code).filter_map(key_of).any(|named| named == *key)
+    }
+
+    fn affixes(&self, tag: &str, app_version: &str) -> Option<Affixes> {
+        let formats = self.code.contains("print");
+        if !formats
+            && self.code.contains(APP_VERSION)
+            && let Some(affixes) = Affixes::between(app_version, tag)
+        {
+            return Some(affixes);
+        }
+
+        // `default (printf "v%s" .Chart.AppVersion)` adds nothing to a tag that is set.
+        let formats_default = self.code.contains(&format!("\" {APP_VERSION}"));
+        let before_tag =
+            if formats && !formats_default { self.code.split_once("%s\"")?.0 } else { self.before };
+        match before_tag.rsplit_once(':')?.1 {
+            prefix @ ("" | "v") => Some(Affixes::prefix(prefix)),
+            _ => None,
+        }
+    }
+}
+
+fn actions(line: &str) -> impl Iterator<Item = Action<'_>> {
+    let parts = line.split("}}").filter_map(|part| part.split_once("{{"));
+    let actions = parts.map(|(before, code)| Action { before, code });
+    actions.filter(|action| !action.code.trim_start_matches(['-', ' ']).starts_with("/*"))
+}
+
+fn words(code: &str) -> impl Iterator<Item = &str> {
+    code.split(|letter: char| !letter.is_alphanumeric() && !"_.$".contains(letter))
+}
+
+/// The key in a word such as `$.Values.image.tag`.
+fn key_of(word: &str) -> Option<Key> {
+    Some(Key::of(word.split_once(".Values.")?.1.split('.')))
+}
+
+/// The names of the templates that a text calls.
+fn called(text: &str) -> impl Iterator<Item = &str> {
+    let calls = ["include \"", "template \""].into_iter().flat_map(|call| text.split(call).skip(1));
+    calls.filter_map(|rest| Some(rest.split_once('"')?.0))
+}

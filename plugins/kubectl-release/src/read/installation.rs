@@ -1,0 +1,62 @@
+//! Reads a Helm release together with the targets among its workloads.
+
+use std::collections::BTreeSet;
+
+use belay_api::{AnnotationPrefix, shell::quote};
+use belay_render_rules::record::Record;
+use futures::{StreamExt as _, stream};
+use kube::ResourceExt as _;
+
+use super::{Parts, fleet::workload_of};
+use crate::{
+    Class, Cluster, Error,
+    facts::{
+        helm::record,
+        values::{Installation, chart},
+    },
+};
+
+/// How many targets are read at once.
+const CONCURRENCY: usize = 8;
+
+impl Cluster {
+    /// Reads the release's deployed revision, because a failed one may have other values.
+    pub async fn installation(
+        &self,
+        release: &str,
+        prefix: Option<&AnnotationPrefix>,
+    ) -> Result<Installation, Error> {
+        let namespace = &self.namespace;
+        let secrets = self.helm_records(namespace, release).await?;
+        let Some(secret) = secrets.last() else {
+            let message = format!("there is no Helm release {release} in namespace {namespace}");
+            let hint = format!("helm list -n {} shows the names", quote(namespace));
+            return Err(Error::new(Class::NotFound, message).hint(hint));
+        };
+        let unreadable = |why| Error::other(format!("read the Helm release {release}: {why}"));
+        let record: Record = record::read(secret).map_err(unreadable)?;
+        let chart = record::read_as(secret).map_err(unreadable)?;
+        let containers = chart::containers(&record);
+
+        let namespaces: BTreeSet<_> =
+            containers.iter().map(|container| container.namespace.clone()).collect();
+        let mut targets = Vec::new();
+        for namespace in namespaces {
+            for target in self.targets(Some(&namespace), None).await? {
+                let is_in_release = containers.iter().any(|container| {
+                    let workload = (container.kind.as_str(), container.workload.as_str());
+                    container.namespace == namespace && workload_of(&target) == Some(workload)
+                });
+                if is_in_release {
+                    targets.push((namespace.clone(), target.name_any()));
+                }
+            }
+        }
+
+        let parts = Parts { releases: true, lease: true, ..Parts::default() };
+        let reads: Vec<_> =
+            targets.iter().map(|(namespace, name)| self.snapshot(namespace, name, parts)).collect();
+        let snapshots: Vec<_> = stream::iter(reads).buffered(CONCURRENCY).collect().await;
+        Installation::of(record, chart, containers, &snapshots, prefix)
+    }
+}

@@ -1,0 +1,123 @@
+//! Replaces files so that a crash or a full disk never leaves half of one.
+
+use std::{
+    fs,
+    io::{self, Write as _},
+    path::{Path, PathBuf},
+};
+
+use tempfile::NamedTempFile;
+
+use crate::{Error, facts::values::ValuesFile};
+
+pub(super) struct Replacement<'a> {
+    pub(super) path: &'a Path,
+    pub(super) before: &'a ValuesFile,
+    pub(super) after: &'a ValuesFile,
+}
+
+/// The new content, in a file beside the one that it will replace.
+struct Prepared {
+    new: NamedTempFile,
+    old: PathBuf,
+}
+
+/// Prepares all files before it replaces the first.
+pub(super) fn replace_all(replacements: &[Replacement<'_>]) -> Result<(), Error> {
+    let failed = |replacement: &Replacement<'_>, why: io::Error| {
+        Error::other(format!("write the values file {}: {why}", replacement.after.name))
+    };
+
+    let mut all = Vec::new();
+    for replacement in replacements {
+        all.push(prepare(replacement).map_err(|why| failed(replacement, why))?);
+    }
+    for (replacement, prepared) in replacements.iter().zip(all) {
+        prepared.new.persist(prepared.old).map_err(|why| failed(replacement, why.error))?;
+    }
+    Ok(())
+}
+
+fn prepare(replacement: &Replacement<'_>) -> io::Result<Prepared> {
+    // A symbolic link stays, and the file that it points to is replaced.
+    let old = fs::canonicalize(replacement.path)?;
+    let metadata = fs::metadata(&old)?;
+    if !metadata.is_file() {
+        return Err(io::Error::other("it is not a regular file"));
+    }
+    if metadata.permissions().readonly() {
+        return Err(io::Error::other("it is read-only; make it writable first"));
+    }
+    if fs::read(&old)? != replacement.before.bytes() {
+        return Err(io::Error::other("it has changed since it was read; run the command again"));
+    }
+
+    let mut new = NamedTempFile::new_in(old.parent().unwrap_or(&old))?;
+    new.write_all(&replacement.after.bytes())?;
+    #[cfg(unix)]
+    {
+        use std::os::unix::fs::{MetadataExt as _, fchown};
+        // Only root may give a file away. For others it becomes their own, as with any editor.
+        let _ = fchown(new.as_file(), None, Some(metadata.gid()));
+        let _ = fchown(new.as_file(), Some(metadata.uid()), None);
+    }
+    new.as_file().set_permissions(metadata.permissions())?;
+    new.as_file().sync_all()?;
+    Ok(Prepared { new, old })
+}
+
+#[cfg(test)]
+#[cfg(unix)]
+mod tests {
+    use std::os::unix::fs::{PermissionsExt as _, symlink};
+
+    use super::*;
+
+    const OLD: &str = "tag: old\n";
+    const NEW: &str = "tag: new\n";
+
+    fn replace(paths: &[&Path]) -> Result<(), Error> {
+        let before = &ValuesFile::parse("values.yaml", OLD.as_bytes()).unwrap();
+        let after = &ValuesFile::parse("values.yaml", NEW.as_bytes()).unwrap();
+        let all: Vec<_> = paths.iter().map(|path| Replacement { path, before, after }).collect();
+        replace_all(&all)
+    }
+
+    fn file(path: PathBuf, text: &str, mode: u32) -> PathBuf {
+        fs::write(&path, text).unwrap();
+        fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
+        path
+    }
+
+    #[test]
+    fn a_file_keeps_its_mode_and_its_link() {
+        let folder = tempfile::tempdir().unwrap();
+        let real = file(folder.path().join("real"), OLD, 0o640);
+        let link = folder.path().join("link");
+        symlink("real", &link).unwrap();
+
+        replace(&[&link]).unwrap();
+        assert!(link.is_symlink());
+        assert_eq!(fs::read_to_string(&real).unwrap(), NEW);
+        assert_eq!(fs::metadata(&real).unwrap().permissions().mode() & 0o777, 0o640);
+    }
+
+    #[rstest::rstest]
+    #[case(OLD, 0o444, "read-only")]
+    #[case("tag: edited\n", 0o644, "changed since")]
+    fn one_file_that_cannot_be_replaced_leaves_all_untouched(
+        #[case] text: &str,
+        #[case] mode: u32,
+        #[case] why: &str,
+    ) {
+        let folder = tempfile::tempdir().unwrap();
+        let first = file(folder.path().join("first"), OLD, 0o644);
+        let second = file(folder.path().join("second"), text, mode);
+
+        let error = replace(&[&first, &second]).unwrap_err();
+        assert!(error.message.contains(why), "{error}");
+        assert_eq!(fs::read_to_string(first).unwrap(), OLD);
+        assert_eq!(fs::read_to_string(second).unwrap(), text);
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 2);
+    }
+}

@@ -1,0 +1,2 @@
+followsGlobal: false
+image: {repository: registry.example/service, tag: ""}

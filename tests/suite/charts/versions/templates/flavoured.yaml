@@ -1,0 +1,2 @@
+{{ include "versions.head" "flavoured" }}
+        image: {{ include "versions.flavoured" . }}

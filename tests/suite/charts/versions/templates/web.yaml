@@ -1,0 +1,2 @@
+{{ include "versions.head" "web" }}
+        image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}

@@ -1,0 +1,2 @@
+{{ include "versions.head" "whole" }}
+        image: {{ .Values.wholeImage }}
