@@ -1,18 +1,23 @@
 //! The shell steps of the example jobs for GitHub Actions and GitLab.
 
-use std::{fs, os::unix::fs::symlink, path::Path, process::Output};
+use std::{
+    fs,
+    os::unix::fs::{PermissionsExt as _, symlink},
+    path::Path,
+    process::Output,
+};
 
 use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
 use belay_dist::{Platform, archive::Archive, sha256};
-use belay_suite::programs::beside_test;
+use belay_suite::{helms::Major, programs::beside_test};
 use belay_testkit::Cluster;
 use flate2::Compression;
 use rstest::rstest;
 use serde_json::Value;
 use tokio::process::Command;
 
-use super::session::top;
+use super::{bed::Bed, session::top};
 
 /// What GitHub's runner does after each step.
 const NEXT_STEP: &str = r#"
@@ -30,8 +35,8 @@ impl Job {
         let text = fs::read_to_string(top(&format!("docs/examples/ci/{service}.yaml")))?;
         let file: Value = serde_yaml::from_str(&text)?;
         let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
-        if service == "github" {
-            let job = &file["jobs"]["deploy"];
+        if let Some(jobs) = file["jobs"].as_object() {
+            let job = jobs.values().next().context("no job")?;
             let steps = items(&job["steps"]);
             let steps = steps.iter().filter_map(|step| step["run"].as_str());
             let script = steps.flat_map(|step| ["(\n", step, "\n)", NEXT_STEP]).collect();
@@ -62,6 +67,16 @@ impl Job {
     }
 }
 
+/// Puts a program's archive where the job downloads it, and returns its checksum.
+fn serve_archive(runner: &Path, program: &str) -> Result<String> {
+    let mut archive = Archive::default();
+    archive.program(program, fs::read(beside_test(program)?)?);
+    let archive = archive.pack(Compression::none())?;
+    let name = Platform { os: "linux", arch: "amd64" }.archive(program);
+    fs::write(runner.join(name), &archive)?;
+    Ok(sha256(&archive))
+}
+
 #[rstest]
 #[tokio::test]
 async fn a_job_refuses_a_wrong_archive_and_deploys_twice_on_one_runner(
@@ -73,22 +88,93 @@ async fn a_job_refuses_a_wrong_archive_and_deploys_twice_on_one_runner(
     let runner = folder.path();
     symlink(cluster.components().binary(helm)?, runner.join("helm"))?;
     symlink(top("tests/suite/charts/guide"), runner.join("chart"))?;
-    let mut archive = Archive::default();
-    archive.program("belay", fs::read(beside_test("belay")?)?);
-    let archive = archive.pack(Compression::none())?;
-    let name = Platform { os: "linux", arch: "amd64" }.archive("belay");
-    fs::write(runner.join(name), &archive)?;
+    let checksum = serve_archive(runner, "belay")?;
     let mut job = Job::read(service)?;
     job.script = job.script.replace("shop", &cluster.namespace("ci").await?);
 
     let refused = job.run(runner, &sha256(b"another archive")).await?;
     let said = String::from_utf8_lossy(&refused.stdout);
     ensure!(!refused.status.success() && said.trim_end().ends_with("FAILED"), "{refused:?}");
-    let checksum = sha256(&archive);
     for revision in ["REVISION: 1", "REVISION: 2"] {
         let ran = job.run(runner, &checksum).await?;
         let said = String::from_utf8_lossy(&ran.stdout);
         ensure!(ran.status.success() && said.contains(revision), "{ran:?}");
     }
+    Ok(())
+}
+
+/// Installs the release `web` at 1.0.0, and waits until that version is healthy.
+const INSTALL: &str = "```console
+$ kubectl create namespace shop
+$ kubectl config set-context --current --namespace shop
+$ helm install web ./chart --set image.tag=1.0.0
+$ kubectl wait --for=create releasetarget/web --timeout=2m
+$ kubectl release status web --until ready --timeout 2m
+```
+";
+
+/// A `gh` that knows one pull request, and logs what happens to it.
+const GH: &str = r#"#!/bin/bash
+case "$1 $2" in
+  'pr list') if [ -e "$HOME/open" ]; then echo 7; fi ;;
+  'pr create') touch "$HOME/open"; echo "$1 $2 $3 $4" >> "$HOME/gh.log" ;;
+  'pr close') rm "$HOME/open"; echo "$1 $2 $3" >> "$HOME/gh.log" ;;
+  *) exit 1 ;;
+esac
+"#;
+
+/// Commits `$TAG` to the main branch if it is new there, and then does what `actions/checkout` does.
+const CHECKOUT: &str = r#"
+git init --quiet --bare origin
+git init --quiet author
+printf 'image:\n  tag: %s # by hand\n' "$TAG" > author/values.yaml
+git -C author add values.yaml
+git -C author diff --cached --quiet ||
+  git -C author -c user.name=a -c user.email=a@example.com commit --quiet --message "$TAG"
+git -C author push --quiet ../origin HEAD:refs/heads/main
+rm -rf checkout
+git clone --quiet --depth 1 --branch main "file://$HOME/origin" checkout
+cd checkout
+KUBECONFIG_TEXT=$(cat "$KUBECONFIG")
+unset KUBECONFIG
+"#;
+
+#[tokio::test]
+async fn the_scheduled_job_keeps_one_pull_request_open_while_git_is_behind() -> Result<()> {
+    Bed::installed().await?.play_with("job", INSTALL, Major::Four, "").await?;
+    let folder = tempfile::tempdir()?;
+    let runner = folder.path();
+    let checksum = serve_archive(runner, "kubectl-release")?;
+    fs::write(runner.join("gh"), GH)?;
+    fs::set_permissions(runner.join("gh"), fs::Permissions::from_mode(0o755))?;
+
+    let mut job = Job::read("github-values")?;
+    job.script.insert_str(0, CHECKOUT);
+    job.variables["NAMESPACE"] = "shop-job".into();
+    let mut run = async |release: &str, tag_in_git: &str| {
+        job.variables["RELEASE"] = release.into();
+        job.variables["TAG"] = tag_in_git.into();
+        job.run(runner, &checksum).await
+    };
+    let in_origin = async |words: [&str; 2]| {
+        let git = Command::new("git").current_dir(runner.join("origin")).args(words).output();
+        anyhow::Ok(String::from_utf8(git.await?.stdout)?)
+    };
+
+    let mut commits = Vec::new();
+    for tag_in_git in ["0.9.0", "0.9.0", "1.0.0"] {
+        let ran = run("web", tag_in_git).await?;
+        ensure!(ran.status.success(), "{ran:?}");
+        commits.push(in_origin(["rev-parse", "belay/shop-job/web"]).await?);
+    }
+    let proposed = in_origin(["show", "belay/shop-job/web:values.yaml"]).await?;
+    assert_eq!(proposed, "image:\n  tag: 1.0.0 # by hand\n");
+    assert_eq!(commits[0], commits[1], "the same change is not pushed again");
+
+    let failed = run("missing", "0.8.0").await?;
+    let said = String::from_utf8_lossy(&failed.stderr);
+    ensure!(!failed.status.success() && said.contains("no Helm release"), "{failed:?}");
+    let calls = fs::read_to_string(runner.join("gh.log"))?;
+    assert_eq!(calls, "pr create --head belay/shop-job/web\npr close 7\n");
     Ok(())
 }
