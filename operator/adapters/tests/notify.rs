@@ -53,7 +53,9 @@ fn event(target: &str) -> Event {
         to_label: None,
         reason: "Baked".to_owned(),
         cause: None,
+        advice: None,
         next: "kubectl release status".to_owned(),
+        release_notes: None,
     }
 }
 
@@ -253,8 +255,9 @@ fn trusting(authority: &Authority) -> Vec<CertificateDer<'static>> {
 #[tokio::test]
 async fn each_webhook_gets_what_it_has_subscribed_to_in_its_format() {
     let receivers = [(); 2].map(|()| Receiver::start(None, &[]).unwrap());
-    let origins =
-        receivers.each_ref().map(|one| format!("http://chat.example:{}", one.server.port));
+    let origins = receivers
+        .each_ref()
+        .map(|receiver| format!("http://chat.example:{}", receiver.server.port));
     let mut scene = Scene::new(&[&origins[0], &origins[1]]);
     let own = Subscription { namespaces: vec!["pay".to_owned()], ..Subscription::default() };
     let short =
@@ -267,7 +270,7 @@ async fn each_webhook_gets_what_it_has_subscribed_to_in_its_format() {
     for webhook in [0, 1] {
         scene.counted(webhook, Outcome::Delivered, 1).await;
     }
-    let [own, short] = receivers.map(|one| one.requests()[0].body.clone());
+    let [own, short] = receivers.map(|receiver| receiver.requests()[0].body.clone());
     assert_eq!(own["events"][0]["target"], "ledger");
     let text = "`shop/api` failed to update. Next: `kubectl release status`";
     assert_eq!(short, serde_json::json!({ "text": text }));

@@ -2,15 +2,15 @@
 
 use std::fmt;
 
-/// A status shows both parts. A notification shows only the cause, because the advised command may change
-/// the cluster, and should be run only by someone who has looked at the status first.
+/// A status shows both parts. A notification shows only the cause, and gets its next step from
+/// [`crate::advice`], which checks that the step is safe.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Message {
     pub cause: String,
     /// A command to run, with a few words before it.
     pub advice: Option<String>,
     /// The advised command alone, if it is urgent and only the plan can work it out.
-    /// `status`, `why` and notifications all show this one.
+    /// `status`, `why` and notifications all propose it as the next step.
     pub command: Option<String>,
 }
 
@@ -35,6 +35,9 @@ impl<Text: AsRef<str>> From<Text> for Message {
 impl fmt::Display for Message {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.cause)?;
-        self.advice.iter().try_for_each(|advice| write!(f, "; {advice}"))
+        if let Some(advice) = &self.advice {
+            write!(f, "; {advice}")?;
+        }
+        Ok(())
     }
 }

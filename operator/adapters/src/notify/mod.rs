@@ -1,7 +1,7 @@
 //! Sends notifications to webhooks, best effort.
 //!
-//! Each webhook has a bounded queue and a task of its own, so a slow receiver delays neither a reconcile nor
-//! another webhook.
+//! Each webhook has a bounded queue and a task of its own, so a slow receiver delays neither a
+//! reconcile nor another webhook.
 
 mod signature;
 mod webhook;
@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use belay_engine::notification::{Backlog, Event, Format, Message, Subscription};
+use belay_engine::notification::{Backlog, Event, Format, GithubSite, Message, Subscription};
 use data_encoding::HEXLOWER;
 use rustls::pki_types::CertificateDer;
 use sha2::{Digest as _, Sha256};
@@ -35,6 +35,8 @@ pub struct Settings {
     pub subscriptions: BTreeMap<String, Subscription>,
     /// Tells apart the clusters that post to one channel.
     pub cluster: Option<String>,
+    /// Where links to release notes lead.
+    pub github: GithubSite,
     pub hosts: HostPolicy,
     pub ca: Vec<CertificateDer<'static>>,
     pub proxy: Option<Proxy>,
@@ -55,8 +57,12 @@ pub struct Timing {
 
 impl Default for Timing {
     fn default() -> Self {
-        let [gather, interval, retry, timeout] = [1, 30, 5, 15].map(Duration::from_secs);
-        Self { gather, interval, retry, timeout }
+        Self {
+            gather: Duration::from_secs(1),
+            interval: Duration::from_secs(30),
+            retry: Duration::from_secs(5),
+            timeout: Duration::from_secs(15),
+        }
     }
 }
 
@@ -66,6 +72,7 @@ impl Settings {
             folders,
             subscriptions: BTreeMap::new(),
             cluster: None,
+            github: GithubSite::default(),
             hosts,
             ca: Vec::new(),
             proxy: None,
@@ -74,18 +81,27 @@ impl Settings {
         }
     }
 
-    /// Like the registry client, it ignores `HTTPS_PROXY` and connects only to addresses that were checked.
+    /// Like the registry client, it ignores `HTTPS_PROXY` and connects only to addresses that were
+    /// checked.
     fn client(&self, hosts: &Arc<HostPolicy>) -> Result<reqwest::Client, SetupError> {
-        let http = egress::builder(&self.ca, self.proxy.as_ref())?;
-        let http = if self.proxy.is_some() { http } else { http.no_proxy() };
+        let mut builder = egress::builder(&self.ca, self.proxy.as_ref())?;
+        if self.proxy.is_none() {
+            builder = builder.no_proxy();
+        }
+
         let resolver = CheckedResolver {
             hosts: hosts.clone(),
             proxy: self.proxy.as_ref().map(|proxy| proxy.host.clone()),
             lookup: self.lookup.clone(),
         };
-        let http = http.user_agent(egress::USER_AGENT).timeout(self.timing.timeout);
-        // Messages are rare, and an idle connection may have been closed by the next one.
-        Ok(http.pool_max_idle_per_host(0).dns_resolver(Arc::new(resolver)).build()?)
+        let client = builder
+            .user_agent(egress::USER_AGENT)
+            .timeout(self.timing.timeout)
+            // Messages are rare, and an idle connection may have been closed by the next one.
+            .pool_max_idle_per_host(0)
+            .dns_resolver(Arc::new(resolver))
+            .build()?;
+        Ok(client)
     }
 }
 
@@ -110,6 +126,7 @@ type Count = dyn Fn(&str, Outcome, usize) + Send + Sync;
 /// Dropping it stops all deliveries.
 pub struct Notifier {
     outboxes: Vec<Arc<Outbox>>,
+    github: GithubSite,
     _tasks: JoinSet<()>,
 }
 
@@ -120,16 +137,16 @@ impl Notifier {
         count: impl Fn(&str, Outcome, usize) + Send + Sync + 'static,
     ) -> Result<Self, SetupError> {
         let hosts = Arc::new(settings.hosts.clone());
-        let (http, count) = (settings.client(&hosts)?, Arc::new(count));
-        let (mut outboxes, mut tasks) = (Vec::new(), JoinSet::new());
+        let http = settings.client(&hosts)?;
+        let count = Arc::new(count);
+
+        let mut outboxes = Vec::new();
+        let mut tasks = JoinSet::new();
         for folder in &settings.folders {
             let webhook = Webhook::new(folder.clone(), hosts.clone(), http.clone());
+            let subscription = settings.subscriptions.get(&webhook.name).cloned();
             let outbox = Arc::new(Outbox {
-                subscription: settings
-                    .subscriptions
-                    .get(&webhook.name)
-                    .cloned()
-                    .unwrap_or_default(),
+                subscription: subscription.unwrap_or_default(),
                 webhook,
                 cluster: settings.cluster.clone(),
                 timing: settings.timing,
@@ -140,7 +157,11 @@ impl Notifier {
             tasks.spawn(outbox.clone().run());
             outboxes.push(outbox);
         }
-        Ok(Self { outboxes, _tasks: tasks })
+        Ok(Self { outboxes, github: settings.github.clone(), _tasks: tasks })
+    }
+
+    pub fn github(&self) -> &GithubSite {
+        &self.github
     }
 
     /// Queues an event for every webhook that wants it, and returns at once.
@@ -151,6 +172,7 @@ impl Notifier {
     }
 }
 
+/// The events that wait for one webhook, and the task that sends them.
 struct Outbox {
     webhook: Webhook,
     subscription: Subscription,
@@ -167,7 +189,8 @@ impl Outbox {
     }
 
     fn push(&self, event: Event) {
-        let (dropped, webhook) = (self.backlog().push(event), &self.webhook.name);
+        let webhook = &self.webhook.name;
+        let dropped = self.backlog().push(event);
         if let Some(Event { namespace, target, .. }) = dropped {
             tracing::warn!(webhook, namespace, target, "notification dropped: the queue is full");
             (self.count)(webhook, Outcome::Dropped, 1);
@@ -182,13 +205,16 @@ impl Outbox {
             (self.count)(webhook, outcome, 0);
         }
         if let Err(error) = self.webhook.read_secret().await {
+            let error = error.to_string();
             tracing::warn!(webhook, error, "notifications cannot be sent until this is corrected");
         }
+
         loop {
             while self.backlog().is_empty() {
                 self.added.notified().await;
             }
             wait(self.timing.gather).await;
+
             let events = self.backlog().take();
             let (outcome, retry_after) = self.deliver(&events).await;
             (self.count)(webhook, outcome, events.len());
@@ -196,21 +222,27 @@ impl Outbox {
         }
     }
 
+    fn body(&self, format: Format, events: &[Event]) -> String {
+        let message = Message::new(format, self.cluster.as_deref(), events);
+        // A message consists of strings, so it always has a JSON form.
+        serde_json::to_string(&message).unwrap_or_default()
+    }
+
     /// Also returns how long the receiver last asked to be left alone.
     async fn deliver(&self, events: &[Event]) -> (Outcome, Duration) {
-        // A struct of strings always has a JSON form.
-        let json = |format| {
-            let message = Message::new(format, self.cluster.as_deref(), events);
-            serde_json::to_string(&message).unwrap_or_default()
-        };
-        let (body, webhook) = (json(self.subscription.format), &self.webhook.name);
+        let webhook = &self.webhook.name;
+        let body = self.body(self.subscription.format, events);
         // Retries keep the id. Two messages differ at least in the times of their events.
-        let id = format!("msg_{}", HEXLOWER.encode(&Sha256::digest(json(Format::Full))[..16]));
-        let (mut attempt, mut backoff) = (1, self.timing.retry);
+        let digest = Sha256::digest(self.body(Format::Full, events));
+        let id = format!("msg_{}", HEXLOWER.encode(&digest[..16]));
+
+        let mut attempt = 1;
+        let mut backoff = self.timing.retry;
         loop {
             let Err(failure) = self.webhook.post(&id, &body).await else {
                 return (Outcome::Delivered, Duration::ZERO);
             };
+
             let error = failure.cause;
             if failure.is_final || attempt == ATTEMPTS {
                 tracing::error!(
@@ -222,9 +254,11 @@ impl Outbox {
                 );
                 return (Outcome::Dropped, failure.retry_after);
             }
+
             tracing::warn!(webhook, error, attempt, "notification failed; it will be retried");
             wait(backoff.max(failure.retry_after)).await;
-            (attempt, backoff) = (attempt + 1, backoff * 4);
+            attempt += 1;
+            backoff *= 4;
         }
     }
 }

@@ -9,13 +9,8 @@ pub(super) struct Keys(Vec<hmac::Key>);
 impl Keys {
     /// Reads one key from each line. `None` if any is invalid, or there is none.
     pub(super) fn parse(text: &str) -> Option<Self> {
-        let key = |line: &str| {
-            let bytes =
-                BASE64.decode(line.strip_prefix("whsec_").unwrap_or(line).as_bytes()).ok()?;
-            (24..=64).contains(&bytes.len()).then(|| hmac::Key::new(hmac::HMAC_SHA256, &bytes))
-        };
-        let keys: Vec<_> = text.split_whitespace().map(key).collect::<Option<_>>()?;
-        (!keys.is_empty()).then_some(Self(keys))
+        let keys: Vec<_> = text.split_whitespace().map(parse_key).collect::<Option<_>>()?;
+        if keys.is_empty() { None } else { Some(Self(keys)) }
     }
 
     /// The value of the header `webhook-signature`.
@@ -25,6 +20,15 @@ impl Keys {
             |key| format!("v1,{}", BASE64.encode(hmac::sign(key, content.as_bytes()).as_ref()));
         self.0.iter().map(signature).collect::<Vec<_>>().join(" ")
     }
+}
+
+fn parse_key(line: &str) -> Option<hmac::Key> {
+    let encoded = line.strip_prefix("whsec_").unwrap_or(line);
+    let bytes = BASE64.decode(encoded.as_bytes()).ok()?;
+    if !(24..=64).contains(&bytes.len()) {
+        return None;
+    }
+    Some(hmac::Key::new(hmac::HMAC_SHA256, &bytes))
 }
 
 #[cfg(test)]

@@ -1,8 +1,9 @@
 //! One request to one webhook.
 //!
-//! Whoever knows the address of a chat webhook can post to it, so no error contains any part of it.
+//! Whoever knows the address of a chat webhook can post to it, so no error contains any part of
+//! it.
 
-use std::{error::Error, iter, path::PathBuf, sync::Arc, time::Duration};
+use std::{error::Error, iter, path::PathBuf, str::FromStr, sync::Arc, time::Duration};
 
 use belay_connect::error_chain;
 use http::header::CONTENT_TYPE;
@@ -31,10 +32,26 @@ pub(super) struct Failure {
     pub(super) retry_after: Duration,
 }
 
-impl From<String> for Failure {
-    fn from(cause: String) -> Self {
+impl Failure {
+    fn temporary(cause: String) -> Self {
         Self { cause, is_final: false, retry_after: Duration::ZERO }
     }
+}
+
+/// Why a webhook's Secret cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum SecretError {
+    #[error("read {}: {cause}; the Secret must exist and have url and key", path.display())]
+    Unreadable { path: PathBuf, cause: String },
+    #[error("the Secret's url is invalid: {0}")]
+    InvalidUrl(<Url as FromStr>::Err),
+    #[error("the Secret's url {0}")]
+    RefusedUrl(&'static str),
+    #[error(
+        "the Secret's key is invalid: expected 24 to 64 bytes in base64, as from \
+         `openssl rand -base64 32`"
+    )]
+    InvalidKey,
 }
 
 impl Webhook {
@@ -44,26 +61,23 @@ impl Webhook {
     }
 
     /// Runs before each attempt, so a Secret can be corrected or replaced without a restart.
-    pub(super) async fn read_secret(&self) -> Result<(Url, Keys), String> {
-        let url = self.read("url").await?;
-        let url: Url =
-            url.parse().map_err(|error| format!("the Secret's url is invalid: {error}"))?;
-        self.hosts.check(&url).map_err(|why| refused(&why))?;
-        let keys = Keys::parse(&self.read("key").await?).ok_or(
-            "the Secret's key is invalid: expected 24 to 64 bytes in base64, as from `openssl rand -base64 32`",
-        )?;
+    pub(super) async fn read_secret(&self) -> Result<(Url, Keys), SecretError> {
+        let url: Url = self.read("url").await?.parse().map_err(SecretError::InvalidUrl)?;
+        self.hosts.check(&url).map_err(|refusal| refused(&refusal))?;
+
+        let keys = Keys::parse(&self.read("key").await?).ok_or(SecretError::InvalidKey)?;
         Ok((url, keys))
     }
 
-    async fn read(&self, file: &str) -> Result<String, String> {
+    async fn read(&self, file: &str) -> Result<String, SecretError> {
         let path = self.folder.join(file);
-        credential_file::read(&path).await.map_err(|error| {
-            format!("read {}: {error}; the Secret must exist and have url and key", path.display())
-        })
+        let text = credential_file::read(&path).await;
+        text.map_err(|error| SecretError::Unreadable { path, cause: error.to_string() })
     }
 
     pub(super) async fn post(&self, id: &str, body: &str) -> Result<(), Failure> {
-        let (url, keys) = self.read_secret().await?;
+        let (url, keys) =
+            self.read_secret().await.map_err(|error| Failure::temporary(error.to_string()))?;
         let timestamp = Timestamp::now().as_second();
         let request = self
             .http
@@ -73,17 +87,22 @@ impl Webhook {
             .header("webhook-id", id)
             .header("webhook-timestamp", timestamp)
             .body(body.to_owned());
+
         // The HTTP and TLS libraries would log the host.
         let response = request.send().with_subscriber(Dispatch::none()).await;
         // The response's body is never read: it may be endless, or repeat the address.
-        let response = response.map_err(|error| transport(error, &url))?;
+        let response =
+            response.map_err(|error| Failure::temporary(transport_error(error, &url)))?;
         let status = response.status();
         if status.is_success() {
             return Ok(());
         }
+
         let is_final = !status.is_server_error() && !matches!(status.as_u16(), 408 | 429);
         let hint = match status.as_u16() {
-            400 | 413 => "; it may not take this format: try the webhook's format text",
+            400 | 413 => {
+                "; it may not take this format: try the webhook's format text, or teams for Microsoft Teams"
+            }
             _ if is_final => "; check the Secret's url and key",
             _ => "",
         };
@@ -95,22 +114,22 @@ impl Webhook {
     }
 }
 
-fn refused(why: &Refusal) -> String {
-    let why = match why {
+fn refused(refusal: &Refusal) -> SecretError {
+    SecretError::RefusedUrl(match refusal {
         Refusal::Plain { .. } => {
             "has no TLS: use https, or name it in --allow-host as http://HOST:PORT"
         }
         Refusal::Form => "must begin with https:// and have no user or password",
         _ => "has a private address or another port than is allowed: name it in --allow-host",
-    };
-    format!("the Secret's url {why}")
+    })
 }
 
-fn transport(error: reqwest::Error, url: &Url) -> String {
+fn transport_error(error: reqwest::Error, url: &Url) -> String {
     let mut causes = iter::successors(error.source(), |&cause| cause.source());
-    if let Some(why) = causes.find_map(|cause| cause.downcast_ref::<Refusal>()) {
-        return refused(why);
+    if let Some(refusal) = causes.find_map(|cause| cause.downcast_ref::<Refusal>()) {
+        return refused(refusal).to_string();
     }
+
     // TLS errors name the host.
     error_chain(&error.without_url()).replace(url.host_str().unwrap_or("HOST"), "HOST")
 }

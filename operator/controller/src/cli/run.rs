@@ -39,8 +39,8 @@ pub struct Run {
     )]
     pub kinds: Vec<WorkloadKind>,
 
-    /// Delete an unready pod that blocks the rollout or rollback of an ordered StatefulSet; needs delete
-    /// on pods
+    /// Delete an unready pod that blocks the rollout or rollback of an ordered StatefulSet; needs
+    /// delete on pods
     #[arg(
         long,
         value_name = "true|false",
@@ -99,7 +99,8 @@ pub struct Run {
     #[arg(long, value_name = "FILE", env = "BELAY_REGISTRY_CA_FILE")]
     pub registry_ca_file: Option<PathBuf>,
 
-    /// A dockerconfigjson file with the operator's own registry credentials, read again before each use
+    /// A dockerconfigjson file with the operator's own registry credentials, read again before each
+    /// use
     #[arg(long, value_name = "FILE", env = "BELAY_REGISTRY_CREDENTIALS_FILE")]
     pub registry_credentials_file: Option<PathBuf>,
 
@@ -123,7 +124,8 @@ pub struct Run {
     #[arg(long, value_name = "URL", env = "BELAY_PROXY", hide_env_values = true)]
     pub proxy: Option<String>,
 
-    /// Hosts, domains and networks that are reached without the proxy, as in Go's NO_PROXY; repeatable
+    /// Hosts, domains and networks that are reached without the proxy, as in Go's NO_PROXY;
+    /// repeatable
     #[arg(
         long,
         value_name = "HOST",
@@ -147,8 +149,9 @@ pub struct Run {
     )]
     pub poll_interval: Duration,
 
-    /// If Helm restores an older image within this time after a Release became healthy, Belay treats
-    /// that as a manual rollback and keeps it, unless Helm only undoes an upgrade with `belay`
+    /// If Helm restores an older image within this time after a Release became healthy, Belay
+    /// treats that as a manual rollback and keeps it, unless Helm only undoes an upgrade with
+    /// `belay`
     #[arg(
         long,
         value_name = "D",
@@ -247,8 +250,8 @@ pub struct Run {
     #[arg(long, value_name = "HOST[/PATH]", value_delimiter = ',', env = "BELAY_ALLOW_REGISTRY")]
     pub allow_registry: Vec<RegistryRule>,
 
-    /// Allow a host with a loopback, link-local or private address. The port is optional; http:// also
-    /// allows plain HTTP; repeatable
+    /// Allow a host with a loopback, link-local or private address. The port is optional; http://
+    /// also allows plain HTTP; repeatable
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', env = "BELAY_ALLOW_HOST")]
     pub allow_host: Vec<AllowedHost>,
 
@@ -288,7 +291,8 @@ pub struct Run {
     #[arg(long, value_name = "DIR", value_delimiter = ',', env = "BELAY_NOTIFY_DIR")]
     pub notify_dir: Vec<PathBuf>,
 
-    /// Send the webhook whose directory is called NAME only the events of this namespace; repeatable
+    /// Send the webhook whose directory is called NAME only the events of this namespace;
+    /// repeatable
     #[arg(
         long,
         value_name = "NAME=NAMESPACE",
@@ -301,7 +305,8 @@ pub struct Run {
     #[arg(long, value_name = "NAME=TYPE", value_delimiter = ',', env = "BELAY_NOTIFY_TYPE")]
     pub notify_type: Vec<String>,
 
-    /// The format of that webhook's messages: full, the default, or text for only a short text; repeatable
+    /// The format of that webhook's messages: full (the default), text for only a short text, or
+    /// teams for Microsoft Teams; repeatable
     #[arg(long, value_name = "NAME=FORMAT", value_delimiter = ',', env = "BELAY_NOTIFY_FORMAT")]
     pub notify_format: Vec<String>,
 
@@ -336,7 +341,8 @@ pub struct Run {
     #[arg(long, value_name = "FILE", env = "BELAY_ADMIN_TOKEN_FILE")]
     pub admin_token_file: Option<PathBuf>,
 
-    /// A file with the secrets of the webhook for GitHub and registries, one per line. Without it, the webhook is off
+    /// A file with the secrets of the webhook for GitHub and registries, one per line. Without it,
+    /// the webhook is off
     #[arg(long, value_name = "FILE", env = "BELAY_WEBHOOK_SECRET_FILE")]
     pub webhook_secret_file: Option<PathBuf>,
 

@@ -11,7 +11,10 @@ mod registry;
 use std::{net::SocketAddr, path::PathBuf};
 
 use belay_adapters::{argocd::ArgoCd, notify, registry::HostPolicy};
-use belay_engine::settings::{Settings, Windows};
+use belay_engine::{
+    notification::GithubSite,
+    settings::{Settings, Windows},
+};
 
 pub use self::{
     allow::{Allow, CredentialRule, RegistryRule, RepoRule},
@@ -70,8 +73,8 @@ impl Scope {
     }
 }
 
-/// How long a source may fail before its targets stall: five poll intervals, but at least 30 seconds, so
-/// that the first lists after a start have time to finish.
+/// How long a source may fail before its targets stall: five poll intervals, but at least 30
+/// seconds, so that the first lists after a start have time to finish.
 fn lasting_failure(poll_interval: belay_api::Duration) -> belay_api::Duration {
     belay_api::Duration::from_secs(poll_interval.as_secs().saturating_mul(5).max(30))
 }
@@ -83,6 +86,7 @@ impl Config {
             ScopeKind::Cluster => Scope::Cluster,
             ScopeKind::Namespace => Scope::Namespace(run.namespace.clone()),
         };
+
         if run.migrate_from_field_manager.as_ref() == Some(&run.field_manager) {
             return Err(ConfigError::MigratesFromItself { manager: run.field_manager.clone() });
         }
@@ -93,12 +97,14 @@ impl Config {
         if run.admin_bind == run.health_bind && run.admin_bind.port() != 0 {
             return Err(ConfigError::SameBind { bind: run.admin_bind });
         }
+
         let hosts = HostPolicy::new(run.allow_host.iter().cloned());
         let proxy = proxy::proxy(run)?;
         let forge = ForgeConfig {
             proxy: proxy.clone(),
             ..ForgeConfig::of(&run.github, run.poll_interval, &hosts)?
         };
+
         let mut allow = Allow::new(
             matches!(scope, Scope::Cluster) && !forge.credential.is_anonymous(),
             run.allow_repo.clone(),
@@ -108,6 +114,7 @@ impl Config {
         if scope == Scope::Cluster || !run.registry_credentials_for.is_empty() {
             allow = allow.with_credentials_for(run.registry_credentials_for.clone());
         }
+
         let defaults = Windows::default();
         let windows = Windows {
             fast_failure: run.demo_fail_after.unwrap_or(defaults.fast_failure),
@@ -131,9 +138,11 @@ impl Config {
             max_concurrent_rollouts: run.max_concurrent_rollouts,
             ..Settings::default()
         };
+
         let notify = notify::Settings {
             subscriptions: notifications::subscriptions(run)?,
             cluster: run.notify_cluster_name.clone(),
+            github: GithubSite::of_api(run.github.github_url.as_str()),
             ca: forge::certificates("--notify-ca-file", run.notify_ca_file.as_deref())?,
             proxy: proxy.clone(),
             ..notify::Settings::new(run.notify_dir.clone(), hosts.clone())

@@ -173,7 +173,7 @@ fn a_registry_with_the_operators_credentials_may_be_behind_a_private_endpoint() 
 #[case("--notify-namespace other=pay", Some("last part of a --notify-dir"))]
 #[case("--notify-namespace team=", Some("expected NAME=VALUE"))]
 #[case("--notify-type team=failed", Some("release.failed"))]
-#[case("--notify-format team=slack", Some("full or text"))]
+#[case("--notify-format team=slack", Some("full, text or teams"))]
 fn a_webhook_s_options_name_it(#[case] words: &str, #[case] problem: Option<&str>) {
     use belay_engine::notification::{Format, Kind, Subscription};
 

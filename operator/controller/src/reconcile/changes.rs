@@ -5,14 +5,14 @@ use std::{sync::Arc, time::Duration};
 use belay_api::{
     AutomatedRollbackPolicy, NamedValue as _, Release, Rollback,
     annotations::AnnotationKey,
+    conditions::find,
     gates::Verdict,
     reasons::SucceededReason,
-    rollback::RollbackStatus,
     target::{Note, ProgressingReason, StalledReason, TargetStatus},
 };
 use belay_engine::{
+    history::{has_ended, last_activation, verdict},
     notification::{Event, news::Subject},
-    observed::ClaimFacts,
     plan::{Messages, Notice, Step},
 };
 use kube::ResourceExt as _;
@@ -60,6 +60,7 @@ impl Operator {
     /// Reports writes whose response was lost, once the watch shows their result.
     pub(crate) fn report_unanswered(&self, key: &Key) {
         let Unreported { releases, rollbacks } = self.unreported(key, |before| before.clone());
+
         for (name, before) in releases {
             match self.stores.release(key.namespace(), &name) {
                 Some(now) if now.status == before.status => {}
@@ -67,6 +68,7 @@ impl Operator {
                 None => drop(self.unreported(key, |before| before.releases.remove(&name))),
             }
         }
+
         for (name, before) in rollbacks {
             match self.stores.rollback(key.namespace(), &name) {
                 Some(now) if now.status == before.status => {}
@@ -77,78 +79,81 @@ impl Operator {
     }
 
     pub(crate) fn release_written(&self, key: &Key, written: &Release) {
-        let before = self.unreported(key, |all| all.releases.remove(&written.name_any()));
-        if let Some(before) = &before {
-            let target = &written.config().target_name;
-            self.notify(key, target, |subject| subject.release_written(before, written));
-        }
-        let judged = |release: &Release| -> Option<(i64, Verdict)> {
-            let last = release.status.as_ref()?.activations.last()?;
-            Some((last.ordinal, last.verdict.as_ref()?.known()?))
-        };
+        let before = self.unreported(key, |before| before.releases.remove(&written.name_any()));
+        let Some(before) = before else { return };
+
+        let target = &written.config().target_name;
+        self.notify(key, target, |subject| subject.release_written(&before, written));
+
         // A Release without a status is being restored from a backup.
-        if let Some(before) = before.filter(|before| before.status.is_some())
-            && let Some((ordinal, verdict)) = judged(written)
-            && judged(&before) != Some((ordinal, verdict))
+        if before.status.is_some()
+            && let Some((ordinal, verdict)) = last_verdict(written)
+            && last_verdict(&before) != Some((ordinal, verdict))
         {
             self.metrics.release_ended(verdict);
         }
     }
 
     pub(crate) fn rollback_written(&self, key: &Key, written: &Rollback) {
-        let namespace = key.namespace();
-        let is_ended =
-            |one: &Rollback| one.status.as_ref().is_some_and(RollbackStatus::is_terminal);
-        let before = self.unreported(key, |all| all.rollbacks.remove(&written.name_any()));
-        let Some(before) = before.filter(|before| is_ended(written) && !is_ended(before)) else {
+        let before = self.unreported(key, |before| before.rollbacks.remove(&written.name_any()));
+        let Some(before) = before else { return };
+        if has_ended(&before) || !has_ended(written) {
             return;
-        };
+        }
+
         let target = &written.spec.to_release_ref.target;
         self.notify(key, target, |subject| subject.rollback_written(&before, written));
-        let Some(status) = &written.status else { return };
-        let reason = belay_api::conditions::find(&status.conditions, "Succeeded")
-            .and_then(|condition| condition.reason.parse::<SucceededReason>().ok());
-        let created = written.metadata.creation_timestamp.as_ref().map(|time| time.0);
-        let took = created
-            .zip(status.completion_time.as_ref().map(|time| time.0))
-            .and_then(|(start, end)| Duration::try_from(end.duration_since(start)).ok());
-        // Do not count a Rollback again when its status is restored from a backup. A restored status has a
-        // start time, or an end that is older than the object. A Rollback whose status could not be restored
-        // has neither: it ends now, and is counted.
+        self.count_rollback(key, &before, written);
+    }
+
+    fn count_rollback(&self, key: &Key, before: &Rollback, ended: &Rollback) {
+        let Some(status) = &ended.status else { return };
+        let Some(result) = find(&status.conditions, "Succeeded") else { return };
+        let Ok(reason) = result.reason.parse::<SucceededReason>() else { return };
+        let took = time_taken(ended);
+
+        // Do not count a Rollback again when its status is restored from a backup. A restored
+        // status has a start time, or an end that is older than the object. A Rollback whose status
+        // could not be restored has neither: it ends now, and is counted.
         let saved = self.settings.prefix.key(AnnotationKey::SavedStatus);
         let is_restored = before.status.is_none()
             && before.annotations().contains_key(&saved)
             && (status.start_time.is_some() || took.is_none());
-        let Some(reason) = reason.filter(|_| !is_restored) else { return };
+        if is_restored {
+            return;
+        }
+
+        let retries = status.attempt_count.unwrap_or_default().saturating_sub(1);
         self.metrics.rollback_ended(&RollbackEnded {
             status: reason,
-            namespace,
-            driver: written.spec.driver,
-            initiator: written.spec.initiated_by.type_,
+            namespace: key.namespace(),
+            driver: ended.spec.driver,
+            initiator: ended.spec.initiated_by.type_,
             completion: took.unwrap_or_default(),
-            retries: u32::try_from(status.attempt_count.unwrap_or_default().saturating_sub(1))
-                .unwrap_or_default(),
+            retries: u32::try_from(retries).unwrap_or_default(),
         });
     }
 
     /// Counts a pause as proven when an image was applied during it, once for each claim.
     pub(crate) fn count_proof(&self, key: &Key, snapshot: &Snapshot, notices: &[Notice]) {
-        let instance = &self.settings.instance;
-        let ours = |held: &ClaimFacts| {
-            let claim = held.claim.as_ref().filter(|claim| claim.instance == *instance)?;
-            Some(claim.since)
+        let mut claims = snapshot.claims.iter().filter_map(|facts| facts.claim.as_ref());
+        let Some(own) = claims.find(|claim| claim.instance == self.settings.instance) else {
+            return;
         };
-        let Some(since) = snapshot.claims.iter().find_map(|held| ours(held)) else { return };
+
+        let since = own.since;
         let is_new = self.memory.of(key, |state| state.proven.replace(since) != Some(since));
-        if is_new && !notices.iter().any(|one| one.reason == Note::RolledUnpaused.as_str()) {
+        let was_paused =
+            notices.iter().all(|notice| notice.reason != Note::RolledUnpaused.as_str());
+        if is_new && was_paused {
             self.metrics.pause_proof(PauseProof::Proven);
             let took = self.clock.now().duration_since(since);
             self.metrics.pause_proven_after(Duration::try_from(took).unwrap_or_default());
         }
     }
 
-    /// Returns the policy whose status the step is about to write. It is read before the write, because
-    /// afterwards the watch may already have replaced it in the store.
+    /// Returns the policy whose status the step is about to write. It is read before the write,
+    /// because afterwards the watch may already have replaced it in the store.
     pub(crate) fn policy_before(&self, key: &Key, step: &Step) -> Option<AutomatedRollbackPolicy> {
         let Step::PolicyStatus { name, .. } = step else { return None };
         let (policies, _) = self.stores.automation(key.target()?);
@@ -175,47 +180,51 @@ impl Operator {
     ) -> Vec<Notice> {
         self.count_pause(old, new);
         self.notify(key, target, |subject| subject.target_written(old, new, messages));
+
         let events = transitions(old, new);
-        if events.iter().any(|one| one.reason == StalledReason::TugOfWar.as_str()) {
+        if events.iter().any(|event| event.reason == StalledReason::TugOfWar.as_str()) {
             self.metrics.tug_of_war();
         }
         events
     }
 
-    /// Queues a notification for each event that `find` returns. `find` is called only if a webhook is
-    /// configured.
+    /// Queues a notification for each event that `find_events` returns. It is called only if a
+    /// webhook is configured.
     fn notify<E: IntoIterator<Item = Event>>(
         &self,
         key: &Key,
         target: &str,
-        find: impl FnOnce(&Subject<'_>) -> E,
+        find_events: impl FnOnce(&Subject<'_>) -> E,
     ) {
         let Some(notifier) = &self.notifier else { return };
         let namespace = key.namespace();
         let id = TargetId::new(namespace, target);
-        let (releases, rollbacks) = (self.stores.releases_of(&id), self.stores.rollbacks_of(&id));
+        let Snapshot { workload, record, .. } = self.stores.outline(key);
+        let releases = self.stores.releases_of(&id);
         let releases: Vec<_> = releases.iter().map(Arc::as_ref).collect();
+        let rollbacks = self.stores.rollbacks_of(&id);
         let rollbacks: Vec<_> = rollbacks.iter().map(Arc::as_ref).collect();
+
         let subject = Subject {
             namespace,
             target,
+            workload: workload.as_ref().map(|workload| &workload.facts),
+            is_from_helm: workload.as_ref().is_some_and(|workload| workload.is_from_helm),
+            status: record.as_ref().and_then(|record| record.status.as_ref()),
             releases: &releases,
             rollbacks: &rollbacks,
             prefix: &self.settings.prefix,
+            github: notifier.github(),
             now: self.clock.now(),
         };
-        for event in find(&subject) {
+        for event in find_events(&subject) {
             notifier.send(&event);
         }
     }
 
     /// Counts the pause proofs that a new status reports.
     fn count_pause(&self, old: Option<&TargetStatus>, new: &TargetStatus) {
-        let reason = |status: &TargetStatus| {
-            belay_api::conditions::find(&status.conditions, "Progressing")?.reason.parse().ok()
-        };
-        let (old, new) = (old.and_then(reason), reason(new));
-        match (old, new) {
+        match (old.and_then(progress), progress(new)) {
             (Some(ProgressingReason::CouldNotFreeze), _) => {}
             (_, Some(ProgressingReason::CouldNotFreeze)) => {
                 self.metrics.pause_proof(PauseProof::Unproven);
@@ -237,4 +246,21 @@ impl Operator {
             }
         }
     }
+}
+
+/// The ordinal and the verdict of the Release's last activation, once it has a verdict.
+fn last_verdict(release: &Release) -> Option<(i64, Verdict)> {
+    let last = last_activation(release)?;
+    Some((last.ordinal, verdict(last)?))
+}
+
+/// Returns `None` if the Rollback ended before the object was created, as after a restore.
+fn time_taken(rollback: &Rollback) -> Option<Duration> {
+    let created = rollback.metadata.creation_timestamp.as_ref()?.0;
+    let ended = rollback.status.as_ref()?.completion_time.as_ref()?.0;
+    Duration::try_from(ended.duration_since(created)).ok()
+}
+
+fn progress(status: &TargetStatus) -> Option<ProgressingReason> {
+    find(&status.conditions, "Progressing")?.reason.parse().ok()
 }

@@ -14,6 +14,9 @@ use belay_engine::{
 use super::{multimap::MultiMap, version::replaces};
 use crate::key::{NamespacedName, TargetId, WorkloadId};
 
+/// Helm sets this annotation on every object of a release.
+const HELM_RELEASE: &str = "meta.helm.sh/release-name";
+
 /// The facts about a workload, and what the controller needs for further reads.
 #[derive(Debug, Clone)]
 pub(crate) struct Workload {
@@ -21,6 +24,8 @@ pub(crate) struct Workload {
     pub(crate) facts: WorkloadFacts,
     /// Whether it has the `repo` annotation.
     pub(crate) is_followed: bool,
+    /// Whether it belongs to a Helm release.
+    pub(crate) is_from_helm: bool,
     /// `None` if the name is invalid.
     pub(crate) target: Option<TargetName>,
     /// The ScaledObject that its annotation names.
@@ -49,13 +54,17 @@ impl Workload {
     /// A workload, followed or not.
     pub(crate) fn any(object: &WorkloadObject, prefix: &AnnotationPrefix) -> Self {
         let mut facts = WorkloadFacts::of(object, &prefix.key(AnnotationKey::Release));
-        // Other annotations may be large or secret: `last-applied-configuration` holds a whole manifest.
+        let is_from_helm = facts.annotations.contains_key(HELM_RELEASE);
+        // Other annotations may be large or secret: `last-applied-configuration` holds a whole
+        // manifest.
         facts.annotations.retain(|key, _| prefix.strip(key).is_some());
+
         let pod = object.spec.pod();
         let secrets = pod.and_then(|pod| pod.image_pull_secrets.as_deref()).unwrap_or_default();
         Self {
             id: WorkloadId::new(object.kind, NamespacedName::of(&object.metadata)),
             is_followed: facts.annotations.contains_key(&prefix.key(AnnotationKey::Repo)),
+            is_from_helm,
             repo: facts
                 .annotations
                 .get(&prefix.key(AnnotationKey::Repo))
@@ -73,7 +82,7 @@ impl Workload {
             target: target_name(prefix, &facts.kind, &facts.name, &facts.annotations),
             pods: PodsOf::of(object).ok(),
             placement: pod.map(PodSpec::placement).unwrap_or_default(),
-            pull_secrets: secrets.iter().map(|one| one.name.clone()).collect(),
+            pull_secrets: secrets.iter().map(|secret| secret.name.clone()).collect(),
             service_account: pod
                 .and_then(|pod| pod.service_account_name.clone())
                 .filter(|name| !name.is_empty())
@@ -146,18 +155,18 @@ impl Workloads {
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Workload> {
-        self.all.values().map(|one| &**one)
+        self.all.values().map(Arc::as_ref)
     }
 
     /// The oldest workload that names this target.
     pub(super) fn owner(&self, target: &TargetId) -> Option<&Arc<Workload>> {
-        let all = self.naming(target).filter_map(|id| self.get(id));
-        all.filter(|one| one.target.is_some()).min_by_key(|one| age(one))
+        let workloads = self.naming(target).filter_map(|id| self.get(id));
+        workloads.filter(|workload| workload.target.is_some()).min_by_key(|workload| age(workload))
     }
 
     /// The oldest workload that names this ScaledObject.
     pub(super) fn scaled_object_owner(&self, id: &NamespacedName) -> Option<&Arc<Workload>> {
-        self.of_scaled_object(id).filter_map(|id| self.get(id)).min_by_key(|one| age(one))
+        self.of_scaled_object(id).filter_map(|id| self.get(id)).min_by_key(|workload| age(workload))
     }
 
     /// Stores a workload, or removes it if it is `None`. Returns whether anything changed.
@@ -170,6 +179,7 @@ impl Workloads {
                 return false;
             }
         }
+
         let old = self.all.remove(id);
         if let Some(old) = &old {
             if let Some(target) = old.reports_to() {
@@ -182,6 +192,7 @@ impl Workloads {
                 self.by_group.remove(&group, id);
             }
         }
+
         let Some(new) = new else { return old.is_some() };
         if let Some(target) = new.reports_to() {
             self.by_target.insert(target, new.id.clone());

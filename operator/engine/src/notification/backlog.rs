@@ -1,4 +1,7 @@
 //! The events that wait for one webhook.
+//!
+//! A release of a whole fleet causes more events than fit into one message. A failure must not wait
+//! behind hundreds of successes, or be dropped for them.
 
 use super::{Event, urgency};
 
@@ -11,35 +14,41 @@ const EVENTS_PER_MESSAGE: usize = 100;
 pub struct Backlog(Vec<Event>);
 
 impl Backlog {
-    /// Adds an event. If the queue is full, drops and returns the oldest event that is good news, or else
-    /// the oldest of all.
+    /// Adds an event. If the queue is full, drops and returns the oldest event that is good news,
+    /// or else the oldest of all.
     pub fn push(&mut self, event: Event) -> Option<Event> {
         self.0.push(event);
-        (self.0.len() > CAPACITY).then(|| {
-            let oldest = self.0.iter().position(Event::is_good_news).unwrap_or(0);
-            self.0.remove(oldest)
-        })
+        if self.0.len() <= CAPACITY {
+            return None;
+        }
+
+        let oldest_good_news = self.0.iter().position(|event| event.kind.is_good_news());
+        Some(self.0.remove(oldest_good_news.unwrap_or(0)))
     }
 
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Removes and returns the events for the next message, oldest first. Problems are taken first, and good
-    /// news fills any room that is left.
+    /// Removes and returns the events for the next message, oldest first. Problems are taken first,
+    /// and good news fills any room that is left.
     pub fn take(&mut self) -> Vec<Event> {
         let urgency = urgency(&self.0);
-        let mut urgent = urgency.iter().filter(|is| **is).count().min(EVENTS_PER_MESSAGE);
-        let (mut others, mut urgency) = (EVENTS_PER_MESSAGE - urgent, urgency.into_iter());
-        let fits = |_: &mut Event| {
-            let room = if urgency.next() == Some(true) { &mut urgent } else { &mut others };
+        let urgent_count = urgency.iter().filter(|is_urgent| **is_urgent).count();
+        let mut room_for_urgent = urgent_count.min(EVENTS_PER_MESSAGE);
+        let mut room_for_others = EVENTS_PER_MESSAGE - room_for_urgent;
+
+        let mut taken = Vec::new();
+        for (event, is_urgent) in std::mem::take(&mut self.0).into_iter().zip(urgency) {
+            let room = if is_urgent { &mut room_for_urgent } else { &mut room_for_others };
             if *room == 0 {
-                return false;
+                self.0.push(event);
+            } else {
+                *room -= 1;
+                taken.push(event);
             }
-            *room -= 1;
-            true
-        };
-        self.0.extract_if(.., fits).collect()
+        }
+        taken
     }
 }
 

@@ -1,9 +1,12 @@
-//! Notifications: finds the changes that are worth announcing, orders them by urgency, and formats the
-//! messages.
+//! Notifications: finds the changes that are worth announcing, orders them by urgency, and formats
+//! the messages.
 
 mod backlog;
+mod link;
 mod message;
 pub mod news;
+mod teams;
+mod wording;
 
 use std::{collections::BTreeSet, str::FromStr};
 
@@ -12,11 +15,12 @@ use serde::{Deserialize, Serialize, de::IntoDeserializer as _};
 
 pub use self::{
     backlog::Backlog,
-    message::{Format, Message},
+    link::GithubSite,
+    message::{Format, Message, UnknownFormat},
 };
 
-/// Something that happened to a target. Receivers parse these fields, so fields may be added but never
-/// changed or removed.
+/// Something that happened to a target. Receivers parse these fields, so fields may be added but
+/// never changed or removed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Event {
     #[serde(rename = "type")]
@@ -37,9 +41,15 @@ pub struct Event {
     /// The reason of the condition that changed.
     pub reason: String,
     pub cause: Option<String>,
-    /// The command to run next, quoted for a shell. It changes nothing or asks for confirmation,
-    /// unless the registry has dropped the running image.
+    /// What to do next, if that is not a command. It is always one of Belay's own sentences, so a
+    /// chat shows it as it is.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub advice: Option<String>,
+    /// The command to run next, quoted for a shell. With `advice`, it only shows the details.
     pub next: String,
+    /// The address of the release notes of `to`.
+    #[serde(rename = "releaseNotes", skip_serializing_if = "Option::is_none")]
+    pub release_notes: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -76,6 +86,20 @@ pub enum Kind {
     Succeeded,
 }
 
+impl Kind {
+    fn is_good_news(self) -> bool {
+        matches!(
+            self,
+            Self::Succeeded
+                | Self::Offered
+                | Self::Resumed
+                | Self::Available
+                | Self::Held
+                | Self::Unheld
+        )
+    }
+}
+
 impl FromStr for Kind {
     type Err = serde::de::value::Error;
 
@@ -99,36 +123,26 @@ impl Subscription {
     }
 }
 
-/// For each event, whether it is sent before good news. That is so if it is a problem, or if its target has
-/// a later event that is a problem. The second rule keeps each target's events in chronological order.
+/// For each event, whether it is sent before good news. That is so if it is a problem, or if its
+/// target has a later event that is a problem. The second rule keeps each target's events in
+/// chronological order.
 fn urgency(events: &[Event]) -> Vec<bool> {
-    let mut troubled = BTreeSet::new();
-    let backwards = events.iter().rev().map(|event| {
+    let mut troubled_targets = BTreeSet::new();
+    let mut urgency = Vec::new();
+    for event in events.iter().rev() {
         let target = (&event.namespace, &event.target);
-        if !event.is_good_news() {
-            troubled.insert(target);
+        if !event.kind.is_good_news() {
+            troubled_targets.insert(target);
         }
-        troubled.contains(&target)
-    });
-    let mut urgent: Vec<_> = backwards.collect();
-    urgent.reverse();
-    urgent
-}
-
-impl Event {
-    fn is_good_news(&self) -> bool {
-        matches!(
-            self.kind,
-            Kind::Succeeded
-                | Kind::Offered
-                | Kind::Resumed
-                | Kind::Available
-                | Kind::Held
-                | Kind::Unheld
-        )
+        urgency.push(troubled_targets.contains(&target));
     }
 
-    #[cfg(test)]
+    urgency.reverse();
+    urgency
+}
+
+#[cfg(test)]
+impl Event {
     fn example(kind: Kind, target: &str) -> Self {
         Self {
             kind,
@@ -141,7 +155,9 @@ impl Event {
             to_label: None,
             reason: "Reason".to_owned(),
             cause: None,
+            advice: None,
             next: format!("kubectl release why {target} -n shop"),
+            release_notes: None,
         }
     }
 }

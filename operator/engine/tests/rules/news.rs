@@ -5,13 +5,15 @@ use std::sync::Arc;
 use belay_api::{
     annotations::AnnotationKey,
     rollback::{Driver, InitiatorType::User},
+    target::StalledReason,
 };
 use belay_engine::{
     Timestamp,
+    advice::{Explanation, PUBLISH},
     driver::State,
     judge::Availability,
     migration::JobState,
-    notification::{Event, Kind, news::Subject},
+    notification::{Event, GithubSite, Kind, news::Subject},
     observed::{Fact, SourceAnswer},
 };
 use rstest::rstest;
@@ -19,48 +21,54 @@ use serde_json::{from_value, json};
 
 use crate::case::{Case, DAY, Fate, HOUR, at};
 
+const HELM_RELEASE: &str = "meta.helm.sh/release-name";
+
 /// Runs one reconcile, and collects the notification events for its writes.
 fn reconcile(case: &mut Case, events: &mut Vec<Event>) -> bool {
     let before = case.observed.clone();
     let (plan, moved) = case.reconcile();
     let after = &case.observed;
+    let workload = after.workload.value().and_then(Option::as_ref);
+    let [old_status, new_status] =
+        [&before, after].map(|observed| Some(&observed.target.value()?.as_ref()?.status));
     let subject = Subject {
         namespace: "shop",
         target: "web",
-        releases: &after.releases.value().unwrap().iter().map(|one| &**one).collect::<Vec<_>>(),
+        workload,
+        is_from_helm: workload
+            .is_some_and(|workload| workload.annotations.contains_key(HELM_RELEASE)),
+        status: new_status,
+        releases: &after.releases.value().unwrap().iter().map(Arc::as_ref).collect::<Vec<_>>(),
         rollbacks: &after.rollbacks.value().unwrap().iter().collect::<Vec<_>>(),
         prefix: &case.settings.prefix,
+        github: &GithubSite::default(),
         now: at(case.now),
     };
+
     for new in subject.releases {
-        let old = before
-            .releases
-            .value()
-            .unwrap()
-            .iter()
-            .find(|old| old.metadata.name == new.metadata.name);
-        events.extend(old.into_iter().flat_map(|old| subject.release_written(old, new)));
+        let mut releases = before.releases.value().unwrap().iter();
+        if let Some(old) = releases.find(|old| old.metadata.name == new.metadata.name) {
+            events.extend(subject.release_written(old, new));
+        }
     }
     for new in subject.rollbacks {
-        let old = before
-            .rollbacks
-            .value()
-            .unwrap()
-            .iter()
-            .find(|old| old.metadata.name == new.metadata.name);
-        events.extend(old.and_then(|old| subject.rollback_written(old, new)));
+        let mut rollbacks = before.rollbacks.value().unwrap().iter();
+        if let Some(old) = rollbacks.find(|old| old.metadata.name == new.metadata.name) {
+            events.extend(subject.rollback_written(old, new));
+        }
     }
     for (old, new) in before.automation.policies.iter().zip(&after.automation.policies) {
         events.extend(subject.policy_written(old, new));
     }
-    let [old, new] =
-        [&before, after].map(|observed| Some(&observed.target.value()?.as_ref()?.status));
-    events.extend(new.into_iter().flat_map(|new| subject.target_written(old, new, &plan.messages)));
+    if let Some(new) = new_status {
+        events.extend(subject.target_written(old_status, new, &plan.messages));
+    }
     moved
 }
 
 pub(crate) fn news(case: &mut Case, seconds: i64) -> Vec<Event> {
-    let (end, mut events) = (case.now + seconds, Vec::new());
+    let end = case.now + seconds;
+    let mut events = Vec::new();
     loop {
         assert!((0..60).any(|_| !reconcile(case, &mut events)), "the plan never comes to rest");
         let wake = case.plan().wake.map(Timestamp::as_second).filter(|wake| *wake <= end);
@@ -172,8 +180,8 @@ fn a_restore_from_a_backup_repeats_nothing() {
     while let Some(step) = case.plan().idle_step {
         case.act(&step);
     }
-    case.releases().iter_mut().for_each(|one| Arc::make_mut(one).status = None);
-    case.rollbacks().iter_mut().for_each(|one| one.status = None);
+    case.releases().iter_mut().for_each(|release| Arc::make_mut(release).status = None);
+    case.rollbacks().iter_mut().for_each(|rollback| rollback.status = None);
     assert_eq!(news(&mut case, DAY), []);
     assert!(case.rollbacks()[0].status.is_some());
 }
@@ -230,7 +238,10 @@ fn each_failure_of_a_migration_is_told_with_its_error() {
         case.jobs.end(JobState::Failed(error.to_owned()));
         let events = news(&mut case, HOUR);
         assert_eq!(brief(&events), ["Blocked v1.0.0 v1.1.0", "Stalled 1.0.0 1.0.0"]);
-        assert!(events.iter().all(|one| one.cause.as_ref().unwrap().contains(error)), "{events:?}");
+        assert!(
+            events.iter().all(|event| event.cause.as_ref().unwrap().contains(error)),
+            "{events:?}"
+        );
         case.strip(AnnotationKey::Allow);
         assert_eq!(news(&mut case, 10), []);
         case.annotate(AnnotationKey::Allow, "v1.1.0");
@@ -250,12 +261,13 @@ fn a_way_back_from_a_migrated_release_names_the_schema(
     case.work(200);
     go_back(&mut case);
     let events = news(&mut case, HOUR);
-    let cause = events.iter().find(|one| one.kind == kind).and_then(|one| one.cause.as_ref());
+    let cause =
+        events.iter().find(|event| event.kind == kind).and_then(|event| event.cause.as_ref());
     assert!(cause.unwrap().contains("v1.0.0 runs on the newer schema of v1.1.0"), "{events:?}");
 }
 
 #[test]
-fn a_stall_is_told_without_its_advice_and_so_is_its_end() {
+fn a_persons_change_is_announced_without_a_command_that_undoes_it() {
     let mut case = Case::new();
     case.write("kubectl-edit", false, &crate::case::image("1.0.1"));
     let events = news(&mut case, HOUR);
@@ -263,6 +275,8 @@ fn a_stall_is_told_without_its_advice_and_so_is_its_end() {
         events[0].cause.as_deref(),
         Some("kubectl-edit changed the image to ghcr.io/acme/web:1.0.1")
     );
+    assert_eq!(events[0].next, "kubectl release why web -n shop");
+
     case.annotate(AnnotationKey::Adopt, "kubectl-edit=ghcr.io/acme/web:1.0.1");
     let [end] = &news(&mut case, HOUR)[..] else { panic!("not one event") };
     assert_eq!((end.kind, &*end.reason, &end.cause), (Kind::Resumed, "ChangedByPerson", &None));
@@ -289,6 +303,84 @@ fn whoever_ran_helm_learns_how_to_go_back_on_purpose() {
 
     let events = news(&mut case, DAY);
 
-    let told: Vec<_> = events.iter().map(|event| (event.kind, &*event.next)).collect();
-    assert_eq!(told, [(Kind::Restored, "kubectl release rollback web -n shop")]);
+    let [event] = &events[..] else { panic!("{events:?}") };
+    assert_eq!((event.kind, &*event.next), (Kind::Restored, "kubectl release history web -n shop"));
+    assert!(event.advice.as_ref().unwrap().contains("`kubectl release rollback`"), "{event:?}");
+}
+
+fn from_helm(mut case: Case) -> Case {
+    case.workload().annotations.insert(HELM_RELEASE.to_owned(), "web".to_owned());
+    case
+}
+
+fn only(events: Vec<Event>, kind: Kind) -> Event {
+    let mut matching: Vec<_> = events.into_iter().filter(|event| event.kind == kind).collect();
+    assert_eq!(matching.len(), 1, "{matching:?}");
+    matching.remove(0)
+}
+
+#[rstest]
+#[case::without_helm(Case::new(), "approve web -n shop v1.2.0")]
+#[case::a_chart_may_have_a_hook(from_helm(Case::new()), "why web -n shop")]
+#[case::belay_runs_the_migration(from_helm(Case::with_migration()), "approve web -n shop v1.2.0")]
+fn an_approval_is_advised_only_if_it_can_skip_no_hook(#[case] mut case: Case, #[case] next: &str) {
+    case.annotate(AnnotationKey::Approval, "all");
+    case.publish("v1.2.0");
+
+    let events = news(&mut case, HOUR);
+
+    let request = events.iter().find(|event| event.to.as_deref() == Some("v1.2.0")).unwrap();
+    assert_eq!((request.kind, &request.next), (Kind::Offered, &format!("kubectl release {next}")));
+}
+
+#[test]
+fn a_stall_has_the_first_step_of_its_reason() {
+    let mut case = Case::new();
+    case.annotate(AnnotationKey::Bake, "$(id)");
+
+    let stall = only(news(&mut case, HOUR), Kind::Stalled);
+
+    let steps = Explanation::of(StalledReason::InvalidConfig).commands("web", Some("shop"));
+    assert_eq!(stall.advice.as_ref(), Some(&steps[0]));
+    assert_eq!(stall.next, "kubectl release why web -n shop");
+}
+
+#[rstest]
+#[case::nothing_waits(None, Some(PUBLISH), "history web -n shop")]
+#[case::a_newer_version_waits(Some("v2.0.0"), None, "approve web -n shop v2.0.0")]
+fn after_a_rollback_the_next_step_is_a_newer_version(
+    #[case] waiting: Option<&str>,
+    #[case] advice: Option<&str>,
+    #[case] next: &str,
+) {
+    let mut case = Case::moved(DAY, Some(DAY));
+    case.annotate(AnnotationKey::Approval, "major");
+    if let Some(version) = waiting {
+        case.publish(version);
+    }
+    case.work(HOUR);
+    case.request_rollback("back", "", User);
+
+    let rollback = only(news(&mut case, HOUR), Kind::RolledBack);
+
+    assert_eq!(rollback.advice.as_deref(), advice);
+    assert_eq!(rollback.next, format!("kubectl release {next}"));
+}
+
+#[rstest]
+#[case::an_update(AnnotationKey::Mode, "apply", Kind::Succeeded)]
+#[case::an_observed_update(AnnotationKey::Mode, "observe", Kind::Offered)]
+#[case::a_request(AnnotationKey::Approval, "all", Kind::Offered)]
+fn a_new_version_links_to_its_release_notes(
+    #[case] key: AnnotationKey,
+    #[case] value: &str,
+    #[case] kind: Kind,
+) {
+    let mut case = Case::new();
+    case.annotate(key, value);
+    case.publish("v1.3.0");
+
+    let link = only(news(&mut case, HOUR), kind).release_notes;
+
+    assert_eq!(link.as_deref(), Some("https://github.com/acme/web/releases/tag/v1.3.0"));
 }

@@ -1,5 +1,5 @@
-//! A fixed tag on a registry that drops digests, and gives one image many indexes. A letter stands for a
-//! digest, and a digit for the manifest inside it.
+//! A fixed tag on a registry that drops digests, and gives one image many indexes. A letter stands
+//! for a digest, and a digit for the manifest inside it.
 
 use belay_api::{annotations::AnnotationKey, rollback::InitiatorType::User, target::Gate};
 use belay_engine::{
@@ -200,6 +200,23 @@ fn a_pin_that_is_dropped_while_the_next_digest_waits_is_an_emergency(
         None => case.neighbours().is_frozen = false,
     }
     assert_eq!((case.moves(HOUR), case.stalled()), (vec![pinned('c')], None));
+}
+
+#[test]
+fn a_blocked_push_is_not_advised_when_the_running_digest_is_gone() {
+    let mut case = Case::indexed();
+    case.push_index('c', '2');
+    case.work(HOUR);
+    case.request_rollback("back", "", User);
+    case.work(HOUR);
+    case.drop_digest('b');
+
+    let events = news(&mut case, DAY);
+
+    assert!(case.message("NextCommand").contains(" --allow "), "{:?}", case.status());
+    assert!(events.iter().all(|event| !event.next.contains("--allow")), "{events:?}");
+    let stall = events.iter().find(|event| event.kind == Kind::Stalled).unwrap();
+    assert_eq!(stall.next, "kubectl release why web -n shop");
 }
 
 #[test]

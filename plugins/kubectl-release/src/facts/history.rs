@@ -3,19 +3,16 @@
 
 use belay_api::{
     AnnotationPrefix, Release, Rollback,
-    conditions::{AT_FAULT, CONTAINERS_STARTED, ConditionStatus, ReleaseCondition, find, status},
-    gates::Verdict,
-    reasons::{
-        AtFaultReason, ContainersStartedReason, HealthyReason, ReleaseReadyReason,
-        RollbackRequiredReason,
-    },
+    conditions::{ConditionStatus, ReleaseCondition, find, status},
+    reasons::{HealthyReason, ReleaseReadyReason, RollbackRequiredReason},
     release::Activation,
     target::{CandidateStatus, Gate, Note, TargetStatus},
     values::{NamedValue as _, parse},
 };
 use belay_engine::{
+    advice::{failure, failure_sentence},
     approval::{Approved, Rejected},
-    history::{self, activations, analysis_failure, last_activation, revision},
+    history::{self, activations, last_activation, revision},
     stored::{FIRST_PIN, REPAIR, RESTORE, github_initiator, job_in, registry_initiator},
 };
 use jiff::{SignedDuration, Timestamp};
@@ -97,7 +94,7 @@ impl Entry {
 pub fn entries(releases: &[&Release], rollbacks: &[&Rollback]) -> Vec<Entry> {
     let mut all: Vec<Entry> =
         releases.iter().map(|release| Entry::of(release, rollbacks.iter().copied())).collect();
-    all.sort_by(|one, other| other.when.cmp(&one.when).then_with(|| one.name.cmp(&other.name)));
+    all.sort_by(|left, right| right.when.cmp(&left.when).then_with(|| left.name.cmp(&right.name)));
     all
 }
 
@@ -109,7 +106,7 @@ pub fn find_digest<'r>(
     releases: impl Iterator<Item = &'r Release>,
     text: &str,
 ) -> Result<Option<&'r Release>, String> {
-    let all: Vec<_> = releases.filter(|one| history::is_digest_called(one, text)).collect();
+    let all: Vec<_> = releases.filter(|release| history::is_digest_called(release, text)).collect();
     if all.len() > 1 {
         let versions: Vec<_> = all.into_iter().map(history::tag).collect();
         return Err(format!("{text} fits {}; name one of those", versions.join(" and ")));
@@ -122,17 +119,22 @@ pub fn newer_schema(status: &TargetStatus) -> Option<&str> {
     Some(&find(&status.conditions, Note::NewerSchema.as_str())?.message)
 }
 
-/// Adds what the target's status says about migrations. Only the member of a group that runs one has
-/// it in its Release.
+/// Adds what the target's status says about migrations. Only the member of a group that runs one
+/// has it in its Release.
 pub fn add_migrations(entries: &mut [Entry], releases: &[&Release], status: &TargetStatus) {
     let summary = Summary::of(Some(status));
     for entry in entries.iter_mut().filter(|entry| entry.note.is_none() && !entry.is_active) {
         let mut all = releases.iter();
-        let Some(release) = all.find(|one| history::name(one) == entry.name) else { continue };
-        let candidate = status.candidates.iter().find(|one| one.tag == history::tag(release));
-        let message = candidate.and_then(|one| one.message.as_ref());
-        let is_wanted =
-            status.wanted.as_ref().is_some_and(|one| one.release.as_ref() == Some(&entry.name));
+        let Some(release) = all.find(|release| history::name(release) == entry.name) else {
+            continue;
+        };
+        let candidate =
+            status.candidates.iter().find(|candidate| candidate.tag == history::tag(release));
+        let message = candidate.and_then(|candidate| candidate.message.as_ref());
+        let is_wanted = status
+            .wanted
+            .as_ref()
+            .is_some_and(|wanted| wanted.release.as_ref() == Some(&entry.name));
         if let Some(cause) = summary.migrating().filter(|_| is_wanted) {
             (entry.word, entry.note) = ("migrating".to_owned(), Some(cause.message.clone()));
         } else {
@@ -148,23 +150,28 @@ pub fn add_reviews(
     status: &TargetStatus,
     prefix: &AnnotationPrefix,
 ) {
-    let rejections: Vec<_> = releases.iter().flat_map(|one| Rejected::all(one, prefix)).collect();
+    let rejections: Vec<_> =
+        releases.iter().flat_map(|release| Rejected::all(release, prefix)).collect();
     for entry in entries {
-        let Some(release) = releases.iter().find(|one| history::name(one) == entry.name) else {
+        let Some(release) = releases.iter().find(|release| history::name(release) == entry.name)
+        else {
             continue;
         };
         let tag = history::tag(release);
-        let is_used =
-            |one: &Approved| activations(release).iter().any(|ran| ran.ordinal == one.ordinal);
+        let is_used = |approved: &Approved| {
+            activations(release).iter().any(|run| run.ordinal == approved.ordinal)
+        };
         let approved = Approved::of(release, prefix)
-            .filter(|one| is_used(one) || Approved::valid(release, prefix).is_some());
-        let mut review = approved.map(|one| format!("approved by {}", one.by));
+            .filter(|approved| is_used(approved) || Approved::valid(release, prefix).is_some());
+        let mut review = approved.map(|approved| format!("approved by {}", approved.by));
         let gate = status
             .candidates
             .iter()
-            .find(|one| one.tag == tag)
+            .find(|candidate| candidate.tag == tag)
             .and_then(CandidateStatus::known_gate);
-        if let Some(rejected) = rejections.iter().find(|one| one.tag == tag && !entry.is_active) {
+        if let Some(rejected) =
+            rejections.iter().find(|rejected| rejected.tag == tag && !entry.is_active)
+        {
             "rejected".clone_into(&mut entry.word);
             review = Some(format!("rejected by {}", rejected.by));
         } else if matches!(gate, Some(Gate::Approval | Gate::Window)) {
@@ -185,8 +192,8 @@ pub fn before<'r>(releases: &[&'r Release], release: &Release) -> Option<&'r Rel
             .filter(|end| *end <= start)
             .max()
     };
-    let others = releases.iter().filter(|one| one.metadata.name != release.metadata.name);
-    others.filter(|one| ended(one).is_some()).max_by_key(ended).copied()
+    let others = releases.iter().filter(|other| other.metadata.name != release.metadata.name);
+    others.filter(|other| ended(other).is_some()).max_by_key(ended).copied()
 }
 
 /// Why a target is `RolledBack`. Its status names only the version that runs.
@@ -204,16 +211,9 @@ pub fn rollback_cause(snapshot: &Snapshot) -> Option<String> {
 
 /// Describes the failure that led back to `active`: `2.0.0 failed: no such image`.
 fn previous_failure(releases: &[&Release], active: &Release) -> Option<String> {
-    let before = before(releases, active)?;
-    let verdict = history::verdict(last_activation(before)?);
-    let entry = Entry::of(before, [].into_iter());
-    let name = entry.labelled(&entry.tag);
-    let note = entry
-        .note
-        .filter(|_| verdict == Some(Verdict::Failed) || analysis_failure(before).is_some())?;
-    let comparison = history::excuse(before).filter(|excuse| !note.contains(&excuse.message));
-    let comparison = comparison.map(|excuse| format!("; {}", excuse.message)).unwrap_or_default();
-    Some(format!("{name} failed: {note}{comparison}"))
+    let previous = before(releases, active)?;
+    let entry = Entry::of(previous, [].into_iter());
+    failure_sentence(&entry.labelled(&entry.tag), previous)
 }
 
 /// Whether the active Release still waits for its first pod, because the workload has no replicas.
@@ -222,33 +222,14 @@ pub fn has_never_started(active: Option<&Release>) -> bool {
         == Some(HealthyReason::ScaledToZero)
 }
 
-/// Returns advice on the failure that led back to `active`. It leaves out kubectl commands, because
-/// the failed pods are gone.
-pub fn remedy(releases: &[&Release], active: &Release) -> Option<&'static str> {
-    let conditions = &before(releases, active)?.status.as_ref()?.conditions;
-    let reason = |kind| Some(&find(conditions, kind).filter(|one| one.status == "False")?.reason);
-    if let Some(excuse) = reason(AT_FAULT).and_then(|word| parse::<AtFaultReason>(word).ok()) {
-        return excuse.next_steps().first().copied();
-    }
-    let started =
-        reason(CONTAINERS_STARTED).and_then(|one| parse::<ContainersStartedReason>(one).ok());
-    let steps = match started {
-        Some(reason) => reason.next_steps(),
-        None => {
-            parse::<HealthyReason>(reason(ReleaseCondition::Healthy.as_str())?).ok()?.next_steps()
-        }
-    };
-    steps.iter().copied().find(|step| !step.starts_with("kubectl "))
-}
-
 /// Returns the name of a previous Release that no longer exists, which shows that history was
 /// pruned.
 pub fn removed(releases: &[&Release]) -> Option<String> {
     let is_there =
-        |name: &str| releases.iter().any(|one| one.metadata.name.as_deref() == Some(name));
+        |name: &str| releases.iter().any(|release| release.metadata.name.as_deref() == Some(name));
     releases
         .iter()
-        .filter_map(|one| one.status.as_ref()?.previous_release.as_ref())
+        .filter_map(|release| release.status.as_ref()?.previous_release.as_ref())
         .map(|previous| &previous.release_ref.name)
         .find(|name| !is_there(name))
         .cloned()
@@ -359,19 +340,11 @@ fn note<'r>(
     last: Option<&Activation>,
     rollbacks: impl Iterator<Item = &'r Rollback>,
 ) -> Option<String> {
-    if let Some(why) = analysis_failure(release) {
-        return Some(why.to_owned());
+    if let Some(failure) = failure(release) {
+        return Some(failure.to_owned());
     }
+
     let recorded = release.status.as_ref()?;
-    let verdict = last.and_then(|last| last.verdict.as_ref()?.known());
-    if verdict == Some(Verdict::Failed) {
-        let healthy = find(&recorded.conditions, ReleaseCondition::Healthy.as_str());
-        let words = healthy.filter(|healthy| healthy.status == "False").map(|healthy| {
-            let message = healthy.message.trim();
-            if message.is_empty() { healthy.reason.clone() } else { message.to_owned() }
-        });
-        return words.or_else(|| last?.message.clone());
-    }
     let blocked = find(&recorded.conditions, ReleaseCondition::Blocked.as_str());
     let Some(last) = last else {
         // A failed migration blocks a Release before it was ever active.

@@ -7,7 +7,9 @@ use belay_api::{
     reasons::{BlockedReason, HealthyReason},
     target::{Attention, CandidateStatus, Gate, Note, ProgressingReason, TargetStatus, UpdateStep},
 };
+pub use belay_engine::advice::is_block;
 use belay_engine::{
+    advice::{PUBLISH, PodName, stuck_candidate},
     judge::PodFacts,
     reverted::reverted,
     slim::Pod,
@@ -16,7 +18,6 @@ use belay_engine::{
 use kube::ResourceExt as _;
 
 use super::{
-    diagnosis::PUBLISH,
     explanation::{Explanation, Names},
     live::Live,
     pods::PodLine,
@@ -29,11 +30,6 @@ pub fn selected(status: &TargetStatus) -> Option<&CandidateStatus> {
     status.candidates.iter().find(|candidate| {
         candidate.known_gate().is_none_or(|gate| gate.step() > Some(UpdateStep::Policy))
     })
-}
-
-/// Whether Belay refuses a release at this gate because it failed, or a person did not want it.
-pub fn is_block(gate: Gate) -> bool {
-    matches!(gate, Gate::Blocked | Gate::FailedElsewhere)
 }
 
 /// A newer release that needs attention.
@@ -56,16 +52,8 @@ impl Stuck {
     }
 
     fn at_gate(status: &TargetStatus) -> Option<Self> {
-        for candidate in &status.candidates {
-            let (gate, tag, line) = newer(candidate)?;
-            match gate.attention() {
-                Attention::Needed => {}
-                Attention::Ignored | Attention::Mentioned | Attention::Requested => continue,
-                _ => return None,
-            }
-            return Some(Self { line, gated: Some((gate, tag.to_owned())) });
-        }
-        None
+        let (gate, tag, line) = newer(stuck_candidate(status)?)?;
+        Some(Self { line, gated: Some((gate, tag.to_owned())) })
     }
 
     /// Whether Belay rejects the release on purpose.
@@ -88,12 +76,13 @@ impl Stuck {
 pub type Newer<'s> = (Gate, &'s str, String);
 
 fn newer(candidate: &CandidateStatus) -> Option<Newer<'_>> {
-    let (gate, tag) = (candidate.known_gate()?, &*candidate.tag);
+    let gate = candidate.known_gate()?;
+    let tag = candidate.tag.as_str();
     Some((gate, tag, format!("{tag} {gate}: {}", candidate.message.as_deref().unwrap_or_default())))
 }
 
-/// The candidates whose wait is no problem but worth a line: the best one at each gate, and each that waits
-/// for a person.
+/// The candidates whose wait is no problem but worth a line: the best one at each gate, and each
+/// that waits for a person.
 pub fn waiting(status: &TargetStatus) -> impl Iterator<Item = Newer<'_>> {
     let mut shown = Vec::new();
     status.candidates.iter().filter_map(newer).filter(move |(gate, ..)| match gate.attention() {
@@ -106,7 +95,8 @@ pub fn waiting(status: &TargetStatus) -> impl Iterator<Item = Newer<'_>> {
     })
 }
 
-/// The highest version that only `range` keeps out. Versions below the running one meet that gate too.
+/// The highest version that only `range` keeps out. Versions below the running one meet that gate
+/// too.
 pub fn outside_range<'s>(
     status: &'s TargetStatus,
     live: Option<&Live>,
@@ -116,10 +106,10 @@ pub fn outside_range<'s>(
     let pattern = pattern.and_then(|text| text.parse().ok()).unwrap_or_default();
     // An image's tag need not fit the pattern of the releases' tags.
     let ranks = [&pattern, &TagPattern::default()]
-        .map(|it| Some(Rank::of(status.current.as_ref()?.tag.as_ref()?, it, None)));
+        .map(|pattern| Some(Rank::of(status.current.as_ref()?.tag.as_ref()?, pattern, None)));
     let running = ranks.into_iter().flatten().find(|rank| rank.version.is_some())?;
-    let mut all = status.candidates.iter().filter_map(newer);
-    all.find(|(gate, tag, _)| {
+
+    status.candidates.iter().filter_map(newer).find(|(gate, tag, _)| {
         *gate == Gate::Range && Rank::of(tag, &pattern, None).is_above(&running)
     })
 }
@@ -158,18 +148,29 @@ pub struct TroubledPod {
 }
 
 impl TroubledPod {
-    /// Pods of a Deployment's older revisions are left out, because they are about to be deleted. Those
-    /// of a StatefulSet count: they can block its rollout.
+    /// Pods of a Deployment's older revisions are left out, because they are about to be deleted.
+    /// Those of a StatefulSet count: they can block its rollout.
     pub fn all(snapshot: &Snapshot) -> Vec<Self> {
         let newest = snapshot.replica_sets.items().first();
         let pods = snapshot.pods.items().iter();
-        let of = |pod: &Pod| {
-            let line = Some(PodLine::of(pod)).filter(PodLine::is_trouble)?;
-            let facts = PodFacts::of(pod, true);
-            let container = facts.containers.iter().find(|one| one.summary().is_some());
-            Some(Self { line, container: container.map(|one| one.name.name.clone()) })
-        };
-        pods.filter(|pod| newest.is_none_or(|newest| is_of(pod, newest))).filter_map(of).collect()
+        pods.filter(|pod| newest.is_none_or(|newest| is_of(pod, newest)))
+            .filter_map(Self::of)
+            .collect()
+    }
+
+    fn of(pod: &Pod) -> Option<Self> {
+        let line = PodLine::of(pod);
+        if !line.is_trouble() {
+            return None;
+        }
+
+        let facts = PodFacts::of(pod, true);
+        let troubled = facts.containers.iter().find(|container| container.summary().is_some());
+        Some(Self { line, container: troubled.map(|container| container.name.name.clone()) })
+    }
+
+    pub fn name(&self) -> PodName<'_> {
+        PodName { name: &self.line.name, container: self.container.as_deref() }
     }
 
     /// Whether its image cannot be pulled.

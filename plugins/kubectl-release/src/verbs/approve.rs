@@ -30,6 +30,7 @@ use crate::{
     cli::change::ChangeArgs,
     facts::{
         chain::is_same,
+        helm::{Source, review::skipped_hook},
         plan::{active, gate_after_approval, running},
     },
     print::Line,
@@ -56,7 +57,7 @@ pub struct ApproveArgs {
 type Move<'a> = (&'a Snapshot, &'a Release);
 
 pub async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let parts = Parts { rollbacks: true, lease: true, ..approval::parts() };
+    let parts = Parts { rollbacks: true, lease: true, helm: true, ..approval::parts() };
     let target = Target::read(&args.name, None, parts, session).await?;
     target.warn_of_outage(session)?;
     let version = match &args.tag {
@@ -108,7 +109,8 @@ pub async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result<Exit, 
     let by = who::principal(&target.cluster, session).await;
     let mut written = Vec::new();
     for (member, shown) in &moves {
-        // The images are those of the plan. If the Release has others by now, this approves nothing.
+        // The images are those of the plan. If the Release has others by now, this approves
+        // nothing.
         let members =
             members.iter().filter(|_| members.len() > 1).map(|one| one.name.clone()).collect();
         let own = Approved { members, ..Approved::new(shown, &target.prefix, &by, args.now) };
@@ -219,6 +221,10 @@ fn plan(target: &Target, moves: &[Move<'_>], starts: String) -> Vec<Line> {
             "migration",
             format!("the Job of the CronJob {template} runs first; no rollback undoes it"),
         ));
+    }
+    let source = Source::of(&target.live, &target.snapshot.helm);
+    if let Some(hook) = skipped_hook(&source, &target.live, &target.prefix) {
+        lines.push(row("warning", format!("{}. {}", hook.problem, hook.fix)));
     }
     lines.extend([row("starts", starts), Line::new()]);
     lines

@@ -2,7 +2,7 @@
 
 use crate::{
     Error, Session,
-    facts::{automation::Row, explanation::Names},
+    facts::{automation::Row, explanation::names_in},
     print::Line,
     read::Snapshot,
 };
@@ -10,16 +10,18 @@ use crate::{
 /// Returns the rows' suggested commands, except `status` and `why`, which would only repeat them.
 pub(super) fn next(rows: &[Row], snapshot: &Snapshot, session: &Session<'_>) -> Vec<String> {
     let namespace = session.global.cluster.namespace.as_deref().filter(|name| !name.is_empty());
-    let shows = |command: &String| {
-        ["status", "why"]
-            .iter()
-            .any(|verb| command.starts_with(&format!("kubectl release {verb} ")))
-    };
     let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
-    let names = || Names::of(snapshot, &prefix, namespace, session.out.now());
-    let commands =
-        rows.iter().filter_map(|row| row.explanation).flat_map(|one| one.commands_for(&names()));
-    commands.filter(|command| !shows(command)).collect()
+
+    let mut commands = Vec::new();
+    for explanation in rows.iter().filter_map(|row| row.explanation) {
+        let names = names_in(snapshot, &prefix, namespace, session.out.now());
+        commands.extend(explanation.commands_for(&names));
+    }
+    commands.retain(|command| {
+        !command.starts_with("kubectl release status ")
+            && !command.starts_with("kubectl release why ")
+    });
+    commands
 }
 
 pub(super) fn title(snapshot: &Snapshot) -> String {

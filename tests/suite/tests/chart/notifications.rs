@@ -40,11 +40,13 @@ mod exhaustive {
             })
             .await?;
         let namespace = &shop.namespace;
+        let github = shop.github.base_url();
         assert_eq!(
             message.body["text"],
             format!(
                 "Cluster `prod`:\n`{namespace}/web` was updated from `v1.0.0` to `v1.1.0`. \
-                 Next: `kubectl release history web -n {namespace}`"
+                 Next: `kubectl release history web -n {namespace}`. \
+                 Release notes: {github}/acme/web/releases/tag/v1.1.0"
             )
         );
         ensure!(company.proxy.asked().contains(&host));

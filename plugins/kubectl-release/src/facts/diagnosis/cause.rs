@@ -119,7 +119,7 @@ pub(super) fn find(evidence: &Evidence<'_>) -> Option<Cause> {
         .or_else(|| rollback(evidence))
         .or_else(|| candidate(evidence))
         .or_else(|| selection(evidence))
-        .or_else(|| evidence.names.pod.map(of_pod))
+        .or_else(|| evidence.pod.map(of_pod))
         .or_else(|| observing(evidence))?;
     Some(Cause { wait: wait(evidence), ..cause })
 }
@@ -154,7 +154,7 @@ fn progress(evidence: &Evidence<'_>) -> Option<Cause> {
     let step = reason.step()?;
 
     // A pod knows more than these reasons, and says the same throughout a crash loop.
-    if let Some(pod) = evidence.names.pod
+    if let Some(pod) = evidence.pod
         && matches!(reason, FirstSight | Rolling | Baking | RollingBack | Restoring)
     {
         return Some(of_pod(pod));

@@ -3,21 +3,25 @@
 //! A status has several conditions, gates and notes at once, and the pods may know more. If each
 //! verb chose among them, the verbs would contradict each other. So `status`, `why`, `doctor` and
 //! `--until` only present what this module works out. It neither reads nor prints.
+//!
+//! What notifications need too, such as the rules for a safe next step, is in the engine's module
+//! `advice`.
 
 mod cause;
 mod remark;
 mod steps;
 
 use belay_api::{AnnotationPrefix, reasons::TargetReadyReason, target::TargetStatus};
+pub use belay_engine::advice::Retry;
+use belay_engine::advice::Steps;
 use jiff::Timestamp;
 
 pub use self::{
     cause::{Cause, Origin, Severity},
     remark::Remark,
-    steps::{PUBLISH, Retry},
 };
 use super::{
-    explanation::Names,
+    explanation::{Names, names_in},
     history::rollback_cause,
     live::Live,
     obstacle::{Stuck, TroubledPod},
@@ -55,6 +59,7 @@ struct Evidence<'a> {
     live: Option<&'a Live>,
     rolled_back: Option<&'a str>,
     stuck: Option<&'a Stuck>,
+    pod: Option<&'a TroubledPod>,
     names: Names<'a>,
     now: Timestamp,
 }
@@ -85,13 +90,17 @@ impl Diagnosis {
             live: live.as_ref(),
             rolled_back: rolled_back.as_deref(),
             stuck: stuck.as_ref(),
-            names: Names { pod: pod.as_ref(), ..Names::of(snapshot, prefix, namespace, now) },
+            pod: pod.as_ref(),
+            names: Names {
+                pod: pod.as_ref().map(TroubledPod::name),
+                ..names_in(snapshot, prefix, namespace, now)
+            },
             now,
         };
         let cause = cause::find(&evidence);
         let setup = setup::problems(snapshot, prefix);
         let remarks = remark::all(&evidence);
-        let steps::Steps { next, retry } = steps::find(&evidence, cause.as_ref(), &setup);
+        let Steps { next, retry } = steps::find(&evidence, cause.as_ref(), &setup);
 
         Self { state, cause, rolled_back, stuck, pod, setup, remarks, next, retry }
     }

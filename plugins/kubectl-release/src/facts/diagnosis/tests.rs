@@ -7,6 +7,7 @@ use belay_api::{
         TargetState, UpdateStep as Step,
     },
 };
+use belay_engine::advice::PUBLISH;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use rstest::rstest;
 use serde_json::{Value, from_value, json};

@@ -1,3 +1,4 @@
+use belay_engine::advice::remedy;
 use rstest::rstest;
 use serde_json::{Value, json};
 
@@ -130,7 +131,9 @@ fn the_one_before_is_the_one_that_ended_last_before_it_began() {
     );
     let new = release("web-2", &json!({"activations": [activation(DAY_2, None, None)]}));
     let all = [&old, &mid, &new];
-    let name = |release: &Release| before(&all, release).and_then(|one| one.metadata.name.clone());
+    let name = |release: &Release| {
+        before(&all, release).and_then(|previous| previous.metadata.name.clone())
+    };
     assert_eq!(name(&new).as_deref(), Some("web-1"));
     assert_eq!(name(&mid).as_deref(), Some("web-0"));
     assert_eq!(name(&old), None);
@@ -180,7 +183,7 @@ fn what_failed_before_the_active_one_is_told_with_its_cause() {
     let active = release("web-1", &status(DAY_3, None, "Healthy"));
     let advice = previous_failure(&[&failed, &active], &active);
     assert_eq!(advice.as_deref(), Some("2.0.0 failed: no such image"));
-    assert_eq!(remedy(&[&failed, &active], &active), Some("check the image and the pull secret"));
+    assert_eq!(remedy(&failed), Some("check the image and the pull secret"));
     assert_eq!(previous_failure(&[&superseded, &active], &active), None);
 }
 

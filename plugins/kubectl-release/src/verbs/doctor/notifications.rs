@@ -16,20 +16,33 @@ use crate::{
     read::slim::Deployment,
 };
 
+/// The server that an address names.
+#[derive(Debug)]
+struct Endpoint {
+    has_tls: bool,
+    host: String,
+    port: u16,
+}
+
 pub(super) async fn findings(cluster: &Cluster, operator: &Deployment) -> Vec<Finding> {
-    let (namespace, operator) = (operator.namespace().unwrap_or_default(), Installed(operator));
+    let namespace = operator.namespace().unwrap_or_default();
+    let secrets = cluster.namespaced::<Secret>(&namespace);
+    let operator = Installed(operator);
+    let allowed_hosts = operator.values("allow-host");
+
     let mut findings = Vec::new();
-    // The chart mounts each Secret in a folder of its name.
-    for name in operator.values("notify-dir").iter().filter_map(|it| it.rsplit('/').next()) {
-        let (api, attempt) =
-            (cluster.namespaced::<Secret>(&namespace), format!("get secrets \"{name}\""));
-        let (level, state) = match cluster.within(&attempt, api.get_opt(name)).await {
-            Ok(secret) => match flaw(secret.as_ref(), &operator.values("allow-host")) {
+    for folder in operator.values("notify-dir") {
+        // The chart mounts each Secret in a folder of its name.
+        let name = folder.rsplit('/').next().unwrap_or(folder);
+        let attempt = format!("get secrets \"{name}\"");
+        let (level, state) = match cluster.within(&attempt, secrets.get_opt(name)).await {
+            Ok(secret) => match flaw(secret.as_ref(), &allowed_hosts) {
                 Some(flaw) => (Level::Error, format!("{flaw}, so nothing is sent")),
                 None => (Level::Ok, "has a valid url and key".to_owned()),
             },
             Err(error) => (Level::Warning, format!("is unknown: {}", error.message)),
         };
+
         let message = format!("the Secret {namespace}/{name} for notifications {state}");
         let finding = Finding::new(Check::Notifications, level, "", message);
         let fix = "it needs the webhook's address as url, and 24 to 64 bytes in base64 as key";
@@ -38,55 +51,75 @@ pub(super) async fn findings(cluster: &Cluster, operator: &Deployment) -> Vec<Fi
     findings
 }
 
-/// What the operator would refuse. Only the operator can tell where any other name resolves to.
-fn flaw(secret: Option<&Secret>, allowed: &[&str]) -> Option<&'static str> {
+/// What the operator would refuse in a Secret. A name that looks public may still resolve to a
+/// private address, which only the operator can tell.
+fn flaw(secret: Option<&Secret>, allowed_hosts: &[&str]) -> Option<&'static str> {
     let Some(secret) = secret else { return Some("does not exist") };
-    let text = |key: &str| {
-        let text = str::from_utf8(&secret.data.as_ref()?.get(key)?.0).ok()?;
-        Some(text.trim_start_matches('\u{feff}').trim()).filter(|text| !text.is_empty())
-    };
-    let Some((is_plain, host, port)) = text("url").and_then(endpoint) else {
+    let Some(endpoint) = text_of(secret, "url").and_then(Endpoint::parse) else {
         return Some("has no valid url");
     };
-    let mut listed = allowed
-        .iter()
-        .filter_map(|one| endpoint(one).or_else(|| endpoint(&format!("https://{one}"))));
-    let is_listed = listed.any(|one| (one.0 || !is_plain) && one.1 == host && one.2 == port);
-    let is_internal = host
-        .parse()
-        .is_ok_and(|it: Ipv4Addr| it.is_private() || it.is_loopback() || it.is_link_local())
-        || !host.contains(['.', ':'])
-        || [".svc", ".local"].iter().any(|end| host.ends_with(end));
-    if !is_listed && (is_plain || is_internal) {
+
+    let needs_permission = !endpoint.has_tls || endpoint.looks_internal();
+    if needs_permission && !allowed_hosts.iter().any(|entry| endpoint.is_allowed_by(entry)) {
         return Some(
             "has a url that is internal or without TLS, which the chart's allowHosts does not list",
         );
     }
-    let is_key = |line: &str| {
-        let bytes = STANDARD.decode(line.strip_prefix("whsec_").unwrap_or(line));
-        bytes.is_ok_and(|bytes| (24..=64).contains(&bytes.len()))
-    };
-    text("key")
-        .is_none_or(|keys| !keys.split_whitespace().all(is_key))
-        .then_some("has no valid key")
+
+    match text_of(secret, "key") {
+        Some(keys) if keys.split_whitespace().all(is_signing_key) => None,
+        _ => Some("has no valid key"),
+    }
 }
 
-/// Whether an address is without TLS, its host and its port.
-fn endpoint(address: &str) -> Option<(bool, String, u16)> {
-    let uri: Uri = address
-        .parse()
-        .ok()
-        .filter(|uri: &Uri| uri.authority().is_some_and(|it| !it.as_str().contains('@')))?;
-    let (is_plain, port) = match uri.scheme_str()? {
-        "http" => (true, 80),
-        "https" => (false, 443),
-        _ => return None,
-    };
-    Some((
-        is_plain,
-        uri.host()?.trim_end_matches('.').to_ascii_lowercase(),
-        uri.port_u16().unwrap_or(port),
-    ))
+fn text_of<'s>(secret: &'s Secret, key: &str) -> Option<&'s str> {
+    let text = str::from_utf8(&secret.data.as_ref()?.get(key)?.0).ok()?;
+    let text = text.trim_start_matches('\u{feff}').trim();
+    if text.is_empty() { None } else { Some(text) }
+}
+
+fn is_signing_key(line: &str) -> bool {
+    let bytes = STANDARD.decode(line.strip_prefix("whsec_").unwrap_or(line));
+    bytes.is_ok_and(|bytes| (24..=64).contains(&bytes.len()))
+}
+
+impl Endpoint {
+    /// Returns `None` for an address with a user or a password, which the operator refuses.
+    fn parse(address: &str) -> Option<Self> {
+        let uri: Uri = address.parse().ok()?;
+        if uri.authority()?.as_str().contains('@') {
+            return None;
+        }
+
+        let (has_tls, default_port) = match uri.scheme_str()? {
+            "http" => (false, 80),
+            "https" => (true, 443),
+            _ => return None,
+        };
+        Some(Self {
+            has_tls,
+            host: uri.host()?.trim_end_matches('.').to_ascii_lowercase(),
+            port: uri.port_u16().unwrap_or(default_port),
+        })
+    }
+
+    fn looks_internal(&self) -> bool {
+        if let Ok(address) = self.host.parse::<Ipv4Addr>() {
+            return address.is_private() || address.is_loopback() || address.is_link_local();
+        }
+        !self.host.contains(['.', ':'])
+            || [".svc", ".local"].iter().any(|suffix| self.host.ends_with(suffix))
+    }
+
+    /// `entry` is an item of the chart's `allowHosts`. Only one with `http://` allows plain HTTP.
+    fn is_allowed_by(&self, entry: &str) -> bool {
+        let allowed = Self::parse(entry).or_else(|| Self::parse(&format!("https://{entry}")));
+        allowed.is_some_and(|allowed| {
+            (self.has_tls || !allowed.has_tls)
+                && allowed.host == self.host
+                && allowed.port == self.port
+        })
+    }
 }
 
 #[cfg(test)]
@@ -117,10 +150,10 @@ mod tests {
         let data = [("url", url), ("key", key)]
             .map(|(name, text)| (name.to_owned(), ByteString(text.into())));
         let secret = Secret { data: Some(data.into()), ..Secret::default() };
-        let found = flaw(Some(&secret), &["http://chat.ops.svc:8065", "10.0.0.7"]);
-        assert!(
-            found.map_or(word.is_empty(), |it| !word.is_empty() && it.contains(word)),
-            "{found:?}"
-        );
+
+        match flaw(Some(&secret), &["http://chat.ops.svc:8065", "10.0.0.7"]) {
+            Some(flaw) => assert!(!word.is_empty() && flaw.contains(word), "{flaw}"),
+            None => assert_eq!(word, ""),
+        }
     }
 }

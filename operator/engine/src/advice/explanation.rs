@@ -1,0 +1,52 @@
+//! Formats a reason's description and next steps, which `belay-api` defines.
+
+use belay_api::{NamedValue, values::parse};
+
+use super::Names;
+
+/// What a reason means, and what to do about it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Explanation {
+    sentence: &'static str,
+    next_steps: &'static [&'static str],
+}
+
+/// Returns `None` for a reason that only a newer operator knows.
+pub fn explain<T: NamedValue>(reason: &str) -> Option<Explanation> {
+    parse::<T>(reason).ok().map(Explanation::of)
+}
+
+impl Explanation {
+    pub fn of(reason: impl NamedValue) -> Self {
+        Self { sentence: reason.describe(), next_steps: reason.next_steps() }
+    }
+
+    /// Returns the description as a clause: in lower case, and without the condition's status or a
+    /// full stop.
+    pub fn why(self) -> String {
+        let description = match self.sentence.split_once(": ") {
+            Some(("True" | "False" | "Unknown", description)) => description,
+            _ => self.sentence,
+        };
+        let mut clause = description.trim_end_matches('.').to_owned();
+
+        let starts_with_name =
+            ["Belay", "GitHub", "Helm"].iter().any(|name| clause.starts_with(name));
+        if !starts_with_name && let Some(first_letter) = clause.get_mut(..1) {
+            first_letter.make_ascii_lowercase();
+        }
+        clause
+    }
+
+    /// Returns the next steps that need no other name than the target's. `namespace` is set if
+    /// commands need `-n`.
+    pub fn commands(self, name: &str, namespace: Option<&str>) -> Vec<String> {
+        self.commands_for(&Names { target: name, namespace, ..Names::default() })
+    }
+
+    /// Returns the next steps, without the commands that could not be pasted.
+    pub fn commands_for(self, names: &Names<'_>) -> Vec<String> {
+        let steps = self.next_steps.iter().flat_map(|step| names.steps_in_place_of(step));
+        steps.filter_map(|step| names.fill(step)).collect()
+    }
+}

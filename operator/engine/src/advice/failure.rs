@@ -1,0 +1,62 @@
+//! Says why a Release failed, and what helps against that.
+
+use belay_api::{
+    NamedValue as _, Release,
+    conditions::{AT_FAULT, CONTAINERS_STARTED},
+    reasons::{AtFaultReason, ContainersStartedReason, HealthyReason},
+};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+
+use super::is_command;
+use crate::history::{analysis_failure, condition, excuse, has_failed, last_activation};
+
+/// Why the last run of a Release failed. Returns `None` if it did not.
+pub fn failure(release: &Release) -> Option<&str> {
+    if let Some(message) = analysis_failure(release) {
+        return Some(message);
+    }
+    if !has_failed(release) {
+        return None;
+    }
+
+    match false_condition(release, "Healthy") {
+        Some(healthy) if healthy.message.trim().is_empty() => Some(&healthy.reason),
+        Some(healthy) => Some(healthy.message.trim()),
+        None => last_activation(release)?.message.as_deref(),
+    }
+}
+
+/// Describes a failure as the cause of a rollback: `2.0.0 failed: no such image`. If the version
+/// was not at fault, the sentence says that too.
+pub fn failure_sentence(version: &str, release: &Release) -> Option<String> {
+    let failure = failure(release)?;
+    let sentence = format!("{version} failed: {failure}");
+
+    match excuse(release) {
+        Some(excuse) if !failure.contains(&excuse.message) => {
+            Some(format!("{sentence}; {}", excuse.message))
+        }
+        _ => Some(sentence),
+    }
+}
+
+/// What to do about a failed Release after its rollback. That is never a command, because the
+/// failed pods are gone.
+pub fn remedy(failed: &Release) -> Option<&'static str> {
+    let reason = |kind| false_condition(failed, kind).map(|condition| condition.reason.as_str());
+
+    let steps = if let Some(Ok(excuse)) = reason(AT_FAULT).map(str::parse::<AtFaultReason>) {
+        excuse.next_steps()
+    } else if let Some(Ok(problem)) =
+        reason(CONTAINERS_STARTED).map(str::parse::<ContainersStartedReason>)
+    {
+        problem.next_steps()
+    } else {
+        reason("Healthy")?.parse::<HealthyReason>().ok()?.next_steps()
+    };
+    steps.iter().copied().find(|step| !is_command(step))
+}
+
+fn false_condition<'r>(release: &'r Release, kind: &str) -> Option<&'r Condition> {
+    condition(release, kind).filter(|condition| condition.status == "False")
+}

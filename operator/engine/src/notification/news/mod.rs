@@ -1,0 +1,136 @@
+//! Finds the events to announce by comparing an object before and after a write.
+//!
+//! This needs no memory of what was sent. A restart repeats no notification, because a change that
+//! is already stored does not show up as a difference again.
+
+mod next_step;
+mod release;
+mod rollback;
+mod target;
+
+use belay_api::{
+    AnnotationPrefix, NamedValue, Release, Rollback, annotations::AnnotationKey, limits,
+    target::TargetStatus,
+};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
+
+use super::{Event, GithubSite, Kind};
+use crate::{
+    annotations::annotation,
+    history::{activations, label, last_activation, name, open_activation, revision, tag},
+    migration::{has_succeeded, newer_schema},
+    observed::WorkloadFacts,
+    text,
+    version::{Rank, TagPattern},
+};
+
+const CAUSE_CHARS: usize = 500;
+
+/// The target that a write belongs to.
+#[derive(Debug, Clone, Copy)]
+pub struct Subject<'a> {
+    pub namespace: &'a str,
+    pub target: &'a str,
+    /// `None` if a pipeline deploys the target.
+    pub workload: Option<&'a WorkloadFacts>,
+    /// Whether the workload belongs to a Helm release.
+    pub is_from_helm: bool,
+    /// The stored status of the target. It may not show the latest write yet.
+    pub status: Option<&'a TargetStatus>,
+    pub releases: &'a [&'a Release],
+    pub rollbacks: &'a [&'a Rollback],
+    pub prefix: &'a AnnotationPrefix,
+    pub github: &'a GithubSite,
+    pub now: Timestamp,
+}
+
+impl Subject<'_> {
+    /// An event whose reason and cause are those of a condition.
+    fn event(&self, kind: Kind, from: Option<&str>, to: Option<&str>, why: &Condition) -> Event {
+        Event {
+            kind,
+            timestamp: self.now,
+            namespace: self.namespace.to_owned(),
+            target: self.target.to_owned(),
+            from: from.map(|version| limits::clip(version, limits::TAG)),
+            to: to.map(|version| limits::clip(version, limits::TAG)),
+            from_label: from.and_then(|version| self.label_of(version)),
+            to_label: to.and_then(|version| self.label_of(version)),
+            reason: why.reason.clone(),
+            cause: if kind.is_good_news() { None } else { cause(&why.message) },
+            advice: None,
+            next: self.command_for_details(kind),
+            release_notes: None,
+        }
+    }
+
+    /// An event about the update from the previous version to `release`.
+    fn update_event(&self, kind: Kind, release: &Release, why: &Condition) -> Event {
+        let event = self.event(kind, self.previous_version(release), Some(tag(release)), why);
+        Event { release_notes: self.release_notes(release), ..event }
+    }
+
+    fn label_of(&self, version: &str) -> Option<String> {
+        label(self.releases.iter().find(|release| tag(release) == version)?)
+    }
+
+    fn release_notes(&self, release: &Release) -> Option<String> {
+        // A pipeline may record a commit, which has no release notes.
+        self.workload?;
+
+        let revision = revision(release)?;
+        if revision.type_.as_deref() != Some("github") {
+            return None;
+        }
+        self.github.release_notes(revision.source.as_deref()?, &revision.id)
+    }
+
+    fn setting(&self, key: AnnotationKey) -> Option<&str> {
+        self.workload?.annotations.get(&self.prefix.key(key)).map(String::as_str)
+    }
+
+    fn active_version(&self) -> Option<&str> {
+        let active = self.releases.iter().find(|release| open_activation(release).is_some())?;
+        Some(tag(active))
+    }
+
+    /// The version that ran before the last activation. The Release's `previousRelease` covers only
+    /// its first activation.
+    fn previous_version(&self, release: &Release) -> Option<&str> {
+        let Some(last) = last_activation(release) else { return self.active_version() };
+
+        let (previous, _) = self
+            .releases
+            .iter()
+            .filter(|other| name(other) != name(release))
+            .flat_map(|other| activations(other).iter().map(move |run| (other, run)))
+            .filter(|(_, run)| run.start_time <= last.start_time && run.end_time.is_some())
+            .max_by_key(|(_, run)| (&run.start_time, &run.end_time))?;
+        Some(tag(previous))
+    }
+
+    /// A warning to append to a cause, if the abandoned version has already migrated the database.
+    /// Otherwise it is empty.
+    fn schema_warning(&self, abandoned: &Release, running: &str) -> String {
+        let rank = |version| Rank::of(version, &TagPattern::default(), None);
+        if !has_succeeded(abandoned, self.prefix) || rank(running).is_above(&rank(tag(abandoned))) {
+            return String::new();
+        }
+        format!("; {}", newer_schema(running, tag(abandoned)))
+    }
+
+    /// Whether the object has a backup of its status. Its first status is then a restored one,
+    /// whose events were announced long ago.
+    fn has_backup(&self, metadata: &ObjectMeta) -> bool {
+        annotation(metadata, self.prefix, AnnotationKey::SavedStatus).is_some()
+    }
+}
+
+fn has_reason(condition: &Condition, reason: impl NamedValue) -> bool {
+    condition.reason == reason.as_str()
+}
+
+fn cause(message: &str) -> Option<String> {
+    text::one_line(message, CAUSE_CHARS)
+}

@@ -1,0 +1,238 @@
+//! The events that follow from a change of a Release's status.
+
+use belay_api::{
+    Release,
+    annotations::AnnotationKey,
+    conditions::{APPROVAL_REQUESTED, AVAILABLE},
+    gates::Verdict,
+    reasons::{ActiveReason, BlockedReason, HealthyReason, RollbackRequiredReason},
+    rollback::Driver,
+    target::{Gate, TargetStatus},
+};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+
+use super::{Subject, cause, has_reason, rollback::stated_reason};
+use crate::{
+    advice::{Explanation, Names, failure},
+    annotations::{annotation, is_helm},
+    approval::pinned_images,
+    history::{
+        self, Began, activations, began, changed_by, condition, excuse, from_release, has_ended,
+        is_unavailable, last_activation, name, open_activation, tag, to_release, verdict,
+    },
+    notification::{Event, Kind},
+};
+
+/// How the open activation of a Release has turned out.
+struct RunResult<'r> {
+    /// `Failed` or `Succeeded`.
+    kind: Kind,
+    ordinal: i64,
+    condition: &'r Condition,
+}
+
+impl Subject<'_> {
+    pub fn release_written(&self, before: &Release, after: &Release) -> Vec<Event> {
+        if before.status.is_none() && self.has_backup(&before.metadata) {
+            return Vec::new();
+        }
+
+        let events = [
+            self.failed_or_succeeded(before, after),
+            self.blocked(before, after),
+            self.approval_requested(before, after),
+            self.restored(before, after),
+            self.availability_changed(before, after),
+        ];
+        events.into_iter().flatten().collect()
+    }
+
+    fn failed_or_succeeded(&self, before: &Release, after: &Release) -> Option<Event> {
+        let result = self.result_of(after)?;
+        let was_known = self
+            .result_of(before)
+            .is_some_and(|old| old.kind == result.kind && old.ordinal == result.ordinal);
+        if was_known || (result.kind == Kind::Succeeded && !self.is_update(after)) {
+            return None;
+        }
+        Some(self.update_event(result.kind, after, result.condition))
+    }
+
+    fn result_of<'r>(&self, release: &'r Release) -> Option<RunResult<'r>> {
+        let ordinal = open_activation(release)?.ordinal;
+        let healthy = condition(release, "Healthy")?;
+        let required = condition(release, "RollbackRequired");
+
+        if healthy.status == "False" {
+            return Some(RunResult { kind: Kind::Failed, ordinal, condition: healthy });
+        }
+        if let Some(required) = required
+            && required.status == "True"
+        {
+            return Some(RunResult { kind: Kind::Failed, ordinal, condition: required });
+        }
+
+        // Without an analysis, a pipeline's deployment has succeeded once it has ended.
+        let is_good =
+            healthy.status == "True" || has_reason(healthy, HealthyReason::AnalysisMissing);
+        let is_being_analysed = required.is_some_and(|required| {
+            has_reason(required, RollbackRequiredReason::AnalysisInProgress)
+        });
+        if !is_good || is_being_analysed || self.is_deploying(release) {
+            return None;
+        }
+        Some(RunResult { kind: Kind::Succeeded, ordinal, condition: healthy })
+    }
+
+    /// Whether a pipeline is still deploying the Release. The end time is read from the status. Its
+    /// annotation is set before the status is written, so it would look the same before and after.
+    fn is_deploying(&self, release: &Release) -> bool {
+        let start = annotation(&release.metadata, self.prefix, AnnotationKey::DeploymentStartTime);
+        let progress = release.status.as_ref().and_then(|status| status.progress.as_ref());
+        start.is_some() && progress.is_none_or(|progress| progress.succeeded_time.is_none())
+    }
+
+    /// Whether the Release's success is announced as an update. It is not for the version that
+    /// Belay found running, for a version that runs again, or for the destination of a Rollback,
+    /// which has its own notification.
+    fn is_update(&self, release: &Release) -> bool {
+        let is_baseline = condition(release, "Active")
+            .is_some_and(|active| has_reason(active, ActiveReason::Baseline));
+        !is_baseline && !self.is_rollback_destination(release) && !self.runs_again(release)
+    }
+
+    fn is_rollback_destination(&self, release: &Release) -> bool {
+        let initiator = last_activation(release).and_then(|run| run.initiator.as_ref());
+        self.rollbacks.iter().any(|rollback| {
+            // A destination that recovers late is judged after its Rollback has ended.
+            let began_the_run = rollback.spec.driver == Driver::Native
+                && initiator == Some(&rollback.spec.initiated_by.principal);
+            to_release(rollback) == Some(name(release)) && (!has_ended(rollback) || began_the_run)
+        })
+    }
+
+    /// Whether a version that was healthy merely runs again: Helm, a person or Belay has put it
+    /// back, or it now comes from another registry.
+    fn runs_again(&self, release: &Release) -> bool {
+        let Some((last, earlier)) = activations(release).split_last() else { return false };
+        // Each deployment by a pipeline is news.
+        if last.workload.is_none() {
+            return false;
+        }
+        let Some(healthy) = earlier.iter().rfind(|run| verdict(run) == Some(Verdict::Healthy))
+        else {
+            return false;
+        };
+
+        let others = self.releases.iter().filter(|other| name(other) != name(release));
+        let another_ran_since = others
+            .flat_map(|other| activations(other))
+            .any(|run| run.start_time >= healthy.start_time);
+        !history::is_update(release, last) || !another_ran_since
+    }
+
+    fn blocked(&self, before: &Release, after: &Release) -> Option<Event> {
+        let block = new_block(before, after)?;
+        let event = Event {
+            cause: self.cause_of_block(after, block),
+            ..self.event(Kind::Blocked, self.previous_version(after), Some(tag(after)), block)
+        };
+
+        // While the version still runs, its rollback or the stall gives the next step. So does the
+        // stall after a failed migration.
+        let has_left = last_activation(after).is_some_and(|run| run.end_time.is_some());
+        Some(if has_left { self.advise_after_leaving(event, after) } else { event })
+    }
+
+    fn cause_of_block(&self, release: &Release, block: &Condition) -> Option<String> {
+        // A Release that never ran has failed its migration, and the condition has the error.
+        let Some(last) = last_activation(release) else { return cause(&block.message) };
+
+        match (block.reason.parse().ok()?, excuse(release)) {
+            (BlockedReason::RolledBackByHelm, _) => self.put_back_by("Helm", release),
+            (BlockedReason::RolledBackByPerson, _) => {
+                self.put_back_by(last.changed_by().unwrap_or("a person"), release)
+            }
+            (BlockedReason::BlockedTemporarily, Some(excuse)) => cause(&excuse.message),
+            _ => failure(release).and_then(cause).or_else(|| self.reason_for_leaving(release)),
+        }
+    }
+
+    fn put_back_by(&self, who: &str, abandoned: &Release) -> Option<String> {
+        let running = self.active_version().unwrap_or("an earlier image");
+        cause(&format!("{who} put {running} back{}", self.schema_warning(abandoned, running)))
+    }
+
+    /// The reason of the Rollback that is leaving this Release.
+    fn reason_for_leaving(&self, release: &Release) -> Option<String> {
+        let rollback = self.rollbacks.iter().find(|rollback| {
+            from_release(rollback) == Some(name(release)) && !has_ended(rollback)
+        })?;
+        cause(&stated_reason(rollback))
+    }
+
+    fn approval_requested(&self, before: &Release, after: &Release) -> Option<Event> {
+        let request = condition(after, APPROVAL_REQUESTED)?;
+        // An approval covers only the images that were shown, so other images need a new request.
+        let was_requested = condition(before, APPROVAL_REQUESTED).is_some()
+            && pinned_images(before, self.prefix) == pinned_images(after, self.prefix);
+        if was_requested {
+            return None;
+        }
+
+        let event = Event {
+            cause: cause(&request.message),
+            release_notes: self.release_notes(after),
+            ..self.event(Kind::Offered, self.active_version(), Some(tag(after)), request)
+        };
+        let names = Names { candidate: Some(tag(after)), ..self.names() };
+        let steps = Explanation::of(Gate::Approval).commands_for(&names);
+        Some(self.advise(event, &TargetStatus::default(), steps))
+    }
+
+    /// Announces that Belay has put a version back after Helm replaced it. Whoever ran Helm may
+    /// have meant to go back, and must learn how to do that. It is not the next step, because the
+    /// target is healthy.
+    fn restored(&self, before: &Release, after: &Release) -> Option<Event> {
+        let [.., replaced, run] = activations(after) else { return None };
+        let manager = changed_by(after, replaced).filter(|manager| is_helm(manager))?;
+        let is_new = last_activation(before).is_none_or(|last| last.ordinal != run.ordinal);
+        let is_put_back = matches!(began(after, run), Began::Repair | Began::Restore);
+        if !is_new || !is_put_back {
+            return None;
+        }
+
+        let advice = "if you meant to go back, use `kubectl release rollback` instead of Helm";
+        Some(Event {
+            cause: cause(&format!("{manager} replaced the image")),
+            advice: Some(advice.to_owned()),
+            ..self.event(Kind::Restored, None, Some(tag(after)), condition(after, "Active")?)
+        })
+    }
+
+    fn availability_changed(&self, before: &Release, after: &Release) -> Option<Event> {
+        let available = condition(after, AVAILABLE)?;
+        let kind = match (is_unavailable(before), available.status.as_str()) {
+            (false, "False") => Kind::Unavailable,
+            (true, "True") => Kind::Available,
+            _ => return None,
+        };
+        Some(self.event(kind, self.previous_version(after), Some(tag(after)), available))
+    }
+}
+
+/// The condition `Blocked`, if the write has blocked the Release or changed what the block means.
+fn new_block<'r>(before: &Release, after: &'r Release) -> Option<&'r Condition> {
+    let block = condition(after, "Blocked").filter(|block| block.status == "True")?;
+    let Some(old) = condition(before, "Blocked").filter(|old| old.status == "True") else {
+        return Some(block);
+    };
+
+    // A migration that fails again changes only the message, which names its new Job.
+    let has_failed_again = last_activation(after).is_none()
+        && !block.message.is_empty()
+        && block.message != old.message;
+    let has_become_temporary = has_reason(block, BlockedReason::BlockedTemporarily)
+        && !has_reason(old, BlockedReason::BlockedTemporarily);
+    if has_failed_again || has_become_temporary { Some(block) } else { None }
+}

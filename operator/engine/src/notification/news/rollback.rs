@@ -1,0 +1,75 @@
+//! The events that follow from the end of a Rollback.
+
+use belay_api::{Release, Rollback, conditions::find, reasons::SucceededReason, rollback::Driver};
+
+use super::{Subject, cause};
+use crate::{
+    advice::failure_sentence,
+    history::{from_release, has_ended, is_system, name, tag, to_release},
+    notification::{Event, Kind},
+};
+
+impl Subject<'_> {
+    pub fn rollback_written(&self, before: &Rollback, after: &Rollback) -> Option<Event> {
+        let is_from_backup = before.status.is_none() && self.has_backup(&before.metadata);
+        if has_ended(before) || is_from_backup {
+            return None;
+        }
+
+        let result = find(&after.status.as_ref()?.conditions, "Succeeded")?;
+        let kind = kind_of_end(after, result.reason.parse().ok()?)?;
+        let from = from_release(after).map(|name| self.version_or_name(name));
+        let to = to_release(after).map(|name| self.version_or_name(name));
+        let event = self.event(kind, from, to, result);
+        if kind == Kind::RollbackFailed {
+            return Some(event);
+        }
+
+        let Some(abandoned) = from_release(after).and_then(|name| self.release_named(name)) else {
+            return Some(Event { cause: cause(&stated_reason(after)), ..event });
+        };
+        // The warning is added after the reason is cut, so that a long error cannot push it out.
+        let warning = self.schema_warning(abandoned, to.unwrap_or_default());
+        let cause = cause(&why_abandoned(abandoned, after)).map(|reason| reason + &warning);
+        Some(self.advise_after_leaving(Event { cause, ..event }, abandoned))
+    }
+
+    fn release_named(&self, wanted: &str) -> Option<&Release> {
+        self.releases.iter().copied().find(|release| name(release) == wanted)
+    }
+
+    fn version_or_name<'s>(&'s self, release_name: &'s str) -> &'s str {
+        self.release_named(release_name).map_or(release_name, tag)
+    }
+}
+
+fn kind_of_end(rollback: &Rollback, result: SucceededReason) -> Option<Kind> {
+    match result {
+        // The driver `noop` deploys nothing.
+        SucceededReason::DeploymentSucceeded if rollback.spec.driver != Driver::Noop => {
+            Some(Kind::RolledBack)
+        }
+        SucceededReason::DeploymentFailed | SucceededReason::DeadlineExceeded => {
+            Some(Kind::RollbackFailed)
+        }
+        // A person sees the rejection in the terminal.
+        SucceededReason::Rejected if is_system(rollback) => Some(Kind::RollbackFailed),
+        _ => None,
+    }
+}
+
+fn why_abandoned(abandoned: &Release, rollback: &Rollback) -> String {
+    match failure_sentence(tag(abandoned), abandoned) {
+        Some(sentence) if is_system(rollback) => sentence,
+        _ => stated_reason(rollback),
+    }
+}
+
+/// The reason that the Rollback states, with the name of the person who asked for it.
+pub(super) fn stated_reason(rollback: &Rollback) -> String {
+    let reason = &rollback.spec.reason;
+    if is_system(rollback) {
+        return reason.clone();
+    }
+    format!("{}: {reason}", rollback.spec.initiated_by.principal)
+}

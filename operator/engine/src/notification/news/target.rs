@@ -1,0 +1,189 @@
+//! The events that follow from a change of a target's status, or of its rollback policy's.
+
+use belay_api::{
+    AutomatedRollbackPolicy, NamedValue as _,
+    annotations::AnnotationKey,
+    conditions::find,
+    reasons::{PassiveReason, PolicyProblem, RollbackBlockedReason},
+    target::{Note, StalledReason, TargetStatus},
+};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+
+use super::{Subject, cause, has_reason};
+use crate::{
+    advice::explain,
+    history::open_activation,
+    notification::{Event, Kind},
+    plan::Messages,
+};
+
+impl Subject<'_> {
+    pub fn target_written(
+        &self,
+        before: Option<&TargetStatus>,
+        after: &TargetStatus,
+        messages: &Messages,
+    ) -> Vec<Event> {
+        let old_conditions = before.map(|status| status.conditions.as_slice()).unwrap_or_default();
+        let events = [
+            self.stalled_or_resumed(old_conditions, after, messages),
+            self.withdrawn(old_conditions, after, messages),
+            self.crashing(old_conditions, after),
+            before.and_then(|before| self.hold_changed(before, after)),
+            self.observed_update(before, after),
+        ];
+        events.into_iter().flatten().collect()
+    }
+
+    /// Announces that a policy should roll back but cannot, or can again. A pipeline's target has
+    /// no ReleaseTarget, so this is how it reports a stall.
+    pub fn policy_written(
+        &self,
+        before: &AutomatedRollbackPolicy,
+        after: &AutomatedRollbackPolicy,
+    ) -> Option<Event> {
+        let old = before.status.as_ref().map(|status| status.conditions.as_slice());
+        let new = &after.status.as_ref()?.conditions;
+        let (kind, blocked) = stall_change("RollbackBlocked", old.unwrap_or_default(), new)?;
+        let event = self.event(kind, self.active_version(), None, blocked);
+        if kind == Kind::Resumed {
+            return Some(event);
+        }
+
+        let explanation = explain::<RollbackBlockedReason>(&blocked.reason)
+            .or_else(|| explain::<PolicyProblem>(&blocked.reason));
+        let steps = explanation.map(|explanation| explanation.commands_for(&self.names()));
+        Some(self.advise(event, &TargetStatus::default(), steps.unwrap_or_default()))
+    }
+
+    fn stalled_or_resumed(
+        &self,
+        before: &[Condition],
+        after: &TargetStatus,
+        messages: &Messages,
+    ) -> Option<Event> {
+        let (kind, stalled) = stall_change("Stalled", before, &after.conditions)?;
+        let wanted = after.wanted.as_ref().and_then(|wanted| wanted.tag.as_deref());
+        let mut event = self.event(kind, running_tag(after), wanted, stalled);
+        if kind == Kind::Resumed {
+            return Some(event);
+        }
+
+        // The condition's message may end with a command that is not the next step.
+        if let Some(message) = &messages.stall {
+            event.cause = cause(&message.cause);
+        }
+
+        let mut steps = Vec::from_iter(self.adviser(after).planned_command());
+        if let Some(explanation) = explain::<StalledReason>(&stalled.reason) {
+            steps.extend(explanation.commands_for(&self.names()));
+        }
+        Some(self.advise(event, after, steps))
+    }
+
+    fn withdrawn(
+        &self,
+        before: &[Condition],
+        after: &TargetStatus,
+        messages: &Messages,
+    ) -> Option<Event> {
+        let note = new_note(Note::Withdrawn, before, after)?;
+        let running = self.active_version().or(running_tag(after));
+        let event = self.event(Kind::Withdrawn, running, None, note);
+
+        let Some(message) = &messages.withdrawn else { return Some(event) };
+        let event = Event { cause: cause(&message.cause), ..event };
+        Some(self.advise(event, after, Vec::from_iter(message.command.clone())))
+    }
+
+    /// Announces a crash loop during a rollout, whose verdict may be a whole deadline away.
+    fn crashing(&self, before: &[Condition], after: &TargetStatus) -> Option<Event> {
+        let note = new_note(Note::CrashLoop, before, after)?;
+        let unjudged = self
+            .releases
+            .iter()
+            .find(|release| open_activation(release).is_some_and(|run| run.verdict.is_none()))?;
+        Some(self.update_event(Kind::Crashing, unjudged, note))
+    }
+
+    /// Announces that a hold or a freeze has begun or ended.
+    fn hold_changed(&self, before: &TargetStatus, after: &TargetStatus) -> Option<Event> {
+        // Invalid annotations drop the condition, although the hold goes on.
+        if has_invalid_settings(before) || has_invalid_settings(after) {
+            return None;
+        }
+
+        let running = running_tag(after);
+        match (find(&before.conditions, "Held"), find(&after.conditions, "Held")) {
+            (None, Some(held)) => {
+                let event = self.event(Kind::Held, running, None, held);
+                Some(Event { cause: cause(&held.message), ..event })
+            }
+            (Some(held), None) => Some(self.event(Kind::Unheld, running, None, held)),
+            _ => None,
+        }
+    }
+
+    /// Announces a new version that a target in `observe` mode would deploy. Only in that mode does
+    /// the wanted version have no Release.
+    fn observed_update(
+        &self,
+        before: Option<&TargetStatus>,
+        after: &TargetStatus,
+    ) -> Option<Event> {
+        let wanted = after.wanted.as_ref().filter(|wanted| wanted.release.is_none())?;
+        let wanted_before = before.and_then(|status| status.wanted.as_ref());
+        if wanted_before.is_some_and(|old| old.image == wanted.image) {
+            return None;
+        }
+
+        let ready = after.conditions.first()?;
+        Some(Event {
+            reason: PassiveReason::Observed.as_str().to_owned(),
+            release_notes: self.notes_of_chosen_candidate(after),
+            ..self.event(Kind::Offered, running_tag(after), wanted.tag.as_deref(), ready)
+        })
+    }
+
+    fn notes_of_chosen_candidate(&self, status: &TargetStatus) -> Option<String> {
+        let chosen = status.candidates.iter().find(|candidate| candidate.gate.is_none())?;
+        self.github.release_notes(self.setting(AnnotationKey::Repo)?, &chosen.tag)
+    }
+}
+
+fn running_tag(status: &TargetStatus) -> Option<&str> {
+    status.current.as_ref()?.tag.as_deref()
+}
+
+fn has_invalid_settings(status: &TargetStatus) -> bool {
+    find(&status.conditions, "Stalled")
+        .is_some_and(|stalled| has_reason(stalled, StalledReason::InvalidConfig))
+}
+
+/// The condition of a note that the write has added.
+fn new_note<'s>(
+    note: Note,
+    before: &[Condition],
+    after: &'s TargetStatus,
+) -> Option<&'s Condition> {
+    if find(before, note.as_str()).is_some() {
+        return None;
+    }
+    find(&after.conditions, note.as_str())
+}
+
+/// A stall that began, changed its reason or ended, with its condition.
+fn stall_change<'c>(
+    condition_type: &str,
+    before: &'c [Condition],
+    after: &'c [Condition],
+) -> Option<(Kind, &'c Condition)> {
+    let old = find(before, condition_type).filter(|stall| stall.status == "True");
+    let new = find(after, condition_type).filter(|stall| stall.status == "True");
+    match (old, new) {
+        (Some(old), Some(new)) if old.reason == new.reason => None,
+        (_, Some(new)) => Some((Kind::Stalled, new)),
+        (Some(old), None) => Some((Kind::Resumed, old)),
+        (None, None) => None,
+    }
+}

@@ -1,0 +1,208 @@
+//! Puts events into words for a chat.
+//!
+//! Tags, names and causes come from others, who could use them to mention a whole channel or to
+//! plant a link. So every such value appears in a code span, with its special characters replaced.
+
+use std::{collections::BTreeMap, fmt};
+
+use belay_api::{NamedValue as _, target::Gate};
+
+use super::{Event, Kind};
+use crate::text;
+
+/// Longer than any command that an event suggests.
+const FIELD_CHARS: usize = 1_000;
+
+/// One line of a message.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Line {
+    /// Words, and code spans between backticks.
+    pub(super) text: String,
+    pub(super) release_notes: Option<String>,
+}
+
+impl Line {
+    pub(super) fn of_cluster(name: &str) -> Self {
+        Self { text: format!("Cluster {}:", code(name)), release_notes: None }
+    }
+
+    pub(super) fn of_event(event: &Event) -> Self {
+        let target = code(&format!("{}/{}", event.namespace, event.target));
+        let cause = phrase(". Cause:", event.cause.as_deref());
+        let next = match &event.advice {
+            Some(advice) => format!("{advice}. Details: {}", command(&event.next)),
+            None => command(&event.next),
+        };
+        Self {
+            text: format!("{target} {}{cause}. Next: {next}", what_happened(event)),
+            release_notes: event.release_notes.clone(),
+        }
+    }
+
+    /// Counts the events for which the message has no room.
+    pub(super) fn of_omitted(counts: &BTreeMap<Kind, usize>) -> Self {
+        let counts: Vec<_> =
+            counts.iter().map(|(kind, count)| format!("{count} {}", summary(*kind))).collect();
+        let text = format!("And more: {}. Next: `kubectl release status -A`", counts.join(", "));
+        Self { text, release_notes: None }
+    }
+}
+
+impl fmt::Display for Line {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.release_notes {
+            // The services share no syntax for links, but each of them links a bare address.
+            Some(url) => write!(f, "{}. Release notes: {url}", self.text),
+            None => f.write_str(&self.text),
+        }
+    }
+}
+
+fn summary(kind: Kind) -> &'static str {
+    match kind {
+        Kind::Failed => "failed",
+        Kind::Crashing => "crashing",
+        Kind::Blocked => "blocked",
+        Kind::Withdrawn => "withdrawn",
+        Kind::Restored => "restored after Helm",
+        Kind::RolledBack => "rolled back",
+        Kind::RollbackFailed => "could not be rolled back",
+        Kind::Stalled => "stalled",
+        Kind::Unavailable => "unavailable",
+        Kind::Held => "held",
+        Kind::Unheld => "no longer held",
+        Kind::Offered => "can be updated",
+        Kind::Resumed => "no longer stalled",
+        Kind::Available => "available again",
+        Kind::Succeeded => "updated",
+    }
+}
+
+fn what_happened(event: &Event) -> String {
+    let from = labelled(event.from.as_deref(), event.from_label.as_deref());
+    let from = from.as_deref();
+    let to = labelled(event.to.as_deref(), event.to_label.as_deref());
+    let to = to.as_deref();
+    let way = phrase(" from", from) + &phrase(" to", to);
+
+    match event.kind {
+        Kind::Failed => format!("failed to update{way}"),
+        Kind::Crashing => format!("keeps crashing in its update{way}"),
+        Kind::Blocked => format!("is blocked from updating{}", phrase(" to", to)),
+        Kind::Withdrawn => format!("runs a withdrawn version{}", phrase(":", from)),
+        Kind::Restored => format!("runs its version again{}", phrase(":", to)),
+        Kind::RolledBack => format!("was rolled back{way}"),
+        Kind::RollbackFailed => format!("could not be rolled back{way}"),
+        Kind::Stalled if to.is_none() || from == to => format!("is stalled{}", phrase(" at", from)),
+        Kind::Stalled => format!("is stalled on the way{way}"),
+        Kind::Unavailable => format!("is unavailable{}", phrase(" at", to)),
+        Kind::Held => format!("is held{}", phrase(" at", from)),
+        Kind::Unheld => "is no longer held".to_owned(),
+        Kind::Offered if event.reason == Gate::Approval.as_str() => {
+            format!("needs an approval to update{way}")
+        }
+        Kind::Offered => format!("can be updated{way}"),
+        Kind::Resumed => format!("is no longer stalled{}", phrase(" at", from)),
+        Kind::Available => format!("is available again{}", phrase(" at", to)),
+        Kind::Succeeded => format!("was updated{way}"),
+    }
+}
+
+fn labelled(version: Option<&str>, label: Option<&str>) -> Option<String> {
+    let version = version?;
+    match label {
+        Some(label) => Some(format!("{version} ({label})")),
+        None => Some(version.to_owned()),
+    }
+}
+
+/// The words and the value, or nothing if there is no value.
+fn phrase(words: &str, value: Option<&str>) -> String {
+    match value {
+        Some(value) => format!("{words} {}", code(value)),
+        None => String::new(),
+    }
+}
+
+fn code(value: &str) -> String {
+    code_span(value, "[.]", "＠")
+}
+
+/// Formats a command like `code` does, but with quotes around `.` and `@`. A shell reads `a'.'b` as
+/// `a.b`, inside single quotes or not, so the command can still be pasted.
+fn command(value: &str) -> String {
+    code_span(value, "'.'", "'@'")
+}
+
+/// Shows text that others wrote so that it neither mentions anybody nor forms a link.
+///
+/// No escaping works for every service. Slack wants `&lt;`, which Mattermost shows literally in
+/// code, and Mattermost wants backslashes, which Slack shows. Both also act inside code: Mattermost
+/// expands `<!channel>`, and Slack links addresses and bare domains. So special characters become
+/// similar ones, and a dot that could begin a top-level domain becomes `dot`.
+fn code_span(value: &str, dot: &str, at_sign: &str) -> String {
+    let value = text::one_line(value, FIELD_CHARS).unwrap_or_else(|| "?".to_owned());
+
+    let mut span = "`".to_owned();
+    for (offset, character) in value.char_indices() {
+        let rest = &value[offset + character.len_utf8()..];
+        match character {
+            '`' => span.push('ˋ'),
+            '<' => span.push('‹'),
+            '>' => span.push('›'),
+            '&' => span.push('＆'),
+            '@' => span.push_str(at_sign),
+            ':' if rest.starts_with("//") => span.push_str("[:]"),
+            '.' if rest.starts_with(char::is_alphabetic) => span.push_str(dot),
+            other => span.push(other),
+        }
+    }
+    span + "`"
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::{prelude::*, test_runner::RngSeed};
+    use rstest::rstest;
+
+    use super::*;
+
+    #[rstest]
+    #[case("v1.2.3-rc.1+b_7", "`v1.2.3-rc.1+b_7`")]
+    #[case("<!channel> <@U024BE7LH> @here", "`‹!channel› ‹＠U024BE7LH› ＠here`")]
+    #[case("<https://a.example|click>", "`‹https[:]//a[.]example|click›`")]
+    #[case("`[click](http://10.0.0.1)`", "`ˋ[click](http[:]//10.0.0.1)ˋ`")]
+    #[case("www.example.com &lt;", "`www[.]example[.]com ＆lt;`")]
+    #[case("one\n\n# two\u{202e}", "`one # two`")]
+    #[case("\n", "`?`")]
+    fn text_from_others_forms_no_mention_or_link(#[case] value: &str, #[case] shown: &str) {
+        assert_eq!(code(value), shown);
+    }
+
+    #[test]
+    fn a_command_keeps_its_meaning() {
+        assert_eq!(command("resume a.b --allow app@2.1.0"), "`resume a'.'b --allow app'@'2.1.0`");
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn no_field_leaves_its_code_span(value in r"([`<>&@\n\\ ]|://|\.com|\PC){0,12}") {
+            let event = |value: &str| Event {
+                namespace: value.to_owned(),
+                from: Some(value.to_owned()),
+                to: Some(value.to_owned()),
+                cause: Some(value.to_owned()),
+                ..Event::example(Kind::Failed, value)
+            };
+            let text = |value: &str| format!("{} {}", Line::of_cluster(value), Line::of_event(&event(value)));
+            let outside = |text: &str| text.split('`').step_by(2).collect::<String>();
+            let shown = text(&value);
+            prop_assert_eq!(outside(&shown), outside(&text("plain")));
+            for special in ["<", ">", "&", "@", "://", ".com"] {
+                prop_assert!(!shown.replace("'@'", "").contains(special), "{}", shown);
+            }
+        }
+    }
+}
