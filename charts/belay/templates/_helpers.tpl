@@ -112,11 +112,20 @@ win over a tag or a repository that the user sets.
 {{- define "belay.readPullSecrets" -}}
 {{- if kindIs "bool" .Values.registry.readPullSecrets -}}
 {{- if .Values.registry.readPullSecrets -}}true{{- end -}}
-{{- else if eq .Values.scope "namespace" -}}true{{- end -}}
+{{- else if or (eq .Values.scope "namespace") .Values.registry.pullSecretNamespaces -}}true{{- end -}}
 {{- end -}}
 
 {{/* Rejects invalid combinations of values. The schema checks single values. */}}
 {{- define "belay.validate" -}}
+{{- include "belay.validateSecrets" . -}}
+{{- range .Values.registry.pullSecretNamespaces -}}
+{{- if not (include "belay.readPullSecrets" $) -}}
+{{- fail "registry.pullSecretNamespaces has no effect while registry.readPullSecrets is false: set that to true, or empty the list" -}}
+{{- end -}}
+{{- if and (eq $.Values.scope "namespace") (ne . $.Release.Namespace) -}}
+{{- fail (printf "registry.pullSecretNamespaces lists %s, but with scope=namespace only %s is watched" . $.Release.Namespace) -}}
+{{- end -}}
+{{- end -}}
 {{- if ne (empty (.Values.github.app).id) (empty ((.Values.github.app).keySecret).name) -}}
 {{- fail "a GitHub App needs both github.app.id and github.app.keySecret.name" -}}
 {{- end -}}

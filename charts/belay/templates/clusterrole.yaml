@@ -49,7 +49,7 @@ subjects:
 {{- end }}
 {{- if and (eq .Values.scope "cluster") (include "belay.readPullSecrets" .) }}
 ---
-# The chart does not bind this role. Each namespace opts in with a RoleBinding.
+# This role applies only in the namespaces that have a RoleBinding to it.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -58,4 +58,22 @@ metadata:
     {{- include "belay.labels" . | nindent 4 }}
 rules:
 {{ include "belay.pullSecretRules" . }}
+{{- range .Values.registry.pullSecretNamespaces }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ include "belay.clusterWideName" $ }}:pull-secrets
+  namespace: {{ . | quote }}
+  labels:
+    {{- include "belay.labels" $ | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: {{ include "belay.clusterWideName" $ }}:pull-secrets
+subjects:
+- kind: ServiceAccount
+  name: {{ include "belay.serviceAccountName" $ | quote }}
+  namespace: {{ $.Release.Namespace | quote }}
+{{- end }}
 {{- end }}

@@ -3,6 +3,8 @@
 {{- $app := mergeOverwrite (dict "keySecret" (dict "key" "key.pem")) (.Values.github.app | default dict) -}}
 {{- $proxy := mergeOverwrite (dict "credentialsSecret" (dict "key" "credentials")) (.Values.proxy | default dict) -}}
 {{- $notifications := mergeOverwrite (dict "caSecret" (dict "key" "ca.crt")) (.Values.notifications | default dict) -}}
+{{- $webhooks := include "belay.notificationWebhooks" . | fromJsonArray -}}
+{{- $tokenSecret := include "belay.githubTokenSecret" . | fromJson -}}
 {{- $identity := .Values.registry.identity | default "none" -}}
 apiVersion: apps/v1
 kind: Deployment
@@ -30,6 +32,10 @@ spec:
         {{- /* A loaded image keeps its name, so only this restarts the operator after an upgrade. */}}
         {{- with index (.Chart.Annotations | default dict) "image-digest" }}
         checksum/image: {{ . | quote }}
+        {{- end }}
+        {{- /* The kubelet would deliver a changed Secret only a minute or two after Helm has ended. */}}
+        {{- with include "belay.ownSecrets" . | fromJson }}
+        checksum/secrets: {{ toJson . | sha256sum | quote }}
         {{- end }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
@@ -75,7 +81,7 @@ spec:
         - {{ printf "--migrate-pause-mark=%s" . | quote }}
         {{- end }}
         - {{ printf "--github-url=%s" .Values.github.url | quote }}
-        {{- if .Values.github.tokenSecret.name }}
+        {{- if $tokenSecret.name }}
         - --github-token-file=/etc/belay/github/token
         {{- end }}
         {{- with $app.id }}
@@ -146,7 +152,7 @@ spec:
         {{- if $argocd.caSecret.name }}
         - --argocd-ca-file=/etc/belay/argocd-ca/ca.crt
         {{- end }}
-        {{- range $notifications.webhooks }}
+        {{- range $webhooks }}
         - --notify-dir=/etc/belay/notify/{{ .secretName }}
         {{- $name := .secretName }}
         {{- range .namespaces }}
@@ -221,7 +227,7 @@ spec:
         {{- range $name, $file := dict
           "argocd" (dict "from" $argocd.tokenSecret "path" "token")
           "argocd-ca" (dict "from" $argocd.caSecret "path" "ca.crt")
-          "github" (dict "from" .Values.github.tokenSecret "path" "token")
+          "github" (dict "from" $tokenSecret "path" "token")
           "github-app" (dict "from" $app.keySecret "path" "key.pem")
           "github-ca" (dict "from" .Values.github.caSecret "path" "ca.crt")
           "notify-ca" (dict "from" $notifications.caSecret "path" "ca.crt")
@@ -237,7 +243,7 @@ spec:
         {{- end }}
         {{- end }}
         {{- /* Optional: a missing Secret must not keep the operator from rolling back. */}}
-        {{- range $index, $webhook := $notifications.webhooks }}
+        {{- range $index, $webhook := $webhooks }}
         {{- $name := printf "notify-%d" $index }}
         {{- $mounts = append $mounts (dict "name" $name "mountPath" (printf "/etc/belay/notify/%s" .secretName) "readOnly" true) }}
         {{- $volumes = append $volumes (dict "name" $name "secret" (dict "secretName" .secretName "optional" true)) }}

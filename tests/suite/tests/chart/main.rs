@@ -15,6 +15,7 @@ mod migrations;
 mod needs_alerts;
 mod needs_keda;
 mod notifications;
+mod one_file;
 mod people;
 mod pod;
 mod rbac;

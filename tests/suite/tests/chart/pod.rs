@@ -348,11 +348,12 @@ async fn a_name_of_digits_is_still_a_name() -> Result<()> {
 #[rstest]
 #[case::default(json!({}), "one replica")]
 #[case::no_token(json!({}), "There is no GitHub token")]
-#[case::no_secrets(json!({}), "registry.readPullSecrets=false")]
+#[case::no_secrets(json!({}), "it reads no pull secrets")]
 #[case::pull_secrets(
     json!({ "registry": { "readPullSecrets": true } }),
     "--clusterrole=belay-system:belay-operator:pull-secrets --serviceaccount=belay-system:belay-operator"
 )]
+#[case::listed(json!({ "registry": { "pullSecretNamespaces": ["a", "b"] } }), "namespaces: a, b.")]
 #[case::only_public(json!({ "github": { "tokenSecret": { "name": "x" } } }), "only public repositories")]
 #[case::prefix(json!({ "annotationPrefix": "a.example" }), "a.example/repo=OWNER/REPOSITORY")]
 #[case::nodes(json!({ "rbac": { "nodes": false } }), "rbac.nodes=false")]

@@ -245,6 +245,7 @@ fn compare(defaults: &Value, schema: &Value, path: &str, problems: &mut Vec<Stri
             "/argocd",
             "/replicas",
             "/github/app",
+            "/registry/pullSecretNamespaces",
             "/registry/identity",
             "/registry/credentials",
             "/proxy",
@@ -257,7 +258,8 @@ fn compare(defaults: &Value, schema: &Value, path: &str, problems: &mut Vec<Stri
             "/admissionPolicy/allowMutations",
         ]
         .iter()
-        .any(|one| path.starts_with(one));
+        .any(|prefix| path.starts_with(prefix))
+            || path == "/github/token";
         if is_required == (is_later || optional.contains(&path.as_str())) {
             problems.push(format!("{path}: required is {is_required}"));
         }

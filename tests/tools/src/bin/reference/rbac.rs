@@ -186,8 +186,8 @@ pub(crate) fn page() -> Result<String> {
          `belay-operator[-SUFFIX]`. The tables show the kind and the suffix.\n\n\
          ## The operator\n\n{}\n\
          - Roles without a suffix are bound to the ServiceAccount `belay-operator`.\n\
-         - `secrets` and `serviceaccounts` need `registry.readPullSecrets`. The chart does not bind \
-         `pull-secrets`: [each namespace does](../guide/access.md#pull-secrets).\n\
+         - `secrets` and `serviceaccounts` need `registry.readPullSecrets`. The chart binds \
+         `pull-secrets` only in [the namespaces that you list](../guide/access.md#pull-secrets).\n\
          - `release-pauses` has its own ServiceAccount, and exists only during `helm uninstall`.\n\
          - With `rbac.clusterWide: false`, the operator is not ready until a cluster admin grants the \
          missing rows. `helm template --show-only templates/clusterrole.yaml` prints them with `true`.\n\n\
