@@ -1,9 +1,9 @@
 //! The clusters that the pages run on: one with Belay installed, and one without.
 //!
-//! Pages show what a reader types. Here `ghcr.io` is a local registry, `registry.example.com` is the
-//! same behind a password, GitHub and Slack are mocks, and `charts/belay` is a copy whose defaults
-//! point to them. Each page gets its own names in place of `shop` and `acme`, and starts with the release
-//! v1.0.0 of `acme/web`.
+//! Pages show what a reader types. Here `ghcr.io` is a local registry, `registry.example.com` is
+//! the same behind a password, GitHub and Slack are mocks, and `charts/belay` is a copy whose
+//! defaults point to them. Each page gets its own names in place of `shop` and `acme`, and starts
+//! with the release v1.0.0 of `acme/web`.
 
 use std::{
     fs,
@@ -22,12 +22,12 @@ use belay_testkit::{
     Cluster,
     github::{GitHub, LimitSettings, NewRelease, Rights},
     operator::ChartNode,
-    receiver::Receiver,
     registry::{Front, Registry},
 };
 use tokio::sync::OnceCell;
 
 use super::{
+    chat::Chat,
     desk::{Desk, write_gh},
     page::Page,
     session::{Session, top},
@@ -39,11 +39,11 @@ const HOME: &str = "belay-system";
 /// The public project that the quick start follows. Here it is scripted like the others.
 const SAMPLE: &str = "stefanprodan/podinfo";
 
-/// The private registry of the page about access, and the login in its example's pull secret.
+/// The private registry that pages name, and the login in their pull secrets.
 const PRIVATE: &str = "registry.example.com";
 const LOGIN: (&str, &str) = ("deploy-bot", "a token that may pull");
 
-/// The chat service of the page about notifications.
+/// The chat service that pages name.
 const CHAT: &str = "https://hooks.slack.com";
 
 pub fn read_page(name: &str) -> Result<String> {
@@ -56,7 +56,7 @@ pub struct Bed {
     pub cluster: &'static Cluster,
     desk: Arc<Desk>,
     private: Front,
-    chat: Receiver,
+    chat: Chat,
     port: u16,
     token: String,
     node: ChartNode,
@@ -65,6 +65,11 @@ pub struct Bed {
 impl Bed {
     /// A cluster without Belay, ready for the installation.
     pub async fn empty(cluster: &'static Cluster) -> Result<Self> {
+        Self::with_private_images_of("access", cluster).await
+    }
+
+    /// Like `empty`. The private registry serves the images of only one page.
+    pub async fn with_private_images_of(page: &str, cluster: &'static Cluster) -> Result<Self> {
         let github = GitHub::start().await?;
         github.set_limits(LimitSettings::off())?;
         let none: [&str; 0] = [];
@@ -75,8 +80,9 @@ impl Bed {
             desk.publish(SAMPLE, NewRelease::new(tag)).await?;
         }
         let port = desk.open()?;
-        let private = desk.registry.front("acme-access/web", Some(LOGIN)).await?;
-        let (chat, node) = (Receiver::start(None, &[])?, ChartNode::start(cluster)?);
+        let private = desk.registry.front(&format!("acme-{page}/web"), Some(LOGIN)).await?;
+        let chat = Chat::start()?;
+        let node = ChartNode::start(cluster)?;
         Ok(Self { cluster, desk, private, chat, port, token, node })
     }
 
@@ -164,6 +170,10 @@ impl Bed {
             folder,
         };
         session.run(&page).await?;
+        for line in &page.chat {
+            let line = line.replace("https://github.com", self.desk.github.base_url());
+            self.chat.wait_for(&line).await?;
+        }
         Ok(session.work)
     }
 

@@ -1,6 +1,7 @@
 //! Runs the commands of the guide's pages with the real programs, and compares their output.
 
 pub mod bed;
+mod chat;
 mod desk;
 pub mod page;
 pub mod session;

@@ -15,6 +15,8 @@ pub struct Page {
     pub steps: Vec<Step>,
     /// The commands that are not run, each as `REASON: COMMAND`.
     pub not_run: Vec<String>,
+    /// The lines that must arrive in the chat.
+    pub chat: Vec<String>,
     /// Whether a block belongs to one Helm, so that the page is run with each.
     pub for_each_helm: bool,
 }
@@ -62,6 +64,10 @@ impl Page {
                 let plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
                 ensure!(name.chars().all(plain), "line {line}: {name:?} is no plain name");
                 self.steps.push(Step::File { name, text: block.lines.join("\n") + "\n" });
+                Ok(())
+            }
+            ("text chat", _) => {
+                self.chat.extend(block.lines.iter().map(|line| (*line).to_owned()));
                 Ok(())
             }
             (info, _) if TEXT.contains(&info) => {

@@ -1,7 +1,8 @@
 //! What a page shows of a command's output, compared with what the command printed.
 //!
 //! `…` is any text, and any lines where it stands alone. A command fails if and only if an error is
-//! shown. Blank lines and spacing are ignored, and so is whatever differs between runs: see [`mask`].
+//! shown. Blank lines and spacing are ignored, and so is whatever differs between runs: see
+//! [`mask`].
 
 use anyhow::{Result, ensure};
 
@@ -31,7 +32,8 @@ pub fn check(line: usize, command: &str, shown: &[String], code: &str, output: &
     Ok(())
 }
 
-/// Replaces an age, a time, a digest or the random part of a pod's name, so pages can show real ones.
+/// Replaces an age, a time, a digest or the random part of a pod's name, so pages can show real
+/// ones.
 fn mask(word: &str) -> String {
     let core = word.trim_matches(|c| "(),;.\"".contains(c));
     let is_age = core.starts_with(|c: char| c.is_ascii_digit())
@@ -65,7 +67,7 @@ fn lines_match(shown: &[String], printed: &[String]) -> bool {
     }
 }
 
-fn line_matches(shown: &str, printed: &str) -> bool {
+pub(super) fn line_matches(shown: &str, printed: &str) -> bool {
     let Some((start, rest)) = shown.split_once('…') else { return shown == printed };
     let Some(printed) = printed.strip_prefix(start) else { return false };
     let ends = printed.char_indices().map(|(at, _)| at).chain([printed.len()]);

@@ -21,8 +21,16 @@ use super::{
 const RECONFIGURING: &[&str] = &["notifications", "keda", "access", "migrate"];
 
 /// Pages that share one installation. Each also needs a case in the test below.
-const INSTALLED: &[&str] =
-    &["annotate", "charts", "git", "hold", "pipelines", "rollback", "troubleshooting"];
+const INSTALLED: &[&str] = &[
+    "annotate",
+    "charts",
+    "existing-releases",
+    "git",
+    "hold",
+    "pipelines",
+    "rollback",
+    "troubleshooting",
+];
 
 /// Commands that no page runs, with the page and the reason.
 const NOT_RUN: &str = include_str!("not-run.txt");
@@ -30,6 +38,7 @@ const NOT_RUN: &str = include_str!("not-run.txt");
 #[rstest]
 #[case("annotate")]
 #[case("charts")]
+#[case("existing-releases")]
 #[case("git")]
 #[case("hold")]
 #[case("pipelines")]
@@ -38,6 +47,13 @@ const NOT_RUN: &str = include_str!("not-run.txt");
 #[tokio::test]
 async fn the_commands_of_a_page_do_what_it_shows(#[case] page: &str) -> Result<()> {
     Bed::installed().await?.play(page).await
+}
+
+/// The tutorial installs Belay, so it needs a cluster of its own.
+#[tokio::test]
+async fn the_tutorial_leads_to_an_update_a_chat_message_and_a_rollback() -> Result<()> {
+    let cluster: &'static Cluster = Box::leak(Box::new(Cluster::start(Options::default()).await?));
+    Bed::with_private_images_of("tutorial", cluster).await?.play("tutorial").await
 }
 
 #[tokio::test]
@@ -71,7 +87,8 @@ fn names() -> Result<BTreeSet<String>> {
 #[test]
 fn every_page_with_commands_is_run() -> Result<()> {
     // The post-renderer's own tests run its page.
-    let run = [RECONFIGURING, INSTALLED, &SMOKE, &["install", "post-renderer"]].concat();
+    let run =
+        [RECONFIGURING, INSTALLED, &SMOKE, &["install", "post-renderer", "tutorial"]].concat();
     let index = read_page("README")?;
     for name in names()? {
         let text = read_page(&name)?;
