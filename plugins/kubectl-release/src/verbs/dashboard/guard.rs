@@ -7,8 +7,6 @@
 //! The token is the first part of the path. A cookie would not do, because browsers send it to
 //! every port of the host.
 
-use std::hash::{BuildHasher as _, RandomState};
-
 use http::{
     HeaderMap, Method,
     header::{HOST, ORIGIN},
@@ -38,11 +36,11 @@ pub(super) enum Refusal {
 }
 
 impl Guard {
-    #[expect(clippy::unnecessary_wraps, reason = "a source of randomness can fail")]
     pub(super) fn new(port: u16) -> Result<Self, Error> {
-        // The operating system's random source provides the keys of this hash function.
-        let keyed = RandomState::new();
-        Ok(Self { port, token: format!("{:016x}{:016x}", keyed.hash_one(0), keyed.hash_one(1)) })
+        let mut random = [0; 16];
+        getrandom::fill(&mut random)
+            .map_err(|error| Error::other(format!("make the dashboard's token: {error}")))?;
+        Ok(Self { port, token: format!("{:032x}", u128::from_le_bytes(random)) })
     }
 
     pub(super) fn address(&self) -> String {
