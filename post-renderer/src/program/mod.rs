@@ -58,14 +58,16 @@ impl Context {
         self.is_deploying() && !is_dry_run && !self.is_planning
     }
 
-    /// Whether the output gets `belay`'s signature. A first revision is trusted without one.
-    /// helm-diff's preview is signed like the upgrade, or it would always show a difference.
+    /// Whether the output gets `belay`'s signature. Every revision that Helm stores does, so that
+    /// the next run and `kubectl release doctor` know that the release uses `belay`. helm-diff's
+    /// preview is signed like the upgrade, or it would always show a difference.
     fn signs(&self) -> bool {
-        let helm = self.parent.helm();
-        let upgrades = helm.is_some_and(|helm| helm.command == Command::Upgrade || helm.is_upgrade);
-        !self.cli.offline
-            && self.cli.live.is_none()
-            && (upgrades || self.is_embedded() || self.cli.keeps(Fields::All))
+        if self.cli.offline || self.cli.live.is_some() {
+            return false;
+        }
+
+        let previews_upgrade = self.parent.helm().is_some_and(|helm| helm.is_upgrade);
+        self.is_deploying() || previews_upgrade || self.cli.keeps(Fields::All)
     }
 
     /// Whether the parent is a program that embeds Helm, such as OpenTofu's provider.

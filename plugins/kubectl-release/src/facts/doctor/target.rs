@@ -320,7 +320,7 @@ fn helm(
     let rendered = [&forecast.three_rendered, &forecast.four_rendered];
     let is_bad = |outcome: &&Outcome| !outcome.is_good() && !matches!(outcome, Outcome::Unknown(_));
     let belay_keeps_it = rendered.iter().all(|outcome| outcome.is_good());
-    let uses_belay = matches!(source, Source::Release(record) if used_belay(record, target.prefix));
+    let uses_belay = matches!(source, Source::Release(record) if used_belay(record));
     let is_safe = uses_belay || plain.iter().all(|outcome| outcome.is_good());
     let level = if rendered.iter().any(is_bad) {
         Level::Error

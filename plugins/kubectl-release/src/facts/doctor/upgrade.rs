@@ -78,7 +78,7 @@ impl<'a> Upgrade<'a> {
         let newest = chart::history(&record.namespace, Some(record));
         let deployed = chart::history(&record.namespace, deployed);
         let settings = Settings { apply, ..Settings::default() };
-        let used_belay = chart::used_belay(record, prefix);
+        let used_belay = chart::used_belay(record);
         Self { settings, newest, deployed, used_belay, record, prefix, reported }
     }
 

@@ -4,7 +4,7 @@
 //! `belay` has recorded the chart's image, the stored one therefore counts as the chart's only if
 //! the chart's templates, values or version mention its tag.
 
-use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
+use belay_api::AnnotationPrefix;
 use belay_connect::file::{self, FileError};
 use belay_engine::image::ImageRef;
 use belay_engine::workload::WorkloadKind;
@@ -86,19 +86,9 @@ fn before_post_renderer(record: &Record, wanted: Container<'_>) -> Option<String
     Some(found?.image)
 }
 
-/// Whether a revision is known to have passed through `belay`. That leaves a comment at each
-/// upgrade. At an install it only copies the settings of a pod template to its workload.
-pub fn used_belay(record: &Record, prefix: &AnnotationPrefix) -> bool {
-    let repo = prefix.key(AnnotationKey::Repo);
-    let has_copy = |object: &Value| {
-        let kind = object["kind"].as_str().and_then(|kind| kind.parse::<WorkloadKind>().ok());
-        let Some((_, path)) = kind.and_then(|kind| kind.pod_spec_path().split_last()) else {
-            return false;
-        };
-        let template = path.iter().fold(object, |value, key| &value[key]);
-        [object, template].iter().all(|value| value["metadata"]["annotations"][&repo].is_string())
-    };
-    record.manifest.contains(MARK) || objects(&record.manifest).0.iter().any(has_copy)
+/// Whether a revision is known to have passed through `belay`, which leaves a comment in it.
+pub fn used_belay(record: &Record) -> bool {
+    record.manifest.contains(MARK)
 }
 
 /// Whether the chart could have produced the image's tag or digest.
@@ -225,11 +215,11 @@ mod tests {
         let memo = Memo::new("Deployment", "web", &path, &"acme/web:1.2.0".into());
         let image = if stored.is_empty() { String::new() } else { line(stored) };
         let mut record = record(&image, "1.2.0", "");
-        assert!(!used_belay(&record, &AnnotationPrefix::default()));
+        assert!(!used_belay(&record));
 
         record.manifest += &memo.comment();
         assert_eq!(ChartImage::of(&record, APP), ChartImage::Sets("acme/web:1.2.0".into()));
-        assert!(used_belay(&record, &AnnotationPrefix::default()));
+        assert!(used_belay(&record));
     }
 
     #[rstest]

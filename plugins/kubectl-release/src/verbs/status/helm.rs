@@ -83,7 +83,7 @@ fn next_upgrade(view: &TargetView<'_>, source: &Source, record: &Record) -> Opti
         return Some(Line::new().with(icon.paint(), good).plain(why(&chart, container)));
     }
     let is_edited = matches!(chart, ChartImage::Hidden | ChartImage::Stripped);
-    if rendered.is_good() && (is_edited || used_belay(record, &view.prefix)) {
+    if rendered.is_good() && (is_edited || used_belay(record)) {
         return Some(Line::from(format!("{helm} keeps the image with --post-renderer belay")));
     }
     let words = match plain {
