@@ -1,7 +1,9 @@
-//! Decides which of the chart's images `--accept-image` lets in.
+//! Decides which of the chart's images `--accept-image` lets replace the running ones.
 //!
 //! A chart's tags are usually behind the running versions. Somebody who raises the tag of `shop`
-//! and accepts it does not want `search`, in the same chart, to return to its old tag as well.
+//! and accepts it does not want `search`, in the same chart, to return to its old tag as well. So
+//! in a chart with several images, an option that names no workload accepts only the images that
+//! this upgrade changes or that are newer than the running ones.
 
 use std::cmp::Ordering;
 
@@ -11,7 +13,7 @@ use super::{
     Decision, Question, Settings, Verdict,
     history::Change,
     kept::{Following, compare, is_pinned},
-    reference,
+    parse_image,
 };
 
 /// The value of `--accept-image`.
@@ -21,7 +23,7 @@ pub enum AcceptImage {
     No,
     /// The option names no workload.
     Yes,
-    /// Each workload is `NAME` or `KIND/NAME`.
+    /// The option names these workloads, each as `NAME` or `KIND/NAME`.
     Of(Vec<String>),
 }
 
@@ -31,7 +33,7 @@ impl AcceptImage {
     }
 }
 
-/// Whether a value of the option means this workload.
+/// Whether a value of the option names this workload.
 pub fn names(value: &str, kind: &str, name: &str) -> bool {
     match value.split_once('/') {
         Some((given_kind, given_name)) => {
@@ -41,15 +43,15 @@ pub fn names(value: &str, kind: &str, name: &str) -> bool {
     }
 }
 
-/// The option with which Helm's command line accepts the image of one workload.
+/// Formats the option of Helm that accepts the image of one workload.
 pub(crate) fn option_for(workload: &str) -> String {
     quote(&format!("--post-renderer-args=--accept-image={workload}")).into_owned()
 }
 
-/// Changes the verdict, if the chart's image would replace another one. That is the image which the
-/// verdict keeps, or else the live image of a followed container.
+/// Lets the chart's image pass if the option accepts it in place of the running image. The running
+/// image is the one that the verdict keeps, or else the live image of a followed container.
 ///
-/// Returns a hint if the option passes over an image that its user may have meant.
+/// Returns a hint if the option skips an image that its user may have meant.
 pub fn decide(
     question: &Question<'_>,
     verdict: &mut Verdict,
@@ -58,11 +60,12 @@ pub fn decide(
     settings: &Settings,
 ) -> Option<String> {
     let Question { kind, namespace, name, .. } = question;
-    let chart = question.chart_image.filter(|chart| reference(chart).is_some())?.trim();
+    let chart = question.chart_image.filter(|chart| parse_image(chart).is_some())?.trim();
     let running = match &verdict.decision {
         Decision::Pass { .. } if following != Following::No => question.live_image()?,
         decision => decision.image()?,
     };
+
     if verdict.is_accepted || chart == running || is_pinned(chart, running) {
         return None;
     }
@@ -78,8 +81,8 @@ pub fn decide(
             if settings.has_several_images && !is_higher && *change != Change::Yes {
                 let kept = verdict.decision.image()?;
                 return Some(format!(
-                    "{kind} {namespace}/{name} stays on {kept}, because this upgrade does not change \
-                     its tag. To take it back to the chart's {chart}, upgrade with `{}`",
+                    "{kind} {namespace}/{name} stays on {kept}, because this upgrade does not \
+                     change its tag. To take it back to the chart's {chart}, upgrade with `{}`",
                     option_for(name)
                 ));
             }

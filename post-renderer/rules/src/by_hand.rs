@@ -1,8 +1,9 @@
-//! Decides between one of Belay's settings in the chart and the same one set with `kubectl`.
+//! Decides which value wins if the chart and a person with `kubectl` both set one of Belay's
+//! annotations.
 //!
 //! Whoever changed the setting last wins: a chart that adds or changes it replaces the person's
 //! value, and an unchanged chart keeps that value. A person's hold always stays. Plain Helm would
-//! reset the person's value in silence, or fail with a conflict under server-side apply.
+//! silently reset the person's value, or fail with a conflict under server-side apply.
 
 use belay_api::annotations::AnnotationKey;
 
@@ -14,7 +15,7 @@ pub struct Setting<'a> {
     pub live: Option<&'a str>,
     /// Whether somebody other than Helm has set the live value.
     pub is_by_hand: bool,
-    /// Whether the chart of the deployed revision said the same as this one.
+    /// Whether the chart had the same value in the deployed revision.
     pub is_unchanged: bool,
     /// Whether Helm's client-side patch deletes the annotation if the chart lacks it.
     pub was_in_manifest: bool,
@@ -34,12 +35,13 @@ pub enum Effect {
 }
 
 impl Setting<'_> {
+    /// Returns `None` if the upgrade does not affect anything that a person has changed.
     pub fn effect(&self) -> Option<Effect> {
         if self.chart == self.live {
             return None;
         }
         if self.live.is_none() {
-            return self.is_unchanged.then_some(Effect::Restores);
+            return if self.is_unchanged { Some(Effect::Restores) } else { None };
         }
         if !self.is_by_hand || (self.chart.is_none() && !self.was_in_manifest) {
             return None;
@@ -54,10 +56,12 @@ impl Setting<'_> {
         }
     }
 
-    /// The line for Helm's log, without the workload. `name` is the annotation with its prefix.
+    /// Formats the message for Helm's log, without the workload. `name` is the annotation with its
+    /// prefix.
     pub fn describe(&self, name: &str) -> Option<String> {
         let chart = self.chart.unwrap_or_default();
         let live = self.live.unwrap_or_default();
+
         Some(match self.effect()? {
             Effect::Replaces => {
                 format!("the chart's {name}: {chart:?} replaces {live:?}, which was set by hand")
@@ -66,12 +70,12 @@ impl Setting<'_> {
                 format!("{name}: {live:?} stays, because only `kubectl release resume` ends a hold")
             }
             Effect::Keeps => format!(
-                "{name}: {live:?} was set by hand, and stays until the chart changes its {chart:?}. \
-                 Put it into the chart's values"
+                "{name}: {live:?} was set by hand, and stays until the chart changes its \
+                 {chart:?}. Put it into the chart's values"
             ),
             Effect::Restores => format!(
-                "the chart brings back {name}: {chart:?}, which was removed by hand. To remove it for \
-                 good, take it out of the chart's values"
+                "the chart brings back {name}: {chart:?}, which was removed by hand. To remove it \
+                 for good, take it out of the chart's values"
             ),
             Effect::Removes => {
                 format!(

@@ -15,7 +15,11 @@ use belay_workload::{
 use serde_json::Value;
 
 use super::{
-    field::kind_and_name, forecast::put, history::Previous, hooks, jobs, kept::KeptImage, reference,
+    history::Previous,
+    hooks, jobs,
+    kept::KeptImage,
+    object::{items, kind_and_name, namespace_or, put},
+    parse_image,
 };
 
 const ACCEPT_OPTION: &str = "`--post-renderer-args=--accept-image`";
@@ -23,11 +27,11 @@ const ACCEPT_OPTION: &str = "`--post-renderer-args=--accept-image`";
 /// When an object's pods run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Runs {
-    /// As long as the object exists, be it on a schedule.
+    /// As long as the object exists. That includes a CronJob.
     Always,
     /// As a hook of each upgrade.
     AtUpgrades,
-    /// As a Job, a Pod, or a hook of another phase.
+    /// Only once, as a Job, a Pod, or a hook that does not belong to an upgrade.
     Once,
 }
 
@@ -57,19 +61,7 @@ impl Workload {
         } else {
             Runs::Always
         };
-        let mut sources = vec![&object["metadata"]["annotations"]];
-        // `belay` has copied the pod's settings to the kinds that it edits.
-        if kind.parse::<WorkloadKind>().is_err() {
-            let path = FieldPath::of_fields(
-                template.split_terminator('.').chain(["metadata", "annotations"]),
-            );
-            sources.extend(path.value_in(object));
-        }
-        let annotations = sources.into_iter().rev().filter_map(Value::as_object).flatten();
-        let settings = annotations.filter_map(|(key, value)| {
-            let name = prefix.strip(key).filter(|name| is_setting(name))?;
-            Some((name.to_owned(), value.as_str()?.to_owned()))
-        });
+
         let containers = jobs::images(object).into_iter().map(|image| LiveContainer {
             name: ContainerName {
                 is_init: image.list == "initContainers",
@@ -77,20 +69,20 @@ impl Workload {
             },
             image: image.image.to_owned(),
         });
-        let own = object["metadata"]["namespace"].as_str().filter(|own| !own.is_empty());
         Some(Self {
             kind: kind.to_owned(),
-            namespace: own.unwrap_or(namespace).to_owned(),
+            namespace: namespace_or(object, namespace).to_owned(),
             name: name.to_owned(),
             runs,
-            settings: settings.collect(),
+            settings: settings(object, template, prefix),
             containers: containers.collect(),
             arguments: arguments(object),
         })
     }
 
-    /// An object of an earlier revision, with the chart's images in place of the kept ones. A comment
-    /// has only the digest of a long image, which is therefore looked for in `next`.
+    /// Returns an object of an earlier revision as the chart rendered it, before `belay` kept any
+    /// image. `belay`'s comment holds only the digest of a long image, so such an image is looked
+    /// for in `next`, the same object in the new revision.
     pub fn of_revision(
         previous: Previous<'_>,
         next: Option<&Self>,
@@ -98,18 +90,19 @@ impl Workload {
     ) -> Option<Self> {
         let mut object = previous.object().clone();
         for (path, memo) in previous.memos() {
-            let images = next.into_iter().flat_map(|next| &next.containers);
-            let mut images = images.map(|container| Value::from(container.image.as_str()));
+            let next_containers = next.into_iter().flat_map(|next| &next.containers);
+            let mut next_images =
+                next_containers.map(|container| Value::from(container.image.as_str()));
             let rendered =
-                memo.value().ok().cloned().or_else(|| images.find(|image| memo.is(image)));
-            if let Some(rendered) = rendered.filter(Value::is_string) {
+                memo.value().cloned().or_else(|| next_images.find(|image| memo.is(image)));
+            if let Some(rendered @ Value::String(_)) = rendered {
                 put(&mut object, path.elements(), rendered);
             }
         }
         Self::of(&object, &previous.record().namespace, prefix)
     }
 
-    /// Whether a kept image is in one of its containers.
+    /// Whether the kept image belongs to one of its containers.
     pub(crate) fn keeps(&self, image: &KeptImage) -> bool {
         self.kind == image.kind && self.namespace == image.namespace && self.name == image.name
     }
@@ -128,7 +121,8 @@ impl Workload {
         format!("{} {}", self.kind, self.name)
     }
 
-    pub(crate) fn choice(&self) -> ContainerChoice<'_> {
+    /// What its settings say about which containers to follow.
+    pub(crate) fn container_choice(&self) -> ContainerChoice<'_> {
         ContainerChoice::of(|key| self.setting(key))
     }
 
@@ -146,17 +140,20 @@ impl Workload {
         {
             return Vec::new();
         }
-        let names =
-            self.choice().followed(&self.containers, &Applied::default()).unwrap_or_default();
+
+        let names = self
+            .container_choice()
+            .followed(&self.containers, &Applied::default())
+            .unwrap_or_default();
         let named = |name| self.containers.iter().find(|container| container.name == name);
         names.into_iter().filter_map(named).collect()
     }
 
-    /// Whether a container runs this image, in whichever version and from whichever mirror. A tag
-    /// such as `tools` is another image.
+    /// Whether a container runs any version of this image, from any mirror. A tag that is not a
+    /// version, such as `tools`, counts as another image.
     pub(crate) fn runs_a_version_of(&self, image: &str) -> bool {
-        let Some(image) = reference(image) else { return false };
-        self.containers.iter().filter_map(|container| reference(&container.image)).any(|own| {
+        let Some(image) = parse_image(image) else { return false };
+        self.containers.iter().filter_map(|container| parse_image(&container.image)).any(|own| {
             own.repository().is_copy_of(image.repository())
                 && (own.tag() == image.tag()
                     || own.tag().is_none_or(|tag| tag == "latest" || Version::find(tag).is_some()))
@@ -172,32 +169,52 @@ impl Workload {
     }
 }
 
-/// The images with a version that a text names, such as `--executor=quay.io/acme/agent:v1.2.0`.
+/// Finds the images with a version in a text such as `--executor=quay.io/acme/agent:v1.2.0`.
 pub fn images_in(text: &str) -> impl Iterator<Item = &str> {
-    let is_gap = |letter: char| !letter.is_ascii_alphanumeric() && !"._-/:@".contains(letter);
-    text.split(is_gap).filter(|word| {
+    let is_separator = |letter: char| !letter.is_ascii_alphanumeric() && !"._-/:@".contains(letter);
+    text.split(is_separator).filter(|word| {
         word.contains('/')
             && word.contains(':')
-            && reference(word).is_some_and(|image| image.tag().and_then(Version::find).is_some())
+            && parse_image(word).is_some_and(|image| image.tag().and_then(Version::find).is_some())
     })
 }
 
+/// Collects Belay's annotations, without their prefix. `template` is the dotted path of the pod's
+/// template.
+fn settings(object: &Value, template: &str, prefix: &AnnotationPrefix) -> BTreeMap<String, String> {
+    // For the kinds that it edits, `belay` has already copied the pod's settings to the object.
+    // For the others, the pod's settings come first so that the object's override them.
+    let mut sources = Vec::new();
+    if kind_and_name(object).0.parse::<WorkloadKind>().is_err() {
+        let fields = template.split_terminator('.').chain(["metadata", "annotations"]);
+        sources.extend(FieldPath::of_fields(fields).value_in(object));
+    }
+    sources.push(&object["metadata"]["annotations"]);
+
+    let annotations = sources.into_iter().filter_map(Value::as_object).flatten();
+    annotations
+        .filter_map(|(key, value)| {
+            let name = prefix.strip(key).filter(|name| is_setting(name))?;
+            Some((name.to_owned(), value.as_str()?.to_owned()))
+        })
+        .collect()
+}
+
+/// Finds the images that an object's containers name in a command, an argument or a variable.
 fn arguments(object: &Value) -> Vec<String> {
     let fields = jobs::pod_spec(object).unwrap_or_default().split('.');
     let pod = fields.fold(object, |value, field| &value[field]);
+
     let mut images = Vec::new();
     for container in items(&pod["containers"]).chain(items(&pod["initContainers"])) {
         let variables = items(&container["env"]).map(|variable| &variable["value"]);
         let texts = items(&container["command"]).chain(items(&container["args"])).chain(variables);
         images.extend(texts.filter_map(Value::as_str).flat_map(images_in).map(str::to_owned));
     }
+
     images.sort();
     images.dedup();
     images
-}
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }
 
 /// For example `Deployment shop/web`.
@@ -226,8 +243,8 @@ impl<'a> Chart<'a> {
             .find_map(|member| member.setting(AnnotationKey::Before))
     }
 
-    /// An annotation as a line of a values file, between backticks.
-    pub(crate) fn line(self, key: AnnotationKey, value: &str) -> String {
+    /// Formats an annotation as a line of a values file, between backticks.
+    pub(crate) fn annotation_line(self, key: AnnotationKey, value: &str) -> String {
         let is_plain = value.starts_with(|first: char| first.is_ascii_lowercase() || first == '^')
             && value.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"^./:,-_".contains(&byte))
             && !value.ends_with(':')
@@ -242,9 +259,10 @@ impl<'a> Chart<'a> {
         if matches!(workload.setting(AnnotationKey::Approval), Some("minor" | "all")) {
             return format!("{advice}, instead of approving them");
         }
+
         format!(
             "add {} wherever {} is, and {advice}",
-            self.line(AnnotationKey::Approval, "minor"),
+            self.annotation_line(AnnotationKey::Approval, "minor"),
             self.prefix.key(AnnotationKey::Repo),
         )
     }
@@ -256,10 +274,12 @@ pub(crate) mod tests {
 
     use super::*;
 
-    /// Parses objects that are separated by `;`. Each has a kind or `hook`, a name, settings as
-    /// `@KEY=VALUE`, containers as `NAME=IMAGE`, and an argument of the first as `--image=IMAGE`.
-    /// An image that starts with `:` is of the
-    /// repository that `FOLLOW` follows.
+    /// Parses a short notation for a chart, in which `;` separates the objects.
+    ///
+    /// An object starts with its kind, or `hook`, and its name. Then come settings as `@KEY=VALUE`,
+    /// containers as `NAME=IMAGE`, and an argument of the first container as `--image=IMAGE`.
+    /// `FOLLOW` stands for settings that follow `r.example/till`, and an image that starts with `:`
+    /// is a tag of that repository.
     pub(crate) fn workloads(chart: &str) -> Vec<Workload> {
         let chart = chart.replace("FOLLOW", "@repo=oci://r.example/till @range=^4");
         let chart = chart.replace("=:", "=r.example/till:");
@@ -281,6 +301,7 @@ pub(crate) mod tests {
                 list.push(json!({ "name": name.name, "image": value }));
             }
         }
+
         let spec = json!({ "template": { "spec": pod } });
         let (api_version, kind, spec) = match words[0] {
             "hook" => {

@@ -6,6 +6,14 @@ use serde_json::{Value, json};
 
 use super::{Settings, is_secret};
 
+/// The fields that Helm adds to each object after the post-renderer has run.
+const ADDED_BY_HELM: [&[&str]; 4] = [
+    &["metadata", "namespace"],
+    &["metadata", "labels", "app.kubernetes.io/managed-by"],
+    &["metadata", "annotations", "meta.helm.sh/release-name"],
+    &["metadata", "annotations", "meta.helm.sh/release-namespace"],
+];
+
 /// A rendered object, the live object, and the live object's field ownership.
 #[derive(Debug)]
 pub struct Comparison {
@@ -25,12 +33,8 @@ impl Comparison {
     pub fn new(chart: &Value, live: Value) -> Result<Self, String> {
         let ownership = ownership(&live)?;
         let (mut body, string_data) = with_string_data_as_data(chart.clone());
-        for path in [
-            &["metadata", "namespace"][..],
-            &["metadata", "labels", "app.kubernetes.io/managed-by"],
-            &["metadata", "annotations", "meta.helm.sh/release-name"],
-            &["metadata", "annotations", "meta.helm.sh/release-namespace"],
-        ] {
+
+        for path in ADDED_BY_HELM {
             if let Some(value) = FieldPath::of_fields(path.iter().copied()).value_in(&live) {
                 set(&mut body, path, value.clone());
             }
@@ -42,8 +46,9 @@ impl Comparison {
     /// parent program's name is used only if it has applied the object, since it may be just a
     /// wrapper.
     pub fn helm_manager(&self, settings: &Settings) -> &str {
-        let appliers = self.ownership.entries().filter(|one| one.operation() == Operation::Apply);
-        let helms = appliers.filter(|one| settings.is_helm(one.identity())).map(Entry::manager);
+        let appliers =
+            self.ownership.entries().filter(|entry| entry.operation() == Operation::Apply);
+        let helms = appliers.filter(|entry| settings.is_helm(entry.identity())).map(Entry::manager);
         helms.max_by_key(|manager| *manager == settings.helm).unwrap_or("helm")
     }
 
@@ -54,23 +59,26 @@ impl Comparison {
 
     /// Whether a field is atomic, rather than a map whose entries have their own owners.
     pub(crate) fn is_whole(&self, path: &FieldPath) -> bool {
-        let mut all = self.ownership.entries().flat_map(Entry::paths);
-        !all.any(|other| other != *path && other.elements().starts_with(path.elements()))
+        let mut owned_paths = self.ownership.entries().flat_map(Entry::paths);
+        !owned_paths.any(|other| other != *path && other.elements().starts_with(path.elements()))
     }
 
     /// Returns the `stringData` key that a `data` field came from.
     pub(crate) fn string_key<'p>(&self, path: &'p FieldPath) -> Option<&'p str> {
         let [Element::Field(map), Element::Field(key)] = path.elements() else { return None };
-        (&**map == "data" && self.string_data.get(&**key).is_some()).then_some(key)
+        if &**map == "data" && self.string_data.get(&**key).is_some() { Some(key) } else { None }
     }
 }
 
 /// Moves a Secret's `stringData` into `data`, as the API server does. Also returns the original
 /// `stringData`.
 pub(crate) fn with_string_data_as_data(mut object: Value) -> (Value, Value) {
-    let has_it = object["kind"].as_str().is_some_and(is_secret);
-    let secret = object.as_object_mut().filter(|_| has_it);
-    let string_data = secret.and_then(|secret| secret.remove("stringData")).unwrap_or_default();
+    if !object["kind"].as_str().is_some_and(is_secret) {
+        return (object, Value::Null);
+    }
+
+    let string_data = object.as_object_mut().and_then(|secret| secret.remove("stringData"));
+    let string_data = string_data.unwrap_or_default();
     for (key, text) in string_data.as_object().into_iter().flatten() {
         let bytes = ByteString(text.as_str().unwrap_or_default().into());
         set(&mut object, &["data", key], json!(bytes));
@@ -78,17 +86,20 @@ pub(crate) fn with_string_data_as_data(mut object: Value) -> (Value, Value) {
     (object, string_data)
 }
 
+/// Decodes an object's managedFields. Fails if any entry cannot be decoded.
 pub(crate) fn ownership(object: &Value) -> Result<Ownership, String> {
     let ownership = Ownership::from_value(&object["metadata"]["managedFields"])
         .map_err(|error| error.to_string())?;
     if let Some(entry) = ownership.undecodable().first() {
-        let (manager, problem) = (&entry.manager, &entry.problem);
-        return Err(format!("its managedFields: the entry of {manager:?}: {problem}"));
+        return Err(format!(
+            "its managedFields: the entry of {:?}: {}",
+            entry.manager, entry.problem
+        ));
     }
     Ok(ownership.with_schema(Schema::Metadata))
 }
 
-/// Returns the leaves of an entry's field set.
+/// Returns the paths of an entry that have no other path of that entry below them.
 pub(crate) fn leaves(entry: Entry<'_>) -> Vec<FieldPath> {
     let mut paths = entry.paths();
     paths.reverse();

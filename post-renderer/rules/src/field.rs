@@ -1,9 +1,9 @@
 //! Decisions about a field of any object, and the formatting of its values.
 
-use belay_ownership::{Element, FieldPath, Identity};
+use belay_ownership::FieldPath;
 use serde_json::Value;
 
-use super::{Apply, Mode, Settings, is_helm, memo::Memo, one_line, replicas};
+use super::{Settings, memo::Memo, object::display_name, one_line, replicas};
 
 /// Values are truncated to this many characters in the report.
 const MAX_SHOWN_CHARS: usize = 120;
@@ -51,7 +51,7 @@ pub struct FieldVerdict {
     pub chart: Value,
     /// The value to keep, or null if it is unknown.
     pub live: Value,
-    /// Who set that value, or why it is not kept.
+    /// Who set the live value, or why it is not kept.
     pub reason: String,
     /// Records the chart's value for the next upgrade.
     pub memo: Option<Memo>,
@@ -65,7 +65,8 @@ impl FieldVerdict {
     pub(crate) fn new(
         decision: FieldDecision,
         path: FieldPath,
-        (chart, live): (Value, Value),
+        chart: Value,
+        live: Value,
         reason: String,
     ) -> Self {
         Self {
@@ -90,15 +91,15 @@ impl FieldVerdict {
             FieldDecision::Pass => "pass",
             FieldDecision::Fail => "fail",
         };
-        let slash = if namespace.is_empty() { "" } else { "/" };
+        let object = display_name(kind, namespace, name);
         let field = self.container.clone().unwrap_or_else(|| self.path.to_string());
         let values = if self.decision.keeps() {
             shown(kind, [&self.chart, &self.live]).join(" -> ")
         } else {
-            shortened(&text(kind, &self.chart), 0)
+            shorten(&format_value(kind, &self.chart), 0)
         };
         let reason = &self.reason;
-        one_line(&format!("{word} {kind} {namespace}{slash}{name} {field} {values} ({reason})"))
+        one_line(&format!("{word} {object} {field} {values} ({reason})"))
     }
 
     /// Formats the warnings about this field. They never show a value of a Secret.
@@ -107,32 +108,23 @@ impl FieldVerdict {
         (kind, namespace, name): (&str, &str, &str),
         settings: &Settings,
     ) -> Vec<String> {
-        let slash = if namespace.is_empty() { "" } else { "/" };
-        let object = format!("{kind} {namespace}{slash}{name}");
-        let own = self.warning.iter().map(|warning| format!("{} of {object} {warning}", self.path));
+        let object = display_name(kind, namespace, name);
+        let mut warnings = Vec::new();
+        if let Some(warning) = &self.warning {
+            warnings.push(format!("{} of {object} {warning}", self.path));
+        }
+
         let stays_stopped = self.decision.keeps()
             && self.path == replicas::path()
             && self.live == 0
             && !self.has_keda
             && self.chart != 0;
-        let stopped = stays_stopped.then(|| {
+        if stays_stopped {
             let start = replicas::how_to_start((kind, namespace, name), &self.chart, settings);
-            format!("{object} stays at 0 replicas ({}); {start}", self.reason)
-        });
-        own.chain(stopped).collect()
+            warnings.push(format!("{object} stays at 0 replicas ({}); {start}", self.reason));
+        }
+        warnings
     }
-}
-
-/// Returns the index of the item that `element` selects, if `list` is a list and has one.
-pub fn item_index(list: &Value, element: &Element) -> Option<usize> {
-    let items = list.as_array()?;
-    let selected = FieldPath::new(vec![element.clone()]).value_in(list)?;
-    items.iter().position(|item| std::ptr::eq(item, selected))
-}
-
-pub(crate) fn kind_and_name(object: &Value) -> (&str, &str) {
-    let [kind, name] = [&object["kind"], &object["metadata"]["name"]].map(Value::as_str);
-    (kind.unwrap_or_default(), name.unwrap_or_default())
 }
 
 /// Whether the values of objects of this kind must not be printed.
@@ -143,15 +135,18 @@ pub fn is_secret(kind: &str) -> bool {
 /// Formats two values of a field, hiding them if `kind` is Secret. Long ones start shortly before
 /// their first difference.
 pub fn shown(kind: &str, values: [&Value; 2]) -> [String; 2] {
-    let [one, other] = values.map(|value| text(kind, value));
-    let same = one.chars().zip(other.chars()).take_while(|(a, b)| a == b).count();
-    let is_long =
-        one != other && [&one, &other].iter().any(|it| it.chars().count() > MAX_SHOWN_CHARS);
-    let from = if is_long { same.saturating_sub(LEAD_CHARS) } else { 0 };
-    [shortened(&one, from), shortened(&other, from)]
+    let [left, right] = values.map(|value| format_value(kind, value));
+    let is_long = |text: &str| text.chars().count() > MAX_SHOWN_CHARS;
+
+    let mut skip = 0;
+    if left != right && (is_long(&left) || is_long(&right)) {
+        let common = left.chars().zip(right.chars()).take_while(|(a, b)| a == b).count();
+        skip = common.saturating_sub(LEAD_CHARS);
+    }
+    [shorten(&left, skip), shorten(&right, skip)]
 }
 
-fn text(kind: &str, value: &Value) -> String {
+fn format_value(kind: &str, value: &Value) -> String {
     match value {
         Value::Null => "(none)".to_owned(),
         _ if is_secret(kind) => "(hidden)".to_owned(),
@@ -162,40 +157,12 @@ fn text(kind: &str, value: &Value) -> String {
     }
 }
 
-fn shortened(text: &str, from: usize) -> String {
-    let mut rest = text.chars().skip(from);
+/// Skips some characters and shows a limited number of the rest. Dots mark what is cut off.
+fn shorten(text: &str, skip: usize) -> String {
+    let mut rest = text.chars().skip(skip);
     let part: String = rest.by_ref().take(MAX_SHOWN_CHARS).collect();
     let dots = |is_cut| if is_cut { "..." } else { "" };
-    format!("{}{part}{}", dots(from > 0), dots(rest.next().is_some()))
-}
-
-impl Settings {
-    /// Chooses how to keep a field that another manager owns, and that therefore survives a strip.
-    pub(crate) fn keep(&self) -> FieldDecision {
-        if self.may_strip() && self.mode != Mode::Preserve {
-            FieldDecision::Strip
-        } else {
-            FieldDecision::Preserve
-        }
-    }
-
-    /// Whether Helm may fail on a field that another manager owns.
-    pub(crate) fn may_conflict(&self) -> bool {
-        self.apply != Apply::ClientSide && !self.force_conflicts
-    }
-
-    pub(crate) fn may_strip(&self) -> bool {
-        self.apply == Apply::ServerSide && !self.force && !self.may_vanish
-    }
-
-    pub(crate) fn is_helm(&self, owner: &Identity) -> bool {
-        self.is_helm_manager(owner.manager())
-    }
-
-    /// Whether a field manager is Helm, by one of its usual names or by that of this run.
-    pub fn is_helm_manager(&self, manager: &str) -> bool {
-        is_helm(manager) || manager == self.helm
-    }
+    format!("{}{part}{}", dots(skip > 0), dots(rest.next().is_some()))
 }
 
 #[cfg(test)]
@@ -204,11 +171,12 @@ mod tests {
 
     #[test]
     fn long_values_are_shown_where_they_differ() {
-        let [one, other] = ["1", "2"].map(|it| Value::from(format!("{0}{it}{0}", "é".repeat(200))));
+        let [left, right] =
+            ["1", "2"].map(|digit| Value::from(format!("{0}{digit}{0}", "é".repeat(200))));
         let expected =
-            ["1", "2"].map(|it| format!("...{}{it}{}...", "é".repeat(30), "é".repeat(89)));
-        assert_eq!(shown("ConfigMap", [&one, &other]), expected);
-        assert_eq!(shown("Secret", [&one, &other]), ["(hidden)"; 2]);
+            ["1", "2"].map(|digit| format!("...{}{digit}{}...", "é".repeat(30), "é".repeat(89)));
+        assert_eq!(shown("ConfigMap", [&left, &right]), expected);
+        assert_eq!(shown("Secret", [&left, &right]), ["(hidden)"; 2]);
         assert_eq!(shown("ConfigMap", [&"a".into(), &Value::Null]), ["a", "(none)"]);
     }
 }

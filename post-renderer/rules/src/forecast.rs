@@ -1,15 +1,18 @@
 //! Predicts what an upgrade without the post-renderer would do to fields that others have changed.
+//!
+//! For example, a controller injects a CA bundle that the chart renders as empty. Server-side apply
+//! then reports a conflict, and client-side apply silently resets the field.
 
 use std::collections::BTreeSet;
 
-use belay_ownership::{Element, FieldPath, Identity, conflict::ReportedConflict};
+use belay_ownership::{FieldPath, Identity, conflict::ReportedConflict};
 use serde_json::Value;
 
 use super::{
     Apply, Comparison, Settings,
     comparison::{leaves, ownership},
     history::{CurrentField, Previous},
-    item_index,
+    object::{api_group, enclosing_items, is_image_field, is_subset, put},
 };
 
 /// The built-in API groups under `.k8s.io` whose types Helm knows, without that suffix.
@@ -53,12 +56,15 @@ impl Drift {
         newest: Previous<'_>,
         settings: &Settings,
     ) -> bool {
-        let (path, owners) = (&self.path, &self.owners);
+        let path = &self.path;
+        if newest.memos().contains_key(path) {
+            return false;
+        }
+
         // Do not use `self.chart`, which the API server has normalized.
-        let field = CurrentField { path, chart: newest.stored(path), owners };
-        !newest.memos().contains_key(path)
-            && older.rendered(field, settings).map_or(true, |memo| !memo.is(field.chart))
-            && (older.stored(path) != field.chart || older.memos().contains_key(path))
+        let field = CurrentField { path, chart: newest.stored(path), owners: &self.owners };
+        let was_the_same = older.rendered(field, settings).is_ok_and(|memo| memo.is(field.chart));
+        !was_the_same && (older.stored(path) != field.chart || older.memos().contains_key(path))
     }
 }
 
@@ -67,25 +73,27 @@ impl Comparison {
     /// drift that a dry run cannot show, because only a digest was recorded or the chart has no
     /// value.
     pub fn restore(&mut self, previous: Previous<'_>, settings: &Settings) -> Vec<Drift> {
-        let mut hidden = Vec::new();
         let server_side = settings.apply == Apply::ServerSide;
-        // Skip images. One that `belay` has kept shows that the user already runs `belay`, and needs no
-        // advice to start doing so.
-        let is_image = |path: &FieldPath| path.elements().last() == Some(&Element::field("image"));
         let has_pods =
-            ["apps/v1", "batch/v1"].iter().any(|it| previous.object()["apiVersion"] == *it);
-        for (path, memo) in
-            previous.memos().iter().filter(|(path, _)| !(has_pods && is_image(path)))
-        {
+            matches!(previous.object()["apiVersion"].as_str(), Some("apps/v1" | "batch/v1"));
+
+        let mut hidden = Vec::new();
+        for (path, memo) in previous.memos() {
+            // A kept image shows that the user already runs `belay`, and needs no advice to do so.
+            if has_pods && is_image_field(path) {
+                continue;
+            }
+
             let chart = match memo.value() {
-                Ok(Value::Null) => Value::Null,
-                Ok(chart) => {
+                Some(Value::Null) => Value::Null,
+                Some(chart) => {
                     self.is_restored |=
                         put(&mut self.body, path.elements(), chart.clone()).is_some();
                     continue;
                 }
-                Err(shown) => shown.into(),
+                None => memo.placeholder().into(),
             };
+
             let mut drift = self.drift_of(path, chart, settings);
             drift.conflicts = server_side && !drift.owners.is_empty();
             // Server-side apply deletes a field that the chart drops only if nobody else owns it.
@@ -102,11 +110,12 @@ impl Comparison {
     pub fn exclude_rejected(&mut self, fields: &[&str], settings: &Settings) -> Vec<Drift> {
         let others = self.ownership.entries().filter(|entry| !settings.is_helm(entry.identity()));
         let paths: BTreeSet<_> = others.flat_map(leaves).collect();
+
         let mut refused = Vec::new();
-        for path in paths
-            .iter()
-            .filter(|path| fields.contains(&path.api_spelling().trim_start_matches('.')))
-        {
+        for path in &paths {
+            if !fields.contains(&path.api_spelling().trim_start_matches('.')) {
+                continue;
+            }
             let Some(chart) = path.value_in(&self.body) else { continue };
             let drift = self.drift_of(path, chart.clone(), settings);
             put(&mut self.body, path.elements(), drift.live.clone());
@@ -125,16 +134,17 @@ impl Comparison {
 
     /// Whether a dry run could find anything.
     pub fn may_drift(&self, settings: &Settings) -> bool {
-        let is_changed = !is_part(&self.body, &self.live);
+        let is_changed = !is_subset(&self.body, &self.live);
         if settings.apply != Apply::ServerSide {
             // For a custom resource, Helm diffs its old and new manifests and ignores the live
             // object.
-            let is_built_in = is_built_in(self.body["apiVersion"].as_str().unwrap_or_default());
-            return is_changed && (is_built_in || self.is_restored);
+            return is_changed && (is_built_in(&self.body) || self.is_restored);
         }
+
         let mut entries = self.ownership.entries();
         is_changed
-            || entries.any(|one| one.subresource() != "status" && !settings.is_helm(one.identity()))
+            || entries
+                .any(|entry| entry.subresource() != "status" && !settings.is_helm(entry.identity()))
     }
 
     /// Computes the drift from a dry run's conflicts and the result of a forced dry run. That
@@ -153,69 +163,44 @@ impl Comparison {
         let server_side = settings.apply == Apply::ServerSide;
         let after = ownership(applied)?;
         let rendered = after.entry(&Identity::applier(&settings.helm)).map(leaves);
-        let mut drift = Vec::new();
+
+        let mut drifts = Vec::new();
         for path in rendered.into_iter().flatten() {
             let path = self.missing_item(&path).unwrap_or(path);
-            let value = |object| path.value_in(object).unwrap_or(&Value::Null);
-            let (chart, live) = (value(applied), value(&self.live));
-            let is_it = |one: &ReportedConflict| {
-                one.field == path.api_spelling() && !settings.is_helm(&one.identity())
+            let chart = path.value_in(applied).unwrap_or(&Value::Null);
+            let live = path.value_in(&self.live).unwrap_or(&Value::Null);
+            let is_about_field = |conflict: &ReportedConflict| {
+                conflict.field == path.api_spelling() && !settings.is_helm(&conflict.identity())
             };
-            let conflicts =
-                server_side && reported.iter().any(is_it) && self.string_key(&path).is_none();
+            let conflicts = server_side
+                && reported.iter().any(is_about_field)
+                && self.string_key(&path).is_none();
+
             // Client-side apply merges all maps, even those that are atomic for server-side apply.
-            let is_merged = !server_side && chart.is_object() && is_part(chart, live);
+            let is_merged = !server_side && chart.is_object() && is_subset(chart, live);
             if !conflicts && (chart == live || is_merged || !self.is_whole(&path)) {
                 continue;
             }
-            let found = Drift { conflicts, ..self.drift_of(&path, chart.clone(), settings) };
+
+            let drift = Drift { conflicts, ..self.drift_of(&path, chart.clone(), settings) };
             // A field that only Helm owns can differ only after a failed upgrade.
-            if !found.owners.is_empty() || self.owners(&path).is_empty() {
-                drift.push(found);
+            if !drift.owners.is_empty() || self.owners(&path).is_empty() {
+                drifts.push(drift);
             }
         }
-        drift.dedup_by(|one, other| one.path == other.path);
-        Ok(drift)
+        drifts.dedup_by(|left, right| left.path == right.path);
+        Ok(drifts)
     }
 
     /// Returns the list item that contains the field, if the live object lacks the whole item.
     fn missing_item(&self, path: &FieldPath) -> Option<FieldPath> {
-        let elements = path.elements();
-        (0..elements.len())
-            .filter(|&at| matches!(elements[at], Element::Key(_)))
-            .map(|at| FieldPath::new(elements[..=at].to_vec()))
-            .find(|item| item.value_in(&self.live).is_none())
+        enclosing_items(path).find(|item| item.value_in(&self.live).is_none())
     }
 }
 
-pub(crate) fn is_built_in(api_version: &str) -> bool {
-    let group = api_version.split_once('/').map_or("", |(group, _)| group);
-    !group.contains('.') || group.strip_suffix(".k8s.io").is_some_and(|it| BUILT_IN.contains(&it))
-}
-
-/// Sets a field whose parent exists.
-pub(crate) fn put(object: &mut Value, path: &[Element], value: Value) -> Option<()> {
-    match path {
-        [Element::Field(key)] => {
-            object.as_object_mut()?.insert(key.to_string(), value);
-            Some(())
-        }
-        [Element::Field(key), rest @ ..] => put(object.get_mut(&**key)?, rest, value),
-        [item, rest @ ..] => {
-            let at = item_index(object, item)?;
-            put(&mut object[at], rest, value)
-        }
-        [] => None,
-    }
-}
-
-/// Whether `whole` contains every value in `part`.
-pub(crate) fn is_part(part: &Value, whole: &Value) -> bool {
-    match (part, whole) {
-        (Value::Object(part), _) => part.iter().all(|(key, part)| is_part(part, &whole[key])),
-        (Value::Array(part), Value::Array(whole)) => {
-            part.len() == whole.len() && part.iter().zip(whole).all(|(a, b)| is_part(a, b))
-        }
-        _ => part == whole,
-    }
+/// Whether Helm knows the object's type, as opposed to a custom resource.
+pub(crate) fn is_built_in(object: &Value) -> bool {
+    let group = api_group(object);
+    !group.contains('.')
+        || group.strip_suffix(".k8s.io").is_some_and(|prefix| BUILT_IN.contains(&prefix))
 }

@@ -8,9 +8,9 @@ use std::fmt;
 use belay_workload::{ContainerName, WorkloadKind};
 use serde_json::{Value, json};
 
-use super::Settings;
+use super::{Settings, object::pointer_step};
 
-/// What gets another owner.
+/// A part of a workload that gets another owner.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Part {
     /// Helm gets a container that the chart has dropped.
@@ -55,41 +55,46 @@ impl fmt::Display for Part {
     }
 }
 
-/// The operations of a JSON patch, which are none if nothing needs to change. The patch fails if
-/// the entries have changed their order meanwhile.
+/// Returns the operations of a JSON patch that hands the parts over. There are none if nothing
+/// needs to change. The patch fails if the entries have changed their order in the meantime.
 pub fn patch(live: &Value, kind: WorkloadKind, parts: &[Part], settings: &Settings) -> Vec<Value> {
     let entries = live["metadata"]["managedFields"].as_array().map_or(&[][..], Vec::as_slice);
     let mut operations = Vec::new();
 
-    // From the end, because removing an entry moves those after it.
+    // Start at the end, because removing an entry moves those after it.
     for (index, entry) in entries.iter().enumerate().rev() {
         let manager = entry["manager"].as_str().unwrap_or_default();
         if settings.is_helm_manager(manager) {
             continue;
         }
 
-        let at = format!("/metadata/managedFields/{index}");
+        let entry_path = format!("/metadata/managedFields/{index}");
         let mut fields = entry["fieldsV1"].clone();
         let is_operator = settings.owners.iter().any(|owner| owner == manager)
             && fields["f:metadata"]["f:annotations"].is_object();
+
         let mut changes = Vec::new();
         for part in parts {
             let keys = part.keys(kind);
             if is_operator && matches!(part, Part::Mark(_)) {
-                let pointer: String = keys.iter().map(|key| step(key)).collect();
-                let path = format!("{at}/fieldsV1{pointer}");
+                let pointer: String = keys.iter().map(|key| pointer_step(key)).collect();
+                let path = format!("{entry_path}/fieldsV1{pointer}");
                 changes.push(json!({ "op": "add", "path": path, "value": {} }));
             } else if let Some(pointer) = remove(&mut fields, &keys) {
-                changes.push(json!({ "op": "remove", "path": format!("{at}/fieldsV1{pointer}") }));
+                changes.push(
+                    json!({ "op": "remove", "path": format!("{entry_path}/fieldsV1{pointer}") }),
+                );
             }
         }
         if changes.is_empty() {
             continue;
         }
 
-        operations.push(json!({ "op": "test", "path": format!("{at}/manager"), "value": manager }));
+        operations.push(
+            json!({ "op": "test", "path": format!("{entry_path}/manager"), "value": manager }),
+        );
         if fields == json!({}) {
-            operations.push(json!({ "op": "remove", "path": at }));
+            operations.push(json!({ "op": "remove", "path": entry_path }));
         } else {
             operations.append(&mut changes);
         }
@@ -97,24 +102,19 @@ pub fn patch(live: &Value, kind: WorkloadKind, parts: &[Part], settings: &Settin
     operations
 }
 
-/// A key as one step of a JSON pointer.
-fn step(key: &str) -> String {
-    format!("/{}", key.replace('~', "~0").replace('/', "~1"))
-}
-
-/// Removes a key and the parents that this leaves empty, since an empty parent would count as owned.
-/// Returns the JSON pointer to the outermost one.
+/// Removes a key, and each parent that becomes empty, because an empty parent would count as owned.
+/// Returns the JSON pointer to the outermost key that was removed.
 fn remove(fields: &mut Value, keys: &[String]) -> Option<String> {
     let (key, rest) = keys.split_first()?;
     let child = fields.get_mut(key)?;
     if !rest.is_empty() {
         let below = remove(child, rest)?;
         if *child != json!({}) {
-            return Some(step(key) + &below);
+            return Some(pointer_step(key) + &below);
         }
     }
     fields.as_object_mut()?.remove(key);
-    Some(step(key))
+    Some(pointer_step(key))
 }
 
 #[cfg(test)]
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_parts_of_other_managers_go_and_no_empty_parent_stays() {
+    fn the_patch_removes_parts_from_other_managers_and_leaves_no_empty_parent() {
         let applied = json!({ ".": {}, "f:name": {}, "f:image": {} });
         let both = json!({
             "f:containers": { r#"k:{"name":"app"}"#: applied },
@@ -139,14 +139,20 @@ mod tests {
         let [app, copy] = ["app", "init:copy"].map(|name| name.parse().unwrap());
         let parts = [Part::Image(app), Part::Container(copy)];
         let pod = "/metadata/managedFields/0/fieldsV1/f:spec/f:template/f:spec";
+
+        let test = |index: u8, manager: &str| {
+            let path = format!("/metadata/managedFields/{index}/manager");
+            json!({ "op": "test", "path": path, "value": manager })
+        };
+        let remove = |path: &str| json!({ "op": "remove", "path": path });
         assert_eq!(
             patch(&live, WorkloadKind::Deployment, &parts, &Settings::default()),
             [
-                json!({ "op": "test", "path": "/metadata/managedFields/2/manager", "value": "kubectl-set" }),
-                json!({ "op": "remove", "path": "/metadata/managedFields/2" }),
-                json!({ "op": "test", "path": "/metadata/managedFields/0/manager", "value": "belay-operator" }),
-                json!({ "op": "remove", "path": format!(r#"{pod}/f:containers/k:{{"name":"app"}}/f:image"#) }),
-                json!({ "op": "remove", "path": format!("{pod}/f:initContainers") }),
+                test(2, "kubectl-set"),
+                remove("/metadata/managedFields/2"),
+                test(0, "belay-operator"),
+                remove(&format!(r#"{pod}/f:containers/k:{{"name":"app"}}/f:image"#)),
+                remove(&format!("{pod}/f:initContainers")),
             ]
         );
     }

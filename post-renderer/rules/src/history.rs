@@ -1,4 +1,8 @@
 //! Finds what the chart rendered last time, from Helm's release records.
+//!
+//! Most rules ask whether the chart has changed a field. Helm's record alone cannot answer that,
+//! because it holds `belay`'s output: if the chart said 2 replicas and `belay` preserved 5, the
+//! record says 5. So this module also reads the [comments](crate::memo) that `belay` left there.
 
 use std::collections::BTreeMap;
 
@@ -9,12 +13,31 @@ use super::{
     Apply, Mode, Settings,
     comparison::with_string_data_as_data,
     memo::{MARK, Memo},
+    object::{api_group, kind_and_name, namespace_or},
     random,
     record::{Record, decoded},
 };
 
-/// Group, kind, namespace and name.
-type Key = [String; 4];
+/// Identifies an object, whatever its API version.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct ObjectKey {
+    group: String,
+    kind: String,
+    namespace: String,
+    name: String,
+}
+
+impl ObjectKey {
+    fn of(object: &Value, default_namespace: &str) -> Self {
+        let (kind, name) = kind_and_name(object);
+        Self {
+            group: api_group(object).to_owned(),
+            kind: kind.to_owned(),
+            namespace: namespace_or(object, default_namespace).to_owned(),
+            name: name.to_owned(),
+        }
+    }
+}
 
 /// The objects in some revisions of a release.
 #[derive(Debug)]
@@ -27,13 +50,45 @@ pub struct History {
 struct Revision {
     record: Record,
     has_memos: bool,
-    /// Whether it has the [signature](Memo::signature), and so a comment for each edited image too.
+    /// Whether it has the [signature](Memo::signature). If so, every edited image has a comment.
     is_signed: bool,
-    objects: BTreeMap<Key, Stored>,
+    objects: BTreeMap<ObjectKey, StoredObject>,
+}
+
+impl Revision {
+    fn new(record: Record, namespace: &str, parse: impl Fn(&str) -> Vec<Value>) -> Self {
+        let mut objects = BTreeMap::new();
+        let mut has_memos = false;
+        let mut is_signed = false;
+
+        for document in record.manifest.split("\n---") {
+            let comments = document.lines().filter_map(|line| line.strip_prefix(MARK));
+            let memos: Vec<_> = comments.map(Memo::parse).collect();
+            has_memos |= !memos.is_empty();
+            is_signed |= memos.iter().flatten().any(|memo| *memo == Memo::signature());
+            let source = document.lines().find_map(|line| line.strip_prefix("# Source: "));
+
+            for object in parse(document) {
+                let key = ObjectKey::of(&object, namespace);
+                let own_memos = memos
+                    .iter()
+                    .flatten()
+                    .filter_map(|memo| Some((memo.path_in(&key.kind, &key.name)?, memo.clone())));
+                let stored = StoredObject {
+                    object: with_string_data_as_data(object).0,
+                    source: source.unwrap_or_default().to_owned(),
+                    memos: own_memos.collect(),
+                    has_damaged_memo: memos.contains(&None),
+                };
+                objects.insert(key, stored);
+            }
+        }
+        Self { record, has_memos, is_signed, objects }
+    }
 }
 
 #[derive(Debug)]
-struct Stored {
+struct StoredObject {
     object: Value,
     /// The path of its template.
     source: String,
@@ -45,7 +100,7 @@ struct Stored {
 #[derive(Debug, Clone, Copy)]
 pub struct Previous<'h> {
     revision: &'h Revision,
-    stored: &'h Stored,
+    stored: &'h StoredObject,
 }
 
 /// Why the chart's previous value is unknown.
@@ -74,7 +129,7 @@ pub enum Change {
     #[default]
     No,
     Yes,
-    /// Holds the reason, as part of a sentence.
+    /// The records cannot tell. This holds the reason, as part of a sentence.
     Unknown(String),
 }
 
@@ -88,52 +143,27 @@ pub struct CurrentField<'a> {
 }
 
 impl History {
-    /// Each object is taken from the first record that contains it. `read` parses one YAML
-    /// document.
+    /// `parse` returns the objects in one YAML document.
     pub fn new(
         namespace: &str,
         records: impl IntoIterator<Item = Record>,
-        read: impl Fn(&str) -> Vec<Value>,
+        parse: impl Fn(&str) -> Vec<Value>,
     ) -> Self {
-        let revision = |record: Record| {
-            let (mut objects, mut has_memos, mut is_signed) = (BTreeMap::new(), false, false);
-            for document in record.manifest.split("\n---") {
-                let comments = document.lines().filter_map(|line| line.strip_prefix(MARK));
-                let memos: Vec<_> = comments.map(Memo::parse).collect();
-                has_memos |= !memos.is_empty();
-                is_signed |= memos.iter().flatten().any(|memo| *memo == Memo::signature());
-                let source = document.lines().find_map(|line| line.strip_prefix("# Source: "));
-                for object in read(document) {
-                    let key = key(&object, namespace);
-                    let own = |memo: &Memo| Some((memo.path_in(&key[1], &key[3])?, memo.clone()));
-                    let stored = Stored {
-                        object: with_string_data_as_data(object).0,
-                        source: source.unwrap_or_default().to_owned(),
-                        memos: memos.iter().flatten().filter_map(own).collect(),
-                        has_damaged_memo: memos.contains(&None),
-                    };
-                    objects.insert(key, stored);
-                }
-            }
-            Revision { record, has_memos, is_signed, objects }
-        };
-        Self {
-            namespace: namespace.to_owned(),
-            revisions: records.into_iter().map(revision).collect(),
-        }
+        let revisions = records.into_iter().map(|record| Revision::new(record, namespace, &parse));
+        Self { namespace: namespace.to_owned(), revisions: revisions.collect() }
     }
 
+    /// Returns an object as the first record that contains it has it.
     pub fn of(&self, object: &Value) -> Result<Previous<'_>, UnknownPrevious> {
-        let absent =
-            || UnknownPrevious::NoRecord("the release's record lacks this object".to_owned());
-        self.each(object).next().ok_or_else(absent)
+        self.each(object).next().ok_or_else(|| {
+            UnknownPrevious::NoRecord("the release's record lacks this object".to_owned())
+        })
     }
 
     /// Returns an object as each revision has it.
     pub fn each(&self, object: &Value) -> impl Iterator<Item = Previous<'_>> + use<'_> {
-        let key = key(object, &self.namespace);
-        let revisions = self.revisions.iter();
-        revisions.filter_map(move |revision| {
+        let key = ObjectKey::of(object, &self.namespace);
+        self.revisions.iter().filter_map(move |revision| {
             Some(Previous { revision, stored: revision.objects.get(&key)? })
         })
     }
@@ -147,18 +177,10 @@ impl History {
     }
 
     /// Whether these are the same object, in whichever API version.
-    pub fn is_same(&self, one: &Value, other: &Value) -> bool {
-        one["metadata"]["name"] == other["metadata"]["name"]
-            && key(one, &self.namespace) == key(other, &self.namespace)
+    pub fn is_same(&self, left: &Value, right: &Value) -> bool {
+        left["metadata"]["name"] == right["metadata"]["name"]
+            && ObjectKey::of(left, &self.namespace) == ObjectKey::of(right, &self.namespace)
     }
-}
-
-fn key(object: &Value, namespace: &str) -> Key {
-    let text = |at| object.pointer(at).and_then(Value::as_str).unwrap_or_default();
-    let group = text("/apiVersion").split_once('/').map_or("", |(group, _)| group);
-    let namespace =
-        Some(text("/metadata/namespace")).filter(|own| !own.is_empty()).unwrap_or(namespace);
-    [group, text("/kind"), namespace, text("/metadata/name")].map(str::to_owned)
 }
 
 impl<'h> Previous<'h> {
@@ -193,10 +215,12 @@ impl<'h> Previous<'h> {
     }
 
     /// Fails if Helm may never have applied the field's value, as after a conflict.
-    pub(crate) fn delivered(self, path: &FieldPath) -> Result<(), UnknownPrevious> {
-        let Record { status, revision, .. } = self.record();
-        let is_known = status != "failed" || self.memos().contains_key(path);
-        if is_known { Ok(()) } else { Err(UnknownPrevious::Failed(*revision)) }
+    pub(crate) fn check_applied(self, path: &FieldPath) -> Result<(), UnknownPrevious> {
+        let record = self.record();
+        if record.status == "failed" && !self.memos().contains_key(path) {
+            return Err(UnknownPrevious::Failed(record.revision));
+        }
+        Ok(())
     }
 
     /// The fields that `belay` edited.
@@ -204,10 +228,13 @@ impl<'h> Previous<'h> {
         &self.stored.memos
     }
 
-    /// Whether the chart rendered this value for a field that every version of `belay` has edited
-    /// only with a comment.
+    /// Whether the chart rendered this value. Use it only for fields that no version of `belay` has
+    /// edited without leaving a comment.
     pub fn has_rendered(self, path: &FieldPath, value: &Value) -> bool {
-        self.memos().get(path).map_or_else(|| self.stored(path) == value, |memo| memo.is(value))
+        match self.memos().get(path) {
+            Some(memo) => memo.is(value),
+            None => self.stored(path) == value,
+        }
     }
 
     /// Returns the value that the chart rendered for a field, before any edit.
@@ -216,39 +243,45 @@ impl<'h> Previous<'h> {
         field: CurrentField<'_>,
         settings: &Settings,
     ) -> Result<Memo, UnknownPrevious> {
-        let (revision, stored) = (self.revision.record.revision, self.stored(field.path));
-        if let Some(memo) = self.stored.memos.get(field.path) {
+        let revision = self.record().revision;
+        if let Some(memo) = self.memos().get(field.path) {
             if memo.is_unknown() {
-                Err(UnknownPrevious::Unsettled(revision))
-            } else {
-                Ok(memo.clone())
+                return Err(UnknownPrevious::Unsettled(revision));
             }
-        } else if stored != field.chart && self.stored.has_damaged_memo {
-            Err(UnknownPrevious::Damaged(revision))
-        } else if stored != field.chart && self.may_be_edited(field, settings) {
-            Err(UnknownPrevious::Unmarked(revision))
-        } else {
-            Ok(Memo::of(&self.stored.object, field.path, stored))
+            return Ok(memo.clone());
         }
+
+        let stored = self.stored(field.path);
+        if stored != field.chart {
+            if self.stored.has_damaged_memo {
+                return Err(UnknownPrevious::Damaged(revision));
+            }
+            if self.may_be_edited(field, settings) {
+                return Err(UnknownPrevious::Unmarked(revision));
+            }
+        }
+        Ok(Memo::of(self.object(), field.path, stored))
     }
 
     /// Whether the chart, which now renders `image`, rendered a different image in this revision.
     ///
-    /// Older versions of `belay` replaced images without leaving a comment. For such a revision, this
-    /// searches the record's templates and values for the stored tag and then for the new one. If it finds
-    /// neither, the answer is unknown.
+    /// Older versions of `belay` replaced images without leaving a comment. For such a revision,
+    /// this searches the record's templates and values for the stored tag and then for the new one.
+    /// If it finds neither, the answer is unknown.
     pub fn change_of(self, path: &FieldPath, image: &str) -> Change {
-        let (Revision { record, is_signed, .. }, stored) = (self.revision, self.stored(path));
-        let known = |is_same| if is_same { Change::No } else { Change::Yes };
+        let record = self.record();
+        let changed_unless = |is_same| if is_same { Change::No } else { Change::Yes };
         if let Some(memo) = self.memos().get(path) {
-            return known(memo.is(&image.into()));
+            return changed_unless(memo.is(&image.into()));
         }
         if self.stored.has_damaged_memo {
             return Change::Unknown(UnknownPrevious::Damaged(record.revision).to_string());
         }
-        let is_charts = stored.as_str().is_some_and(|stored| record.suggests(stored));
-        if *is_signed || record.revision == 1 || is_charts {
-            known(stored == image)
+
+        let stored = self.stored(path);
+        let is_from_chart = stored.as_str().is_some_and(|stored| record.suggests(stored));
+        if self.revision.is_signed || record.revision == 1 || is_from_chart {
+            changed_unless(stored == image)
         } else if record.suggests(image) {
             Change::No
         } else {
@@ -259,16 +292,24 @@ impl<'h> Previous<'h> {
     /// Whether an older `belay`, rather than the chart, may have written a stored value that has no
     /// comment.
     fn may_be_edited(self, field: CurrentField<'_>, settings: &Settings) -> bool {
-        let (Revision { record, has_memos, .. }, stored) = (self.revision, self.stored(field.path));
+        let Revision { record, has_memos, .. } = self.revision;
         // A client-side patch makes Helm the owner only of fields that it changes, so never of a
         // preserved value.
-        let wrote_it =
-            |one: &Identity| settings.is_helm(one) && one.operation() == Operation::Update;
-        if *has_memos || record.revision == 1 || field.owners.iter().any(wrote_it) {
+        let is_patched_by_helm = field
+            .owners
+            .iter()
+            .any(|owner| settings.is_helm(owner) && owner.operation() == Operation::Update);
+        if *has_memos || record.revision == 1 || is_patched_by_helm {
             return false;
         }
+
         let server_side = record.apply == Apply::ServerSide;
-        if stored.is_null() { server_side } else { !server_side || settings.mode == Mode::Preserve }
+        if self.stored(field.path).is_null() {
+            // Only under server-side apply did `belay` strip fields.
+            server_side
+        } else {
+            !server_side || settings.mode == Mode::Preserve
+        }
     }
 }
 
@@ -318,14 +359,17 @@ mod tests {
         });
         let read = |text: &str| vec![text.lines().last().unwrap().parse().unwrap()];
         let history = History::new("shop", [serde_json::from_value(record).unwrap()], read);
-        let (path, chart) = (FieldPath::of_fields(["size"]), json!(chart));
+        let path = FieldPath::of_fields(["size"]);
+        let chart = json!(chart);
         let field = CurrentField { path: &path, chart: &chart, owners: &[] };
+
         let rendered = history.of(&object).unwrap().rendered(field, &Settings::default());
+
         assert_eq!(rendered.map(|memo| memo.is(&chart)), expected);
     }
 
-    /// The chart's default is 3.0.0. `set` is the user's tag in the revision. `expected` is `None` in
-    /// doubt.
+    /// The chart's default is 3.0.0, and `set` is the tag that the user set in the revision.
+    /// `expected` says whether the chart has changed the image, or is `None` if that is unknown.
     #[rstest]
     #[case::signed(true, Some("a:3.1.0"), None, "a:3.1.0", Some(false))]
     #[case::signed_and_changed(true, Some("a:3.1.0"), None, "a:3.0.0", Some(true))]
@@ -334,7 +378,7 @@ mod tests {
     #[case::stripped(false, None, Some("3.1.0"), "a:3.1.0", Some(false))]
     #[case::back_to_what_was_preserved(false, Some("a:3.4.0"), None, "a:3.4.0", None)]
     #[case::back_to_the_default(false, None, Some("3.1.0"), "a:3.0.0", None)]
-    fn a_revision_without_a_comment_on_the_image_tells_what_it_can(
+    fn without_a_comment_the_templates_and_values_tell_whether_the_image_changed(
         #[case] is_signed: bool,
         #[case] stored: Option<&str>,
         #[case] set: Option<&str>,
@@ -349,8 +393,10 @@ mod tests {
         });
         let records = [serde_json::from_value(record).unwrap()];
         let history = History::new("shop", records, |_| vec![object.clone()]);
+
         let change =
             history.of(&object).unwrap().change_of(&FieldPath::of_fields(["image"]), chart);
+
         let is_known = !matches!(change, Change::Unknown(_));
         assert_eq!(is_known.then_some(change == Change::Yes), expected);
     }

@@ -1,5 +1,7 @@
-//! When Helm runs a hook. Hooks run after the post-renderer, and can delete or change what it has
-//! read.
+//! Tells when Helm runs a hook.
+//!
+//! Hooks run after the post-renderer. One that runs before Helm applies the manifests can delete or
+//! change an object that `belay` has just read, and a stripped field would then be missing.
 
 use serde_json::Value;
 
@@ -23,12 +25,12 @@ pub fn is_hook(object: &Value) -> bool {
 }
 
 fn phases(object: &Value) -> impl Iterator<Item = String> {
-    let all = object["metadata"]["annotations"][ANNOTATION].as_str();
-    all.into_iter().flat_map(|all| all.split(',')).map(|phase| phase.trim().to_lowercase())
+    let list = object["metadata"]["annotations"][ANNOTATION].as_str();
+    list.into_iter().flat_map(|list| list.split(',')).map(|phase| phase.trim().to_lowercase())
 }
 
 /// Whether Helm may run this object as a hook before it applies the others. `is_upgrade` is `None`
-/// if Helm may either install or upgrade. A newer Helm may know a phase that is unknown here.
+/// if Helm may either install or upgrade. An unknown phase counts, since a newer Helm may run it.
 pub fn runs_first(object: &Value, is_upgrade: Option<bool>) -> bool {
     phases(object).any(|phase| match phase.as_str() {
         "pre-install" => is_upgrade != Some(true),
@@ -61,8 +63,14 @@ mod tests {
     #[case("post-upgrade,pre-rollback,pre-delete,test", [false; 3])]
     #[case("pre-apply", [true; 3])]
     #[case("", [true; 3])]
-    fn only_known_phases_come_later(#[case] phases: &str, #[case] expected: [bool; 3]) {
+    fn a_hook_runs_first_unless_its_phases_are_known_to_come_later(
+        #[case] phases: &str,
+        #[case] expected: [bool; 3],
+    ) {
         let hook = json!({ "metadata": { "annotations": { ANNOTATION: phases } } });
-        assert_eq!([Some(false), Some(true), None].map(|it| runs_first(&hook, it)), expected);
+        assert_eq!(
+            [Some(false), Some(true), None].map(|is_upgrade| runs_first(&hook, is_upgrade)),
+            expected
+        );
     }
 }

@@ -1,5 +1,8 @@
-//! Gives hooks, Jobs and CronJobs the same image as their workload, so that a Helm release runs one
-//! version and no migration runs ahead of the pods.
+//! Gives hooks, Jobs and CronJobs the same image as their workload.
+//!
+//! A chart often gives one image to a Deployment and to its migration Job. If `belay` kept only the
+//! Deployment's image, the Job would run another version than the pods, and might migrate the data
+//! ahead of them.
 
 use std::cmp::Ordering;
 
@@ -9,12 +12,12 @@ use serde_json::Value;
 
 use super::{
     FetchError, FieldDecision, FieldVerdict,
-    field::kind_and_name,
     history::{Change, Previous},
     hooks::is_hook,
     kept::{ACCEPT, KeptImage, compare, is_pinned, leader},
     memo::Memo,
-    reference,
+    object::kind_and_name,
+    parse_image,
 };
 
 /// The image of a container.
@@ -54,12 +57,14 @@ pub(crate) fn pod_spec(object: &Value) -> Option<&'static str> {
 /// Returns the images in an object of a known kind.
 pub fn images(object: &Value) -> Vec<Image<'_>> {
     let Some(pod) = pod_spec(object) else { return Vec::new() };
+
     let mut images = Vec::new();
     for list in ["containers", "initContainers"] {
         let path = FieldPath::of_fields(pod.split('.').chain([list]));
         let containers = path.value_in(object).and_then(Value::as_array);
-        images.extend(containers.into_iter().flatten().filter_map(|one| {
-            let (container, image) = (one["name"].as_str()?, one["image"].as_str()?);
+        images.extend(containers.into_iter().flatten().filter_map(|entry| {
+            let container = entry["name"].as_str()?;
+            let image = entry["image"].as_str()?;
             let item = path.clone().join(Element::item("name", container));
             Some(Image { path: item.join(Element::field("image")), list, container, image })
         }));
@@ -77,160 +82,247 @@ pub struct Follower<'a> {
     pub kept: &'a [KeptImage],
 }
 
-impl Follower<'_> {
-    /// Whether the object needs a decision. It does if the chart gives it the same image as a workload whose
-    /// live image is kept, or if it is a Job that may already exist with another image than the chart's.
+impl<'a> Follower<'a> {
+    /// Whether the object needs a decision. It does if the chart gives it the same image as a
+    /// workload whose live image is kept, or if it is a Job that may already exist with another
+    /// image than the chart's.
     pub fn matters(self) -> bool {
         images(self.object).iter().any(|Image { path, image, .. }| {
+            let may_exist_with_another_image = || {
+                self.revisions.is_empty()
+                    || self.revisions.iter().any(|revision| revision.stored(path) != *image)
+            };
             leader(image, self.namespace, self.kept).is_some()
-                || is_immutable(self.object)
-                    && (self.revisions.is_empty()
-                        || self.revisions.iter().any(|it| it.stored(path) != *image))
+                || (is_immutable(self.object) && may_exist_with_another_image())
         })
     }
 
-    /// Images are never stripped here, since Helm is their only owner. `live` is the live object if
-    /// it [is immutable](is_immutable).
+    /// Decides the image of each container. None is ever stripped, since Helm is its only owner.
+    /// `live` is the live object, if it [is immutable](is_immutable).
     pub fn decide(self, live: Result<Option<&Value>, &FetchError>) -> Vec<FieldVerdict> {
-        let (kind, name) = kind_and_name(self.object);
-        let verdict = |Image { path, container, image, .. }| {
-            let has_own_verdict = self.kept.iter().any(|it| {
-                [&it.kind, &it.namespace, &it.name, &it.container]
-                    == [kind, self.namespace, name, container]
-            });
-            let leader = leader(image, self.namespace, self.kept).filter(|_| !has_own_verdict);
-            let row = match live {
-                Ok(job) => job
-                    .and_then(|job| self.existing(&path, image, path.value_in(job)?.as_str()?))
-                    .or_else(|| Some(self.following(&path, image, leader?)))?,
-                Err(FetchError::Forbidden(why)) => {
-                    let warning = format!("may not run {}: {why}", leader?.live);
-                    (FieldDecision::Pass, None, format!("warning: it {warning}"), Some(warning))
-                }
-                Err(FetchError::Failed(why)) => {
-                    (FieldDecision::Fail, None, format!("the Job could not be read: {why}"), None)
-                }
-            };
-            let (decision, value, reason, warning) = row;
-            let is_edited = value.is_some_and(|value| value != image) && !is_hook(self.object);
-            Some(FieldVerdict {
+        let mut verdicts = Vec::new();
+        for image in images(self.object) {
+            let Some(choice) = self.choose(&image, live) else { continue };
+            let JobChoice { decision, image: kept, reason, warning } = choice;
+            let Image { path, container, image: chart, .. } = image;
+
+            let needs_memo = kept.is_some_and(|kept| kept != chart) && !is_hook(self.object);
+            verdicts.push(FieldVerdict {
                 container: Some(container.to_owned()),
-                memo: is_edited.then(|| Memo::of(self.object, &path, &image.into())),
+                memo: needs_memo.then(|| Memo::of(self.object, &path, &chart.into())),
                 warning,
-                ..FieldVerdict::new(decision, path, (image.into(), value.into()), reason)
-            })
-        };
-        images(self.object).into_iter().filter_map(verdict).collect()
+                ..FieldVerdict::new(decision, path, chart.into(), kept.into(), reason)
+            });
+        }
+        verdicts
     }
 
-    /// Keeps the image of an existing Job, because a Job's template is immutable. If the chart has changed
-    /// the image, it is not kept. Then either Helm fails, as it would without `belay`, or a hook deletes the
-    /// Job, which must not be recreated with its old image.
-    fn existing<'j>(self, path: &FieldPath, image: &str, own: &'j str) -> Option<Row<'j>> {
-        let follows = leader(image, self.namespace, self.kept).is_some();
-        let gave_it =
-            |it: &Previous<'_>| it.stored(path) == own && it.change_of(path, image) == Change::No;
-        let change = self.revisions.first().map(|it| it.change_of(path, image));
-        let is_unchanged = self.revisions.iter().any(gave_it);
-        let stays = if own == image {
-            follows
+    fn choose(
+        self,
+        Image { path, container, image, .. }: &Image<'_>,
+        live: Result<Option<&'a Value>, &FetchError>,
+    ) -> Option<JobChoice<'a>> {
+        let leader = if self.has_own_verdict(container) {
+            None
         } else {
-            is_unchanged || change.as_ref().is_none_or(|change| follows && *change != Change::Yes)
+            leader(image, self.namespace, self.kept)
         };
-        let is_in_doubt = own != image && !is_unchanged && change != Some(Change::No);
-        let warning = (is_in_doubt || compare(own, image) == Some(Ordering::Less)).then(|| {
+
+        match live {
+            Ok(job) => {
+                if let Some(live_image) = job.and_then(|job| path.value_in(job)?.as_str())
+                    && let Some(choice) = self.keep_existing_job(path, image, live_image)
+                {
+                    return Some(choice);
+                }
+                Some(self.follow(path, image, leader?))
+            }
+            Err(FetchError::Forbidden(why)) => {
+                let warning = format!("may not run {}: {why}", leader?.live);
+                Some(JobChoice::pass(format!("warning: it {warning}"), Some(warning)))
+            }
+            Err(FetchError::Failed(why)) => Some(JobChoice {
+                decision: FieldDecision::Fail,
+                image: None,
+                reason: format!("the Job could not be read: {why}"),
+                warning: None,
+            }),
+        }
+    }
+
+    /// Whether the container keeps a live image of its own, as in a CronJob that Belay follows.
+    fn has_own_verdict(self, container: &str) -> bool {
+        let (kind, name) = kind_and_name(self.object);
+        self.kept.iter().any(|kept| {
+            [&kept.kind, &kept.namespace, &kept.name, &kept.container]
+                == [kind, self.namespace, name, container]
+        })
+    }
+
+    /// Keeps the image of an existing Job, because a Job's template is immutable.
+    ///
+    /// If the chart has changed the image, it is not kept. Then either Helm fails, as it would
+    /// without `belay`, or a hook deletes the Job, which must not be recreated with its old image.
+    fn keep_existing_job(
+        self,
+        path: &FieldPath,
+        image: &str,
+        live: &'a str,
+    ) -> Option<JobChoice<'a>> {
+        let has_leader = leader(image, self.namespace, self.kept).is_some();
+        let change = self.revisions.first().map(|deployed| deployed.change_of(path, image));
+        // A revision in which the chart said the same as now has given the Job its image.
+        let is_unchanged = self.revisions.iter().any(|revision| {
+            revision.stored(path) == live && revision.change_of(path, image) == Change::No
+        });
+
+        let stays = if live == image {
+            has_leader
+        } else {
+            is_unchanged || change.is_none() || (has_leader && change != Some(Change::Yes))
+        };
+        if !stays {
+            return None;
+        }
+
+        let is_in_doubt = live != image && !is_unchanged && change != Some(Change::No);
+        let warning = (is_in_doubt || compare(live, image) == Some(Ordering::Less)).then(|| {
             format!(
-                "stays {own} although the chart says {image}, because a Job cannot change; to run it \
-                 again, delete the Job and upgrade"
+                "stays {live} although the chart says {image}, because a Job cannot change; to run \
+                 it again, delete the Job and upgrade"
             )
         });
         let reason = "the Job exists, and its template cannot change".to_owned();
-        stays.then_some((FieldDecision::Preserve, Some(own), reason, warning))
+        Some(JobChoice::preserve(live, reason, warning))
     }
 
-    fn following<'k>(self, path: &FieldPath, image: &str, leader: &'k KeptImage) -> Row<'k> {
-        let (live, workload) = (&leader.live, leader.workload());
-        let own_change = self.revisions.first().and_then(|revision| {
-            let change = revision.change_of(path, image);
-            // If only a failed upgrade had the object, the retry must decide as that one did.
-            (change != Change::No || revision.record().status != "failed").then_some(change)
-        });
+    /// Gives the container the image that `leader` runs, unless that would do harm.
+    fn follow(self, path: &FieldPath, image: &str, leader: &'a KeptImage) -> JobChoice<'a> {
+        let live = &leader.live;
+        let workload = leader.workload();
+        let own_change = self.own_change(path, image);
         let change = own_change.as_ref().unwrap_or(&leader.change);
         let is_same = is_pinned(image, live) || image == live;
+
         // A CronJob resolves its tag again for each run, whereas a digest would stay until the next
         // Helm upgrade.
         if is_pinned(image, live) && self.object["kind"] == "CronJob" && !is_hook(self.object) {
-            let reason = "a CronJob outside a group keeps its bare tag".to_owned();
-            return (FieldDecision::Pass, None, reason, None);
+            return JobChoice::pass(
+                "a CronJob outside a group keeps its bare tag".to_owned(),
+                None,
+            );
         }
-        let may_be_newer =
-            compare(image, live).map_or(!is_same && *change == Change::Yes, Ordering::is_gt);
-        // Such a Job runs once for each version. With the old image it would count as done.
+
+        // A Job that is named after its version runs once for each version. With the old image, it
+        // would count as done for the new one.
+        let may_be_newer = match compare(image, live) {
+            Some(order) => order.is_gt(),
+            None => !is_same && *change == Change::Yes,
+        };
         if may_be_newer && is_immutable(self.object) && is_named_after(self.object, image, live) {
             let warning = format!(
                 "stays {image} while {workload} runs {live}, because the Job has that version in \
                  its name. To run one version, set the chart's tag to the running one, or {ACCEPT}"
             );
-            let reason = "the Job has the version in its name".to_owned();
-            return (FieldDecision::Pass, None, reason, Some(warning));
+            return JobChoice::pass(
+                "the Job has the version in its name".to_owned(),
+                Some(warning),
+            );
         }
-        if let Some(other) = self.kept.iter().find(|it| it.chart == image && it.live != *live) {
+
+        if let Some(other) = self.kept.iter().find(|kept| kept.chart == image && kept.live != *live)
+        {
             let other = format!("{} runs {}", other.workload(), other.live);
-            let (reason, warning) =
-                (format!("as {workload}; warning: {other}"), format!("gets {live}, but {other}"));
-            return (FieldDecision::Preserve, Some(live), reason, Some(warning));
+            let reason = format!("as {workload}; warning: {other}");
+            return JobChoice::preserve(live, reason, Some(format!("gets {live}, but {other}")));
         }
+
         let warning = (!is_same && *change != Change::No).then(|| {
             format!(
                 "gets {live} instead of the chart's {image}; each upgrade gives it the image that \
                  {workload} runs"
             )
         });
-        (FieldDecision::Preserve, Some(live), format!("as {workload}"), warning)
+        JobChoice::preserve(live, format!("as {workload}"), warning)
+    }
+
+    /// Whether the chart has changed this object's image, if its own history can tell.
+    fn own_change(self, path: &FieldPath, image: &str) -> Option<Change> {
+        let revision = self.revisions.first()?;
+        let change = revision.change_of(path, image);
+        // If only a failed upgrade had the object, the retry must decide as that upgrade did.
+        if change == Change::No && revision.record().status == "failed" {
+            return None;
+        }
+        Some(change)
+    }
+}
+
+/// What to do with the image of one container.
+struct JobChoice<'a> {
+    decision: FieldDecision,
+    /// The image to write in place of the chart's.
+    image: Option<&'a str>,
+    reason: String,
+    warning: Option<String>,
+}
+
+impl<'a> JobChoice<'a> {
+    fn preserve(image: &'a str, reason: String, warning: Option<String>) -> Self {
+        Self { decision: FieldDecision::Preserve, image: Some(image), reason, warning }
+    }
+
+    fn pass(reason: String, warning: Option<String>) -> Self {
+        Self { decision: FieldDecision::Pass, image: None, reason, warning }
     }
 }
 
 /// Whether an object's name has enough of an image's tag in it to tell that image from `live`.
 fn is_named_after(object: &Value, image: &str, live: &str) -> bool {
-    let tag = |image| Some(reference(image)?.tag()?.to_lowercase());
-    let (Some(tag), Some(live_tag)) = (tag(image), tag(live)) else { return false };
+    let tag_of = |image| Some(parse_image(image)?.tag()?.to_lowercase());
+    let Some(tag) = tag_of(image) else { return false };
+    let Some(live_tag) = tag_of(live) else { return false };
     let name = kind_and_name(object).1;
+
     // Charts shorten a commit, and drop a `v` or the punctuation.
-    let letters = |text: &str| text.replace(['.', '-', '_'], "");
-    let bare = letters(tag.trim_start_matches('v').trim_start_matches("sha"));
-    if letters(name).contains(bare.get(..7).unwrap_or(&bare)) {
+    let without_punctuation = |text: &str| text.replace(['.', '-', '_'], "");
+    let bare = without_punctuation(tag.trim_start_matches('v').trim_start_matches("sha"));
+    if without_punctuation(name).contains(bare.get(..7).unwrap_or(&bare)) {
         return true;
     }
-    // They also drop a variant, or all but the first numbers.
+
+    // They also drop a variant, or all but the first numbers. So it is enough if the name has the
+    // tag's numbers up to the first one that differs from the live tag.
     let own = numbers(&tag);
     let shared =
         own.iter().zip(numbers(&live_tag)).take_while(|(own, live)| **own == *live).count();
-    let Some(telling) = own.get(..=shared) else { return false };
-    numbers(name).windows(telling.len()).any(|window| window == telling)
+    let Some(distinctive) = own.get(..=shared) else { return false };
+    numbers(name).windows(distinctive.len()).any(|window| window == distinctive)
 }
 
 fn numbers(text: &str) -> Vec<&str> {
     text.split(|letter: char| !letter.is_ascii_digit()).filter(|run| !run.is_empty()).collect()
 }
 
-/// A decision, the image to write, the reason and a warning.
-type Row<'i> = (FieldDecision, Option<&'i str>, String, Option<String>);
-
-/// Whether a hook that bypasses the post-renderer runs a different version than its workload. If
-/// the release record does not show the workload's rendered image, any version in the same
-/// repository counts.
+/// Whether a hook that bypasses the post-renderer runs a different version than its workload.
+/// `chart` is the workload's image in the chart. If the release record does not show it, any
+/// version in the same repository counts.
 pub fn is_skewed(hook: &str, chart: Option<&str>, live: &str) -> bool {
-    let is_a_version = || {
-        reference(hook).zip(reference(live)).is_some_and(|(hook, live)| {
-            hook.repository() == live.repository()
-                && hook.tag().is_none_or(|tag| {
-                    tag == "latest"
-                        || live.tag() == Some(tag)
-                        || Version::parse(tag.split('_').next().unwrap_or(tag)).is_some()
-                })
+    if hook == live {
+        return false;
+    }
+    if let Some(chart) = chart {
+        return chart == hook;
+    }
+
+    let Some(hook) = parse_image(hook) else { return false };
+    let Some(live) = parse_image(live) else { return false };
+    hook.repository() == live.repository()
+        && hook.tag().is_none_or(|tag| {
+            tag == "latest"
+                || live.tag() == Some(tag)
+                || Version::parse(tag.split('_').next().unwrap_or(tag)).is_some()
         })
-    };
-    hook != live && chart.map_or_else(is_a_version, |chart| chart == hook)
 }
 
 #[cfg(test)]
@@ -244,6 +336,7 @@ mod tests {
     const PINNED: &str =
         "main@sha256:7777777777777777777777777777777777777777777777777777777777777777";
 
+    /// `kind` is `CronJob`, `hook`, `Job`, or `Job SUFFIX` for a Job with that suffix in its name.
     fn object(kind: &str, tag: &str) -> Value {
         let containers = json!([{ "name": "run", "image": format!("till:{tag}") }]);
         let mut spec = json!({ "template": { "spec": { "containers": containers } } });
@@ -265,8 +358,9 @@ mod tests {
         assert!(is_skewed("till:main", None, &format!("till:{PINNED}")));
     }
 
-    /// `chart` holds the tag in the deployed revision, and now. `own` is the tag that the object got in
-    /// that revision, and `runs` that of a kept workload. `expected` holds the tag and whether it warns.
+    /// `chart` holds the tag in the deployed revision, and now. `own` is the tag that the object
+    /// got in that revision, and `runs` that of a kept workload. `expected` holds the tag and
+    /// whether it warns.
     #[rstest]
     #[case::follows("hook", ["4.0.0", "4.0.0"], None, Some("4.3.0"), ("4.3.0", false))]
     #[case::a_lowered_chart("hook", ["4.1.0", "4.0.0"], None, Some("4.3.0"), ("4.3.0", true))]
@@ -286,7 +380,7 @@ mod tests {
     #[case::its_workload_is_gone("Job", ["4.0.0", "4.0.0"], Some("4.2.0"), None, ("4.2.0", false))]
     #[case::left_behind("Job", ["5.0.0", "5.0.0"], Some("4.2.0"), Some("5.0.0"), ("4.2.0", true))]
     #[case::a_hook_may_delete_it("Job", ["4.0.0", "5.0.0"], Some("4.2.0"), Some("4.3.0"), ("4.3.0", true))]
-    fn a_job_runs_the_version_of_its_workload_or_is_named(
+    fn a_job_runs_the_version_of_its_workload_or_gets_a_warning(
         #[case] kind: &str,
         #[case] chart: [&str; 2],
         #[case] own: Option<&str>,
@@ -295,7 +389,8 @@ mod tests {
     ) {
         let [before, now] = chart.map(|tag| format!("till:{tag}"));
         let change = if before == now { Change::No } else { Change::Yes };
-        let (rendered, stored) = (object(kind, chart[1]), own.map(|tag| object(kind, tag)));
+        let rendered = object(kind, chart[1]);
+        let stored = own.map(|tag| object(kind, tag));
         let memo = Memo::of(&rendered, &images(&rendered)[0].path, &before.into());
         let record = json!({ "name": "till", "version": 6, "manifest": memo.comment() });
         let records = [serde_json::from_value(record).unwrap()];
@@ -309,7 +404,9 @@ mod tests {
         let revisions = &history.each(&rendered).collect::<Vec<_>>();
         let follower = Follower { object: &rendered, namespace: "shop", revisions, kept: &kept };
         assert!(follower.matters());
-        let verdicts = follower.decide(Ok(stored.as_ref().filter(|it| is_immutable(it))));
+
+        let verdicts = follower.decide(Ok(stored.as_ref().filter(|job| is_immutable(job))));
+
         let image = verdicts[0].live.as_str().unwrap_or(&now);
         assert_eq!((&image["till:".len()..], verdicts[0].warning.is_some()), expected);
     }
@@ -332,10 +429,12 @@ mod tests {
         }];
         let memo = Memo::of(object, &images(object)[0].path, &kept[0].chart.as_str().into());
         let failed = json!({
-            "name": "till", "version": 6, "manifest": memo.comment(), "info": { "status": "failed" },
+            "name": "till", "version": 6, "manifest": memo.comment(),
+            "info": { "status": "failed" },
         });
         let records = [serde_json::from_value(failed).unwrap()];
         let history = History::new("shop", records, |_| vec![object.clone()]);
+
         for revisions in [&[][..], &[history.of(object).unwrap()]] {
             let verdicts = Follower { object, namespace: "shop", revisions, kept }.decide(Ok(None));
             assert_eq!((verdicts[0].decision, verdicts[0].warning.is_some()), (expected, true));

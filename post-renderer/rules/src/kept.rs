@@ -1,14 +1,18 @@
-//! The consequences of keeping a live image: the warning that a change in the chart is not applied,
-//! and the image that a new container or a new member starts with.
+//! Works out what follows from keeping a live image.
+//!
+//! If the chart has changed that image, the user must hear that the change is not applied. And a
+//! new container or group member for which the chart renders the same image must not start on the
+//! chart's old version.
 
 use std::cmp::Ordering;
 
 use belay_api::shell::quote;
-use belay_workload::{image::ImageRef, version::Version};
-
-use super::{
-    Decision, Live, Question, Settings, Verdict, accept, history::Change, is_writable, reference,
+use belay_workload::{
+    image::{ImageRef, is_writable},
+    version::Version,
 };
+
+use super::{Decision, Question, Settings, Verdict, accept, history::Change, parse_image};
 
 /// A workload's live image that is kept instead of the chart's.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -27,7 +31,7 @@ pub struct KeptImage {
     pub change: Change,
 }
 
-/// The advice that lets the chart's images arrive.
+/// Tells the user how to have the chart's images applied.
 pub(crate) const ACCEPT: &str = "upgrade once with `--post-renderer-args=--accept-image`";
 
 impl KeptImage {
@@ -50,39 +54,46 @@ impl KeptImage {
             Change::Yes => String::new(),
             Change::Unknown(why) => format!(" (the chart's earlier image is unknown: {why})"),
         };
-        let chart = reference(&self.chart)?;
-        let (wanted, running) = (self.chart.trim(), &self.live);
-        // A version tag names the same image with or without its digest, but a fixed tag may point to a
-        // newer digest by now.
-        if wanted == running || is_pinned(wanted, running) && version(wanted).is_some() {
+        let chart = parse_image(&self.chart)?;
+        let wanted = self.chart.trim();
+        let running = &self.live;
+
+        // A version tag names the same image with or without its digest, but a fixed tag may point
+        // to a newer digest by now.
+        if wanted == running || (is_pinned(wanted, running) && version(wanted).is_some()) {
             return None;
         }
-        if let Some(live) =
-            reference(running).filter(|live| live.repository() != chart.repository())
+        let live = parse_image(running);
+        if let Some(live) = &live
+            && live.repository() != chart.repository()
         {
-            return Some(self.unapplied_move(&chart, &live));
+            return Some(self.repository_warning(&chart, live));
         }
 
-        let order = compare(wanted, running);
-        let versions = reference(running).filter(|_| order.is_some_and(Ordering::is_ne));
-        let overridden = match (chart.tag(), versions.as_ref().and_then(ImageRef::tag)) {
-            (Some(wanted), Some(running)) => {
-                format!("version {wanted} is overridden by the live {running}")
+        let overridden = match (chart.tag(), live.as_ref().and_then(ImageRef::tag)) {
+            (Some(chart_tag), Some(live_tag)) if compare(wanted, running).is_some() => {
+                format!("version {chart_tag} is overridden by the live {live_tag}")
             }
             _ => format!("image {wanted} is overridden by the live {running}"),
         };
-        let place = format!("-n {}{}", quote(&self.namespace), settings.cluster_flags);
         let waiting = unapproved.iter().find(|tag| {
-            let named = Version::find(tag);
-            chart.tag() == Some(tag)
-                || named.zip(version(wanted)).is_some_and(|(named, own)| named.cmp(&own).is_eq())
+            let versions = Version::find(tag).zip(version(wanted));
+            chart.tag() == Some(tag) || versions.is_some_and(|(named, own)| named.cmp(&own).is_eq())
         });
+        let advice = self.advice(waiting.map(String::as_str), settings);
+        Some(format!("{}: the chart's {overridden}{doubt}. {advice}", self.workload()))
+    }
+
+    /// Says how to run the chart's image. `waiting` is its version, if that waits for an approval.
+    fn advice(&self, waiting: Option<&str>, settings: &Settings) -> String {
+        let place = format!("-n {}{}", quote(&self.namespace), settings.cluster_flags);
         // Among several images, the bare option lowers only a tag that the same upgrade changes.
         let accept = if settings.has_several_images && !self.is_behind_chart() {
             format!("upgrade once with `{}`", accept::option_for(&self.name))
         } else {
             ACCEPT.to_owned()
         };
+
         let mut advice = match (self.target.as_deref().map(quote), waiting) {
             (Some(target), Some(tag)) => format!(
                 "That version waits for an approval: `kubectl release approve {target} {} {place}`",
@@ -95,16 +106,18 @@ impl KeptImage {
             ),
             _ => format!("To run the chart's image, {accept}"),
         };
+
         if settings.hides_hooks && self.is_behind_chart() {
             advice.push_str(
                 ". Under Helm 3, a hook of this image gets the chart's version all the same",
             );
         }
-        Some(format!("{}: the chart's {overridden}{doubt}. {advice}", self.workload()))
+        advice
     }
 
-    /// With the running tag, the move changes no version.
-    fn unapplied_move(&self, chart: &ImageRef, live: &ImageRef) -> String {
+    /// Warns that the chart moves the image to another repository. The advice uses the running tag,
+    /// so that the move changes no version.
+    fn repository_warning(&self, chart: &ImageRef, live: &ImageRef) -> String {
         let other_tag = live.tag().filter(|tag| Some(*tag) != chart.tag());
         let set_tag = other_tag.map(|tag| format!("set the chart's tag to {tag} and "));
         format!(
@@ -118,23 +131,31 @@ impl KeptImage {
     }
 }
 
-/// Compares the versions of two images. Commits, branches and digests have no order.
-pub fn compare(one: &str, other: &str) -> Option<Ordering> {
-    let (one, other) = (version(one)?, version(other)?);
-    (one.product() == other.product()).then(|| one.cmp(&other)).filter(|order| order.is_ne())
+/// Compares the versions of two images. Returns `None` if they are equal or have no order, as with
+/// commits, branches and digests.
+pub fn compare(left: &str, right: &str) -> Option<Ordering> {
+    let left = version(left)?;
+    let right = version(right)?;
+    if left.product() != right.product() {
+        return None;
+    }
+    match left.cmp(&right) {
+        Ordering::Equal => None,
+        order => Some(order),
+    }
 }
 
-/// In an image tag, `_` stands for the `+` before build metadata.
+/// Parses the version in an image's tag, where `_` stands for the `+` before build metadata.
 fn version(image: &str) -> Option<Version> {
-    let tag = reference(image)?.tag()?.to_owned();
+    let tag = parse_image(image)?.tag()?.to_owned();
     Version::parse(&tag.replacen('_', "+", 1))
         .or_else(|| Version::find(&tag))
-        .filter(|it| !it.may_be_commit())
+        .filter(|version| !version.may_be_commit())
 }
 
 /// Whether `live` is the chart's bare tag with a digest.
 pub(crate) fn is_pinned(chart: &str, live: &str) -> bool {
-    reference(chart).zip(reference(live)).is_some_and(|(chart, live)| {
+    parse_image(chart).zip(parse_image(live)).is_some_and(|(chart, live)| {
         chart.digest().is_none()
             && live.digest().is_some()
             && live.tag() == Some(chart.tag().unwrap_or("latest"))
@@ -142,50 +163,57 @@ pub(crate) fn is_pinned(chart: &str, live: &str) -> bool {
 }
 
 /// Whether two images are the same, but for a digest that only one of them has.
-pub(crate) fn is_same_version(one: &str, other: &str) -> bool {
-    one == other || is_pinned(one, other) || is_pinned(other, one)
+pub(crate) fn is_same_version(left: &str, right: &str) -> bool {
+    left == right || is_pinned(left, right) || is_pinned(right, left)
 }
 
-/// Among the workloads for which the chart renders `image`, returns the one whose live image hooks, Jobs and
-/// new group members get. Workloads in the same namespace are preferred. Among those the lowest version
-/// wins, so that a Job is never newer than a workload's code.
+/// Among the workloads for which the chart renders `image`, returns the one whose live image hooks,
+/// Jobs and new group members get. Workloads in the same namespace are preferred. Among those the
+/// lowest version wins, so that a Job is never newer than a workload's code.
 pub fn leader<'k>(
     image: &str,
     namespace: &str,
     kept: impl IntoIterator<Item = &'k KeptImage>,
 ) -> Option<&'k KeptImage> {
-    let same = kept.into_iter().filter(|one| one.chart == image);
-    same.min_by_key(|one| (one.namespace != namespace, version(&one.live)))
+    let candidates = kept.into_iter().filter(|kept| kept.chart == image);
+    candidates.min_by_key(|kept| (kept.namespace != namespace, version(&kept.live)))
 }
 
 /// Decides the image of a group's member that Belay has not updated yet, and that would otherwise
 /// get the chart's. `leader` is a followed member with the same image in the chart.
 ///
-/// A member that this upgrade adds starts on the leader's image, because the group's migrations have
-/// run. From then on it keeps what it runs, and the operator moves it.
+/// A member that this upgrade adds starts on the leader's image, because the group's migrations
+/// have run. From then on it keeps what it runs, and the operator moves it.
 pub fn joining(question: &Question<'_>, is_new: bool, leader: &KeptImage) -> Option<Verdict> {
-    let (image, reason) = match &question.live {
-        _ if leader.live == leader.chart => return None,
-        _ if is_new => (&leader.live, "starts as"),
-        Live::Found(object) => (&object.container.as_ref()?.image, "in a group with"),
-        _ => return None,
+    if leader.live == leader.chart {
+        return None;
+    }
+
+    let (image, reason) = if is_new {
+        (leader.live.as_str(), "starts as")
+    } else {
+        (question.live_image()?, "in a group with")
     };
-    let (decision, reason) =
-        (Decision::Preserve { image: image.clone() }, format!("{reason} {}", leader.workload()));
-    is_writable(image).then(|| Verdict::new(question, decision, &reason))
+    if !is_writable(image) {
+        return None;
+    }
+
+    let decision = Decision::Preserve { image: image.to_owned() };
+    Some(Verdict::new(question, decision, &format!("{reason} {}", leader.workload())))
 }
 
 /// Whether Belay follows a container after this upgrade, and why.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Following {
     No,
+    /// It runs the followed image.
     ByImage,
     /// The annotation `container` lists it.
     ByName,
 }
 
-/// Decides the image of a container that would get the chart's, while its pod keeps `leader` in
-/// place of that image. The container may be new, renamed, or left behind by an earlier update.
+/// Decides whether a container that would get the chart's image gets `leader` instead, which the
+/// rest of its pod keeps. The container may be new, renamed, or left behind by an earlier update.
 pub fn beside(
     question: &Question<'_>,
     following: Following,
@@ -196,17 +224,21 @@ pub fn beside(
     let is_ahead = compare(chart, leader) == Some(Ordering::Greater);
     let joins = match following {
         Following::No => is_init && is_ahead,
-        // Otherwise the first upgrade with a newer `belay` would start a rollout.
+        // A container that already runs the chart's image is left alone. Otherwise the first
+        // upgrade with a newer `belay` would start a rollout.
         Following::ByImage => is_ahead || question.live_image() != Some(chart),
         Following::ByName => true,
     };
+    if !joins || !is_writable(leader) {
+        return None;
+    }
+
     let decision = Decision::Preserve { image: leader.to_owned() };
-    (joins && is_writable(leader))
-        .then(|| Verdict::new(question, decision, "as the rest of its pod"))
+    Some(Verdict::new(question, decision, "as the rest of its pod"))
 }
 
-/// What to say of an accepted image that replaces `running`. `migration` is the CronJob that the
-/// workload, or a member of its group, names in the annotation `before`.
+/// Formats the message about an accepted image that replaces `running`. `migration` is the CronJob
+/// that the workload, or a member of its group, names in the annotation `before`.
 pub fn acceptance(
     question: &Question<'_>,
     running: &str,
@@ -215,7 +247,8 @@ pub fn acceptance(
 ) -> String {
     let Question { kind, namespace, name, .. } = question;
     let chart = question.chart_image.unwrap_or_default().trim();
-    let repository = |image| reference(image).map(|image| image.repository().clone());
+    let repository = |image| parse_image(image).map(|image| image.repository().clone());
+
     let consequence = match (compare(chart, running), migration) {
         // The operator brings another repository up to date.
         (Some(Ordering::Less), _) if repository(chart) != repository(running) => String::new(),
@@ -233,11 +266,12 @@ pub fn acceptance(
         _ => String::new(),
     };
     format!(
-        "{kind} {namespace}/{name}: the chart's {chart} is accepted in place of {running}{consequence}"
+        "{kind} {namespace}/{name}: the chart's {chart} is accepted in place of \
+         {running}{consequence}"
     )
 }
 
-/// A valid name of a Job, such as `migrate-3-0-0`.
+/// Builds a valid name for a Job, such as `migrate-3-0-0`.
 fn job_name(cron_job: &str, image: &str) -> String {
     let tag = image.rsplit(':').next().unwrap_or_default();
     let name = format!("{cron_job:.40}-{tag:.20}").to_lowercase();
@@ -254,7 +288,7 @@ mod tests {
         format!("acme/till:{}", tag.replace('#', &format!("@sha256:{}", "c".repeat(63))))
     }
 
-    /// `#` starts a digest. `expected` holds whether the line offers a rollback.
+    /// `#` starts a digest. `expected` says whether the warning, if any, offers a rollback.
     #[rstest]
     #[case::lower("4.1.0", "4.2.0", Change::Yes, Some(true))]
     #[case::higher("4.10.0", "4.2.0", Change::Yes, Some(false))]
@@ -266,33 +300,33 @@ mod tests {
     #[case::what_runs("4.2.0", "4.2.0", Change::Yes, None)]
     #[case::what_runs_with_a_digest("4.2.0", "4.2.0#1", Change::Yes, None)]
     #[case::a_placeholder("TO BE SET", "4.2.0", Change::Yes, None)]
-    fn a_change_that_does_not_arrive_gets_a_line(
+    fn a_change_that_is_not_applied_gets_a_warning(
         #[case] chart: &str,
         #[case] live: &str,
         #[case] change: Change,
         #[case] expected: Option<bool>,
     ) {
-        let [kind, namespace, name, container, target] =
-            ["StatefulSet", "shop", "till", "app", "tills"].map(str::to_owned);
-        let (chart, live, target) = (image(chart), image(live), Some(target));
         let kept = KeptImage {
-            kind,
-            namespace,
-            name,
-            container,
-            chart,
-            live,
-            target,
+            kind: "StatefulSet".to_owned(),
+            namespace: "shop".to_owned(),
+            name: "till".to_owned(),
+            container: "app".to_owned(),
+            chart: image(chart),
+            live: image(live),
+            target: Some("tills".to_owned()),
             group: None,
             change,
         };
         let settings = Settings { cluster_flags: " --context=a".into(), ..Settings::default() };
+
         let line = kept.warning(&[], &settings);
         assert!(line.as_ref().is_none_or(|line| line.contains(ACCEPT)), "{line:?}");
+
         let approve = "`kubectl release approve tills v4.10.0 -n shop --context=a`";
         let waiting = kept.warning(&["v4.10.0".to_owned()], &settings);
         let is_waiting = line.is_some() && kept.is_behind_chart();
         assert_eq!(waiting.is_some_and(|line| line.contains(approve)), is_waiting);
+
         let rollback = "`kubectl release rollback tills -n shop --context=a`";
         assert_eq!(line.map(|line| line.contains(rollback)), expected);
     }
@@ -323,17 +357,20 @@ mod tests {
     #[case("1234567", "7654321", None)]
     #[case("latest", "5.0.0", None)]
     fn only_versions_have_an_order(
-        #[case] one: &str,
-        #[case] other: &str,
+        #[case] left: &str,
+        #[case] right: &str,
         #[case] expected: Option<Ordering>,
     ) {
-        assert_eq!(compare(&image(one), &image(other)), expected);
+        assert_eq!(compare(&image(left), &image(right)), expected);
     }
 
     #[rstest]
     #[case::the_lowest_version("shop", "web:1.9.0")]
     #[case::its_own_namespace("stage", "web:2.0.0")]
-    fn of_workloads_that_differ_one_leads(#[case] namespace: &str, #[case] expected: &str) {
+    fn the_leader_is_the_lowest_version_in_the_same_namespace(
+        #[case] namespace: &str,
+        #[case] expected: &str,
+    ) {
         let kept = [("shop", "1.10.0"), ("stage", "2.0.0"), ("shop", "1.9.0")];
         let kept = kept.map(|(namespace, tag)| KeptImage {
             namespace: namespace.to_owned(),

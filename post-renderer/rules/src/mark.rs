@@ -1,5 +1,8 @@
 //! Decides what the [`UpgradeMark`] of a followed workload says.
 //!
+//! A rollback runs no post-renderer, so it can bring back an image that the operator has replaced.
+//! The mark is an annotation that lets the operator tell such an accident from a person's choice.
+//!
 //! The mark is written once, before Helm changes anything. It must therefore cover whatever may
 //! happen later: Helm's own write after an update has landed, its automatic rollback, and a
 //! `helm rollback` on another day.
@@ -41,15 +44,17 @@ pub struct WorkloadUpgrade<'a> {
     pub earlier: Option<UpgradeMark>,
     /// Whether the operator has updated the workload, so that `helmGuard` protects it.
     pub is_guarded: bool,
+    /// Whether Helm rolls back by itself if the upgrade fails.
     pub is_atomic: bool,
+    /// When Helm last wrote to the workload.
     pub helm_wrote: Option<Timestamp>,
     pub helm_timeout: Option<Duration>,
     pub now: Timestamp,
 }
 
 impl WorkloadUpgrade<'_> {
-    /// Returns `None` if neither this upgrade nor its rollback can change an image, and no earlier
-    /// mark says otherwise. That is the usual case under server-side apply.
+    /// Builds the mark. Returns `None` if neither this upgrade nor its rollback can change an
+    /// image, and no earlier mark lists one. That is the usual case under server-side apply.
     pub fn mark(&self) -> Option<UpgradeMark> {
         let mut keeps = BTreeSet::new();
         let mut accepted = BTreeSet::new();
@@ -57,8 +62,10 @@ impl WorkloadUpgrade<'_> {
 
         for container in &self.containers {
             keeps.extend(container.live);
-            accepted.extend(container.output.filter(|_| container.is_accepted));
             images.extend(container.output);
+            if container.is_accepted {
+                accepted.extend(container.output);
+            }
         }
         for container in &self.containers {
             if let Some(image) = self.chosen_image(container) {
@@ -79,14 +86,15 @@ impl WorkloadUpgrade<'_> {
         if self.is_guarded && !accepted.is_empty() {
             unguarded.extend(accepted.iter().chain(&images).chain(&keeps).copied());
         }
+
         Some(UpgradeMark {
-            images: owned(images),
-            accepted: owned(accepted),
-            unguarded: owned(unguarded),
+            images: to_strings(images),
+            accepted: to_strings(accepted),
+            unguarded: to_strings(unguarded),
             until: self.end(),
             start: Some(UpgradeStart {
                 time: self.now,
-                keeps: owned(keeps),
+                keeps: to_strings(keeps),
                 helm_wrote: self.helm_wrote,
                 atomic: self.is_atomic,
                 unknown_revisions: self.restorable.is_none(),
@@ -105,16 +113,17 @@ impl WorkloadUpgrade<'_> {
         if is_chosen { container.live } else { None }
     }
 
-    /// The start of the previous upgrade, if Helm has put the live image back through that upgrade.
-    /// The operator may be down, so the new mark must go on naming the version to return to.
+    /// Returns the start of the previous upgrade, if that upgrade has put the live image back by
+    /// accident. The operator may be down, so the new mark must still name the version to restore.
     fn unrepaired(&self, container: &FollowedImage<'_>) -> Option<&UpgradeStart> {
         let earlier = self.earlier.as_ref()?;
         let is_accident = container.is_helms && earlier.lists(container.live?);
         if is_accident { earlier.start.as_ref() } else { None }
     }
 
+    /// The latest time at which Helm can still be running this upgrade.
     fn end(&self) -> Timestamp {
-        // Helm takes a timeout of zero for none at all.
+        // To Helm, a timeout of zero means none at all.
         let timeout = self.helm_timeout.filter(|timeout| timeout.as_secs() > 0);
         let seconds = timeout.unwrap_or(HELM_TIMEOUT).as_secs().saturating_mul(PHASES);
         let length = SignedDuration::from_secs(seconds.try_into().unwrap_or(i64::MAX));
@@ -124,7 +133,7 @@ impl WorkloadUpgrade<'_> {
 
 /// Tells the operator that a workload is created with `image`, which ran before it was deleted.
 pub fn of_recreated(image: &str, now: Timestamp) -> UpgradeMark {
-    let keeps = owned([image].into());
+    let keeps = to_strings([image].into());
     let start = UpgradeStart {
         time: now,
         keeps,
@@ -135,7 +144,7 @@ pub fn of_recreated(image: &str, now: Timestamp) -> UpgradeMark {
     UpgradeMark { until: now, start: Some(start), ..UpgradeMark::default() }
 }
 
-fn owned(images: BTreeSet<&str>) -> BTreeSet<String> {
+fn to_strings(images: BTreeSet<&str>) -> BTreeSet<String> {
     images.into_iter().map(str::to_owned).collect()
 }
 

@@ -1,5 +1,8 @@
 //! The comment in which `belay` records the chart's value for a field that it edits.
 //!
+//! Helm stores `belay`'s output, not what the chart rendered. Without this comment, the next
+//! upgrade could not tell whether the chart has changed the field.
+//!
 //! Helm stores comments in its release record, keeps them through a rollback, and never sends them
 //! to the cluster. **The comment is a stored format:** all later versions must be able to read it.
 
@@ -11,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use super::{field::kind_and_name, is_secret};
+use super::{is_secret, object::kind_and_name};
 
 /// The comment's prefix, in all versions of the format.
 pub const MARK: &str = "# belay-chart-value:";
@@ -19,7 +22,7 @@ pub const MARK: &str = "# belay-chart-value:";
 const VERSION: &str = "v1";
 
 /// A value whose JSON is longer than this is stored as a digest.
-const MAX_VALUE: usize = 120;
+const MAX_VALUE_BYTES: usize = 120;
 
 /// The value that the chart rendered for one field.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,14 +31,15 @@ pub struct Memo {
     object: String,
     path: String,
     #[serde(flatten)]
-    chart: Stored,
+    chart: StoredValue,
+    /// Whether `--keep-field` named the field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     always: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-enum Stored {
+enum StoredValue {
     /// Null if the chart does not render the field.
     Value(Value),
     Sha256(String),
@@ -45,19 +49,20 @@ enum Stored {
 
 impl Memo {
     pub fn new(kind: &str, name: &str, path: &FieldPath, chart: &Value) -> Self {
-        let (object, path) = (format!("{kind}/{name}"), path.to_string());
-        let chart = if is_secret(kind) || chart.to_string().len() > MAX_VALUE {
-            Stored::Sha256(digest(&object, &path, chart))
+        let object = format!("{kind}/{name}");
+        let path = path.to_string();
+        let chart = if is_secret(kind) || chart.to_string().len() > MAX_VALUE_BYTES {
+            StoredValue::Sha256(digest(&object, &path, chart))
         } else {
-            Stored::Value(chart.clone())
+            StoredValue::Value(chart.clone())
         };
         Self { object, path, chart, always: false }
     }
 
-    /// The comment by which `belay` recognises its own revision, even if it edited nothing. It has the
-    /// form of the others, so that earlier versions read it too.
+    /// The comment by which `belay` recognises its own revision, even if it edited nothing. It has
+    /// the form of the others, so that earlier versions read it too.
     pub fn signature() -> Self {
-        let chart = Stored::Value("as stored, unless another comment names it".into());
+        let chart = StoredValue::Value("as stored, unless another comment names it".into());
         Self { object: "*".to_owned(), path: "*".to_owned(), chart, always: false }
     }
 
@@ -66,13 +71,13 @@ impl Memo {
         Self::new(kind, name, path, chart)
     }
 
-    /// Records that the value which Helm delivered last is unknown.
+    /// Records that the value which Helm applied last is unknown.
     pub(crate) fn unknown(self) -> Self {
-        Self { chart: Stored::Unknown(true), ..self }
+        Self { chart: StoredValue::Unknown(true), ..self }
     }
 
     pub(crate) fn is_unknown(&self) -> bool {
-        matches!(self.chart, Stored::Unknown(_))
+        matches!(self.chart, StoredValue::Unknown(_))
     }
 
     /// Whether `--keep-field` named the field.
@@ -80,37 +85,47 @@ impl Memo {
         self.always
     }
 
-    pub(crate) fn always(self, always: bool) -> Self {
+    pub(crate) fn with_always_kept(self, always: bool) -> Self {
         Self { always, ..self }
     }
 
     /// Whether the chart rendered this value.
     pub fn is(&self, value: &Value) -> bool {
         match &self.chart {
-            Stored::Value(stored) => stored == value,
-            Stored::Sha256(stored) => *stored == digest(&self.object, &self.path, value),
-            Stored::Unknown(_) => false,
+            StoredValue::Value(stored) => stored == value,
+            StoredValue::Sha256(stored) => *stored == digest(&self.object, &self.path, value),
+            StoredValue::Unknown(_) => false,
         }
     }
 
-    /// Returns the value, or what to show in its place as the error.
-    pub(crate) fn value(&self) -> Result<&Value, String> {
+    /// Returns the value, unless it is unknown or only its digest is stored.
+    pub(crate) fn value(&self) -> Option<&Value> {
         match &self.chart {
-            Stored::Value(value) => Ok(value),
-            Stored::Sha256(digest) => Err(format!("sha256:{digest}")),
-            Stored::Unknown(_) => Err("(unknown)".to_owned()),
+            StoredValue::Value(value) => Some(value),
+            StoredValue::Sha256(_) | StoredValue::Unknown(_) => None,
+        }
+    }
+
+    /// What to show if there is no [value](Self::value).
+    pub(crate) fn placeholder(&self) -> String {
+        match &self.chart {
+            StoredValue::Sha256(digest) => format!("sha256:{digest}"),
+            StoredValue::Value(_) | StoredValue::Unknown(_) => "(unknown)".to_owned(),
         }
     }
 
     /// Returns the field's path, if the memo is about this object.
     pub(crate) fn path_in(&self, kind: &str, name: &str) -> Option<FieldPath> {
+        if self.object != format!("{kind}/{name}") {
+            return None;
+        }
+
         let query: Query = self.path.parse().ok()?;
         let elements = query.segments().iter().map(|segment| match segment {
             Segment::One(element) => Some(element.clone()),
             Segment::All => None,
         });
-        let elements = elements.collect::<Option<_>>()?;
-        (self.object == format!("{kind}/{name}")).then(|| FieldPath::new(elements))
+        Some(FieldPath::new(elements.collect::<Option<_>>()?))
     }
 
     /// Formats the comment, without a line break. It is ASCII, because YAML parsers disagree about
@@ -129,15 +144,18 @@ impl Memo {
     /// Parses the text after [`MARK`]. Returns `None` if it was edited or a newer version wrote it.
     pub(crate) fn parse(rest: &str) -> Option<Self> {
         let (sum, json) = rest.trim().strip_prefix(VERSION)?.strip_prefix(' ')?.split_once(' ')?;
-        serde_json::from_str(json).ok().filter(|_| sum == checksum(json))
+        if sum != checksum(json) {
+            return None;
+        }
+        serde_json::from_str(json).ok()
     }
 }
 
-/// Also hashes the object and path, so that equal passwords have different digests.
+/// Hashes a value together with its object and path, so that equal passwords get different digests.
 fn digest(object: &str, path: &str, value: &Value) -> String {
-    let mut all = json!([object, path, value]);
-    all.sort_all_objects();
-    HEXLOWER.encode(&Sha256::digest(all.to_string()))
+    let mut input = json!([object, path, value]);
+    input.sort_all_objects();
+    HEXLOWER.encode(&Sha256::digest(input.to_string()))
 }
 
 fn checksum(json: &str) -> String {
@@ -173,7 +191,7 @@ mod tests {
     }
 
     #[rstest]
-    fn a_comment_is_one_short_line_that_knows_its_value_again(
+    fn a_comment_is_one_short_line_that_recognises_its_value(
         #[values("ConfigMap", "Secret")] kind: &str,
         #[values(Value::Null, json!("hunter2\n---\r\u{2028}é😀"), json!(["x".repeat(5000)]))]
         value: Value,
@@ -182,6 +200,7 @@ mod tests {
         let line = Memo::new(kind, "web", &path, &value).comment();
         assert!(line.len() < 250 && line.bytes().all(|byte| matches!(byte, b' '..=b'~')), "{line}");
         assert!(kind != "Secret" || !line.contains("hunter2"), "{line}");
+
         let memo = read(&line).unwrap();
         assert!(memo.is(&value) && !memo.is(&json!("other")));
         assert_eq!((memo.path_in(kind, "web"), memo.path_in(kind, "api")), (Some(path), None));

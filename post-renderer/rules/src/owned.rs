@@ -1,5 +1,9 @@
-//! The rule for any rendered field that a controller owns. If the chart changed the field, Helm
-//! applies the change. Otherwise the live value is kept. If that is unknown, Helm decides.
+//! The rule for any rendered field that a controller owns.
+//!
+//! A controller may overwrite a field that the chart renders too, as cert-manager does with a CA
+//! bundle. Plain Helm then resets the field or fails with a conflict. With `belay`, Helm applies
+//! the field if the chart has changed it, and otherwise the live value is kept. If it is unknown
+//! whether the chart has changed it, the field is usually left to Helm.
 
 use std::collections::BTreeMap;
 
@@ -10,18 +14,18 @@ use serde_json::Value;
 use super::{
     Apply, Comparison, FieldDecision, FieldVerdict, Settings,
     comparison::leaves,
-    field::kind_and_name,
-    forecast::{is_built_in, is_part, put},
+    forecast::is_built_in,
     history::{CurrentField, Previous, UnknownPrevious},
     jobs,
     memo::Memo,
+    object::{is_image_field, is_subset, kind_and_name, put},
     owners::KeepField,
     record::decoded,
 };
 
 /// A rendered field that is owned by a manager that `--keep-owner` selects.
 #[derive(Debug)]
-struct Shared {
+struct SharedField {
     manager: String,
     chart: Value,
     live: Value,
@@ -29,7 +33,7 @@ struct Shared {
 
 /// The shared fields of one object. They do not depend on how Helm applies.
 #[derive(Debug)]
-pub struct SharedFields(BTreeMap<FieldPath, Shared>);
+pub struct SharedFields(BTreeMap<FieldPath, SharedField>);
 
 impl SharedFields {
     pub fn is_empty(&self) -> bool {
@@ -43,29 +47,28 @@ impl SharedFields {
 }
 
 impl Comparison {
+    /// Finds the rendered fields that a manager selected by `--keep-owner` owns.
     pub fn shared(&self, settings: &Settings) -> SharedFields {
         let mut shared = BTreeMap::new();
         let is_kept =
             |entry: &Entry<'_>| entry.subresource() != "status" && settings.keeps(entry.identity());
         for entry in self.ownership.entries().filter(is_kept) {
             for path in leaves(entry) {
-                let path = self.null_above(&path).unwrap_or(path);
-                let (Some(chart), Some(live)) =
-                    (path.value_in(&self.body), path.value_in(&self.live))
-                else {
-                    continue;
-                };
+                let path = self.null_parent(&path).unwrap_or(path);
+                let Some(chart) = path.value_in(&self.body) else { continue };
+                let Some(live) = path.value_in(&self.live) else { continue };
+
                 let is_helms = || self.owners(&path).iter().any(|owner| settings.is_helm(owner));
-                // Images have their own table. Only a manager named explicitly in `--keep-owner`
-                // overrides it.
+                // Images have their own rule. Only a manager that `--keep-owner` names overrides
+                // it.
                 let is_image = self.is_workload_image(&path);
-                let counts = if chart == live {
+                let is_shared = if chart == live {
                     !is_image && !is_helms()
                 } else {
-                    !is_image || settings.names(entry.identity())
+                    !is_image || settings.is_named(entry.identity())
                 };
-                if counts {
-                    shared.entry(path).or_insert_with(|| Shared {
+                if is_shared {
+                    shared.entry(path).or_insert_with(|| SharedField {
                         manager: entry.manager().to_owned(),
                         chart: chart.clone(),
                         live: live.clone(),
@@ -78,16 +81,20 @@ impl Comparison {
 
     /// Returns the map that contains a field, if the chart renders that map as null (a bare
     /// `data:`).
-    fn null_above(&self, path: &FieldPath) -> Option<FieldPath> {
+    fn null_parent(&self, path: &FieldPath) -> Option<FieldPath> {
         let mut value = &self.body;
         let depth = path.elements().iter().position(|element| {
             let step = FieldPath::new(vec![element.clone()]).value_in(value);
             value = step.unwrap_or(&Value::Null);
             value.is_null()
         })?;
-        let above = FieldPath::new(path.elements()[..=depth].to_vec());
-        (above.value_in(&self.body)?.is_null() && above.value_in(&self.live)?.is_object())
-            .then_some(above)
+
+        let parent = FieldPath::new(path.elements()[..=depth].to_vec());
+        if parent.value_in(&self.body)?.is_null() && parent.value_in(&self.live)?.is_object() {
+            Some(parent)
+        } else {
+            None
+        }
     }
 
     /// Decides the shared fields for which a dry run reported a conflict. Without a dry run,
@@ -104,16 +111,19 @@ impl Comparison {
             // Match from the owner's entry, because the API server's notation is ambiguous for keys
             // with dots.
             let conflicts = match reported {
-                Some(reported) => reported.iter().any(|one| one.field == path.api_spelling()),
+                Some(reported) => {
+                    reported.iter().any(|conflict| conflict.field == path.api_spelling())
+                }
                 None => self.is_whole(path),
             };
             // Server-side apply ignores a null map, but a client-side patch empties it.
             let empties = field.chart.is_null()
                 && field.live.is_object()
                 && settings.apply == Apply::ClientSide;
+
             if field.chart != field.live && (conflicts || empties) {
-                let verdict = self.field(path.clone(), field, previous(), settings);
-                verdicts.push(self.as_rendered(verdict));
+                let verdict = self.decide_field(path.clone(), field, previous(), settings);
+                verdicts.push(self.in_rendered_form(verdict));
             } else if field.chart == field.live
                 && settings.apply == Apply::ClientSide
                 && self.is_whole(path)
@@ -126,54 +136,58 @@ impl Comparison {
                 });
             }
         }
-        verdicts
-            .extend(reported.into_iter().flatten().filter_map(|one| self.not_found(one, settings)));
+
+        for conflict in reported.into_iter().flatten() {
+            verdicts.extend(self.unlocated_conflict(conflict, settings));
+        }
         verdicts
     }
 
-    fn field(
+    fn decide_field(
         &self,
         path: FieldPath,
-        field: &Shared,
+        field: &SharedField,
         previous: Result<Previous<'_>, UnknownPrevious>,
         settings: &Settings,
     ) -> FieldVerdict {
         if self.is_workload_image(&path) {
-            return field.verdict(settings.keep(), path, "");
+            return field.verdict(settings.how_to_keep(), path, "");
         }
+
         let (kind, name) = kind_and_name(&self.body);
         let rendered_path = self.rendered_path(&path);
-        let always = settings
+        let is_always_kept = settings
             .keep_fields
             .iter()
-            .any(|one| one.covers(kind, name, &path) || one.covers(kind, name, &rendered_path));
+            .any(|kept| kept.covers(kind, name, &path) || kept.covers(kind, name, &rendered_path));
         let option = quote(&KeepField::new(kind, name, &rendered_path).to_string()).to_string();
-        let (chart, owners) = (&field.chart, &self.owners(&path));
-        let is_protected = owners.iter().any(|owner| settings.always_kept(owner));
-        let is_same = previous.clone().and_then(|it| self.is_unchanged(&path, field, it, settings));
-        // The versions of `belay` that wrote no comments did not keep this owner's fields. So a stored value
-        // that is neither missing nor the live value came from the chart, and the chart has changed it
-        // since.
-        let is_charts =
-            |it: &Previous<'_>| ![&Value::Null, &field.live].contains(&it.stored(&path));
-        let is_same = match is_same {
-            Err(UnknownPrevious::Unmarked(_))
-                if !is_protected && previous.as_ref().is_ok_and(is_charts) =>
-            {
-                Ok(false)
-            }
-            other => other,
-        };
-        let unknown = match is_same {
-            _ if always => None,
+        let was_always_kept = self.owners(&path).iter().any(|owner| settings.always_kept(owner));
+
+        let mut is_unchanged = previous
+            .clone()
+            .and_then(|previous| self.is_unchanged(&path, field, previous, settings));
+        // The versions of `belay` that wrote no comments did not keep this owner's fields. So a
+        // stored value that is neither missing nor the live value came from the chart, and the
+        // chart has changed it since.
+        if matches!(is_unchanged, Err(UnknownPrevious::Unmarked(_)))
+            && !was_always_kept
+            && let Ok(previous) = &previous
+            && ![&Value::Null, &field.live].contains(&previous.stored(&path))
+        {
+            is_unchanged = Ok(false);
+        }
+
+        let unknown = match is_unchanged {
+            _ if is_always_kept => None,
             Ok(true) => None,
             Ok(false) => {
                 let why = format!(
-                    " owns it, but the chart changed it; --keep-field {option} would keep the live value"
+                    " owns it, but the chart changed it; --keep-field {option} would keep the live \
+                     value"
                 );
                 return field.verdict(FieldDecision::Pass, path, &why);
             }
-            Err(why) if is_protected => Some(why),
+            Err(why) if was_always_kept => Some(why),
             Err(why) => {
                 let warning = Some(format!(
                     "is left to Helm although {} set it, because the chart's earlier value is \
@@ -187,43 +201,46 @@ impl Comparison {
                 };
             }
         };
-        let needed = self.needed(&path, field, previous.ok(), settings);
-        if needed == *chart {
+
+        let needed = self.value_to_write(&path, field, previous.ok(), settings);
+        if needed == field.chart {
             return field.verdict(FieldDecision::Pass, path, " owns it, and Helm leaves it alone");
         }
-        let memo = Memo::of(&self.body, &path, chart).always(always);
+
+        let memo = Memo::of(&self.body, &path, &field.chart).with_always_kept(is_always_kept);
+        let detail = if is_always_kept { ", --keep-field" } else { "" };
         FieldVerdict {
             live: needed,
             memo: Some(if unknown.is_some() { memo.unknown() } else { memo }),
             warning: unknown.map(|why| {
                 format!(
-                    "keeps its live value, because the chart's earlier one is unknown: {why}. If the \
-                     live value is right, pass --keep-field={option} to belay once; otherwise set the \
-                     chart's value with kubectl"
+                    "keeps its live value, because the chart's earlier one is unknown: {why}. If \
+                     the live value is right, pass --keep-field={option} to belay once; otherwise \
+                     set the chart's value with kubectl"
                 )
             }),
-            ..field.verdict(settings.keep(), path, if always { ", --keep-field" } else { "" })
+            ..field.verdict(settings.how_to_keep(), path, detail)
         }
     }
 
-    /// Whether the chart renders the value that Helm has delivered before.
+    /// Whether the chart renders the value that Helm has applied before.
     fn is_unchanged(
         &self,
         path: &FieldPath,
-        field: &Shared,
+        field: &SharedField,
         previous: Previous<'_>,
         settings: &Settings,
     ) -> Result<bool, UnknownPrevious> {
-        let (chart, owners) = (&field.chart, &self.owners(path));
-        let is_same = previous.rendered(CurrentField { path, chart, owners }, settings)?.is(chart);
+        let current = CurrentField { path, chart: &field.chart, owners: &self.owners(path) };
+        let is_same = previous.rendered(current, settings)?.is(&field.chart);
         if is_same {
-            previous.delivered(path)?;
+            previous.check_applied(path)?;
         }
         Ok(is_same)
     }
 
-    /// Returns the rendered object with live values in the `kept` fields. The paths in `kept` are spelled as
-    /// in the verdicts, so they may be under `stringData`.
+    /// Returns the rendered object with live values in the `kept` fields. The paths in `kept` are
+    /// spelled as in the verdicts, so they may be under `stringData`.
     pub fn keeping(&self, shared: &SharedFields, kept: &[&FieldPath]) -> Value {
         let mut object = self.body.clone();
         for (path, field) in &shared.0 {
@@ -237,62 +254,78 @@ impl Comparison {
     /// Whether applying `object` would leave the live object unchanged, in which case the result is
     /// certainly valid.
     pub fn stays_as_it_is(&self, object: &Value, previous: Previous<'_>) -> bool {
-        is_part(object, &self.live) && is_part(previous.object(), object)
+        is_subset(object, &self.live) && is_subset(previous.object(), object)
     }
 
     /// Returns the smallest value to write that keeps the live one. Client-side apply later deletes
     /// anything that is stored and then missing, so this includes only what Helm's patch would
     /// touch.
-    fn needed(
+    fn value_to_write(
         &self,
         path: &FieldPath,
-        field: &Shared,
+        field: &SharedField,
         previous: Option<Previous<'_>>,
         settings: &Settings,
     ) -> Value {
         if settings.apply != Apply::ClientSide || settings.force {
             return field.live.clone();
         }
+
         // Helm patches a custom resource with the diff of its two manifests, replacing whole lists.
-        let ignores_live = !is_built_in(self.body["apiVersion"].as_str().unwrap_or_default())
-            && !settings.take_ownership;
-        let fields = path.elements().iter().take_while(|one| matches!(one, Element::Field(_)));
+        let ignores_live = !is_built_in(&self.body) && !settings.take_ownership;
+        let fields =
+            path.elements().iter().take_while(|element| matches!(element, Element::Field(_)));
         let patched = FieldPath::new(fields.cloned().collect());
-        let is_unpatched =
-            |it: Previous<'_>| Some(it.stored(&patched)) == patched.value_in(&self.body);
-        if ignores_live && previous.is_some_and(is_unpatched) {
+        if ignores_live
+            && let Some(previous) = previous
+            && Some(previous.stored(&patched)) == patched.value_in(&self.body)
+        {
             return field.chart.clone();
         }
-        within(&field.live, &field.chart, previous.map_or(&Value::Null, |it| it.stored(path)))
+
+        let stored = previous.map_or(&Value::Null, |previous| previous.stored(path));
+        without_foreign_keys(&field.live, &field.chart, stored)
     }
 
     /// Fails on a conflict whose field is not in the manifest. Either the object changed after it
     /// was read, or the chart omits a list key that has a default.
-    fn not_found(&self, conflict: &ReportedConflict, settings: &Settings) -> Option<FieldVerdict> {
+    fn unlocated_conflict(
+        &self,
+        conflict: &ReportedConflict,
+        settings: &Settings,
+    ) -> Option<FieldVerdict> {
         let paths = self.ownership.entries().flat_map(Entry::paths);
         let mut rendered = paths.filter(|path| path.value_in(&self.body).is_some());
-        let is_lost = settings.keeps(&conflict.identity())
-            && !rendered.any(|path| path.api_spelling() == conflict.field);
+        if !settings.keeps(&conflict.identity())
+            || rendered.any(|path| path.api_spelling() == conflict.field)
+        {
+            return None;
+        }
+
         let reason = format!(
             "{} owns {}, which cannot be found in the manifest; take it out of the chart",
             conflict.manager, conflict.field
         );
-        let nothing = (Value::Null, Value::Null);
-        is_lost.then(|| FieldVerdict::new(FieldDecision::Fail, FieldPath::root(), nothing, reason))
+        let path = FieldPath::root();
+        Some(FieldVerdict::new(FieldDecision::Fail, path, Value::Null, Value::Null, reason))
     }
 
     fn is_workload_image(&self, path: &FieldPath) -> bool {
         self.body["apiVersion"] == "apps/v1"
-            && path.elements().last() == Some(&Element::field("image"))
+            && is_image_field(path)
             && jobs::images(&self.body).iter().any(|image| image.path == *path)
     }
 
+    /// Returns the path under which the chart renders a field, which may be in `stringData`.
     fn rendered_path(&self, path: &FieldPath) -> FieldPath {
-        let under_string_data = |key| FieldPath::of_fields(["stringData", key]);
-        self.string_key(path).map_or_else(|| path.clone(), under_string_data)
+        match self.string_key(path) {
+            Some(key) => FieldPath::of_fields(["stringData", key]),
+            None => path.clone(),
+        }
     }
 
-    fn as_rendered(&self, verdict: FieldVerdict) -> FieldVerdict {
+    /// Turns a verdict about a Secret's `data` into one about `stringData`, if the chart uses that.
+    fn in_rendered_form(&self, verdict: FieldVerdict) -> FieldVerdict {
         let path = self.rendered_path(&verdict.path);
         if path == verdict.path || !verdict.decision.keeps() {
             return FieldVerdict { path, ..verdict };
@@ -300,14 +333,15 @@ impl Comparison {
         if let Some(text) = verdict.live.as_str().and_then(decoded) {
             return FieldVerdict { path, live: text.into(), ..verdict };
         }
+
         let reason = format!("the value of {} is not text; render it under data", verdict.reason);
         FieldVerdict { decision: FieldDecision::Fail, path, reason, ..verdict }
     }
 }
 
 impl FieldVerdict {
-    /// Falls back to the chart's value, because the API server rejects the live value in combination with
-    /// the chart's other values.
+    /// Falls back to the chart's value, because the API server rejects the live value in
+    /// combination with the chart's other values.
     #[must_use]
     pub fn refused(self) -> Self {
         let warning = format!(
@@ -328,20 +362,20 @@ impl FieldVerdict {
     }
 }
 
-impl Shared {
+impl SharedField {
     fn verdict(&self, decision: FieldDecision, path: FieldPath, detail: &str) -> FieldVerdict {
-        let values = (self.chart.clone(), self.live.clone());
-        FieldVerdict::new(decision, path, values, format!("{}{detail}", self.manager))
+        let reason = format!("{}{detail}", self.manager);
+        FieldVerdict::new(decision, path, self.chart.clone(), self.live.clone(), reason)
     }
 }
 
 /// Returns `live` without the map keys that neither manifest has.
-fn within(live: &Value, chart: &Value, stored: &Value) -> Value {
+fn without_foreign_keys(live: &Value, chart: &Value, stored: &Value) -> Value {
     let (Value::Object(map), Value::Object(_) | Value::Null) = (live, chart) else {
         return live.clone();
     };
     map.iter()
         .filter(|(key, _)| chart.get(key).or(stored.get(key)).is_some())
-        .map(|(key, value)| (key.clone(), within(value, &chart[key], &stored[key])))
+        .map(|(key, value)| (key.clone(), without_foreign_keys(value, &chart[key], &stored[key])))
         .collect()
 }

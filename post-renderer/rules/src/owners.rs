@@ -1,12 +1,15 @@
 //! Selects the field managers whose fields `--fields all` keeps, and the fields that it always
 //! keeps.
+//!
+//! What a controller writes is meant to stay. What a person or another deployer writes is not, or
+//! a forgotten `kubectl edit` would override the chart forever.
 
 use std::str::FromStr;
 
 use belay_ownership::{Element, FieldPath, Identity, Query, Segment};
-use belay_workload::is_gitops;
+use belay_workload::{is_gitops, is_helm};
 
-use super::{Settings, is_helm};
+use super::Settings;
 
 /// The `--keep-owner` keyword for every field manager that satisfies [`is_controller`].
 pub const CONTROLLERS: &str = "controllers";
@@ -21,12 +24,13 @@ pub const AUTOSCALERS: &str = "autoscalers";
 const NOT_CONTROLLERS: &[&str] = &[
     // Desktop programs and dashboards.
     "aptakube", "dashboard", "freelens", "googlecloudconsole", "headlamp", "kubenav",
-    "kubernetes-dashboard", "lens", "mozilla", "node-fetch", "octant", "openlens", "portainer", "rancher",
+    "kubernetes-dashboard", "lens", "mozilla", "node-fetch", "octant", "openlens", "portainer",
+    "rancher",
     // Scripts.
     "curl", "httpie", "microk8s.kubectl", "postmanruntime", "wget",
     // Deployers. Ansible appears as OpenAPI-Generator.
-    "ansible", "fleetagent", "hashicorp", "helmfile", "kapp", "kpt", "nelm", "openapi-generator", "opentofu",
-    "pulumi", "skaffold", "spinnaker", "terraform", "tilt", "werf",
+    "ansible", "fleetagent", "hashicorp", "helmfile", "kapp", "kpt", "nelm", "openapi-generator",
+    "opentofu", "pulumi", "skaffold", "spinnaker", "terraform", "tilt", "werf",
     // The API server's name for whoever wrote the object before its fields were tracked.
     "before-first-apply",
 ];
@@ -42,34 +46,36 @@ pub fn may_be_listed(manager: &str) -> bool {
 /// Whether a manager is neither an interactive tool nor a deployer.
 pub fn is_controller(manager: &str) -> bool {
     let name = manager.to_ascii_lowercase();
-    let is_it = |tool: &&str| {
+    let is_known_tool = NOT_CONTROLLERS.iter().any(|tool| {
         name.strip_prefix(tool)
             .is_some_and(|rest| rest.is_empty() || rest.starts_with(['-', '_', '.', ' ']))
-    };
-    may_be_listed(manager) && !is_gitops(manager) && !NOT_CONTROLLERS.iter().any(is_it)
+    });
+    may_be_listed(manager) && !is_gitops(manager) && !is_known_tool
 }
 
 impl Settings {
     /// Whether `--keep-owner` selects this owner.
     pub fn keeps(&self, owner: &Identity) -> bool {
-        let covers = |word: &String| {
-            word == CONTROLLERS || word == AUTOSCALERS && owner.subresource() == "scale"
-        };
-        self.names(owner)
-            || is_controller(owner.manager())
-                && !self.is_helm(owner)
-                && self.keep_owners.iter().any(covers)
+        if self.is_named(owner) {
+            return true;
+        }
+
+        let has_keyword = self.keep_owners.iter().any(|word| {
+            word == CONTROLLERS || (word == AUTOSCALERS && owner.subresource() == "scale")
+        });
+        has_keyword && is_controller(owner.manager()) && !self.is_helm(owner)
     }
 
     /// Whether the versions of `belay` that wrote no comments kept this owner's fields.
     pub fn always_kept(&self, owner: &Identity) -> bool {
         self.keeps(owner)
-            && (self.names(owner)
+            && (self.is_named(owner)
                 || owner.subresource() == "scale"
                 || owner.manager() == "cert-manager-cainjector")
     }
 
-    pub(crate) fn names(&self, owner: &Identity) -> bool {
+    /// Whether `--keep-owner` selects this owner by its name, rather than by a keyword.
+    pub(crate) fn is_named(&self, owner: &Identity) -> bool {
         self.keep_owners.iter().any(|name| name == owner.manager())
     }
 }
@@ -88,7 +94,8 @@ impl KeepField {
     }
 
     pub(crate) fn covers(&self, kind: &str, name: &str, path: &FieldPath) -> bool {
-        let (segments, elements) = (self.path.segments(), path.elements());
+        let segments = self.path.segments();
+        let elements = path.elements();
         let fits = |pair: (&Segment, &Element)| match pair {
             (Segment::One(Element::Key(part)), Element::Key(key)) => part.is_part_of(key),
             (Segment::One(wanted), element) => wanted == element,
@@ -114,11 +121,11 @@ impl FromStr for KeepField {
         let expected = "expected KIND/NAME:.PATH, such as Secret/tls:.data";
         let (kind, rest) = text.split_once('/').ok_or(expected)?;
         // A Role's name may contain colons.
-        let at = rest.find(":.").or_else(|| rest.find(":[")).ok_or(expected)?;
-        let path = rest[at + 1..]
+        let colon = rest.find(":.").or_else(|| rest.find(":[")).ok_or(expected)?;
+        let path = rest[colon + 1..]
             .parse::<Query>()
             .map_err(|error| format!("{error}: {}", error.problem))?;
-        Ok(Self { kind: kind.to_owned(), name: rest[..at].to_owned(), path })
+        Ok(Self { kind: kind.to_owned(), name: rest[..colon].to_owned(), path })
     }
 }
 
@@ -135,7 +142,10 @@ mod tests {
     )]
     #[case(false, "kubectl-edit k9s node-fetch Mozilla Lens dashboard-api GoogleCloudConsole curl")]
     #[case(false, "helm argocd-controller kustomize-controller Terraform pulumi-kubernetes-1a2b")]
-    fn people_and_deployers_are_no_controllers(#[case] expected: bool, #[case] managers: &str) {
+    fn tools_of_people_and_deployers_are_not_controllers(
+        #[case] expected: bool,
+        #[case] managers: &str,
+    ) {
         for manager in managers.split(' ') {
             assert_eq!(is_controller(manager), expected, "{manager}");
         }

@@ -4,11 +4,6 @@ use std::fmt;
 
 use belay_ownership::{Identity, Operation};
 
-use super::{
-    accept::AcceptImage,
-    owners::{CONTROLLERS, KeepField},
-};
-
 /// A container in the manifest, and its live state.
 #[derive(Debug, Clone)]
 pub struct Question<'a> {
@@ -75,14 +70,14 @@ pub struct LiveObject {
 pub enum Followed {
     /// Belay has updated the workload, and follows the container before and after this upgrade.
     Yes,
-    /// `repo` is removed, or an image that Belay has set is no longer among the followed ones.
+    /// The annotation `repo` is gone, or Belay has set this image but no longer follows it.
     Formerly,
     /// Belay has not updated it yet.
     No,
 }
 
 impl Followed {
-    /// The arguments say whether each annotation is present.
+    /// The arguments say whether the annotations `release` and `repo` are present.
     pub fn of(release: bool, repo: bool) -> Self {
         match (release, repo) {
             (true, true) => Self::Yes,
@@ -114,85 +109,5 @@ impl From<&Identity> for Owner {
 impl fmt::Display for Owner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}, {}", self.manager, self.operation)
-    }
-}
-
-/// How Helm will apply the manifest.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Apply {
-    ClientSide,
-    ServerSide,
-    Unknown,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mode {
-    /// Follow the decision table.
-    Auto,
-    /// Preserve an image that an operator owns.
-    Preserve,
-    /// Strip an image that an operator owns. Refused under client-side apply.
-    Strip,
-}
-
-/// The settings that apply to all containers of a run.
-#[derive(Debug, Clone)]
-pub struct Settings {
-    pub mode: Mode,
-    pub apply: Apply,
-    /// Whether Helm replaces objects: `--force` in Helm 3, `--force-replace` in Helm 4.
-    pub force: bool,
-    /// Helm 4's `--force-conflicts`.
-    pub force_conflicts: bool,
-    /// Whether an object may be deleted or changed before Helm applies it, as by a hook. A stripped
-    /// field would then be missing.
-    pub may_vanish: bool,
-    /// `--owner`: the field managers whose images are kept.
-    pub owners: Vec<String>,
-    /// `--keep-owner`: the field managers whose other fields are kept.
-    pub keep_owners: Vec<String>,
-    /// `--keep-field`: fields that are kept even if the chart changes them.
-    pub keep_fields: Vec<KeepField>,
-    /// The field manager of the program that runs the post-renderer.
-    pub helm: String,
-    /// The name of the release being upgraded, if known.
-    pub release: Option<String>,
-    /// That release's namespace, if known.
-    pub release_namespace: Option<String>,
-    pub accept_repository: bool,
-    pub accept_image: AcceptImage,
-    /// Whether the chart gives its followed containers more than one image.
-    pub has_several_images: bool,
-    /// Whether Helm runs hooks that the post-renderer never sees, as Helm 3 does.
-    pub hides_hooks: bool,
-    /// Helm's `--take-ownership`.
-    pub take_ownership: bool,
-    pub offline: bool,
-    /// What a suggested `kubectl` needs to reach Helm's cluster, such as ` --context=prod`.
-    pub cluster_flags: String,
-}
-
-impl Default for Settings {
-    fn default() -> Self {
-        Self {
-            mode: Mode::Auto,
-            apply: Apply::Unknown,
-            force: false,
-            force_conflicts: false,
-            may_vanish: false,
-            owners: vec!["belay-operator".to_owned()],
-            keep_owners: vec![CONTROLLERS.to_owned()],
-            keep_fields: Vec::new(),
-            helm: "helm".to_owned(),
-            release: None,
-            release_namespace: None,
-            accept_repository: false,
-            accept_image: AcceptImage::No,
-            has_several_images: false,
-            hides_hooks: false,
-            take_ownership: false,
-            offline: false,
-            cluster_flags: String::new(),
-        }
     }
 }

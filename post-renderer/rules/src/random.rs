@@ -1,13 +1,15 @@
 //! Recognizes a field for which a template renders a new value each time.
 //!
-//! Only plain cases count. Advice to keep a field that is not random would lose the chart's later
-//! changes to it.
+//! A chart that calls `randAlphaNum` changes its password at every upgrade, so `doctor` advises
+//! `--keep-field` for it. Only plain cases count, because that advice would lose the chart's later
+//! changes to a field that is not random.
 
 use belay_ownership::{Element, FieldPath};
 use serde_json::Value;
 
-const FUNCTIONS: &str = "genCA genCAWithKey genPrivateKey genSelfSignedCert genSelfSignedCertWithKey \
-    genSignedCert genSignedCertWithKey randAlpha randAlphaNum randAscii randBytes randNumeric uuidv4";
+const FUNCTIONS: &str = "genCA genCAWithKey genPrivateKey genSelfSignedCert \
+    genSelfSignedCertWithKey genSignedCert genSignedCertWithKey randAlpha randAlphaNum randAscii \
+    randBytes randNumeric uuidv4";
 
 /// Functions that turn a random value into another random value.
 const FILTERS: &str = "b64enc quote squote lower upper trim toString toJson sha256sum";
@@ -15,61 +17,76 @@ const FILTERS: &str = "b64enc quote squote lower upper trim toString toJson sha2
 /// How many variables a value may pass through.
 const MAX_DEPTH: usize = 4;
 
-/// Whether the field is random: in every line of the template that could render it, the whole value comes
-/// from a random function.
+/// Whether the field is random: in every line of the template that could render it, the whole value
+/// comes from a random function.
 pub(crate) fn is_random(template: &str, object: &Value, path: &FieldPath) -> bool {
     let Some(Element::Field(key)) = path.elements().last() else { return false };
-    let may_be_it = |document: &&str| {
+    let may_render_object = |document: &&str| {
         let kind = document.lines().find_map(|line| line.strip_prefix("kind:"));
         kind.is_none_or(|kind| {
             kind.contains("{{") || object["kind"] == kind.trim().trim_matches('"')
         })
     };
-    let lines = template.split("\n---").filter(may_be_it).flat_map(str::lines);
+
+    let lines = template.split("\n---").filter(may_render_object).flat_map(str::lines);
     let values = lines.flat_map(|line| values_of(key, line));
-    all(values, |value| {
-        let action = value.trim_matches([' ', '"', '\'']).strip_prefix("{{");
-        let action = action.and_then(|action| action.split_once("}}"));
-        action.is_some_and(|(pipeline, rest)| {
-            let is_whole = rest.trim_start_matches([' ', '"', '\'']).chars().next();
-            matches!(is_whole, None | Some(',' | '}' | '#'))
-                && yields_random(template, pipeline, MAX_DEPTH)
-        })
+    few_and_all(values, |value| {
+        sole_pipeline(value).is_some_and(|pipeline| yields_random(template, pipeline, MAX_DEPTH))
     })
+}
+
+/// Returns what stands between `{{` and `}}`, if that makes up the whole value.
+fn sole_pipeline(value: &str) -> Option<&str> {
+    let padding = [' ', '"', '\''];
+    let (pipeline, rest) = value.trim_matches(padding).strip_prefix("{{")?.split_once("}}")?;
+    match rest.trim_start_matches(padding).chars().next() {
+        None | Some(',' | '}' | '#') => Some(pipeline),
+        Some(_) => None,
+    }
 }
 
 /// Returns what follows `KEY:` in a line, in block or flow style.
 fn values_of<'l>(key: &'l str, line: &'l str) -> impl Iterator<Item = &'l str> {
-    line.match_indices(key).filter_map(move |(at, _)| {
-        let starts = line[..at].chars().next_back().is_none_or(|it| " {,\"'".contains(it));
-        line[at + key.len()..].trim_start_matches(['"', '\'']).strip_prefix(':').filter(|_| starts)
+    line.match_indices(key).filter_map(move |(start, _)| {
+        let before = line[..start].chars().next_back();
+        if before.is_some_and(|letter| !" {,\"'".contains(letter)) {
+            return None;
+        }
+        line[start + key.len()..].trim_start_matches(['"', '\'']).strip_prefix(':')
     })
 }
 
-/// Whether a pipeline starts with a random function, or with a variable that is only ever given one.
+/// Whether a pipeline starts with a random function, or with a variable that is only ever given
+/// one.
 fn yields_random(template: &str, pipeline: &str, depth: usize) -> bool {
     let is_in = |list: &str, word: &str| list.split_whitespace().any(|known| known == word);
     let mut commands = pipeline.trim_matches([' ', '-']).split('|');
     let mut words = commands.next().unwrap_or_default().split([' ', '(', ')']);
     let first = words.find(|word| !word.is_empty() && !is_in(FILTERS, word)).unwrap_or_default();
-    let variable = first.split('.').next().filter(|name| name.starts_with('$') && depth > 0);
-    let is_source = variable.map_or_else(
-        || is_in(FUNCTIONS, first),
-        |name| {
-            let assigned = template.split("{{").filter_map(|action| {
-                let rest = action.split_once("}}")?.0.trim_start_matches([' ', '-']);
-                let rest = rest.strip_prefix(name)?.trim_start();
-                rest.strip_prefix(":=").or_else(|| rest.strip_prefix('='))
-            });
-            all(assigned, |pipeline| yields_random(template, pipeline, depth - 1))
-        },
-    );
-    is_source && commands.all(|command| is_in(FILTERS, command.trim()))
+
+    let name = first.split('.').next().unwrap_or_default();
+    let starts_random = if name.starts_with('$') && depth > 0 {
+        few_and_all(assignments(template, name), |assigned| {
+            yields_random(template, assigned, depth - 1)
+        })
+    } else {
+        is_in(FUNCTIONS, first)
+    };
+    starts_random && commands.all(|command| is_in(FILTERS, command.trim()))
 }
 
-/// Whether there are one to eight items, and all pass the test. The upper limit bounds the search through
-/// variables.
-fn all<'t>(items: impl Iterator<Item = &'t str>, test: impl Fn(&str) -> bool) -> bool {
+/// Returns the pipelines that a template assigns to a variable.
+fn assignments<'t>(template: &'t str, variable: &'t str) -> impl Iterator<Item = &'t str> {
+    template.split("{{").filter_map(move |action| {
+        let action = action.split_once("}}")?.0.trim_start_matches([' ', '-']);
+        let rest = action.strip_prefix(variable)?.trim_start();
+        rest.strip_prefix(":=").or_else(|| rest.strip_prefix('='))
+    })
+}
+
+/// Whether there are one to eight items, and all pass the test. The upper limit bounds the search
+/// through variables.
+fn few_and_all<'t>(items: impl Iterator<Item = &'t str>, test: impl Fn(&str) -> bool) -> bool {
     let items: Vec<_> = items.collect();
     (1..=8).contains(&items.len()) && items.into_iter().all(test)
 }
@@ -94,7 +111,10 @@ mod tests {
     #[case("  a.key: {{ randAlpha 9 }}\n{{ else }}\n  a.key: {{ .Values.key }}", false)]
     #[case("{{ $k := uuidv4 }}{{ $k = .Values.key }}\n  a.key: {{ $k }}", false)]
     #[case("{{ $k := $k }}\n  a.key: {{ $k }}", false)]
-    fn only_a_value_that_is_all_random_counts(#[case] template: &str, #[case] expected: bool) {
+    fn a_field_is_random_only_if_its_whole_value_is(
+        #[case] template: &str,
+        #[case] expected: bool,
+    ) {
         let path = FieldPath::of_fields(["data", "a.key"]);
         assert_eq!(is_random(template, &json!({ "kind": "Secret" }), &path), expected);
     }

@@ -23,7 +23,7 @@ pub enum ApplyMethod {
 
 /// One revision of a Helm release. Its manifest and values may be secret and must not be printed.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(from = "Raw")]
+#[serde(from = "RawRecord")]
 pub struct Record {
     pub name: String,
     pub namespace: String,
@@ -60,8 +60,8 @@ impl Record {
         self.sources.iter().any(|source| has_word(source, word))
     }
 
-    /// Whether the chart probably rendered this image's tag or digest. A default does not count if the
-    /// user's values may override it.
+    /// Whether the chart probably rendered this image's tag or digest. A default does not count if
+    /// the user's values may override it.
     pub(crate) fn suggests(&self, image: &str) -> bool {
         let sources = if self.overrides.is_empty() { &self.sources } else { &self.overrides };
         let word = image.rsplit(':').next().unwrap_or(image);
@@ -71,14 +71,9 @@ impl Record {
     /// Whether a template looks up a live workload's containers. A record omits the templates of
     /// dependencies, so `belay-image` is detected by the call to it.
     pub fn looks_up(&self) -> bool {
-        self.sources.iter().any(|source| {
-            let mut arguments = source.split("lookup").skip(1).map(str::trim_start);
-            let reads_containers = [".containers", ".initContainers", "ontainers\""]
-                .iter()
-                .any(|path| source.contains(path));
-            source.contains(BELAY_IMAGE)
-                || reads_containers && arguments.any(|rest| rest.starts_with("\"apps/v1\""))
-        })
+        self.sources
+            .iter()
+            .any(|source| source.contains(BELAY_IMAGE) || looks_up_containers(source))
     }
 
     /// The chart as `helm list` shows it, such as `web-2.4.0`.
@@ -92,13 +87,22 @@ impl Record {
     }
 }
 
+fn looks_up_containers(template: &str) -> bool {
+    // The last pattern matches the quoted keys "containers" and "initContainers".
+    let reads_containers =
+        [".containers", ".initContainers", "ontainers\""].iter().any(|key| template.contains(key));
+    let mut arguments = template.split("lookup").skip(1).map(str::trim_start);
+    reads_containers && arguments.any(|rest| rest.starts_with("\"apps/v1\""))
+}
+
 /// Decodes base64 to text.
 pub(crate) fn decoded(base64: &str) -> Option<String> {
     String::from_utf8(ByteString::deserialize(Value::from(base64)).ok()?.0).ok()
 }
 
+/// A record as Helm stores it.
 #[derive(Deserialize)]
-struct Raw {
+struct RawRecord {
     name: String,
     #[serde(default)]
     namespace: String,
@@ -107,7 +111,7 @@ struct Raw {
     #[serde(default)]
     info: Info,
     #[serde(default)]
-    chart: Chart,
+    chart: RawChart,
     #[serde(default)]
     config: Value,
     manifest: Option<String>,
@@ -132,7 +136,7 @@ struct Info {
 
 #[derive(Deserialize, Default)]
 #[serde(default)]
-struct Chart {
+struct RawChart {
     metadata: Option<Metadata>,
     templates: Option<Vec<Template>>,
     values: Value,
@@ -153,8 +157,8 @@ struct Template {
     data: Option<ByteString>,
 }
 
-impl From<Raw> for Record {
-    fn from(raw: Raw) -> Self {
+impl From<RawRecord> for Record {
+    fn from(raw: RawRecord) -> Self {
         let metadata = raw.chart.metadata.unwrap_or_default();
         let mut sources = vec![metadata.app_version, metadata.version.clone()];
         let mut hooks = raw.hooks.unwrap_or_default();
@@ -163,6 +167,7 @@ impl From<Raw> for Record {
             .filter(|hook| hook.events.iter().flatten().any(|event| event.ends_with("-upgrade")))
             .map(|hook| hook.manifest.clone())
             .collect();
+
         let mut templates = BTreeMap::new();
         for template in raw.chart.templates.unwrap_or_default() {
             let bytes = template.data.unwrap_or_default().0;
@@ -174,15 +179,17 @@ impl From<Raw> for Record {
             templates.insert(path, sources.len());
             sources.push(source);
         }
+
         let mut overrides = Vec::new();
-        scalars("", &raw.chart.values, &mut |_, text| sources.push(text));
-        scalars("", &raw.config, &mut |key, text| {
+        visit_scalars("", &raw.chart.values, &mut |_, text| sources.push(text));
+        visit_scalars("", &raw.config, &mut |key, text| {
             let key = key.to_lowercase();
             if ["image", "tag", "digest", "version"].iter().any(|word| key.ends_with(word)) {
                 overrides.push(text.clone());
             }
             sources.push(text);
         });
+
         Self {
             name: raw.name,
             namespace: raw.namespace,
@@ -211,25 +218,28 @@ impl From<Raw> for Record {
     }
 }
 
-/// Visits the strings and numbers in a value, each with its key. serde_json's depth limit bounds the
-/// recursion.
-fn scalars(key: &str, value: &Value, visit: &mut impl FnMut(&str, String)) {
+/// Visits the strings and numbers in a value, each with its key. serde_json's depth limit bounds
+/// the recursion.
+fn visit_scalars(key: &str, value: &Value, visit: &mut impl FnMut(&str, String)) {
     match value {
         Value::String(text) => visit(key, text.clone()),
         Value::Number(number) => visit(key, number.to_string()),
-        Value::Array(items) => items.iter().for_each(|item| scalars(key, item, visit)),
-        Value::Object(fields) => fields.iter().for_each(|(key, field)| scalars(key, field, visit)),
+        Value::Array(items) => items.iter().for_each(|item| visit_scalars(key, item, visit)),
+        Value::Object(fields) => {
+            fields.iter().for_each(|(key, field)| visit_scalars(key, field, visit));
+        }
         Value::Null | Value::Bool(_) => {}
     }
 }
 
 /// Whether `text` contains `word` with no version characters directly before or after it.
 fn has_word(text: &str, word: &str) -> bool {
-    let is_part = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-' | '+');
+    let is_part =
+        |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '.' | '_' | '-' | '+');
     !word.is_empty()
-        && text.match_indices(word).any(|(at, _)| {
-            let before = text[..at].chars().next_back();
-            let after = text[at + word.len()..].chars().next();
+        && text.match_indices(word).any(|(start, _)| {
+            let before = text[..start].chars().next_back();
+            let after = text[start + word.len()..].chars().next();
             !before.is_some_and(is_part) && !after.is_some_and(is_part)
         })
 }
@@ -259,7 +269,10 @@ mod tests {
     #[case(json!("csa"), (ApplyMethod::ClientSide, Apply::ClientSide))]
     #[case(json!(null), (ApplyMethod::Unspecified, Apply::ClientSide))]
     #[case(json!("later"), (ApplyMethod::Unspecified, Apply::Unknown))]
-    fn a_record_is_read(#[case] method: Value, #[case] expected: (ApplyMethod, Apply)) {
+    fn a_record_has_its_revision_status_chart_and_apply_method(
+        #[case] method: Value,
+        #[case] expected: (ApplyMethod, Apply),
+    ) {
         let read = Record::deserialize(record(&method)).unwrap();
         assert_eq!((read.revision, (read.method, read.apply)), (7, expected));
         assert_eq!((read.status.as_str(), read.chart_name().as_str()), ("deployed", "web-2.4.0"));

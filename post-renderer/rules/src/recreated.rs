@@ -14,8 +14,9 @@ use belay_api::{
     reasons::ActiveReason,
     release::ReleaseStatus,
 };
+use belay_workload::image::is_writable;
 
-use super::{Decision, Question, Verdict, is_writable, kept::compare, reference};
+use super::{Decision, Question, Verdict, kept::compare, parse_image};
 
 /// Returns the verdict for a followed container of a workload that does not exist. `releases` are
 /// those of its target.
@@ -25,7 +26,7 @@ pub fn decide(
     prefix: &AnnotationPrefix,
 ) -> Option<Verdict> {
     let chart_image = question.chart_image?;
-    let chart = reference(chart_image)?;
+    let chart = parse_image(chart_image)?;
     let last = releases.iter().max_by_key(|release| {
         let run = release.status.as_ref()?.activations.last()?;
         Some((run.start_time.0, run.end_time.is_none()))
@@ -34,25 +35,26 @@ pub fn decide(
     let status = last.status.as_ref()?;
     let mut annotations = last.metadata.annotations.iter().flatten();
     let is_blocked = annotations.any(|(key, _)| *key == prefix.key(AnnotationKey::Blocked));
-    if is_blocked || !works(status) {
+    if is_blocked || !last_run_worked(status) {
         return None;
     }
 
     let is_newer = |image: &&String| {
-        let is_of_chart = reference(image).is_some_and(|image| {
+        let is_of_chart = parse_image(image).is_some_and(|image| {
             image.repository() == chart.repository() && !image.is_other_variant(&chart)
         });
         is_of_chart && is_writable(image) && compare(image, chart_image) == Some(Ordering::Greater)
     };
     let image = status.images.iter().map(|image| &image.asked).find(is_newer)?;
+
     let decision = Decision::Preserve { image: image.clone() };
     Some(Verdict::new(question, decision, "it ran before the workload was deleted"))
 }
 
 /// Whether the last run was healthy, or was one of Belay's updates that had no verdict yet.
-fn works(status: &ReleaseStatus) -> bool {
-    let condition = |name| find(&status.conditions, name);
-    let is_false = |name| condition(name).is_some_and(|found| found.status == "False");
+fn last_run_worked(status: &ReleaseStatus) -> bool {
+    let find_condition = |name| find(&status.conditions, name);
+    let is_false = |name| find_condition(name).is_some_and(|condition| condition.status == "False");
     let Some(run) = status.activations.last() else { return false };
     if is_false("Healthy") || is_false(AVAILABLE) {
         return false;
@@ -60,7 +62,7 @@ fn works(status: &ReleaseStatus) -> bool {
 
     match &run.verdict {
         Some(verdict) => verdict.known() == Some(RunVerdict::Healthy),
-        None => condition("Active")
+        None => find_condition("Active")
             .is_some_and(|active| active.reason == ActiveReason::Applied.as_str()),
     }
 }

@@ -1,9 +1,11 @@
 //! The rule for the replicas of a workload that an autoscaler targets.
 //!
-//! The rule looks for the autoscaler itself, not the field's owner: scaling to 0 erases the owner,
-//! and later scaling does not restore it. The live count wins, unless the chart says 0 or starts a
-//! workload that it had stopped. An HPA does neither. An autoscaler that the upgrade deletes does not
-//! count.
+//! Without it, each upgrade would reset a workload that runs 20 pods to the chart's 2. The live
+//! count wins, unless the chart says 0 or starts a workload that it had stopped, which an HPA never
+//! does. An autoscaler that the upgrade deletes does not count.
+//!
+//! The rule looks for the autoscaler itself, not for the field's owner, because scaling to 0 erases
+//! the owner and later scaling does not restore it.
 
 use belay_api::shell::quote;
 use belay_ownership::{FieldPath, Identity};
@@ -24,6 +26,7 @@ pub const AUTOSCALERS: [(&str, &str, &str); 2] = [
     ("keda.sh/v1alpha1", "ScaledObject", "scaledobjects"),
 ];
 
+/// The path of the replica count in a workload.
 pub fn path() -> FieldPath {
     FieldPath::of_fields(["spec", "replicas"])
 }
@@ -37,6 +40,7 @@ pub struct Autoscaler {
     pub is_keda: bool,
 }
 
+/// The result of looking for a workload's autoscalers.
 pub type Search = Result<Option<Autoscaler>, FetchError>;
 
 /// A workload's rendered and live replica counts.
@@ -61,7 +65,10 @@ impl Replicas {
         settings: &Settings,
         deployed_has_none: impl FnOnce() -> bool,
     ) -> bool {
-        self.chart.is_null() && !settings.force && !self.is_helms(settings) && deployed_has_none()
+        self.chart.is_null()
+            && !settings.force
+            && !self.is_owned_by_helm(settings)
+            && deployed_has_none()
     }
 
     /// Whether the decision depends on what the chart rendered last time.
@@ -69,12 +76,12 @@ impl Replicas {
         self.chart == 0 || self.live == 0
     }
 
-    /// Whether the chart's count wins over the live one, because the chart stops or starts the workload. It
-    /// stops the workload if it says 0, unless KEDA has started the workload since the chart first said so.
-    /// It starts a stopped workload if its count has changed from 0.
+    /// Whether the chart's count wins over the live one, because the chart stops or starts the
+    /// workload. It stops the workload if it says 0, unless KEDA has started the workload since the
+    /// chart first said so. It starts a stopped workload if its count has changed from 0.
     ///
-    /// `previous` begins with the deployed revision. A failed revision after that counts too, since Helm may
-    /// have applied it.
+    /// `previous` begins with the deployed revision. A failed revision after that counts too, since
+    /// Helm may have applied it.
     fn starts_or_stops(
         &self,
         autoscaler: &Autoscaler,
@@ -83,32 +90,40 @@ impl Replicas {
     ) -> Result<bool, UnknownPrevious> {
         let field = CurrentField { path: &path(), chart: &self.chart, owners: &self.owners };
         let stops = self.chart == 0;
-        let is_by_hand = !self.owners.is_empty()
-            && self.owners.iter().all(|owner| !is_controller(owner.manager()));
+        let is_by_hand = self.is_owned_only_by(|owner| !is_controller(owner.manager()));
         if stops && (!autoscaler.is_keda || is_by_hand) {
             return Ok(true);
         }
+
+        // If Helm alone owns the live count and the deployed revision does not have it, it comes
+        // from a revision whose record was not read.
         let deployed = previous.iter().flatten().next();
-        // If Helm alone owns the live count and the deployed revision does not have it, it comes from a
-        // revision whose record was not read.
-        let is_helms_alone =
-            !self.owners.is_empty() && self.owners.iter().all(|owner| settings.is_helm(owner));
-        if is_helms_alone && deployed.is_none_or(|it| *it.stored(field.path) != self.live) {
+        if self.is_owned_only_by(|owner| settings.is_helm(owner))
+            && deployed.is_none_or(|deployed| *deployed.stored(field.path) != self.live)
+        {
             return Ok(true);
         }
-        let undelivered = || deployed?.delivered(field.path).err();
-        let mut unknown = previous.as_ref().err().cloned().or_else(undelivered);
-        for revision in previous.iter().flatten() {
+
+        let revisions = previous.as_ref().map_err(UnknownPrevious::clone)?;
+        let mut unknown = deployed.and_then(|deployed| deployed.check_applied(field.path).err());
+        for revision in revisions {
             match revision.rendered(field, settings) {
                 Ok(memo) if memo.is(&0.into()) != stops => return Ok(true),
                 Ok(_) => {}
                 Err(why) => unknown = unknown.or(Some(why)),
             }
         }
-        unknown.map_or(Ok(false), Err)
+        match unknown {
+            Some(why) => Err(why),
+            None => Ok(false),
+        }
     }
 
-    fn is_helms(&self, settings: &Settings) -> bool {
+    fn is_owned_only_by(&self, test: impl Fn(&Identity) -> bool) -> bool {
+        !self.owners.is_empty() && self.owners.iter().all(test)
+    }
+
+    fn is_owned_by_helm(&self, settings: &Settings) -> bool {
         self.owners.iter().any(|owner| settings.is_helm(owner))
     }
 }
@@ -116,10 +131,10 @@ impl Replicas {
 /// Whether an HPA or KEDA set the replicas and no autoscaler remains. The chart's count then
 /// applies again, even if `--keep-owner` selects that owner.
 pub fn is_left_over(owners: &[Identity], autoscaler: &Search) -> bool {
-    let scaled = |owner: &Identity| {
+    let is_autoscaler = |owner: &Identity| {
         matches!(owner.manager(), "kube-controller-manager" | "keda-operator" | "keda")
     };
-    *autoscaler == Ok(None) && owners.iter().any(scaled)
+    *autoscaler == Ok(None) && owners.iter().any(is_autoscaler)
 }
 
 /// Finds the autoscalers that target an `apps` workload, among the objects of one namespace.
@@ -128,64 +143,86 @@ pub fn autoscaler<'o>(
     kind: &str,
     name: &str,
 ) -> Option<Autoscaler> {
-    fn group(api_version: &str) -> &str {
-        api_version.split('/').next().unwrap_or_default()
-    }
-    let named = |object: &Value| {
-        let own = (group(object["apiVersion"].as_str()?), object["kind"].as_str()?);
-        let target = &object["spec"]["scaleTargetRef"];
-        let value = |key: &str| target[key].as_str().filter(|text| !text.is_empty());
-        let is_it = AUTOSCALERS.iter().any(|(version, kind, _)| own == (group(version), kind))
-            && value("apiVersion").is_none_or(|version| group(version) == "apps")
-            && value("kind").unwrap_or("Deployment") == kind
-            && value("name") == Some(name);
-        let own_name = object["metadata"]["name"].as_str().unwrap_or("(no name)");
-        let is_keda = [object, &object["metadata"]["ownerReferences"][0]]
-            .iter()
-            .any(|it| it["kind"] == "ScaledObject");
-        is_it.then(|| Autoscaler { names: format!("{} {own_name}", own.1), is_keda })
-    };
-    objects.into_iter().filter_map(named).reduce(|one, other| Autoscaler {
-        names: format!("{} and {}", one.names, other.names),
-        is_keda: one.is_keda || other.is_keda,
+    let autoscalers = objects.into_iter().filter_map(|object| as_autoscaler(object, kind, name));
+    autoscalers.reduce(|left, right| Autoscaler {
+        names: format!("{} and {}", left.names, right.names),
+        is_keda: left.is_keda || right.is_keda,
     })
 }
 
-/// Whether the upgrade deletes a live autoscaler, or replaces it with one in `rendered`. An HPA that a
-/// ScaledObject owns is judged by that ScaledObject. `history` is called only if the autoscaler may belong
-/// to a Helm release.
+/// Describes an object, if it is an autoscaler that targets the workload of this kind and name.
+fn as_autoscaler(object: &Value, kind: &str, name: &str) -> Option<Autoscaler> {
+    let own_group = group(object["apiVersion"].as_str()?);
+    let own_kind = object["kind"].as_str()?;
+    let is_autoscaler = AUTOSCALERS
+        .iter()
+        .any(|(api_version, kind, _)| own_group == group(api_version) && own_kind == *kind);
+
+    let reference = &object["spec"]["scaleTargetRef"];
+    let target = |key: &str| reference[key].as_str().filter(|text| !text.is_empty());
+    let targets_workload = target("apiVersion").is_none_or(|version| group(version) == "apps")
+        && target("kind").unwrap_or("Deployment") == kind
+        && target("name") == Some(name);
+    if !is_autoscaler || !targets_workload {
+        return None;
+    }
+
+    let own_name = object["metadata"]["name"].as_str().unwrap_or("(no name)");
+    let owner = &object["metadata"]["ownerReferences"][0];
+    Some(Autoscaler {
+        names: format!("{own_kind} {own_name}"),
+        is_keda: own_kind == "ScaledObject" || owner["kind"] == "ScaledObject",
+    })
+}
+
+fn group(api_version: &str) -> &str {
+    api_version.split('/').next().unwrap_or_default()
+}
+
+/// Whether the upgrade deletes a live autoscaler, or replaces it with one in `rendered`. An HPA
+/// that a ScaledObject owns is judged by that ScaledObject. `history` is called only if the
+/// autoscaler may belong to a Helm release.
 pub fn is_outgoing<'h>(
     live: &Value,
     rendered: &[&Value],
     history: impl FnOnce() -> Option<&'h History>,
     settings: &Settings,
 ) -> bool {
-    let (metadata, owner) = (&live["metadata"], &live["metadata"]["ownerReferences"][0]);
+    let metadata = &live["metadata"];
+    let owner = &metadata["ownerReferences"][0];
     let is_owned = owner["kind"] == "ScaledObject";
-    let (of, name) = if is_owned { (owner, &owner["name"]) } else { (live, &metadata["name"]) };
-    if rendered.iter().any(|it| it["kind"] == of["kind"] && it["metadata"]["name"] == *name) {
+    let scaler = if is_owned { owner } else { live };
+    let name = if is_owned { &owner["name"] } else { &metadata["name"] };
+    let is_replaced = rendered
+        .iter()
+        .any(|object| object["kind"] == scaler["kind"] && object["metadata"]["name"] == *name);
+    if is_replaced {
         return true;
     }
+
     let release = metadata["annotations"]["meta.helm.sh/release-name"].as_str();
-    if survives(live) || release.is_none() && !is_owned {
+    if survives(live) || (release.is_none() && !is_owned) {
         return false;
     }
-    let metadata = json!({ "name": name, "namespace": metadata["namespace"] });
-    let object =
-        json!({ "apiVersion": of["apiVersion"], "kind": of["kind"], "metadata": metadata });
+
+    let object = json!({
+        "apiVersion": scaler["apiVersion"],
+        "kind": scaler["kind"],
+        "metadata": { "name": name, "namespace": metadata["namespace"] },
+    });
     match history() {
-        Some(history) => history.current().any(|it| history.is_same(it.object(), &object)),
+        Some(history) => history.current().any(|stored| history.is_same(stored.object(), &object)),
         None => release.is_some() && release == settings.release.as_deref(),
     }
 }
 
 /// Combines two searches. An autoscaler found by either counts. The result is "none" only if both
 /// succeeded.
-pub fn either(one: Search, other: Search) -> Search {
-    match (one, other) {
-        (Ok(Some(found)), _) | (_, Ok(Some(found))) => Ok(Some(found)),
-        (Err(FetchError::Forbidden(one)), Err(FetchError::Forbidden(other))) => {
-            Err(FetchError::Forbidden(format!("{one}; {other}")))
+pub fn either(left: Search, right: Search) -> Search {
+    match (left, right) {
+        (Ok(Some(autoscaler)), _) | (_, Ok(Some(autoscaler))) => Ok(Some(autoscaler)),
+        (Err(FetchError::Forbidden(left)), Err(FetchError::Forbidden(right))) => {
+            Err(FetchError::Forbidden(format!("{left}; {right}")))
         }
         (_, Err(why @ FetchError::Failed(_))) | (Err(why), _) | (Ok(None), Err(why)) => Err(why),
         (Ok(None), Ok(None)) => Ok(None),
@@ -198,8 +235,8 @@ pub(crate) fn how_to_start(
     chart: &Value,
     settings: &Settings,
 ) -> String {
-    let (workload, count) =
-        (format!("{}/{name}", kind.to_lowercase()), chart.as_i64().unwrap_or(1));
+    let workload = format!("{}/{name}", kind.to_lowercase());
+    let count = chart.as_i64().unwrap_or(1);
     format!(
         "to start it, run `kubectl scale {} -n {}{} --replicas={count}`",
         quote(&workload),
@@ -219,41 +256,45 @@ pub fn decide<'h>(
 ) -> Option<FieldVerdict> {
     let live = replicas.live;
     let chart_decides = match autoscaler {
-        Ok(Some(found)) if replicas.may_start_or_stop() => {
-            replicas.starts_or_stops(found, &previous(), settings)
+        Ok(Some(autoscaler)) if replicas.may_start_or_stop() => {
+            replicas.starts_or_stops(autoscaler, &previous(), settings)
         }
         _ => Ok(false),
     };
+
     let deployed = || previous().ok()?.first().copied();
     let sets_none = replicas.chart.is_null() && !settings.force;
     // If Helm owns the field, stripping it would reset the count to 1.
-    let keep = if replicas.is_helms(settings) { FieldDecision::Preserve } else { settings.keep() };
+    let keep = if replicas.is_owned_by_helm(settings) {
+        FieldDecision::Preserve
+    } else {
+        settings.how_to_keep()
+    };
+
     let mut warning = None;
     let (decision, reason) = match autoscaler {
         // A client-side patch does not touch a field that neither manifest has.
-        Ok(Some(found))
+        Ok(Some(autoscaler))
             if chart_decides == Ok(true)
                 && sets_none
                 && settings.apply == Apply::ClientSide
-                && deployed().is_some_and(|it| it.stored(&path()).is_null()) =>
+                && deployed().is_some_and(|deployed| deployed.stored(&path()).is_null()) =>
         {
             let start = how_to_start((kind, namespace, name), &replicas.chart, settings);
             warning =
                 Some(format!("stays at 0 from a failed revision, as the chart sets none; {start}"));
-            (FieldDecision::Pass, format!("a failed revision stopped it, despite {}", found.names))
+            (
+                FieldDecision::Pass,
+                format!("a failed revision stopped it, despite {}", autoscaler.names),
+            )
         }
-        Ok(Some(found)) if chart_decides == Ok(true) => {
+        Ok(Some(autoscaler)) if chart_decides == Ok(true) => {
             let verb = if live == 0 { "starts" } else { "stops" };
-            (FieldDecision::Pass, format!("the chart {verb} it, despite {}", found.names))
+            (FieldDecision::Pass, format!("the chart {verb} it, despite {}", autoscaler.names))
         }
-        Ok(Some(found)) => (keep, found.names.clone()),
+        Ok(Some(autoscaler)) => (keep, autoscaler.names.clone()),
         // Helm would delete the count that `belay` added, which plain Helm would have left alone.
-        Ok(None)
-            if sets_none
-                && deployed().is_some_and(|it| {
-                    it.memos().get(&path()).is_some_and(|it| it.is(&Value::Null))
-                }) =>
-        {
+        Ok(None) if sets_none && deployed().is_some_and(has_count_added_by_belay) => {
             (keep, "the chart sets none".to_owned())
         }
         Ok(None) if is_left_over(&replicas.owners, autoscaler) => (
@@ -263,7 +304,7 @@ pub fn decide<'h>(
                  --force-conflicts once"
             ),
         ),
-        Ok(None) if replicas.is_helms(settings) => return None,
+        Ok(None) if replicas.is_owned_by_helm(settings) => return None,
         Ok(None) => (FieldDecision::Pass, format!("{live} live, but no autoscaler targets it")),
         Err(FetchError::Forbidden(why)) => {
             let unlisted = format!("its autoscalers could not be listed: {why}");
@@ -274,6 +315,7 @@ pub fn decide<'h>(
             (FieldDecision::Fail, format!("its autoscalers could not be listed: {why}"))
         }
     };
+
     let mut memo = Memo::new(kind, name, &path(), &replicas.chart);
     if let Err(why) = chart_decides {
         memo = memo.unknown();
@@ -285,12 +327,18 @@ pub fn decide<'h>(
             )
         });
     }
+
     Some(FieldVerdict {
         memo: decision.keeps().then_some(memo),
         warning,
-        has_keda: matches!(autoscaler, Ok(Some(found)) if found.is_keda),
-        ..FieldVerdict::new(decision, path(), (replicas.chart.clone(), live.into()), reason)
+        has_keda: matches!(autoscaler, Ok(Some(autoscaler)) if autoscaler.is_keda),
+        ..FieldVerdict::new(decision, path(), replicas.chart.clone(), live.into(), reason)
     })
+}
+
+/// Whether `belay` wrote a count into this revision although the chart rendered none.
+fn has_count_added_by_belay(revision: Previous<'_>) -> bool {
+    revision.memos().get(&path()).is_some_and(|memo| memo.is(&Value::Null))
 }
 
 #[cfg(test)]
@@ -306,7 +354,7 @@ mod tests {
     #[case::another_group("keda.sh/v1alpha1", json!({ "name": "web", "apiVersion": "a.example/v1" }), false)]
     #[case::no_target("keda.sh/v1alpha1", json!("web"), false)]
     #[case::no_autoscaler("a.example/v1", json!({ "name": "web" }), false)]
-    fn the_target_must_be_this_workload(
+    fn an_autoscaler_counts_only_if_it_targets_the_workload(
         #[case] version: &str,
         #[case] target: Value,
         #[case] expected: bool,
@@ -325,12 +373,18 @@ mod tests {
         #[case] is_rendered: bool,
         #[case] expected: bool,
     ) {
-        let scaled = |name| json!({ "apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject", "name": name, "metadata": { "name": name } });
+        let scaled = |name| {
+            json!({
+                "apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject",
+                "name": name, "metadata": { "name": name },
+            })
+        };
         let record = serde_json::from_value(json!({ "name": "web" })).unwrap();
         let history = History::new("shop", [record], |_| vec![scaled("idle")]);
         let owner = scaled(owner);
         let hpa = json!({ "metadata": { "namespace": "shop", "ownerReferences": [owner] } });
         let rendered = Vec::from_iter(is_rendered.then_some(&owner));
+
         assert_eq!(is_outgoing(&hpa, &rendered, || Some(&history), &Settings::default()), expected);
     }
 }

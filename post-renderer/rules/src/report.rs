@@ -1,6 +1,6 @@
 //! Decisions about an image, and their lines in the report.
 
-use super::Question;
+use super::{Question, object::display_name};
 
 /// What to do with one container's image.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,22 +59,21 @@ impl Verdict {
         let arrow = decision.image().map(|image| format!(" -> {image}")).unwrap_or_default();
         let word = decision.word();
         // The namespace may be unknown in an offline run.
-        let slash = if namespace.is_empty() { "" } else { "/" };
+        let workload = display_name(kind, namespace, name);
         let warning = match &decision {
             Decision::Pass { warning: Some(warning) } if warning != reason => {
                 format!("; warning: {warning}")
             }
             _ => String::new(),
         };
-        let sentence = format!(
-            "{word} {kind} {namespace}{slash}{name} {container} {chart}{arrow} ({reason}{warning})"
-        );
+
+        let sentence = format!("{word} {workload} {container} {chart}{arrow} ({reason}{warning})");
         Self { decision, sentence: one_line(&sentence), notes: Vec::new(), is_accepted: false }
     }
 }
 
 /// Replaces control characters, so that external text cannot add a line or move the terminal's
 /// cursor.
-pub fn one_line(words: &str) -> String {
-    words.replace(char::is_control, "\u{fffd}")
+pub fn one_line(text: &str) -> String {
+    text.replace(char::is_control, "\u{fffd}")
 }

@@ -1,8 +1,8 @@
-//! Finds what will not work in a chart's settings. `belay` says each hint when it first applies,
-//! and `kubectl release doctor` whenever it is asked.
+//! Finds what will not work in a chart's settings. `belay` prints each hint when it first applies,
+//! and `kubectl release doctor` prints all of them.
 //!
-//! People follow the first line that they read, so Helm's log gets one message for each
-//! application, with everything that it needs.
+//! People act on the first message that they read. So Helm's log gets only one message for each
+//! application, and that message has everything that the application needs.
 
 mod application;
 mod overrides;
@@ -21,10 +21,11 @@ pub(crate) use self::application::Application;
 use super::{
     chart::{Chart, Runs, Workload},
     kept::KeptImage,
-    reference,
+    parse_image,
     skew::{self, Advice},
 };
 
+/// What a hint is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Topic {
     InvalidSetting,
@@ -42,6 +43,7 @@ pub enum Topic {
     OutOfReach,
 }
 
+/// A problem in a chart's settings, and how to fix it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hint {
     pub topic: Topic,
@@ -58,7 +60,8 @@ impl Hint {
         Self { topic, workload: workload.to_string(), problem, fix, is_note: false }
     }
 
-    /// What stays the same while the cause does. Images and the names of hooks change with versions.
+    /// Identifies a hint across revisions. It leaves out a problem's text if that names images or
+    /// hooks, because those change with each version.
     fn cause(&self) -> (Topic, &str, Option<&str>) {
         let is_stable =
             !matches!(self.topic, Topic::OtherProduct | Topic::SkippedHook | Topic::OutOfReach);
@@ -71,7 +74,7 @@ impl Hint {
     }
 }
 
-/// Why the operator may not follow a kind, or `None` for a Deployment.
+/// Says why the operator may not follow a kind. Returns `None` for a Deployment.
 pub fn kind_limit(kind: &str) -> Option<String> {
     match kind.parse() {
         Ok(WorkloadKind::Deployment) => None,
@@ -92,11 +95,11 @@ impl<'a> Chart<'a> {
     fn review(self) -> (Vec<Hint>, Vec<Application<'a>>) {
         let mut hints = Vec::new();
         let mut leaders = Vec::new();
-        let originals = self.originals();
+        let source_images = self.source_images();
         for workload in self.workloads.iter().filter(|workload| workload.runs == Runs::Always) {
             if workload.setting(AnnotationKey::Repo).is_none() {
                 hints.extend(self.missing_repo(workload));
-            } else if let Some(hint) = self.other_product(workload, &originals) {
+            } else if let Some(hint) = self.other_product(workload, &source_images) {
                 hints.push(hint);
             } else if workload.is_followable() {
                 hints.extend(self.invalid_settings(workload));
@@ -111,21 +114,21 @@ impl<'a> Chart<'a> {
         (hints, applications)
     }
 
-    /// The messages for Helm's log. They have the hints that did not apply to the `earlier`
-    /// revision, which is asked for only if there are any, and the parts that run another version
-    /// than `kept`.
+    /// Builds the messages for Helm's log. They contain the hints that did not yet apply to the
+    /// `earlier` revision, and name the parts that run another version than `kept`. `earlier` is
+    /// called only if there are any hints.
     pub fn advice(
         self,
         kept: &[KeptImage],
         earlier: impl FnOnce() -> Vec<Workload>,
     ) -> Vec<Advice> {
         let (hints, applications) = self.review();
-        let said = if hints.is_empty() {
+        let earlier_hints = if hints.is_empty() {
             Vec::new()
         } else {
             Chart { workloads: &earlier(), ..self }.hints()
         };
-        let said: BTreeSet<_> = said.iter().map(Hint::cause).collect();
+        let known_causes: BTreeSet<_> = earlier_hints.iter().map(Hint::cause).collect();
 
         let mut by_workload: BTreeMap<String, Advice> = BTreeMap::new();
         for application in &applications {
@@ -137,11 +140,11 @@ impl<'a> Chart<'a> {
 
         for hint in &hints {
             let Hint { workload, problem, fix, .. } = hint;
-            let is_due = skewed.contains(workload) && hint.ends_a_skew();
-            let text = if is_due && hint.topic != Topic::Kind {
-                // The versions have said what the problem is.
+            let fixes_skew = skewed.contains(workload) && hint.ends_a_skew();
+            let text = if fixes_skew && hint.topic != Topic::Kind {
+                // The message about the skew has already described the problem.
                 fix.clone()
-            } else if is_due || !said.contains(&hint.cause()) {
+            } else if fixes_skew || !known_causes.contains(&hint.cause()) {
                 format!("{problem}. {fix}")
             } else {
                 continue;
@@ -183,6 +186,7 @@ impl<'a> Chart<'a> {
             applied: &Applied::default(),
             progress_deadline: None,
         };
+
         // Only the operator knows which of its features are enabled.
         let support = Support { scaled_objects: true, image_check_skip: true };
         let (problems, unknown) = match annotations::read(self.prefix, subject, support) {
@@ -190,23 +194,21 @@ impl<'a> Chart<'a> {
             ParsedAnnotations::Problems(problems) => (problems, Vec::new()),
             ParsedAnnotations::Followed { settings, unknown } => (settings.unread_gates, unknown),
         };
+
         let hint = |problem, fix| Hint::new(Topic::InvalidSetting, workload, problem, fix);
-        let container = self.prefix.key(AnnotationKey::Container);
-        let mut hints: Vec<_> = problems
-            .iter()
-            .map(|problem| {
-                let mut fix = "Belay does not update it until that is corrected".to_owned();
-                if problem.key == container
-                    && let Some(likely) = likely_containers(workload)
-                {
-                    fix = format!(
-                        "{fix}, for example with {}",
-                        self.line(AnnotationKey::Container, &likely)
-                    );
-                }
-                hint(problem.to_string(), fix)
-            })
-            .collect();
+        let container_key = self.prefix.key(AnnotationKey::Container);
+        let mut hints = Vec::new();
+        for problem in &problems {
+            let mut fix = "Belay does not update it until that is corrected".to_owned();
+            if problem.key == container_key
+                && let Some(likely) = likely_containers(workload)
+            {
+                let example = self.annotation_line(AnnotationKey::Container, &likely);
+                fix = format!("{fix}, for example with {example}");
+            }
+            hints.push(hint(problem.to_string(), fix));
+        }
+
         for name in unknown {
             let key = format!("{}/{name}", self.prefix);
             if problems.iter().all(|problem| problem.key != key) {
@@ -220,57 +222,61 @@ impl<'a> Chart<'a> {
     }
 
     /// For each source, the followed image that is most likely built from it.
-    fn originals(self) -> BTreeMap<&'a str, ImageRef> {
-        let mut originals = BTreeMap::new();
+    fn source_images(self) -> BTreeMap<&'a str, ImageRef> {
+        let mut source_images = BTreeMap::new();
         for workload in self.workloads {
             let Some(repo) = workload.setting(AnnotationKey::Repo) else { continue };
             let Some(image) = followed_image(workload) else { continue };
-            let is_named = |image: &ImageRef| is_named_like(repo, image);
-            if workload
-                .choice()
-                .repository()
-                .is_none_or(|named| named.is_copy_of(image.repository()))
-            {
-                let known = originals.entry(repo).or_insert_with(|| image.clone());
-                if is_named(&image) && !is_named(known) {
-                    *known = image;
-                }
+            let choice = workload.container_choice();
+            if choice.repository().is_some_and(|named| !named.is_copy_of(image.repository())) {
+                continue;
+            }
+
+            let best = source_images.entry(repo).or_insert_with(|| image.clone());
+            if is_named_like(repo, &image) && !is_named_like(repo, best) {
+                *best = image;
             }
         }
-        originals
+        source_images
     }
 
+    /// Finds a workload whose settings follow a source that none of its images comes from. That
+    /// happens when a chart gives the same annotations to an application and to its database.
     fn other_product(
         self,
         workload: &Workload,
-        originals: &BTreeMap<&str, ImageRef>,
+        source_images: &BTreeMap<&str, ImageRef>,
     ) -> Option<Hint> {
         let repo = workload.setting(AnnotationKey::Repo)?;
-        let original = originals.get(repo);
-        let choice = workload.choice();
-        let own = choice.repository().or(original.map(ImageRef::repository))?;
-        let images = workload.containers.iter().filter_map(|container| reference(&container.image));
+        let source_image = source_images.get(repo);
+        let choice = workload.container_choice();
+        let expected = choice.repository().or(source_image.map(ImageRef::repository))?;
+        let images =
+            workload.containers.iter().filter_map(|container| parse_image(&container.image));
+
         let numbers = |image: &ImageRef| {
             let version = Version::find(image.tag()?)?;
             Some([0, 1, 2].map(|place| version.number(place)))
         };
         // One source may build several images, but then they have the same version.
         let is_of_source = |image: ImageRef| {
-            image.repository().is_copy_of(own)
-                || original.is_some_and(|original| numbers(original) == numbers(&image))
+            image.repository().is_copy_of(expected)
+                || source_image.is_some_and(|source_image| numbers(source_image) == numbers(&image))
         };
         if images.clone().any(is_of_source) {
             return None;
         }
+
         let other = followed_image(workload).or_else(|| images.clone().next())?;
         let problem = format!("its settings follow {repo}, but it runs {other}");
-        // Pasted into annotations that all workloads share, a line for this one would break the others.
-        let fix = if original.is_some() {
+        // If the user pasted a line for this workload into annotations that all workloads share, it
+        // would break the others.
+        let fix = if source_image.is_some() {
             "It would get the application's tags, or hold up its group. Give the settings only to \
              the application's workloads, each in its own podAnnotations"
                 .to_owned()
         } else {
-            let line = self.line(AnnotationKey::Image, other.repository().spelled());
+            let line = self.annotation_line(AnnotationKey::Image, other.repository().spelled());
             format!(
                 "If that is a copy of the same product, set {line}. Otherwise remove the settings"
             )
@@ -278,8 +284,8 @@ impl<'a> Chart<'a> {
         Some(Hint::new(Topic::OtherProduct, workload, problem, fix))
     }
 
-    /// `None` if no hook has an image that the workload or its group follows, or if they have a
-    /// migration.
+    /// Finds the hooks that Belay's updates would skip. Returns `None` if no hook has an image that
+    /// the workload or its group follows, or if they have a migration.
     pub fn skipped_hook(self, workload: &'a Workload) -> Option<Hint> {
         let members = self.workloads.iter().filter(|other| workload.is_in_group_with(other));
         let followed: Vec<_> = members.chain([workload]).flat_map(Workload::followed).collect();
@@ -294,7 +300,8 @@ impl<'a> Chart<'a> {
 
         let noun = if hooks.len() == 1 { "hook" } else { "hooks" };
         let problem = format!(
-            "Belay does not run hooks, so its updates start a new version without the Helm {noun} {}",
+            "Belay does not run hooks, so its updates start a new version without the Helm {noun} \
+             {}",
             hooks.join(" and "),
         );
         let fix = format!(
@@ -318,23 +325,26 @@ fn capitalized(text: &str) -> String {
 }
 
 fn followed_image(workload: &Workload) -> Option<ImageRef> {
-    reference(&workload.followed().first()?.image)
+    parse_image(&workload.followed().first()?.image)
 }
 
-/// Whether an image has the name of a source in it, as `ghcr.io/acme/web-ui` has that of `acme/web`.
+/// Whether an image has the name of a source in it, as `ghcr.io/acme/web-ui` has that of
+/// `acme/web`.
 fn is_named_like(repo: &str, image: &ImageRef) -> bool {
     let name = repo.rsplit('/').next().unwrap_or(repo).to_lowercase();
     image.repository().path().contains(&name)
 }
 
-/// An example for the annotation `container`: the containers of the image that is named like the
-/// source, or else those of the first container's image, with the other images of that product.
+/// Suggests a value for the annotation `container`. It picks the image that is named like the
+/// source, or else the first one, and lists the containers of that image and of its siblings.
 fn likely_containers(workload: &Workload) -> Option<String> {
     let repo = workload.setting(AnnotationKey::Repo)?;
     let likely = workload.containers.iter().min_by_key(|container| {
-        let is_named = reference(&container.image).is_some_and(|image| is_named_like(repo, &image));
+        let is_named =
+            parse_image(&container.image).is_some_and(|image| is_named_like(repo, &image));
         (!is_named, container.name.is_init)
     })?;
+
     let same = workload.containers.iter().filter(|container| {
         container.image == likely.image
             || application::are_siblings(&container.image, &likely.image)
@@ -404,10 +414,14 @@ mod tests {
          Deployment mail app=r.example/mail:4.0",
         &[],
     )]
-    fn what_will_not_work_is_said_once(#[case] chart: &str, #[case] expected: &[(Topic, &str)]) {
+    fn each_problem_gets_one_hint_in_the_revision_that_introduces_it(
+        #[case] chart: &str,
+        #[case] expected: &[(Topic, &str)],
+    ) {
         let now = workloads(chart);
         let prefix = AnnotationPrefix::default();
         let review = Chart { workloads: &now, prefix: &prefix, release: Some("till") };
+
         let hints = review.hints();
         assert_eq!(hints.len(), expected.len(), "{hints:#?}");
         for (hint, (topic, words)) in hints.iter().zip(expected) {
@@ -431,7 +445,9 @@ mod tests {
             let names: Vec<_> = names.split(", ").collect();
             for line in lines.split('`').skip(1).step_by(2) {
                 let (key, value) = line.trim_start_matches("belay.dev/").split_once(": ").unwrap();
-                for workload in workloads.iter_mut().filter(|any| names.contains(&&*any.name)) {
+                for workload in
+                    workloads.iter_mut().filter(|workload| names.contains(&&*workload.name))
+                {
                     workload.settings.insert(key.to_owned(), value.trim_matches('"').to_owned());
                 }
             }
@@ -455,10 +471,11 @@ mod tests {
         2
     )]
     #[case::only_an_init_container(
-        "Deployment web FOLLOW app=:4.0; Deployment edge app=nginx:1.0 init:copy=r.example/assets:4.0",
+        "Deployment web FOLLOW app=:4.0; Deployment edge app=nginx:1.0 \
+         init:copy=r.example/assets:4.0",
         2
     )]
-    fn one_message_is_enough_in_one_round(#[case] chart: &str, #[case] followed: usize) {
+    fn following_the_one_message_fixes_every_setting(#[case] chart: &str, #[case] followed: usize) {
         let mut workloads = workloads(chart);
         let prefix = AnnotationPrefix::default();
         let chart = Chart { workloads: &workloads, prefix: &prefix, release: Some("till") };
@@ -467,9 +484,9 @@ mod tests {
         paste(&advice.sentence, &mut workloads);
 
         let hints = Chart { workloads: &workloads, prefix: &prefix, release: Some("till") }.hints();
-        let is_told =
+        let was_mentioned =
             |hint: &Hint| advice.sentence.contains(hint.problem.split(", and ").next().unwrap());
-        assert!(hints.iter().all(is_told), "{}\n{hints:#?}", advice.sentence);
+        assert!(hints.iter().all(was_mentioned), "{}\n{hints:#?}", advice.sentence);
         assert!(hints.iter().all(|hint| matches!(hint.topic, Topic::Kind | Topic::SkippedHook)));
         assert_eq!(workloads.iter().flat_map(Workload::followed).count(), followed);
         let members = workloads.iter().filter(|workload| workload.runs == Runs::Always);

@@ -1,5 +1,7 @@
-//! Names the parts of an application that get another version than its followed workload in this
-//! upgrade. [`jobs`](crate::jobs) names the Jobs and CronJobs of the followed image.
+//! Names the parts of an application that get another version than its followed workload.
+//!
+//! For example, `web` keeps 4.2, while a worker that Belay does not follow gets the chart's 4.0.
+//! The Jobs and CronJobs of the followed image are left to [`jobs`](crate::jobs).
 
 use std::cmp::Ordering;
 
@@ -9,19 +11,19 @@ use super::{
     chart::Workload,
     history::Change,
     kept::{ACCEPT, KeptImage, compare, is_same_version, leader},
-    reference,
+    parse_image,
     review::Application,
 };
 
 /// A message for Helm's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Advice {
-    /// Whether this upgrade takes a place of the followed image ahead of the followed workload.
+    /// Whether this upgrade takes a part of the application ahead of the followed workload.
     pub is_harm: bool,
     pub sentence: String,
 }
 
-/// A container or an argument.
+/// A container or an argument that has an image of the application.
 struct Place<'a> {
     name: String,
     workload: &'a Workload,
@@ -38,7 +40,7 @@ impl Place<'_> {
     }
 }
 
-/// Says which parts run which version. `None` if they all run the same one.
+/// Says which parts run which version. Returns `None` if they all run the same one.
 pub(crate) fn of_application(application: &Application<'_>, kept: &[KeptImage]) -> Option<Advice> {
     let is_followed_part = |image: &&KeptImage| {
         image.target.is_some() && application.parts.iter().any(|part| part.workload.keeps(image))
@@ -48,12 +50,13 @@ pub(crate) fn of_application(application: &Application<'_>, kept: &[KeptImage]) 
     let running = leader(&first.chart, &application.leader.namespace, followed())?;
     let leading = application.parts.iter().find(|part| part.workload.keeps(running))?.workload;
 
-    let mut places = places_on_their_own(application, leading, running, kept);
+    let mut places = unfollowed_places(application, leading, running, kept);
     places.retain(|place| {
-        // A guess that is wrong would otherwise be repeated at every upgrade.
-        let is_due =
+        // A guess is mentioned only when the chart changes the image. A wrong guess would otherwise
+        // be repeated at every upgrade.
+        let is_worth_saying =
             running.change != Change::No || !application.is_guess(place.workload, place.chart);
-        is_due && !has_same_version(place.image(), &running.live)
+        is_worth_saying && !has_same_version(place.image(), &running.live)
     });
     if places.is_empty() {
         return None;
@@ -78,7 +81,7 @@ pub(crate) fn of_application(application: &Application<'_>, kept: &[KeptImage]) 
 }
 
 /// The places that the operator does not keep on the version of `leading`.
-fn places_on_their_own<'a>(
+fn unfollowed_places<'a>(
     application: &Application<'a>,
     leading: &Workload,
     running: &KeptImage,
@@ -92,8 +95,7 @@ fn places_on_their_own<'a>(
             let own = kept
                 .iter()
                 .find(|image| workload.keeps(image) && image.container == container.name.name);
-            // That the operator follows another kind than Deployment is certain only once it has
-            // updated the workload.
+            // For any kind but a Deployment, only an update proves that the operator follows it.
             let is_updated = own.is_some_and(|own| own.target.is_some());
             let is_watched = is_updated
                 || (followed.contains(container)
@@ -121,6 +123,7 @@ fn places_on_their_own<'a>(
                 });
             }
         }
+
         for image in &part.arguments {
             let name = format!("an argument of {}", workload.short_name());
             places.push(Place { name, workload, is_argument: true, chart: image, kept: None });
@@ -130,7 +133,7 @@ fn places_on_their_own<'a>(
 }
 
 fn has_same_version(left: &str, right: &str) -> bool {
-    match reference(left).zip(reference(right)) {
+    match parse_image(left).zip(parse_image(right)) {
         Some((left, right)) if !left.repository().is_copy_of(right.repository()) => {
             left.tag() == right.tag()
         }
@@ -144,20 +147,23 @@ fn version(image: &str) -> &str {
     name.split_once(':').map_or(name, |(_, version)| version)
 }
 
-/// Names a hook that Helm 3 keeps from the post-renderer, and that gets the chart's image in place
-/// of a kept one. `hook` is from the deployed revision, and so may have an earlier version.
+/// Warns about a hook that Helm 3 hides from the post-renderer, and that therefore gets the chart's
+/// image instead of a kept one. `hook` comes from the deployed revision, so it may have an earlier
+/// version.
 pub fn hidden_hook(hook: &Workload, kept: &[KeptImage]) -> Option<Advice> {
     let kept = kept.iter().find(|kept| {
         kept.target.is_some()
             && !is_same_version(&kept.chart, &kept.live)
             && hook.runs_a_version_of(&kept.chart)
     })?;
+
     let accept = if kept.is_behind_chart() { format!(", or {ACCEPT}") } else { String::new() };
     Some(Advice {
         is_harm: kept.is_behind_chart(),
         sentence: format!(
-            "the hook {} {} runs {} and {} runs {}, because Helm 3 hides hooks from post-renderers. \
-             To run one version, use Helm 4, or set the chart's tag to the running one{accept}",
+            "the hook {} {} runs {} and {} runs {}, because Helm 3 hides hooks from \
+             post-renderers. To run one version, use Helm 4, or set the chart's tag to the running \
+             one{accept}",
             hook.kind,
             hook.name,
             kept.chart,
@@ -221,9 +227,11 @@ mod tests {
         }];
         let prefix = AnnotationPrefix::default();
         let chart = Chart { workloads: &workloads, prefix: &prefix, release: Some("till") };
+
         let mut skews = chart.advice(&kept, || workloads.clone());
         let hooks = workloads.iter().filter(|hook| hook.runs == Runs::AtUpgrades);
         skews.extend(hooks.filter_map(|hook| hidden_hook(hook, &kept)));
+
         assert_eq!(skews.len(), usize::from(expected.is_some()), "{skews:?}");
         if let Some((words, is_harm)) = expected {
             assert!(skews[0].sentence.contains(words) && skews[0].is_harm == is_harm, "{skews:?}");

@@ -1,4 +1,4 @@
-//! Tests every cell of the decision table.
+//! Tests every case of the rule for a container's image.
 
 use belay_ownership::Operation;
 use rstest::rstest;
@@ -6,8 +6,8 @@ use serde_json::json;
 
 use super::*;
 
-const N: &str = "ghcr.io/acme/web:1.0.0";
-const L: &str = "ghcr.io/acme/web:1.4.2";
+const CHART: &str = "ghcr.io/acme/web:1.0.0";
+const LIVE: &str = "ghcr.io/acme/web:1.4.2";
 const CSA: Apply = Apply::ClientSide;
 const SSA: Apply = Apply::ServerSide;
 
@@ -24,7 +24,7 @@ fn live(followed: Followed, owners: &[&str]) -> LiveObject {
         release_namespace: Some("shop".to_owned()),
         image_annotation: Some("ghcr.io/acme/web".to_owned()),
         container: Some(LiveContainer {
-            image: L.to_owned(),
+            image: LIVE.to_owned(),
             owners: owners.iter().map(|manager| owner(manager)).collect(),
         }),
     }
@@ -49,7 +49,7 @@ fn settings(apply: Apply) -> Settings {
 }
 
 /// Summarizes a verdict as `preserve`, `strip`, `pass`, `pass+warn` or `fail`.
-fn short(verdict: &Verdict) -> &'static str {
+fn summary(verdict: &Verdict) -> &'static str {
     match &verdict.decision {
         Decision::Pass { warning: Some(_) } => "pass+warn",
         decision => decision.word(),
@@ -72,20 +72,24 @@ fn short(verdict: &Verdict) -> &'static str {
 #[case::once_and_still_owned(Followed::Formerly, &["belay-operator"], ["pass", "pass+warn", "pass+warn"])]
 #[case::once_owned_by_helm(Followed::Formerly, &["helm"], ["pass", "pass", "pass"])]
 #[case::once_owned_by_a_stranger(Followed::Formerly, &["kubectl-edit"], ["pass+warn", "pass+warn", "pass+warn"])]
-fn owners_decide(#[case] followed: Followed, #[case] owners: &[&str], #[case] expected: [&str; 3]) {
+fn the_owners_of_an_image_decide_whether_it_is_kept(
+    #[case] followed: Followed,
+    #[case] owners: &[&str],
+    #[case] expected: [&str; 3],
+) {
     for (apply, expected) in [CSA, SSA, Apply::Unknown].into_iter().zip(expected) {
-        let question = ask(N, Live::Found(live(followed, owners)));
+        let question = ask(CHART, Live::Found(live(followed, owners)));
         let verdict = decide(&question, &settings(apply));
-        assert_eq!(short(&verdict), expected, "{apply:?}: {verdict:?}");
+        assert_eq!(summary(&verdict), expected, "{apply:?}: {verdict:?}");
         if let Decision::Preserve { image } | Decision::Strip { image } = verdict.decision {
-            assert_eq!(image, L);
+            assert_eq!(image, LIVE);
         }
     }
 }
 
 #[rstest]
 fn a_first_install_passes(#[values(CSA, SSA, Apply::Unknown)] apply: Apply) {
-    let verdict = decide(&ask(N, Live::NotFound), &settings(apply));
+    let verdict = decide(&ask(CHART, Live::NotFound), &settings(apply));
     assert_eq!(verdict.decision, Decision::PASS);
     assert_eq!(
         verdict.sentence,
@@ -94,12 +98,12 @@ fn a_first_install_passes(#[values(CSA, SSA, Apply::Unknown)] apply: Apply) {
 }
 
 #[rstest]
-fn what_could_not_be_read_fails(
+fn an_unreadable_workload_fails(
     #[values(CSA, SSA, Apply::Unknown)] apply: Apply,
     #[values("401 Unauthorized", "403 Forbidden", "timeout", "503", "no JSON")] why: &str,
 ) {
-    let verdict = decide(&ask(N, Live::Unknown { why: why.to_owned() }), &settings(apply));
-    assert_eq!(short(&verdict), "fail");
+    let verdict = decide(&ask(CHART, Live::Unknown { why: why.to_owned() }), &settings(apply));
+    assert_eq!(summary(&verdict), "fail");
     assert!(verdict.sentence.contains(why), "{}", verdict.sentence);
 }
 
@@ -109,7 +113,7 @@ fn offline_passes_everything(
     #[values(Mode::Auto, Mode::Preserve, Mode::Strip)] mode: Mode,
 ) {
     let settings = Settings { offline: true, mode, ..settings(apply) };
-    let question = ask(N, Live::Unknown { why: "not asked".to_owned() });
+    let question = ask(CHART, Live::Unknown { why: "not asked".to_owned() });
     let question = Question { namespace: "", ..question };
     let verdict = decide(&question, &settings);
     assert_eq!(verdict.decision, Decision::PASS);
@@ -118,15 +122,15 @@ fn offline_passes_everything(
 
 #[rstest]
 fn hooks_pass(#[values(CSA, SSA)] apply: Apply) {
-    let found = Live::Found(live(Followed::Yes, &["belay-operator"]));
-    let question = Question { role: Role::Hook, ..ask(N, found) };
+    let object = Live::Found(live(Followed::Yes, &["belay-operator"]));
+    let question = Question { role: Role::Hook, ..ask(CHART, object) };
     assert_eq!(decide(&question, &settings(apply)).decision, Decision::PASS);
 }
 
 #[rstest]
 fn a_new_container_passes_with_a_warning(#[values(CSA, SSA)] apply: Apply) {
     let object = LiveObject { container: None, ..live(Followed::Yes, &[]) };
-    assert_eq!(short(&decide(&ask(N, Live::Found(object)), &settings(apply))), "pass+warn");
+    assert_eq!(summary(&decide(&ask(CHART, Live::Found(object)), &settings(apply))), "pass+warn");
 }
 
 #[rstest]
@@ -134,17 +138,17 @@ fn a_new_container_passes_with_a_warning(#[values(CSA, SSA)] apply: Apply) {
 #[case::taken_over(Some("shop"), true, "preserve")]
 #[case::of_this_release(Some("web"), false, "preserve")]
 #[case::of_none(None, false, "preserve")]
-fn the_release_must_be_the_same(
+fn a_workload_of_another_release_fails_unless_it_is_taken_over(
     #[case] release: Option<&str>,
     #[case] take_ownership: bool,
     #[case] expected: &str,
     #[values(CSA, Apply::Unknown)] apply: Apply,
 ) {
-    let found = live(Followed::Yes, &["belay-operator"]);
-    let object = LiveObject { release_name: release.map(str::to_owned), ..found };
+    let object = live(Followed::Yes, &["belay-operator"]);
+    let object = LiveObject { release_name: release.map(str::to_owned), ..object };
     let settings = Settings { take_ownership, ..settings(apply) };
-    let verdict = decide(&ask(N, Live::Found(object)), &settings);
-    assert_eq!(short(&verdict), expected, "{verdict:?}");
+    let verdict = decide(&ask(CHART, Live::Found(object)), &settings);
+    assert_eq!(summary(&verdict), expected, "{verdict:?}");
     assert_eq!(verdict.notes.iter().any(|note| note.contains("shop")), take_ownership);
 }
 
@@ -158,9 +162,9 @@ fn a_release_of_the_same_name_in_another_namespace_is_another_release(
 ) {
     let release_namespace = namespace.map(str::to_owned);
     let settings = Settings { release_namespace, ..settings(CSA) };
-    let found = Live::Found(live(Followed::Yes, &["belay-operator"]));
-    let verdict = decide(&ask(N, found), &settings);
-    assert_eq!(short(&verdict), expected, "{verdict:?}");
+    let object = Live::Found(live(Followed::Yes, &["belay-operator"]));
+    let verdict = decide(&ask(CHART, object), &settings);
+    assert_eq!(summary(&verdict), expected, "{verdict:?}");
     if expected == "fail" {
         assert!(verdict.sentence.contains("the release shop/web, not to other/web"), "{verdict:?}");
     }
@@ -168,8 +172,8 @@ fn a_release_of_the_same_name_in_another_namespace_is_another_release(
 
 #[rstest]
 fn a_document_without_a_name_passes_with_a_warning(#[values(CSA, SSA)] apply: Apply) {
-    let verdict = decide(&ask(N, Live::Unnamed), &settings(apply));
-    assert_eq!(short(&verdict), "pass+warn", "{verdict:?}");
+    let verdict = decide(&ask(CHART, Live::Unnamed), &settings(apply));
+    assert_eq!(summary(&verdict), "pass+warn", "{verdict:?}");
 }
 
 #[rstest]
@@ -182,7 +186,7 @@ fn a_document_without_a_name_passes_with_a_warning(#[values(CSA, SSA)] apply: Ap
     Some("quay.io/acme/shop"),
     false
 )]
-#[case::the_same(N, None, None, false)]
+#[case::the_same(CHART, None, None, false)]
 #[case::the_same_by_digest("ghcr.io/acme/web@sha256:00", None, None, false)]
 fn another_repository_fails(
     #[case] chart: &str,
@@ -191,22 +195,22 @@ fn another_repository_fails(
     #[case] fails: bool,
     #[values(CSA, SSA, Apply::Unknown)] apply: Apply,
 ) {
-    let found = live(Followed::Yes, &["belay-operator"]);
-    let object = LiveObject { image_annotation: in_live.map(str::to_owned), ..found };
+    let object = live(Followed::Yes, &["belay-operator"]);
+    let object = LiveObject { image_annotation: in_live.map(str::to_owned), ..object };
     let question = Question { chart_annotation: in_manifest, ..ask(chart, Live::Found(object)) };
     let verdict = decide(&question, &settings(apply));
-    assert_eq!(short(&verdict) == "fail", fails, "{verdict:?}");
+    assert_eq!(summary(&verdict) == "fail", fails, "{verdict:?}");
     assert_eq!(verdict.sentence.contains("--accept-repository"), fails);
 
     let accepting = Settings { accept_repository: true, ..settings(apply) };
     let accepted = decide(&question, &accepting);
-    assert_eq!(short(&accepted) == "pass+warn", fails, "{accepted:?}");
+    assert_eq!(summary(&accepted) == "pass+warn", fails, "{accepted:?}");
 }
 
 #[test]
-fn another_repository_is_no_matter_where_belay_does_not_follow() {
-    let found = Live::Found(live(Followed::No, &["belay-operator"]));
-    assert_eq!(short(&decide(&ask("docker.io/acme/web:1", found), &settings(CSA))), "preserve");
+fn another_repository_is_ignored_if_belay_does_not_follow_the_workload() {
+    let object = Live::Found(live(Followed::No, &["belay-operator"]));
+    assert_eq!(summary(&decide(&ask("docker.io/acme/web:1", object), &settings(CSA))), "preserve");
 }
 
 #[rstest]
@@ -221,8 +225,8 @@ fn force_preserves_what_would_be_kept(
     #[values(CSA, SSA, Apply::Unknown)] apply: Apply,
 ) {
     let settings = Settings { force: true, ..settings(apply) };
-    let verdict = decide(&ask(N, Live::Found(live(followed, owners))), &settings);
-    assert_eq!(short(&verdict), expected, "{verdict:?}");
+    let verdict = decide(&ask(CHART, Live::Found(live(followed, owners))), &settings);
+    assert_eq!(summary(&verdict), expected, "{verdict:?}");
     let refused = verdict.notes.iter().any(|note| note.contains("Helm refuses"));
     assert_eq!(refused, apply == SSA && expected == "preserve");
 }
@@ -240,7 +244,7 @@ fn force_preserves_what_would_be_kept(
 #[case(Mode::Strip, Followed::Yes, &["helm"], ["preserve", "preserve", "preserve"])]
 #[case(Mode::Strip, Followed::No, &["helm"], ["pass", "pass", "pass"])]
 #[case(Mode::Strip, Followed::No, &["kubectl-edit"], ["pass+warn", "pass+warn", "pass+warn"])]
-fn a_mode_forces_where_an_owner_owns(
+fn a_mode_applies_only_to_an_image_that_an_operator_owns(
     #[case] mode: Mode,
     #[case] followed: Followed,
     #[case] owners: &[&str],
@@ -248,8 +252,8 @@ fn a_mode_forces_where_an_owner_owns(
 ) {
     for (apply, expected) in [CSA, SSA, Apply::Unknown].into_iter().zip(expected) {
         let settings = Settings { mode, ..settings(apply) };
-        let verdict = decide(&ask(N, Live::Found(live(followed, owners))), &settings);
-        assert_eq!(short(&verdict), expected, "{apply:?}: {verdict:?}");
+        let verdict = decide(&ask(CHART, Live::Found(live(followed, owners))), &settings);
+        assert_eq!(summary(&verdict), expected, "{apply:?}: {verdict:?}");
     }
 }
 
@@ -265,8 +269,8 @@ fn a_live_value_that_is_no_image_is_never_written(
     let mut object = live(Followed::No, &["belay-operator"]);
     let owners = vec![owner("belay-operator")];
     object.container = Some(LiveContainer { image: image.to_owned(), owners });
-    let verdict = decide(&ask(N, Live::Found(object)), &settings(apply));
-    assert_eq!(short(&verdict), expected, "{verdict:?}");
+    let verdict = decide(&ask(CHART, Live::Found(object)), &settings(apply));
+    assert_eq!(summary(&verdict), expected, "{verdict:?}");
     assert!(!verdict.sentence.contains(char::is_control), "{:?}", verdict.sentence);
 }
 
@@ -274,16 +278,16 @@ fn a_live_value_that_is_no_image_is_never_written(
 #[case(CSA, "pass+warn")]
 #[case(SSA, "pass")]
 fn an_absent_image_is_never_added(#[case] apply: Apply, #[case] expected: &str) {
-    let found = Live::Found(live(Followed::Yes, &["belay-operator"]));
-    let question = Question { chart_image: None, has_image: false, ..ask(N, found) };
-    assert_eq!(short(&decide(&question, &settings(apply))), expected);
+    let object = Live::Found(live(Followed::Yes, &["belay-operator"]));
+    let question = Question { chart_image: None, has_image: false, ..ask(CHART, object) };
+    assert_eq!(summary(&decide(&question, &settings(apply))), expected);
 }
 
 #[test]
 fn an_image_that_is_empty_in_the_chart_gets_the_live_one() {
-    let found = Live::Found(live(Followed::Yes, &["belay-operator"]));
-    let question = Question { chart_image: None, ..ask(N, found) };
-    assert_eq!(short(&decide(&question, &settings(CSA))), "preserve");
+    let object = Live::Found(live(Followed::Yes, &["belay-operator"]));
+    let question = Question { chart_image: None, ..ask(CHART, object) };
+    assert_eq!(summary(&decide(&question, &settings(CSA))), "preserve");
 }
 
 #[rstest]
@@ -315,13 +319,13 @@ fn an_image_that_is_empty_in_the_chart_gets_the_live_one() {
     "pass Deployment shop/web app ghcr.io/acme/web:1.0.0 (owned by a manager that is not listed: \
      kubectl-edit, Update; warning: Helm will conflict with it, and should)"
 )]
-fn the_report_says_it_in_one_line(
+fn a_verdict_is_reported_in_one_line(
     #[case] apply: Apply,
     #[case] followed: Followed,
     #[case] owners: &[&str],
     #[case] expected: &str,
 ) {
-    let question = ask(N, Live::Found(live(followed, owners)));
+    let question = ask(CHART, Live::Found(live(followed, owners)));
     assert_eq!(decide(&question, &settings(apply)).sentence, expected);
 }
 
@@ -332,7 +336,7 @@ fn the_report_says_it_in_one_line(
 #[case("redis:1", "cache.example/hub/library/redis:2", "preserve")]
 #[case("ghcr.io/acme/web:1", "cache.example/notacme/web:2", "fail")]
 #[case("ghcr.io/acme/web:1", "ghcr.io/fork/acme/web:2", "fail")]
-fn a_mirror_is_no_other_repository(
+fn a_mirror_counts_as_the_same_repository(
     #[case] chart: &str,
     #[case] image: &str,
     #[case] expected: &str,
@@ -341,7 +345,7 @@ fn a_mirror_is_no_other_repository(
     object.image_annotation = None;
     image.clone_into(&mut object.container.as_mut().unwrap().image);
     let question = ask(chart, Live::Found(object));
-    assert_eq!(short(&decide(&question, &settings(CSA))), expected);
+    assert_eq!(summary(&decide(&question, &settings(CSA))), expected);
     let accepted = decide(&question, &Settings { accept_repository: true, ..settings(CSA) });
     assert!(accepted.sentence.contains(&format!("Helm installs {chart}")), "{accepted:?}");
 }
@@ -351,7 +355,7 @@ fn an_image_that_only_helm_owns_is_not_stripped_under_any_of_its_names() {
     for manager in ["helm", "Go-http-client", "terraform-provider-helm_v3.0.2_x5", "deployer"] {
         let settings = Settings { helm: "deployer".to_owned(), ..settings(SSA) };
         assert_eq!(
-            short(&decide(&ask(N, Live::Found(live(Followed::Yes, &[manager]))), &settings)),
+            summary(&decide(&ask(CHART, Live::Found(live(Followed::Yes, &[manager]))), &settings)),
             "preserve"
         );
     }

@@ -9,39 +9,55 @@ use belay_workload::WorkloadKind;
 use serde_json::{Value, json};
 
 use super::{
-    Apply, Comparison, FetchError, Settings, field::kind_and_name, forecast::put,
-    history::Previous, item_index, memo::Memo, record::Record,
+    Apply, Comparison, FetchError, Settings,
+    history::Previous,
+    item_index,
+    memo::Memo,
+    object::{enclosing_items, is_image_field, items, kind_and_name, pointer_step, put},
+    record::Record,
 };
 
 /// What to say when a release gets its first stripped revision.
-pub const FIRST_STRIP: &str = "this revision lacks the fields that belay strips, so a rollback to it \
-    fails with --force-replace, with Helm 3, or after a forced rollback to an older one. Upgrade to its \
-    values instead, or give belay --mode=preserve";
+pub const FIRST_STRIP: &str = "this revision lacks the fields that belay strips, so a rollback to \
+    it fails with --force-replace, with Helm 3, or after a forced rollback to an older one. \
+    Upgrade to its values instead, or give belay --mode=preserve";
 
 /// Whether Helm leaves this live object in place when a release drops it.
 pub(crate) fn survives(live: &Value) -> bool {
     live["metadata"]["annotations"]["helm.sh/resource-policy"] == "keep"
 }
 
-/// The fields that `belay` stripped from an object. Older versions wrote no comment on an image.
+/// The fields that `belay` stripped from an object.
 pub fn stripped(previous: Previous<'_>) -> Vec<FieldPath> {
-    let memos = previous.memos().iter();
-    let memos =
-        memos.filter(|(path, memo)| previous.stored(path).is_null() && !memo.is(&Value::Null));
-    let mut paths: Vec<_> = memos.map(|(path, _)| path.clone()).collect();
+    let mut paths: Vec<_> = stripped_with_comment(previous).cloned().collect();
+
+    // Older versions of `belay` wrote no comment when they stripped an image.
     let object = previous.object();
     let version = object["apiVersion"].as_str().unwrap_or_default();
     let Some(kind) = WorkloadKind::of(version, kind_and_name(object).0) else { return paths };
     for list in ["containers", "initContainers"] {
         let list = FieldPath::of_fields(kind.pod_spec_path().iter().copied().chain([list]));
-        let containers = previous.stored(&list).as_array().into_iter().flatten();
-        let names =
-            containers.filter(|it| it["image"].is_null()).filter_map(|it| it["name"].as_str());
-        let image =
-            |name| list.clone().join(Element::item("name", name)).join(Element::field("image"));
-        paths.extend(names.map(image).filter(|path| !previous.memos().contains_key(path)));
+        for container in items(previous.stored(&list)) {
+            if container["image"].is_null()
+                && let Some(name) = container["name"].as_str()
+            {
+                let item = list.clone().join(Element::item("name", name));
+                let path = item.join(Element::field("image"));
+                if !previous.memos().contains_key(&path) {
+                    paths.push(path);
+                }
+            }
+        }
     }
     paths
+}
+
+/// The fields that the revision lacks although, by `belay`'s comments, the chart rendered them.
+fn stripped_with_comment(previous: Previous<'_>) -> impl Iterator<Item = &FieldPath> {
+    let memos = previous.memos().iter();
+    memos
+        .filter(move |(path, memo)| previous.stored(path).is_null() && !memo.is(&Value::Null))
+        .map(|(path, _)| path)
 }
 
 /// What an upgrade does to an object with [stripped] fields.
@@ -76,6 +92,7 @@ pub struct Upgrade<'a> {
 }
 
 impl Upgrade<'_> {
+    /// Says why a rollback to the previous revision would lose a stripped field, if it would.
     pub fn danger(self, settings: &Settings) -> Option<Danger> {
         let mut lost = stripped(self.previous);
         let (is_certain, cause) = match self.cause(&mut lost, settings) {
@@ -87,7 +104,9 @@ impl Upgrade<'_> {
             Ok(None) => return None,
             Err(why) => (false, format!("the object could not be read: {why}")),
         };
-        let (object, record) = (self.previous.object(), self.previous.record());
+
+        let object = self.previous.object();
+        let record = self.previous.record();
         let (kind, name) = kind_and_name(object);
         let namespace = object["metadata"]["namespace"].as_str().unwrap_or(&record.namespace);
         let sentence = format!(
@@ -100,19 +119,19 @@ impl Upgrade<'_> {
         Some(Danger { is_certain, sentence })
     }
 
-    /// Finds the stripped fields that the chart now drops, and that are not `kept` again. They stay on the
-    /// object, because Helm does not own them, and may conflict with what replaces them. For example, an
-    /// environment variable cannot have both its old `value` and a new `valueFrom`.
+    /// Finds the stripped fields that the chart now drops, and that are not `kept` again. They stay
+    /// on the object, because Helm does not own them, and may conflict with what replaces them. For
+    /// example, an environment variable cannot have both its old `value` and a new `valueFrom`.
     pub fn left_behind(self, kept: &[&Memo], settings: &Settings) -> Option<LeftBehind> {
         let comparison = Comparison::new(self.next?, self.live.ok()??.clone()).ok()?;
         let (kind, name) = kind_and_name(&comparison.live);
-        let (mut without, mut pointers, mut fields) =
-            (comparison.body.clone(), Vec::new(), Vec::new());
-        for (path, memo) in self.previous.memos() {
-            let is_dropped = self.previous.stored(path).is_null()
-                && !memo.is(&Value::Null)
-                && path.value_in(&comparison.body).is_none()
-                && !kept.iter().any(|it| it.path_in(kind, name).as_ref() == Some(path));
+
+        let mut without = comparison.body.clone();
+        let mut pointers = Vec::new();
+        let mut fields = Vec::new();
+        for path in stripped_with_comment(self.previous) {
+            let is_dropped = path.value_in(&comparison.body).is_none()
+                && !kept.iter().any(|memo| memo.path_in(kind, name).as_ref() == Some(path));
             if is_dropped
                 && let Some(pointer) = pointer(&comparison.live, path)
                 && put(&mut without, path.elements(), Value::Null).is_some()
@@ -121,12 +140,16 @@ impl Upgrade<'_> {
                 fields.push(path.to_string());
             }
         }
+        if fields.is_empty() {
+            return None;
+        }
+
         let namespace = comparison.live["metadata"]["namespace"].as_str();
         let namespace = namespace.unwrap_or(&self.previous.record().namespace);
         let sentence = format!(
-            "Helm will fail on {kind} {namespace}/{name}: the chart drops {}, which belay had left to \
-             another owner, and the API server refuses the chart's new fields beside it. Run `kubectl \
-             patch {} -n {}{} --type=json -p {}`, and upgrade again",
+            "Helm will fail on {kind} {namespace}/{name}: the chart drops {}, which belay had left \
+             to another owner, and the API server refuses the chart's new fields beside it. Run \
+             `kubectl patch {} -n {}{} --type=json -p {}`, and upgrade again",
             fields.join(" and "),
             quote(&format!("{}/{name}", kind.to_lowercase())),
             quote(namespace),
@@ -134,12 +157,7 @@ impl Upgrade<'_> {
             quote(&json!(pointers).to_string()),
         );
         let manager = comparison.helm_manager(settings).to_owned();
-        (!fields.is_empty()).then_some(LeftBehind {
-            with: comparison.body,
-            without,
-            manager,
-            sentence,
-        })
+        Some(LeftBehind { with: comparison.body, without, manager, sentence })
     }
 
     /// Narrows `lost` to the fields that the rollback would lose, and returns why.
@@ -152,23 +170,23 @@ impl Upgrade<'_> {
             return Ok(Some("the object has been deleted since"));
         };
         let Some(next) = self.next else {
-            return Ok((!survives(live)).then_some("this upgrade deletes the object"));
+            return Ok(if survives(live) { None } else { Some("this upgrade deletes the object") });
         };
+
         let comparison = Comparison::new(next, live.clone())?;
         let is_shared =
-            |path: &FieldPath| comparison.owners(path).iter().any(|it| !settings.is_helm(it));
+            |path: &FieldPath| comparison.owners(path).iter().any(|owner| !settings.is_helm(owner));
         let is_dropped = |path: &FieldPath| {
-            let elements = path.elements();
-            let items = (0..elements.len()).filter(|&at| matches!(elements[at], Element::Key(_)));
-            let mut items = items.map(|at| FieldPath::new(elements[..=at].to_vec()));
             // A client-side patch removes a list's item whoever owns it, and a container with a
             // kept image is handed over to Helm.
-            let is_image = elements.last() == Some(&Element::field("image"));
+            let is_image = is_image_field(path);
             let stays = |item: &FieldPath| {
                 settings.apply != Apply::ClientSide && !is_image && is_shared(item)
             };
-            items.any(|item| item.value_in(&comparison.body).is_none() && !stays(&item))
+            enclosing_items(path)
+                .any(|item| item.value_in(&comparison.body).is_none() && !stays(&item))
         };
+
         lost.retain(|path| match path.value_in(&comparison.body) {
             Some(value) => {
                 self.rolls_back_client_side
@@ -177,32 +195,37 @@ impl Upgrade<'_> {
             }
             None => is_dropped(path),
         });
-        Ok((!lost.is_empty()).then_some(if settings.force && self.rolls_back_client_side {
-            "a rollback with --force-replace (--force) would write the object without it"
+
+        Ok(if lost.is_empty() {
+            None
+        } else if settings.force && self.rolls_back_client_side {
+            Some("a rollback with --force-replace (--force) would write the object without it")
         } else if self.rolls_back_client_side {
-            "the rollback would use client-side apply"
+            Some("the rollback would use client-side apply")
         } else {
-            "this upgrade gives it back to Helm"
-        }))
+            Some("this upgrade gives it back to Helm")
+        })
     }
 }
 
 /// Returns the JSON pointer to a field, if the object has it.
 fn pointer(mut value: &Value, path: &FieldPath) -> Option<String> {
-    let step = |element: &Element| {
-        Some(if let Element::Field(key) = element {
+    let mut pointer = String::new();
+    for element in path.elements() {
+        if let Element::Field(key) = element {
             value = value.get(&**key)?;
-            format!("/{}", key.replace('~', "~0").replace('/', "~1"))
+            pointer += &pointer_step(key);
         } else {
-            let at = item_index(value, element)?;
-            value = &value[at];
-            format!("/{at}")
-        })
-    };
-    path.elements().iter().map(step).collect()
+            let index = item_index(value, element)?;
+            value = &value[index];
+            pointer += &pointer_step(&index.to_string());
+        }
+    }
+    Some(pointer)
 }
 
-/// Advice on returning to a revision without `helm rollback`, which works even if fields were stripped.
+/// Advice on returning to a revision without `helm rollback`, which works even if fields were
+/// stripped.
 pub fn advice(record: &Record) -> String {
     format!(
         "to go back, do not use `helm rollback`: upgrade with belay to the chart {} and the values \

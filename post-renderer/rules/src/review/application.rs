@@ -2,8 +2,8 @@
 //!
 //! Users put Belay's settings on one workload. But a chart often gives the same image to several,
 //! and many products ship several images with one version. Belay would update one of them and leave
-//! the others behind. So the parts of an application are: every container of the followed image,
-//! and every image of the same registry folder with the same tag. The second is only a guess.
+//! the others behind. So an application includes every container of the followed image, and every
+//! *sibling*: an image in the same registry folder with the same tag. Siblings are only a guess.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use belay_workload::{
 use super::{Hint, Topic, followed_image, kind_limit};
 use crate::{
     chart::{Chart, Runs, Workload},
-    reference,
+    parse_image,
 };
 
 /// The settings in which the members of a group must agree.
@@ -42,6 +42,7 @@ pub(crate) struct Part<'a> {
     pub(crate) arguments: Vec<&'a str>,
 }
 
+/// The workloads of a chart that must run one version.
 #[derive(Debug)]
 pub(crate) struct Application<'a> {
     chart: Chart<'a>,
@@ -59,7 +60,8 @@ struct Addition<'a> {
 }
 
 impl<'a> Application<'a> {
-    /// `leaders` are the followed workloads whose settings fit their image.
+    /// Divides a chart into applications. `leaders` are the followed workloads whose settings fit
+    /// their image.
     pub(crate) fn all(chart: Chart<'a>, mut leaders: Vec<&'a Workload>) -> Vec<Self> {
         // Helm 3 and Helm 4 order a chart's documents differently.
         let order = |workload: &&'a Workload| {
@@ -69,43 +71,48 @@ impl<'a> Application<'a> {
         let followed = leaders.iter().flat_map(|leader| leader.followed());
         let followed: BTreeSet<_> = followed.map(|container| container.image.as_str()).collect();
 
-        let templates = chart.workloads.iter().filter_map(|any| any.setting(AnnotationKey::Before));
+        // A CronJob that is the template of a migration never runs by itself.
+        let templates =
+            chart.workloads.iter().filter_map(|workload| workload.setting(AnnotationKey::Before));
         let templates: BTreeSet<_> = templates.collect();
         let is_template = |workload: &Workload| {
             workload.kind == WorkloadKind::CronJob.as_str() && templates.contains(&*workload.name)
         };
-        let mut free: Vec<_> = chart.workloads.iter().collect();
-        free.retain(|workload| workload.runs != Runs::Once && !is_template(workload));
-        free.sort_by_key(order);
+        let mut unassigned: Vec<_> = chart.workloads.iter().collect();
+        unassigned.retain(|workload| workload.runs != Runs::Once && !is_template(workload));
+        unassigned.sort_by_key(order);
 
         let mut applications = Vec::new();
         for leader in leaders {
-            let Some(position) = free.iter().position(|other| std::ptr::eq(*other, leader)) else {
+            let Some(position) = unassigned.iter().position(|other| std::ptr::eq(*other, leader))
+            else {
                 continue;
             };
             let Some(product) = Product::of(leader, &followed) else { continue };
 
-            let mut parts = Vec::from_iter(product.part(free.remove(position)));
-            free.retain(|workload| match product.part(workload) {
+            let mut parts = Vec::from_iter(product.part(unassigned.remove(position)));
+            unassigned.retain(|workload| match product.part(workload) {
                 Some(part) => {
                     // An argument does not tie the workload's own image to this application.
-                    let stays_free = part.containers.is_empty();
+                    let stays_unassigned = part.containers.is_empty();
                     parts.push(part);
-                    stays_free
+                    stays_unassigned
                 }
                 None => true,
             });
             applications.push(Self { chart, leader, parts, group: leader.name.clone() });
         }
 
-        // Two applications of one chart must not get the same group.
-        if let ([only], Some(release)) = (&mut applications[..], chart.release) {
+        // The release's name suits a group only if no other application would get it too.
+        if let [only] = &mut applications[..]
+            && let Some(release) = chart.release
+        {
             release.clone_into(&mut only.group);
         }
         applications
     }
 
-    /// Everything that the application needs.
+    /// Returns the hints for everything that the application needs.
     pub(crate) fn hints(&self) -> Vec<Hint> {
         let mut hints = Vec::from_iter(self.ungrouped().or_else(|| self.left_out()));
         if hints.iter().all(|hint| hint.topic != Topic::Ungrouped) {
@@ -113,7 +120,7 @@ impl<'a> Application<'a> {
         }
         hints.extend(self.out_of_reach());
 
-        let mut members = self.movable().map(|part| part.workload);
+        let mut members = self.updatable_parts().map(|part| part.workload);
         let hook = members.find_map(|member| self.chart.skipped_hook(member));
         hints.extend(hook.map(|hint| Hint { workload: self.leader.to_string(), ..hint }));
         hints
@@ -124,19 +131,22 @@ impl<'a> Application<'a> {
     }
 
     /// The parts whose containers Belay could update together with the leader's.
-    fn movable(&self) -> impl Iterator<Item = &Part<'a>> {
-        self.parts.iter().filter(|part| self.can_move(part.workload) && !part.containers.is_empty())
+    fn updatable_parts(&self) -> impl Iterator<Item = &Part<'a>> {
+        self.parts
+            .iter()
+            .filter(|part| self.can_update(part.workload) && !part.containers.is_empty())
     }
 
-    fn can_move(&self, workload: &Workload) -> bool {
+    fn can_update(&self, workload: &Workload) -> bool {
         workload.is_followable() && workload.namespace == self.leader.namespace
     }
 
+    /// The parts that could be in the leader's group, but are not.
     fn outsiders(&self) -> Vec<&Part<'a>> {
         let is_outside = |part: &&Part<'_>| {
             part.workload != self.leader && !self.leader.is_in_group_with(part.workload)
         };
-        self.movable().filter(is_outside).collect()
+        self.updatable_parts().filter(is_outside).collect()
     }
 
     /// Whether only its folder and its tag say that an image belongs to the application.
@@ -147,7 +157,7 @@ impl<'a> Application<'a> {
         !follows(self.leader) && !follows(workload)
     }
 
-    fn are_guesses(&self, part: &Part<'_>) -> bool {
+    fn is_guessed_part(&self, part: &Part<'_>) -> bool {
         part.containers.iter().all(|container| self.is_guess(part.workload, &container.image))
     }
 
@@ -163,15 +173,16 @@ impl<'a> Application<'a> {
              not update them together",
             names.join(", ")
         );
-        let fix = [self.how_to_add(true)].into_iter().chain(self.kind_limits());
-        let hint = self.hint(Topic::Ungrouped, problem, fix.collect::<Vec<_>>().join(". "));
-        Some(Hint { is_note: outsiders.iter().all(|part| self.are_guesses(part)), ..hint })
+        let mut fixes = vec![self.how_to_add(&self.group_settings())];
+        fixes.extend(self.kind_limits());
+        let hint = self.hint(Topic::Ungrouped, problem, fixes.join(". "));
+        Some(Hint { is_note: outsiders.iter().all(|part| self.is_guessed_part(part)), ..hint })
     }
 
     /// The containers of followed workloads that Belay would leave behind.
     fn left_out(&self) -> Option<Hint> {
         let mut names = Vec::new();
-        for Part { workload, containers, .. } in self.movable() {
+        for Part { workload, containers, .. } in self.updatable_parts() {
             let followed = workload.followed();
             if !followed.is_empty() {
                 let others = containers.iter().filter(|container| !followed.contains(container));
@@ -186,31 +197,41 @@ impl<'a> Application<'a> {
             "the chart gives the container {} the same version, but Belay does not update it",
             names.join(" and ")
         );
-        // The operator reports a container of the followed image itself.
-        Some(Hint { is_note: true, ..self.hint(Topic::LeftOut, problem, self.how_to_add(false)) })
+        // This is only a note, because the operator itself reports a container of the followed
+        // image that it leaves behind.
+        Some(Hint { is_note: true, ..self.hint(Topic::LeftOut, problem, self.how_to_add(&[])) })
     }
 
-    /// What the operator needs to follow the parts that are no Deployments.
+    /// Says what the operator needs in order to follow the parts that are not Deployments.
     fn kind_limits(&self) -> Vec<String> {
-        let kinds: BTreeSet<_> = self.movable().map(|part| part.workload.kind.as_str()).collect();
+        let kinds: BTreeSet<_> =
+            self.updatable_parts().map(|part| part.workload.kind.as_str()).collect();
         kinds.into_iter().filter_map(kind_limit).collect()
     }
 
     fn kinds_hint(&self) -> Option<Hint> {
         let limits = self.kind_limits();
+        if limits.is_empty() {
+            return None;
+        }
+
         let fix = "Check that value in Belay's own Helm release".to_owned();
-        (!limits.is_empty()).then(|| self.hint(Topic::Kind, limits.join(", and "), fix))
+        Some(self.hint(Topic::Kind, limits.join(", and "), fix))
     }
 
     /// The images that only Helm can change.
     fn out_of_reach(&self) -> Option<Hint> {
         let mut places = Vec::new();
         for Part { workload, containers, arguments } in &self.parts {
-            if !self.can_move(workload) && !containers.is_empty() {
-                let is_far = workload.namespace != self.leader.namespace;
-                places.push(if is_far { workload.to_string() } else { workload.short_name() });
+            if !self.can_update(workload) && !containers.is_empty() {
+                let is_elsewhere = workload.namespace != self.leader.namespace;
+                places.push(if is_elsewhere {
+                    workload.to_string()
+                } else {
+                    workload.short_name()
+                });
             }
-            for image in arguments.iter().filter_map(|image| reference(image)) {
+            for image in arguments.iter().filter_map(|image| parse_image(image)) {
                 let repository = image.repository().spelled();
                 places.push(format!("{repository} in an argument of {}", workload.short_name()));
             }
@@ -227,12 +248,12 @@ impl<'a> Application<'a> {
         Some(Hint { is_note: true, ..self.hint(Topic::OutOfReach, problem, fix) })
     }
 
-    /// Lists the annotations to add. Lines that go to the same workloads stand together.
-    fn how_to_add(&self, with_group: bool) -> String {
-        let shared = if with_group { self.group_settings() } else { Vec::new() };
+    /// Lists the annotations to add, grouped by the workloads that need them. `shared` are the
+    /// settings that every part must have.
+    fn how_to_add(&self, shared: &[(AnnotationKey, String)]) -> String {
         let mut additions: Vec<Addition<'_>> = Vec::new();
-        for part in self.movable() {
-            for line in self.missing_lines(part, &shared) {
+        for part in self.updatable_parts() {
+            for line in self.missing_lines(part, shared) {
                 let name = part.workload.name.as_str();
                 match additions.iter_mut().find(|addition| addition.line == line) {
                     Some(addition) => addition.workloads.push(name),
@@ -266,12 +287,13 @@ impl<'a> Application<'a> {
         if part.workload.setting(AnnotationKey::Repo).is_none() {
             for key in INHERITED {
                 // Another image keeps its own repository.
-                if key != AnnotationKey::Image || !self.are_guesses(part) {
+                if key != AnnotationKey::Image || !self.is_guessed_part(part) {
                     wanted.extend(self.leader.setting(key).map(|value| (key, value.to_owned())));
                 }
             }
         }
 
+        // List the containers only if the operator would not choose exactly these by itself.
         let mut changed = part.workload.clone();
         changed.settings.extend(wanted.iter().map(|(key, value)| (key.to_string(), value.clone())));
         let followed = changed.followed();
@@ -282,12 +304,12 @@ impl<'a> Application<'a> {
         }
 
         wanted.retain(|(key, value)| part.workload.setting(*key) != Some(value));
-        wanted.iter().map(|(key, value)| self.chart.line(*key, value)).collect()
+        wanted.iter().map(|(key, value)| self.chart.annotation_line(*key, value)).collect()
     }
 
     /// The leader's value of a setting, or else that of another part.
     fn setting(&self, key: AnnotationKey) -> Option<&'a str> {
-        self.movable().find_map(|part| part.workload.setting(key))
+        self.updatable_parts().find_map(|part| part.workload.setting(key))
     }
 }
 
@@ -315,6 +337,7 @@ impl<'a, 'f> Product<'a, 'f> {
         Some(Self { leader, containers: leader.followed(), image, has_siblings, followed })
     }
 
+    /// Returns the images of a workload that belong to this product, if there are any.
     fn part(&self, workload: &'a Workload) -> Option<Part<'a>> {
         let has_same = |key| workload.setting(key) == self.leader.setting(key);
         let has_source = workload.setting(AnnotationKey::Repo).is_some();
@@ -329,6 +352,7 @@ impl<'a, 'f> Product<'a, 'f> {
         let belongs = |image: &str| {
             (!is_hook && self.is_same(image)) || (!is_apart && self.is_sibling(image))
         };
+
         // Whoever lists a pod's containers has decided about the others.
         let has_list = has_source && workload.setting(AnnotationKey::Container).is_some();
         let is_wanted = |container: &&LiveContainer| {
@@ -339,7 +363,7 @@ impl<'a, 'f> Product<'a, 'f> {
         if has_source && !is_apart {
             let followed = workload.followed();
             let has_same_tag = |container: &&LiveContainer| {
-                reference(&container.image).is_some_and(|image| image.tag() == self.image.tag())
+                parse_image(&container.image).is_some_and(|image| image.tag() == self.image.tag())
             };
             if followed.iter().any(has_same_tag) {
                 let is_own = |container: &&LiveContainer| {
@@ -352,24 +376,26 @@ impl<'a, 'f> Product<'a, 'f> {
         let arguments = workload.arguments.iter().map(String::as_str);
         let arguments: Vec<_> =
             arguments.filter(|image| self.has_siblings && belongs(image)).collect();
-        let is_part = !containers.is_empty() || !arguments.is_empty();
-        is_part.then_some(Part { workload, containers, arguments })
+        if containers.is_empty() && arguments.is_empty() {
+            return None;
+        }
+        Some(Part { workload, containers, arguments })
     }
 
     fn is_same(&self, image: &str) -> bool {
         self.containers.iter().any(|container| container.image == image)
     }
 
-    fn is_sibling(&self, text: &str) -> bool {
+    fn is_sibling(&self, image: &str) -> bool {
         self.has_siblings
-            && !self.followed.contains(text)
-            && self.containers.first().is_some_and(|own| are_siblings(&own.image, text))
+            && !self.followed.contains(image)
+            && self.containers.first().is_some_and(|own| are_siblings(&own.image, image))
     }
 }
 
 /// Whether two images are in one registry folder and have the same tag.
 pub(super) fn are_siblings(left: &str, right: &str) -> bool {
-    reference(left).zip(reference(right)).is_some_and(|(left, right)| {
+    parse_image(left).zip(parse_image(right)).is_some_and(|(left, right)| {
         left.tag() == right.tag() && folder(&left).is_some() && folder(&left) == folder(&right)
     })
 }
@@ -379,5 +405,5 @@ pub(super) fn are_siblings(left: &str, right: &str) -> bool {
 fn folder(image: &ImageRef) -> Option<(&str, &str)> {
     let repository = image.repository();
     let folder = repository.path().rsplit_once('/').map_or("", |(folder, _)| folder);
-    (folder != "library").then_some((repository.host(), folder))
+    if folder == "library" { None } else { Some((repository.host(), folder)) }
 }

@@ -1,16 +1,16 @@
-//! Tells the user about images that the chart changes and that do not arrive.
+//! Tells the user about images that the chart changes and that `belay` overrides.
 //!
 //! People do what this message says, so it looks at the whole chart. An approval starts a version
 //! without the chart's hooks, and so it is not offered if one of them may migrate data.
 
 use belay_workload::image::ImageRef;
 
-use crate::{Settings, chart::Chart, kept::KeptImage, reference};
+use crate::{Settings, chart::Chart, kept::KeptImage, parse_image};
 
 /// The warning about one image, and the other workloads that it stands for.
 struct Override<'k> {
     image: &'k KeptImage,
-    line: String,
+    warning: String,
     others: Vec<&'k str>,
 }
 
@@ -25,20 +25,22 @@ impl Chart<'_> {
     ) -> Vec<String> {
         let mut overrides: Vec<Override<'_>> = Vec::new();
         for image in kept {
-            let Some(line) = self.override_of(image, unapproved(image), settings) else { continue };
+            let Some(warning) = self.override_of(image, unapproved(image), settings) else {
+                continue;
+            };
             match overrides.iter_mut().find(|earlier| moves_with(image, earlier.image)) {
                 Some(earlier) if earlier.image.name == image.name => {}
                 Some(earlier) => earlier.others.push(&image.name),
-                None => overrides.push(Override { image, line, others: Vec::new() }),
+                None => overrides.push(Override { image, warning, others: Vec::new() }),
             }
         }
 
-        let sentence = |Override { line, mut others, .. }: Override<'_>| {
+        let sentence = |Override { warning, mut others, .. }: Override<'_>| {
             others.dedup();
             if others.is_empty() {
-                return line;
+                return warning;
             }
-            format!("{line}. That also covers {} in its group", others.join(", "))
+            format!("{warning}. That also covers {} in its group", others.join(", "))
         };
         overrides.into_iter().map(sentence).collect()
     }
@@ -52,8 +54,10 @@ impl Chart<'_> {
         if unapproved.is_empty() || !image.is_behind_chart() || !self.approval_skips_a_hook(image) {
             return image.warning(unapproved, settings);
         }
-        let line = image.warning(&[], settings)?;
-        Some(format!("{line}. Do not approve that version instead, which skips the chart's hooks"))
+        let warning = image.warning(&[], settings)?;
+        Some(format!(
+            "{warning}. Do not approve that version instead, which skips the chart's hooks"
+        ))
     }
 
     fn approval_skips_a_hook(self, image: &KeptImage) -> bool {
@@ -62,12 +66,13 @@ impl Chart<'_> {
     }
 }
 
-/// Whether one step takes both images up to the chart's version.
+/// Whether one step, such as an approval, takes both images up to the chart's version.
 fn moves_with(image: &KeptImage, other: &KeptImage) -> bool {
     let is_same_workload = image.kind == other.kind && image.name == other.name;
     let is_same_group = image.group.is_some() && image.group == other.group;
     let has_same_tag = |left: &str, right: &str| {
-        reference(left).as_ref().map(ImageRef::tag) == reference(right).as_ref().map(ImageRef::tag)
+        parse_image(left).as_ref().map(ImageRef::tag)
+            == parse_image(right).as_ref().map(ImageRef::tag)
     };
     image.namespace == other.namespace
         && (is_same_workload || is_same_group)
@@ -102,8 +107,8 @@ mod tests {
     )]
     fn one_warning_has_the_step_that_runs_the_migration(#[case] chart: &str, #[case] words: &str) {
         let workloads = workloads(chart);
-        let lasting = workloads.iter().filter(|workload| workload.runs == Runs::Always);
-        let kept = lasting.map(|workload| KeptImage {
+        let long_running = workloads.iter().filter(|workload| workload.runs == Runs::Always);
+        let kept = long_running.map(|workload| KeptImage {
             kind: workload.kind.clone(),
             namespace: workload.namespace.clone(),
             name: workload.name.clone(),

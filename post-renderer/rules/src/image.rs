@@ -1,0 +1,300 @@
+//! Decides whether Helm may overwrite the image of one container.
+//!
+//! After the operator has updated `web` to 1.4.2, the chart still says 1.0.0, and a plain
+//! `helm upgrade` would go back to that version. `belay` prevents this in one of two ways. It
+//! *preserves* the image by writing the live one into the manifest, or it *strips* the field.
+//!
+//! Preserving is always safe, but stripping is not. An image is stripped only if Helm is known to
+//! use server-side apply, another manager owns the image, and none of the [`hooks`](crate::hooks)
+//! runs first.
+
+use belay_workload::{image::is_writable, is_helm};
+
+use super::{
+    Apply, Decision, Followed, Live, LiveContainer, LiveObject, Mode, Owner, Question, Role,
+    Settings, Verdict, parse_image,
+};
+
+/// Decides what to do with one container's image.
+pub fn decide(question: &Question<'_>, settings: &Settings) -> Verdict {
+    if question.role == Role::Hook {
+        return pass(question, "a Helm hook");
+    }
+    if settings.offline {
+        return pass(question, "--offline");
+    }
+
+    let object = match &question.live {
+        Live::Unknown { why } => {
+            return fail(question, &format!("the live object could not be read: {why}"));
+        }
+        Live::NotFound => return pass(question, "not found: first install"),
+        Live::Unnamed => return warn(question, Vec::new(), "the manifest gives no name"),
+        Live::Found(object) => object,
+    };
+
+    // An object of another Helm release matters only if there is an image to keep. Otherwise Helm
+    // itself refuses the object.
+    let verdict = decide_for_object(question, settings, object, Vec::new());
+    if verdict.decision.image().is_none_or(|live| question.chart_image == Some(live)) {
+        return verdict;
+    }
+    match another_release(object, settings) {
+        Some(why) if settings.take_ownership => {
+            let warnings = vec![format!("{why}; --take-ownership takes it")];
+            decide_for_object(question, settings, object, warnings)
+        }
+        Some(why) => fail(question, &why),
+        None => verdict,
+    }
+}
+
+fn pass(question: &Question<'_>, why: &str) -> Verdict {
+    Verdict::new(question, Decision::PASS, why)
+}
+
+fn warn(question: &Question<'_>, mut warnings: Vec<String>, why: &str) -> Verdict {
+    warnings.push(why.to_owned());
+    Verdict::new(question, Decision::Pass { warning: Some(warnings.join("; ")) }, why)
+}
+
+fn fail(question: &Question<'_>, why: &str) -> Verdict {
+    Verdict::new(question, Decision::Fail { why: why.to_owned() }, why)
+}
+
+/// Returns a message if the object belongs to another Helm release.
+fn another_release(object: &LiveObject, settings: &Settings) -> Option<String> {
+    let differs = |live: &Option<String>, ours: &Option<String>| {
+        live.is_some() && ours.is_some() && live != ours
+    };
+    if !differs(&object.release_name, &settings.release)
+        && !differs(&object.release_namespace, &settings.release_namespace)
+    {
+        return None;
+    }
+
+    Some(format!(
+        "the live object belongs to the release {}, not to {}",
+        release_name(object.release_namespace.as_deref(), object.release_name.as_deref()),
+        release_name(settings.release_namespace.as_deref(), settings.release.as_deref()),
+    ))
+}
+
+fn release_name(namespace: Option<&str>, name: Option<&str>) -> String {
+    let name = name.unwrap_or("(unknown)");
+    match namespace {
+        Some(namespace) => format!("{namespace}/{name}"),
+        None => name.to_owned(),
+    }
+}
+
+fn decide_for_object(
+    question: &Question<'_>,
+    settings: &Settings,
+    object: &LiveObject,
+    warnings: Vec<String>,
+) -> Verdict {
+    let is_followed = object.followed == Followed::Yes;
+    let Some(container) = &object.container else {
+        if is_followed {
+            return warn(question, warnings, "the live object has no container of this name");
+        }
+        return pass(question, "a new container");
+    };
+
+    if is_followed {
+        match repository_change(question, settings, object, container) {
+            Some(RepositoryChange::Accepted(warning)) => {
+                return Verdict { is_accepted: true, ..warn(question, warnings, &warning) };
+            }
+            Some(RepositoryChange::Refused(why)) => return fail(question, &why),
+            None => {}
+        }
+    }
+
+    let owners = ImageOwners::of(container, settings);
+    let mut choice = choose(question, settings, object.followed, container, &owners);
+    if let Some(owner) = owners.other
+        && (owners.is_listed || is_followed)
+        && let Some(forced) = forced_by_mode(settings, owner, &container.image)
+    {
+        choice = forced;
+    }
+    finish(question, settings, container, choice, warnings)
+}
+
+/// Who owns an image, apart from Helm.
+struct ImageOwners<'o> {
+    /// The owner to report: one that `--owner` lists, or else any that is not Helm.
+    other: Option<&'o Owner>,
+    /// Whether `--owner` lists that owner.
+    is_listed: bool,
+}
+
+impl<'o> ImageOwners<'o> {
+    fn of(container: &'o LiveContainer, settings: &Settings) -> Self {
+        let mut others = container.owners.iter().filter(|owner| owner.manager != settings.helm);
+        let listed = others.clone().find(|owner| settings.owners.contains(&owner.manager));
+        let other = listed.or_else(|| others.find(|owner| !is_helm(&owner.manager)));
+        Self { other, is_listed: listed.is_some() }
+    }
+}
+
+/// A decision and its reason, before [`finish`] has checked that it can be carried out.
+struct Choice {
+    decision: Decision,
+    reason: String,
+}
+
+impl Choice {
+    fn keep(image: &str, may_strip: bool, reason: String) -> Self {
+        let image = image.to_owned();
+        let decision =
+            if may_strip { Decision::Strip { image } } else { Decision::Preserve { image } };
+        Self { decision, reason }
+    }
+
+    fn pass(reason: &str, owner: Option<&Owner>, warning: Option<&str>) -> Self {
+        let reason = match owner {
+            Some(owner) => format!("{reason}: {owner}"),
+            None => reason.to_owned(),
+        };
+        Self { decision: Decision::Pass { warning: warning.map(str::to_owned) }, reason }
+    }
+
+    fn fail(why: &str) -> Self {
+        Self { decision: Decision::Fail { why: why.to_owned() }, reason: why.to_owned() }
+    }
+}
+
+/// Keeps the image if Belay follows the container, or if a manager that `--owner` lists owns it.
+fn choose(
+    question: &Question<'_>,
+    settings: &Settings,
+    followed: Followed,
+    container: &LiveContainer,
+    owners: &ImageOwners<'_>,
+) -> Choice {
+    let differs = question.chart_image != Some(&container.image);
+
+    if followed == Followed::Formerly && owners.is_listed {
+        let warning = (settings.may_conflict() && differs).then_some(
+            "its operator still owns the image, so Helm conflicts until you add \
+             --force-conflicts once",
+        );
+        return Choice::pass("Belay no longer follows it", owners.other, warning);
+    }
+
+    if followed == Followed::Yes || owners.is_listed {
+        return match owners.other {
+            Some(owner) => Choice::keep(&container.image, settings.may_strip(), owner.to_string()),
+            // Helm would delete a stripped image that nobody else owns.
+            None => Choice::keep(&container.image, false, "followed by Belay".to_owned()),
+        };
+    }
+
+    if owners.other.is_none() {
+        return Choice::pass("owned by nobody but Helm", None, None);
+    }
+    let warning = if !differs {
+        None
+    } else if settings.apply == Apply::ServerSide {
+        Some("Helm will conflict with it, and should")
+    } else {
+        Some("Helm may take the image from it")
+    };
+    Choice::pass("owned by a manager that is not listed", owners.other, warning)
+}
+
+/// Applies `--mode preserve` or `--mode strip` to an image that an operator owns.
+fn forced_by_mode(settings: &Settings, owner: &Owner, image: &str) -> Option<Choice> {
+    match (settings.mode, settings.apply) {
+        (Mode::Auto, _) => None,
+        (Mode::Preserve, _) => Some(Choice::keep(image, false, owner.to_string())),
+        (Mode::Strip, Apply::ServerSide) if !settings.force => {
+            Some(Choice::keep(image, settings.may_strip(), owner.to_string()))
+        }
+        (Mode::Strip, Apply::ClientSide | Apply::ServerSide) => Some(Choice::fail(
+            "--mode strip is refused: Helm applies on the client side or by replacement, which \
+             deletes a stripped image (422 Required value)",
+        )),
+        (Mode::Strip, Apply::Unknown) => Some(Choice::fail(
+            "--mode strip is refused: it is unknown how Helm applies; add --server-side true if \
+             it applies on the server side",
+        )),
+    }
+}
+
+/// Builds the verdict, and overrides a choice that cannot be carried out.
+fn finish(
+    question: &Question<'_>,
+    settings: &Settings,
+    container: &LiveContainer,
+    Choice { decision, reason }: Choice,
+    mut warnings: Vec<String>,
+) -> Verdict {
+    if decision.image().is_some() {
+        if container.image.is_empty() {
+            return warn(question, warnings, "the live container has no image");
+        }
+        if !is_writable(&container.image) {
+            return fail(question, "the live image has characters that no image reference has");
+        }
+        if !question.has_image {
+            // Under server-side apply, an absent image is the same as a stripped one.
+            if matches!(decision, Decision::Strip { .. }) && warnings.is_empty() {
+                return pass(question, "the chart sets no image");
+            }
+            let why = "the chart sets no image, and an absent one is never added";
+            return warn(question, warnings, why);
+        }
+        if settings.force && settings.apply == Apply::ServerSide {
+            warnings.push("Helm refuses to replace by force under server-side apply".to_owned());
+        }
+    }
+
+    let Decision::Pass { warning } = decision else {
+        return Verdict { notes: warnings, ..Verdict::new(question, decision, &reason) };
+    };
+    warnings.extend(warning);
+    let warning = if warnings.is_empty() { None } else { Some(warnings.join("; ")) };
+    Verdict::new(question, Decision::Pass { warning }, &reason)
+}
+
+/// The chart moves an image to another repository. Each variant holds the message for the user.
+enum RepositoryChange {
+    Accepted(String),
+    Refused(String),
+}
+
+/// Detects a chart whose repository differs from both the live image and the annotations.
+fn repository_change(
+    question: &Question<'_>,
+    settings: &Settings,
+    object: &LiveObject,
+    container: &LiveContainer,
+) -> Option<RepositoryChange> {
+    let chart = parse_image(question.chart_image?)?;
+    let live_image = parse_image(&container.image)?;
+    let wanted = chart.repository();
+    let live = live_image.repository();
+
+    let annotations = [question.chart_annotation, object.image_annotation.as_deref()];
+    let mut annotated = annotations.into_iter().flatten().filter_map(parse_image);
+    if wanted == live || annotated.any(|image| image.repository() == wanted) {
+        return None;
+    }
+
+    let change = format!("the chart moves the image from {live} to {wanted}");
+    if settings.accept_repository {
+        return Some(RepositoryChange::Accepted(format!(
+            "{change}, accepted this once by --accept-repository: Helm installs {chart}"
+        )));
+    }
+    if wanted.is_copy_of(live) {
+        return None;
+    }
+    Some(RepositoryChange::Refused(format!(
+        "{change}; run once with --accept-repository if that is meant, which installs {chart}"
+    )))
+}

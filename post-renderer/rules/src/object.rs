@@ -1,0 +1,91 @@
+//! Helpers for reading and changing a Kubernetes object that is held as JSON.
+
+use belay_ownership::{Element, FieldPath};
+use serde_json::Value;
+
+pub(crate) fn kind_and_name(object: &Value) -> (&str, &str) {
+    let kind = object["kind"].as_str().unwrap_or_default();
+    let name = object["metadata"]["name"].as_str().unwrap_or_default();
+    (kind, name)
+}
+
+/// The group of an object's `apiVersion`. It is empty for the core group.
+pub(crate) fn api_group(object: &Value) -> &str {
+    let api_version = object["apiVersion"].as_str().unwrap_or_default();
+    api_version.split_once('/').map_or("", |(group, _)| group)
+}
+
+/// The object's namespace, or `default` if it sets none.
+pub(crate) fn namespace_or<'a>(object: &'a Value, default: &'a str) -> &'a str {
+    match object["metadata"]["namespace"].as_str() {
+        None | Some("") => default,
+        Some(namespace) => namespace,
+    }
+}
+
+/// Formats `KIND NAMESPACE/NAME`, or `KIND NAME` if the namespace is empty.
+pub(crate) fn display_name(kind: &str, namespace: &str, name: &str) -> String {
+    if namespace.is_empty() {
+        format!("{kind} {name}")
+    } else {
+        format!("{kind} {namespace}/{name}")
+    }
+}
+
+/// The items of a list. Any other value has none.
+pub(crate) fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+/// Returns the index of the item that `element` selects, if `list` is a list and has one.
+pub fn item_index(list: &Value, element: &Element) -> Option<usize> {
+    let items = list.as_array()?;
+    let selected = FieldPath::new(vec![element.clone()]).value_in(list)?;
+    items.iter().position(|item| std::ptr::eq(item, selected))
+}
+
+/// The paths of the list items that contain a field, the outermost first.
+pub(crate) fn enclosing_items(path: &FieldPath) -> impl Iterator<Item = FieldPath> {
+    let elements = path.elements();
+    (0..elements.len())
+        .filter(|&index| matches!(elements[index], Element::Key(_)))
+        .map(|index| FieldPath::new(elements[..=index].to_vec()))
+}
+
+/// Whether the last field of a path is called `image`.
+pub(crate) fn is_image_field(path: &FieldPath) -> bool {
+    path.elements().last() == Some(&Element::field("image"))
+}
+
+/// Formats a key as one step of a JSON pointer.
+pub(crate) fn pointer_step(key: &str) -> String {
+    format!("/{}", key.replace('~', "~0").replace('/', "~1"))
+}
+
+/// Sets a field. Returns `None`, and changes nothing, if the field's parent does not exist.
+pub(crate) fn put(object: &mut Value, path: &[Element], value: Value) -> Option<()> {
+    match path {
+        [Element::Field(key)] => {
+            object.as_object_mut()?.insert(key.to_string(), value);
+            Some(())
+        }
+        [Element::Field(key), rest @ ..] => put(object.get_mut(&**key)?, rest, value),
+        [item, rest @ ..] => {
+            let index = item_index(object, item)?;
+            put(&mut object[index], rest, value)
+        }
+        [] => None,
+    }
+}
+
+/// Whether `whole` contains every value in `part`.
+pub(crate) fn is_subset(part: &Value, whole: &Value) -> bool {
+    match (part, whole) {
+        (Value::Object(part), _) => part.iter().all(|(key, part)| is_subset(part, &whole[key])),
+        (Value::Array(part), Value::Array(whole)) => {
+            part.len() == whole.len()
+                && part.iter().zip(whole).all(|(part, whole)| is_subset(part, whole))
+        }
+        _ => part == whole,
+    }
+}

@@ -1,0 +1,120 @@
+//! What `belay`'s options and Helm's command line say about a whole run.
+
+use belay_ownership::Identity;
+use belay_workload::is_helm;
+
+use super::{
+    FieldDecision,
+    accept::AcceptImage,
+    owners::{CONTROLLERS, KeepField},
+};
+
+/// How Helm will apply the manifest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Apply {
+    ClientSide,
+    ServerSide,
+    Unknown,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mode {
+    /// Follow the decision table.
+    Auto,
+    /// Preserve an image that an operator owns.
+    Preserve,
+    /// Strip an image that an operator owns. Refused under client-side apply.
+    Strip,
+}
+
+/// The settings that apply to all containers of a run.
+#[derive(Debug, Clone)]
+pub struct Settings {
+    pub mode: Mode,
+    pub apply: Apply,
+    /// Whether Helm replaces objects: `--force` in Helm 3, `--force-replace` in Helm 4.
+    pub force: bool,
+    /// Helm 4's `--force-conflicts`.
+    pub force_conflicts: bool,
+    /// Whether an object may be deleted or changed before Helm applies it, as by a hook. A stripped
+    /// field would then be missing.
+    pub may_vanish: bool,
+    /// `--owner`: the field managers whose images are kept.
+    pub owners: Vec<String>,
+    /// `--keep-owner`: the field managers whose other fields are kept.
+    pub keep_owners: Vec<String>,
+    /// `--keep-field`: fields that are kept even if the chart changes them.
+    pub keep_fields: Vec<KeepField>,
+    /// The field manager of the program that runs the post-renderer.
+    pub helm: String,
+    /// The name of the release being upgraded, if known.
+    pub release: Option<String>,
+    /// That release's namespace, if known.
+    pub release_namespace: Option<String>,
+    pub accept_repository: bool,
+    pub accept_image: AcceptImage,
+    /// Whether the chart gives its followed containers more than one image.
+    pub has_several_images: bool,
+    /// Whether Helm runs hooks that the post-renderer never sees, as Helm 3 does.
+    pub hides_hooks: bool,
+    /// Helm's `--take-ownership`.
+    pub take_ownership: bool,
+    pub offline: bool,
+    /// What a suggested `kubectl` needs to reach Helm's cluster, such as ` --context=prod`.
+    pub cluster_flags: String,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self {
+            mode: Mode::Auto,
+            apply: Apply::Unknown,
+            force: false,
+            force_conflicts: false,
+            may_vanish: false,
+            owners: vec!["belay-operator".to_owned()],
+            keep_owners: vec![CONTROLLERS.to_owned()],
+            keep_fields: Vec::new(),
+            helm: "helm".to_owned(),
+            release: None,
+            release_namespace: None,
+            accept_repository: false,
+            accept_image: AcceptImage::No,
+            has_several_images: false,
+            hides_hooks: false,
+            take_ownership: false,
+            offline: false,
+            cluster_flags: String::new(),
+        }
+    }
+}
+
+impl Settings {
+    /// Chooses how to keep a field that another manager owns, and that therefore survives a strip.
+    pub(crate) fn how_to_keep(&self) -> FieldDecision {
+        if self.may_strip() && self.mode != Mode::Preserve {
+            FieldDecision::Strip
+        } else {
+            FieldDecision::Preserve
+        }
+    }
+
+    /// Whether Helm may fail on a field that another manager owns.
+    pub(crate) fn may_conflict(&self) -> bool {
+        self.apply != Apply::ClientSide && !self.force_conflicts
+    }
+
+    /// Whether a field that another manager owns would survive being stripped.
+    pub(crate) fn may_strip(&self) -> bool {
+        self.apply == Apply::ServerSide && !self.force && !self.may_vanish
+    }
+
+    pub(crate) fn is_helm(&self, owner: &Identity) -> bool {
+        self.is_helm_manager(owner.manager())
+    }
+
+    /// Whether a field manager is Helm, by one of its usual names or by that of this run.
+    pub fn is_helm_manager(&self, manager: &str) -> bool {
+        is_helm(manager) || manager == self.helm
+    }
+}
