@@ -4,14 +4,14 @@ use std::{
     io::Read as _,
     path::Path,
     process::{Command, Stdio},
-    sync::mpsc,
-    thread,
     time::Duration,
 };
 
+use super::timeout::with_timeout;
+
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A help has about 12 KiB.
+/// Helm's help for a command takes about 12 KiB.
 const MAX_BYTES: u64 = 1 << 20;
 
 /// Returns what Helm prints, or `None` if it does not answer in time.
@@ -19,15 +19,16 @@ pub fn ask(helm: &Path, arguments: &[&str]) -> Option<String> {
     let mut command = Command::new(helm);
     command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
     let mut child = command.spawn().ok()?;
-    let (output, (done, wait)) = (child.stdout.take(), mpsc::channel());
-    let _ = thread::Builder::new().spawn(move || {
+
+    let output = child.stdout.take();
+    let answer = with_timeout(TIMEOUT, move || {
         let mut text = String::new();
         output?.take(MAX_BYTES).read_to_string(&mut text).ok()?;
-        done.send(text).ok()
+        Some(text)
     });
-    let answer = wait.recv_timeout(TIMEOUT).ok();
+
     if child.kill().is_ok() {
         let _ = child.wait();
     }
-    answer
+    answer.ok()??
 }

@@ -21,31 +21,32 @@ pub struct Environment {
 }
 
 pub fn read(variable: &dyn Fn(&str) -> Option<String>) -> Environment {
-    let said = |name| variable(name).filter(|value| !value.is_empty());
+    let non_empty = |name| variable(name).filter(|value| !value.is_empty());
     let groups = variable("HELM_KUBEASGROUPS").unwrap_or_default();
     let groups = groups.trim_matches([',', ' ']);
+
     let kube = KubeFlags {
         // `KUBECONFIG` is a list of files. It is read later, unless a flag names a file.
         kubeconfig: None,
-        namespace: said("HELM_NAMESPACE"),
-        kube_context: said("HELM_KUBECONTEXT"),
-        kube_apiserver: said("HELM_KUBEAPISERVER"),
-        kube_ca_file: said("HELM_KUBECAFILE").map(PathBuf::from),
-        kube_as_user: said("HELM_KUBEASUSER"),
+        namespace: non_empty("HELM_NAMESPACE"),
+        kube_context: non_empty("HELM_KUBECONTEXT"),
+        kube_apiserver: non_empty("HELM_KUBEAPISERVER"),
+        kube_ca_file: non_empty("HELM_KUBECAFILE").map(PathBuf::from),
+        kube_as_user: non_empty("HELM_KUBEASUSER"),
         // Like Helm, keep spaces around the inner commas.
         kube_as_group: match groups {
             "" => Vec::new(),
             groups => groups.split(',').map(str::to_owned).collect(),
         },
-        kube_token: said("HELM_KUBETOKEN").map(Secret::from),
-        kube_tls_server_name: said("HELM_KUBETLS_SERVER_NAME"),
-        kube_insecure_skip_tls_verify: said("HELM_KUBEINSECURE_SKIP_TLS_VERIFY")
+        kube_token: non_empty("HELM_KUBETOKEN").map(Secret::from),
+        kube_tls_server_name: non_empty("HELM_KUBETLS_SERVER_NAME"),
+        kube_insecure_skip_tls_verify: non_empty("HELM_KUBEINSECURE_SKIP_TLS_VERIFY")
             .is_some_and(|value| parse_bool(&value) == Some(true)),
     };
     Environment {
         kube,
-        driver: Driver::of(said("HELM_DRIVER").as_deref()),
-        plugin_name: said("HELM_PLUGIN_NAME"),
+        driver: Driver::of(non_empty("HELM_DRIVER").as_deref()),
+        plugin_name: non_empty("HELM_PLUGIN_NAME"),
     }
 }
 
@@ -57,13 +58,13 @@ mod tests {
 
     fn read_from(variables: &[(&str, &str)]) -> Environment {
         read(&|name| {
-            let found = variables.iter().find(|(key, _)| *key == name);
-            found.map(|(_, value)| (*value).to_owned())
+            let variable = variables.iter().find(|(key, _)| *key == name);
+            variable.map(|(_, value)| (*value).to_owned())
         })
     }
 
     #[test]
-    fn every_variable_ends_in_its_own_field() {
+    fn every_variable_sets_its_own_field() {
         let expected = Environment {
             kube: KubeFlags {
                 kubeconfig: None,
@@ -98,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_variable_says_as_little_as_none() {
+    fn an_empty_variable_counts_as_unset() {
         let empty = read(&|_| Some(String::new()));
         assert_eq!(empty, read(&|_| None));
         assert_eq!(empty.driver, Ok(Driver::Secret));
@@ -109,7 +110,7 @@ mod tests {
     #[case("a,b", &["a", "b"])]
     #[case(", a,, b ,", &["a", "", " b"])]
     #[case(" , ", &[])]
-    fn groups_are_parted_at_commas_as_in_helm(#[case] variable: &str, #[case] groups: &[&str]) {
+    fn groups_are_split_at_commas_as_in_helm(#[case] variable: &str, #[case] groups: &[&str]) {
         assert_eq!(read_from(&[("HELM_KUBEASGROUPS", variable)]).kube.kube_as_group, groups);
     }
 
@@ -120,7 +121,10 @@ mod tests {
     #[case("tRUE", false)]
     #[case("yes", false)]
     #[case("0", false)]
-    fn what_is_no_boolean_is_false(#[case] variable: &str, #[case] expected: bool) {
+    fn a_value_that_is_not_a_boolean_counts_as_false(
+        #[case] variable: &str,
+        #[case] expected: bool,
+    ) {
         let environment = read_from(&[("HELM_KUBEINSECURE_SKIP_TLS_VERIFY", variable)]);
         assert_eq!(environment.kube.kube_insecure_skip_tls_verify, expected);
     }

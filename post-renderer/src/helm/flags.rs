@@ -62,12 +62,14 @@ pub enum Meaning {
     NameTemplate,
 }
 
+/// One row of [`FLAGS`].
 #[derive(Debug, Clone, Copy)]
 pub struct Flag {
     /// The long name, without dashes.
     pub name: &'static str,
     pub short: Option<char>,
     pub arity: Arity,
+    /// The commands that declare the flag.
     pub on: &'static [Scope],
     /// The major versions of Helm that declare the flag this way.
     pub majors: &'static [u8],
@@ -253,11 +255,12 @@ pub const FLAGS: &[Flag] = &[
         .means(Meaning::Validate),
 ];
 
-/// Each thing that a flag can be, if [`FLAGS`] lacks it.
-pub(super) static NEW: [Flag; 4] =
+/// The four things that a flag can be if [`FLAGS`] lacks it: a switch or a flag with a value, and
+/// either of a command or global.
+pub(super) static UNKNOWN_FLAG_KINDS: [Flag; 4] =
     [switch("new", ALL), value("new", ALL), switch("new", ROOT), value("new", ROOT)];
 
-/// Flags beyond [`FLAGS`], by their names with dashes.
+/// Flags that [`FLAGS`] lacks, and what they are assumed to be. The names include their dashes.
 pub(super) type Learned = BTreeMap<String, &'static Flag>;
 
 /// Looks up a flag by its long name.
@@ -281,13 +284,13 @@ mod tests {
 
     #[test]
     fn rows_of_one_name_agree_on_whether_the_next_word_is_their_value() {
-        for (at, flag) in FLAGS.iter().enumerate() {
-            for other in &FLAGS[at + 1..] {
-                let meet =
+        for (index, flag) in FLAGS.iter().enumerate() {
+            for other in &FLAGS[index + 1..] {
+                let share_a_scope =
                     SCOPES.iter().any(|scope| flag.known_to(*scope) && other.known_to(*scope));
-                if !meet || flag.name != other.name {
+                if !share_a_scope || flag.name != other.name {
                     let same_short = flag.short.is_some() && flag.short == other.short;
-                    assert!(!meet || !same_short, "{flag:?} {other:?}");
+                    assert!(!share_a_scope || !same_short, "{flag:?} {other:?}");
                     continue;
                 }
                 let taking = [flag, other].map(|flag| flag.arity == Arity::Value);

@@ -2,8 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::helm::KubeFlags;
+use crate::helm::{KubeFlags, ask::ask};
 
+/// Helm's subcommand.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Command {
     Install,
@@ -70,6 +71,7 @@ pub enum ParseProblem {
 }
 
 impl ParseProblem {
+    /// Formats the problem as a whole sentence, with advice if there is any.
     pub fn explained(self) -> String {
         let advice = match self {
             Self::UnknownFlag { .. } => " (write it as --FLAG=VALUE, or a switch as --FLAG=true)",
@@ -151,7 +153,12 @@ impl Invocation {
             && matches!(self.dry_run, Some(DryRun::Client | DryRun::Server))
     }
 
-    /// Records a doubt. Only the first one is reported.
+    /// Runs this Helm again, and returns its version, such as `v4.2.0+g1a2b3c4`.
+    pub(crate) fn ask_version(&self) -> Option<String> {
+        ask(self.executable.as_deref()?, &["version", "--short"])
+    }
+
+    /// Records a problem. Only the first one is reported.
     pub(super) fn with_problem(mut self, problem: ParseProblem) -> Self {
         if problem.hides_names() {
             self.release = None;

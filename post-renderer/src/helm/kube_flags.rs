@@ -48,6 +48,10 @@ pub struct KubeFlags {
     pub kube_tls_server_name: Option<String>,
 
     /// Do not verify the API server's certificate
-    #[arg(long, env = "BELAY_KUBE_INSECURE_SKIP_TLS_VERIFY", value_parser = BoolishValueParser::new())]
+    #[arg(
+        long,
+        env = "BELAY_KUBE_INSECURE_SKIP_TLS_VERIFY",
+        value_parser = BoolishValueParser::new()
+    )]
     pub kube_insecure_skip_tls_verify: bool,
 }

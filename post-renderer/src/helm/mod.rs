@@ -19,6 +19,7 @@ pub mod parent;
 mod pflag;
 mod secret;
 pub mod stderr;
+pub(crate) mod timeout;
 pub mod unknown;
 
 pub use self::{

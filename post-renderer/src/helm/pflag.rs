@@ -13,7 +13,7 @@ use super::{
 pub(super) struct BadValue;
 
 /// Called for each flag, with its value if it has one.
-pub(super) type Take<'t, 'a> =
+pub(super) type OnFlag<'t, 'a> =
     dyn FnMut(&'static Flag, Option<&'a str>) -> Result<(), BadValue> + 't;
 
 #[derive(Default)]
@@ -34,19 +34,27 @@ pub(super) fn read<'a>(
     skip: Option<usize>,
     scope: Scope,
     learned: &Learned,
-    take: &mut Take<'_, 'a>,
+    on_flag: &mut OnFlag<'_, 'a>,
 ) -> Parsed<'a> {
-    let mut reader =
-        Reader { args, skip, next: 0, at: 0, scope, learned, take, parsed: Parsed::default() };
-    while let Some(word) = reader.word() {
-        reader.at = reader.next;
+    let mut reader = ArgumentReader {
+        args,
+        skip,
+        next: 0,
+        position: 0,
+        scope,
+        learned,
+        on_flag,
+        parsed: Parsed::default(),
+    };
+    while let Some(word) = reader.next_word() {
+        reader.position = reader.next;
         let step = match word.strip_prefix('-') {
             None | Some("") => {
                 reader.parsed.names.push(word);
                 Ok(())
             }
             Some("-") => {
-                while let Some(word) = reader.word() {
+                while let Some(word) = reader.next_word() {
                     reader.parsed.names.push(word);
                 }
                 Ok(())
@@ -67,20 +75,20 @@ pub(super) fn read<'a>(
     reader.parsed
 }
 
-struct Reader<'r, 'a> {
+struct ArgumentReader<'r, 'a> {
     args: &'a [String],
     skip: Option<usize>,
     /// The index of the next argument.
     next: usize,
     /// The position of the current argument, counted from 1.
-    at: usize,
+    position: usize,
     scope: Scope,
     learned: &'r Learned,
-    take: &'r mut Take<'r, 'a>,
+    on_flag: &'r mut OnFlag<'r, 'a>,
     parsed: Parsed<'a>,
 }
 
-impl<'a> Reader<'_, 'a> {
+impl<'a> ArgumentReader<'_, 'a> {
     fn peek(&mut self) -> Option<&'a str> {
         if self.skip == Some(self.next) {
             self.next += 1;
@@ -88,19 +96,20 @@ impl<'a> Reader<'_, 'a> {
         self.args.get(self.next).map(String::as_str)
     }
 
-    fn word(&mut self) -> Option<&'a str> {
+    fn next_word(&mut self) -> Option<&'a str> {
         let word = self.peek()?;
         self.next += 1;
         Some(word)
     }
 
+    /// Passes a flag and its value to the caller.
     fn give(&mut self, flag: &'static Flag, value: Option<&'a str>) -> Result<(), ParseProblem> {
-        (self.take)(flag, value).map_err(|BadValue| ParseProblem::Value { flag: flag.name })
+        (self.on_flag)(flag, value).map_err(|BadValue| ParseProblem::Value { flag: flag.name })
     }
 
     /// Uses the next argument as the flag's value.
     fn give_next(&mut self, flag: &'static Flag) -> Result<(), ParseProblem> {
-        let value = self.word().ok_or(ParseProblem::MissingValue { flag: flag.name })?;
+        let value = self.next_word().ok_or(ParseProblem::MissingValue { flag: flag.name })?;
         self.give(flag, Some(value))
     }
 
@@ -114,7 +123,7 @@ impl<'a> Reader<'_, 'a> {
             self.parsed.unknown.get_or_insert(name);
         }
         if self.scope != Scope::Root {
-            return Err(ParseProblem::UnknownFlag { argument: self.at });
+            return Err(ParseProblem::UnknownFlag { argument: self.position });
         }
         if self.peek().is_some_and(|word| !word.starts_with('-')) {
             self.next += 1;
@@ -125,23 +134,24 @@ impl<'a> Reader<'_, 'a> {
     /// Parses `--flag…`. `text` has no leading dashes.
     fn long(&mut self, text: &'a str) -> Result<(), ParseProblem> {
         if text.starts_with(['-', '=']) {
-            return Err(ParseProblem::Syntax { argument: self.at });
+            return Err(ParseProblem::Syntax { argument: self.position });
         }
         let (name, value) = match text.split_once('=') {
             Some((name, value)) => (name, Some(value)),
             None => (text, None),
         };
         let dashed = format!("--{name}");
-        let learned = || self.learned(&dashed).filter(|_| value.is_none());
-        let Some(flag) = flags::long(name, self.scope).or_else(learned) else {
-            return match value {
-                _ if self.scope == Scope::Root && name == "help" => {
-                    Err(ParseProblem::UnknownFlag { argument: self.at })
-                }
-                // With `=`, the value cannot be mistaken for a positional argument.
-                Some(_) => Ok(()),
-                None => self.unknown(dashed),
-            };
+        let mut flag = flags::long(name, self.scope);
+        if flag.is_none() && value.is_none() {
+            flag = self.learned(&dashed);
+        }
+
+        let Some(flag) = flag else {
+            if self.scope == Scope::Root && name == "help" {
+                return Err(ParseProblem::UnknownFlag { argument: self.position });
+            }
+            // With `=`, the value cannot be mistaken for a positional argument.
+            return if value.is_some() { Ok(()) } else { self.unknown(dashed) };
         };
         match value {
             None if flag.arity == Arity::Value => self.give_next(flag),
@@ -152,19 +162,24 @@ impl<'a> Reader<'_, 'a> {
     /// Parses `-abc…`. `text` has no leading dash.
     fn group(&mut self, text: &'a str) -> Result<(), ParseProblem> {
         let after = self.next;
-        for (at, letter) in text.bytes().enumerate() {
+        for (index, letter) in text.bytes().enumerate() {
             // Each letter sees the same next argument, even if the previous letter consumed it.
             self.next = after;
-            let rest = &text.as_bytes()[at..];
+            let rest = &text.as_bytes()[index..];
             if rest.starts_with(b"test.") {
                 return Ok(());
             }
+
             let with_value = rest.len() > 2 && rest[1] == b'=';
             let dashed = format!("-{}", char::from(letter));
-            let learned = || self.learned(&dashed).filter(|_| letter.is_ascii() && !with_value);
-            let Some(flag) = flags::short(letter, self.scope).or_else(learned) else {
+            let mut flag = flags::short(letter, self.scope);
+            if flag.is_none() && letter.is_ascii() && !with_value {
+                flag = self.learned(&dashed);
+            }
+
+            let Some(flag) = flag else {
                 if self.scope == Scope::Root && letter == b'h' {
-                    return Err(ParseProblem::UnknownFlag { argument: self.at });
+                    return Err(ParseProblem::UnknownFlag { argument: self.position });
                 }
                 if with_value {
                     return Ok(());
@@ -172,8 +187,9 @@ impl<'a> Reader<'_, 'a> {
                 self.unknown(dashed)?;
                 continue;
             };
+
             // Known letters are ASCII, so this is a character boundary.
-            let written = |from: usize| text.get(at + from..).unwrap_or_default();
+            let written = |from: usize| text.get(index + from..).unwrap_or_default();
             if with_value {
                 return self.give(flag, Some(written(2)));
             }

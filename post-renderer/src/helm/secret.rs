@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_prints_nothing_of_itself_and_still_gives_its_text() {
+    fn a_secret_is_redacted_unless_it_is_exposed() {
         let secret: Secret = "hunter2".parse().unwrap();
         assert_eq!(
             format!("{secret:?} {:#?}", Some(&secret)),

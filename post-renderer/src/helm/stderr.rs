@@ -6,26 +6,29 @@ use std::fs::File;
 #[derive(Debug)]
 pub struct Stderr {
     pub file: File,
-    /// Whether Helm's next words may overwrite ours. That happens in a file that Helm does not
-    /// append to, if its position cannot be shared.
+    /// Whether Helm's next output may overwrite ours. That happens in a file that Helm has not
+    /// opened for appending, if its position cannot be shared.
     pub is_overwritten: bool,
 }
 
-/// May block, if the other end is a named pipe that nobody reads.
+/// Opens the standard error of the process `helm`. This may block, if that is a named pipe that
+/// nobody reads.
 #[cfg(target_os = "linux")]
 pub fn open(helm: u32) -> Option<Stderr> {
     use std::{fs, os::unix::fs::OpenOptionsExt as _};
 
     use rustix::fs::OFlags;
 
-    let about = fs::read_to_string(format!("/proc/{helm}/fdinfo/2")).ok()?;
-    let flags = about.lines().find_map(|line| line.strip_prefix("flags:"))?;
+    let fdinfo = fs::read_to_string(format!("/proc/{helm}/fdinfo/2")).ok()?;
+    let flags = fdinfo.lines().find_map(|line| line.strip_prefix("flags:"))?;
     let flags = OFlags::from_bits_retain(u32::from_str_radix(flags.trim(), 8).ok()?);
-    // If Helm was started without a standard error, the number may belong to one of Helm's own files
-    // or connections. Those are closed on exec, which an inherited one cannot be.
+
+    // If Helm was started without a standard error, the number may belong to one of Helm's own
+    // files or connections. Those are closed on exec, which an inherited one cannot be.
     if flags.contains(OFlags::CLOEXEC) || !flags.intersects(OFlags::WRONLY | OFlags::RDWR) {
         return None;
     }
+
     let path = format!("/proc/{helm}/fd/2");
     let has_position = fs::metadata(&path).ok()?.is_file() && !flags.contains(OFlags::APPEND);
     let shared = || share(helm).map(|file| Stderr { file, is_overwritten: false });
@@ -35,7 +38,8 @@ pub fn open(helm: u32) -> Option<Stderr> {
             options.append(true).custom_flags(OFlags::NOCTTY.bits().cast_signed()).open(&path);
         Some(Stderr { file: file.ok()?, is_overwritten: has_position })
     };
-    // A socket cannot be opened again.
+
+    // Reopening a file would lose Helm's position in it, and a socket cannot be reopened at all.
     if has_position { shared().or_else(reopened) } else { reopened().or_else(shared) }
 }
 
@@ -44,11 +48,16 @@ pub fn open(helm: u32) -> Option<Stderr> {
 fn share(helm: u32) -> Option<File> {
     use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
-    // A filter of system calls may kill the process instead of refusing the call.
+    // A seccomp filter may kill the process instead of refusing the system call.
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    if status.lines().filter_map(|line| line.strip_prefix("Seccomp:")).any(|it| it.trim() != "0") {
+    if status
+        .lines()
+        .filter_map(|line| line.strip_prefix("Seccomp:"))
+        .any(|mode| mode.trim() != "0")
+    {
         return None;
     }
+
     let helm = pidfd_open(Pid::from_raw(helm.try_into().ok()?)?, PidfdFlags::empty()).ok()?;
     pidfd_getfd(helm, 2, PidfdGetfdFlags::empty()).ok().map(File::from)
 }

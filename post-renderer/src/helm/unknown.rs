@@ -1,12 +1,14 @@
-//! Settles what flags mean for the other arguments, if they are newer than the table of flags.
+//! Handles flags that are newer than the table of flags.
 //!
-//! Such a flag either takes the next argument or not, and is either global or not. Helm has accepted
-//! the command line, so a reading that Helm would reject cannot be the right one.
+//! In `helm upgrade --new web ./chart`, `web` is either the release or the value of `--new`. An
+//! unknown flag either takes the next argument or not, and is either global or not, so each gives
+//! four readings. Helm has accepted the command line, so a reading that Helm would reject cannot be
+//! the right one. If several remain, Helm's help decides.
 
 use super::{
     Command, Invocation,
     command_line::parse_with,
-    flags::{Arity, Flag, Learned, NEW, Scope},
+    flags::{Arity, Learned, Scope, UNKNOWN_FLAG_KINDS},
 };
 
 /// With more unknown flags than this, the readings are not tried.
@@ -19,59 +21,65 @@ pub fn parse(args: &[String], help: impl FnOnce(&str) -> Option<String>) -> Invo
     if unknown.is_none() {
         return uncertain;
     }
+
     let command = match uncertain.command {
         Command::Install => "install",
         Command::Template => "template",
         _ => "upgrade",
     };
-    let mut found = readings(args, &Learned::new(), MAX_UNKNOWN);
-    if found.as_ref().is_none_or(|found| found.len() > 1) {
-        found = help(command).and_then(|text| readings(args, &flags_in(&text), MAX_UNKNOWN));
+    let mut candidates = readings(args, &Learned::new(), MAX_UNKNOWN);
+    if candidates.as_ref().is_none_or(|candidates| candidates.len() > 1) {
+        candidates = help(command).and_then(|text| readings(args, &flags_in(&text), MAX_UNKNOWN));
     }
-    match found.as_deref() {
+    match candidates.as_deref() {
         Some([only]) => only.clone(),
         _ => uncertain,
     }
 }
 
 /// Returns the different readings that Helm would accept, or `None` if there are too many to try.
-fn readings(args: &[String], learned: &Learned, left: usize) -> Option<Vec<Invocation>> {
+fn readings(args: &[String], learned: &Learned, remaining_flags: usize) -> Option<Vec<Invocation>> {
     let (invocation, unknown) = parse_with(args, learned);
     let Some(name) = unknown else {
-        return Some(Vec::from_iter(invocation.problem.is_none().then_some(invocation)));
+        return Some(if invocation.problem.is_none() { vec![invocation] } else { Vec::new() });
     };
-    let mut all = Vec::new();
-    for flag in &NEW {
+
+    let mut distinct = Vec::new();
+    for flag in &UNKNOWN_FLAG_KINDS {
         let mut learned = learned.clone();
         learned.insert(name.clone(), flag);
-        for reading in readings(args, &learned, left.checked_sub(1)?)? {
-            if !all.contains(&reading) {
-                all.push(reading);
+        for reading in readings(args, &learned, remaining_flags.checked_sub(1)?)? {
+            if !distinct.contains(&reading) {
+                distinct.push(reading);
             }
         }
     }
-    Some(all)
+    Some(distinct)
 }
 
 /// Reads lines such as `  -n, --namespace string   what it is for`.
 fn flags_in(help: &str) -> Learned {
-    let (mut learned, mut is_global) = (Learned::new(), false);
+    let mut learned = Learned::new();
+    let mut is_global = false;
     for line in help.lines().skip_while(|line| *line != "Flags:") {
         is_global |= line == "Global Flags:";
         // A description that continues on another line is indented further.
         if !line.starts_with("  -") && !line.starts_with("      --") {
             continue;
         }
+
         let head = line.trim_start().split("  ").next().unwrap_or_default();
-        let (names, kind): (Vec<_>, Vec<_>) = head.split(' ').partition(|it| it.starts_with('-'));
+        let (names, value_type): (Vec<_>, Vec<_>) =
+            head.split(' ').partition(|word| word.starts_with('-'));
         // `[=…]` shows the value that the flag has if it stands alone.
-        let takes_next = !kind.is_empty() && !head.contains("[=");
-        let is_it = |flag: &&Flag| {
-            (flag.arity == Arity::Value, flag.on == [Scope::Root]) == (takes_next, is_global)
-        };
-        let named =
-            |name: &str| Some((name.trim_end_matches(',').to_owned(), NEW.iter().find(is_it)?));
-        learned.extend(names.into_iter().filter_map(named));
+        let takes_next = !value_type.is_empty() && !head.contains("[=");
+        let kind = UNKNOWN_FLAG_KINDS.iter().find(|flag| {
+            (flag.arity == Arity::Value) == takes_next && (flag.on == [Scope::Root]) == is_global
+        });
+
+        if let Some(kind) = kind {
+            learned.extend(names.iter().map(|name| (name.trim_end_matches(',').to_owned(), kind)));
+        }
     }
     learned
 }
@@ -115,11 +123,13 @@ Global Flags:
         #[case] asks: bool,
         #[case] expected: &str,
     ) {
-        let (args, mut asked) = (line.split(' ').map(str::to_owned).collect::<Vec<_>>(), false);
+        let args: Vec<_> = line.split(' ').map(str::to_owned).collect();
+        let mut asked = false;
         let read = parse(&args, |_| {
             asked = true;
             Some(HELP.to_owned())
         });
+
         let namespace = read.kube.namespace.as_deref().unwrap_or("-");
         let settings = match (read.problem, &read.release) {
             (None, Some(release)) => format!("{release} {namespace} {}", read.rollback_on_failure),

@@ -13,6 +13,7 @@ pub use self::options::Options;
 use crate::helm::{Environment, Parent, Secret};
 use resolve::{Sources, agreed};
 
+/// Where the value of a setting comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Source {
     /// One of belay's options, by its long name.
@@ -43,6 +44,7 @@ impl fmt::Display for Source {
     }
 }
 
+/// A value with its source.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Sourced<T> {
     pub value: T,
@@ -75,6 +77,7 @@ pub struct Access {
     pub insecure_skip_tls_verify: bool,
 }
 
+/// Where Helm applies the manifests.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Place {
     pub access: Access,
@@ -93,17 +96,17 @@ pub struct Place {
 pub enum LocateError {
     /// Two sources disagree about a setting.
     #[error(
-        "{what}: {one} says {one_value}, but {other} says {other_value}; belay must look where \
-         Helm applies, so make them agree or leave {one} out"
+        "{what}: {ours} says {our_value}, but {helms} says {helms_value}; belay must look where \
+         Helm applies, so make them agree or leave {ours} out"
     )]
     Contradiction {
         /// The setting, as the message names it.
         what: &'static str,
-        one: Source,
+        ours: Source,
         /// `[redacted]` for a secret.
-        one_value: String,
-        other: Source,
-        other_value: String,
+        our_value: String,
+        helms: Source,
+        helms_value: String,
     },
     /// No source gives the setting.
     #[error("{what} is unknown: {why}; add `{add}` to belay's arguments")]
@@ -130,6 +133,7 @@ pub fn locate(
     let helm = parent.helm();
     let mut access = access(&Sources { given, environment, helm })?;
     let namespace = namespace(given, environment, parent)?;
+
     if let Some(why) = why_defaults_are_unknown(parent) {
         if access.kubeconfig.is_none() && access.context.is_none() && access.server.is_none() {
             let add = "--kube-context NAME";
@@ -140,12 +144,15 @@ pub fn locate(
             return Err(LocateError::Unknown { what: "the namespace", why, add });
         }
     }
+
     // `--kube-context ''` selects the current context.
     access.context.take_if(|setting| setting.value.is_empty());
-    let helm_access = helm.and_then(|_| helm_access(&access));
+    let helm_access = if helm.is_some() { helm_access(&access) } else { None };
+
     // If the namespace is belay's, Helm has none. Otherwise the two were already compared.
-    let ours = namespace.as_ref().is_some_and(Sourced::is_belays);
-    Ok(Place { access, helm_access, namespace_must_be_default: helm.is_some() && ours, namespace })
+    let namespace_must_be_default =
+        helm.is_some() && namespace.as_ref().is_some_and(Sourced::is_belays);
+    Ok(Place { access, helm_access, namespace, namespace_must_be_default })
 }
 
 /// Returns the namespace from belay's options, the environment or Helm's command line.
@@ -155,7 +162,7 @@ pub(crate) fn namespace(
     parent: &Parent,
 ) -> Result<Option<Sourced<String>>, LocateError> {
     let sources = Sources { given, environment, helm: parent.helm() };
-    sources.get("the namespace", "namespace", "HELM_NAMESPACE", |it| it.namespace.as_ref())
+    sources.get("the namespace", "namespace", "HELM_NAMESPACE", |flags| flags.namespace.as_ref())
 }
 
 /// Returns the release name from belay's options or Helm's command line.
@@ -179,43 +186,46 @@ fn why_defaults_are_unknown(parent: &Parent) -> Option<String> {
     })
 }
 
-fn access(from: &Sources<'_>) -> Result<Access, LocateError> {
+fn access(sources: &Sources<'_>) -> Result<Access, LocateError> {
     // Helm's flag overrides the variable, even as `=false`.
-    let tls_flag = from.helm.filter(|helm| helm.given.contains(&"kube-insecure-skip-tls-verify"));
-    let helms_tls = tls_flag.map_or(&from.environment.kube, |helm| &helm.kube);
+    let helms_tls = match sources.helm {
+        Some(helm) if helm.given.contains(&"kube-insecure-skip-tls-verify") => &helm.kube,
+        _ => &sources.environment.kube,
+    };
+
     Ok(Access {
-        kubeconfig: from
-            .get("the kubeconfig", "kubeconfig", "KUBECONFIG", |it| it.kubeconfig.as_ref())?,
-        context: from.get("the context", "kube-context", "HELM_KUBECONTEXT", |it| {
-            it.kube_context.as_ref()
+        kubeconfig: sources
+            .get("the kubeconfig", "kubeconfig", "KUBECONFIG", |flags| flags.kubeconfig.as_ref())?,
+        context: sources.get("the context", "kube-context", "HELM_KUBECONTEXT", |flags| {
+            flags.kube_context.as_ref()
         })?,
-        server: from.get("the API server", "kube-apiserver", "HELM_KUBEAPISERVER", |it| {
-            it.kube_apiserver.as_ref()
+        server: sources.get("the API server", "kube-apiserver", "HELM_KUBEAPISERVER", |flags| {
+            flags.kube_apiserver.as_ref()
         })?,
-        token: from
-            .get("the token", "kube-token", "HELM_KUBETOKEN", |it| it.kube_token.as_ref())?,
-        ca_file: from.get(
+        token: sources
+            .get("the token", "kube-token", "HELM_KUBETOKEN", |flags| flags.kube_token.as_ref())?,
+        ca_file: sources.get(
             "the certificate authority",
             "kube-ca-file",
             "HELM_KUBECAFILE",
-            |it| it.kube_ca_file.as_ref(),
+            |flags| flags.kube_ca_file.as_ref(),
         )?,
-        as_user: from.get("the user to act as", "kube-as-user", "HELM_KUBEASUSER", |it| {
-            it.kube_as_user.as_ref()
+        as_user: sources.get("the user to act as", "kube-as-user", "HELM_KUBEASUSER", |flags| {
+            flags.kube_as_user.as_ref()
         })?,
-        as_groups: from.get(
+        as_groups: sources.get(
             "the groups to act as",
             "kube-as-group",
             "HELM_KUBEASGROUPS",
-            |it| Some(&it.kube_as_group).filter(|groups| !groups.is_empty()),
+            |flags| Some(&flags.kube_as_group).filter(|groups| !groups.is_empty()),
         )?,
-        tls_server_name: from.get(
+        tls_server_name: sources.get(
             "the TLS server name",
             "kube-tls-server-name",
             "HELM_KUBETLS_SERVER_NAME",
-            |it| it.kube_tls_server_name.as_ref(),
+            |flags| flags.kube_tls_server_name.as_ref(),
         )?,
-        insecure_skip_tls_verify: from.given.kube.kube_insecure_skip_tls_verify
+        insecure_skip_tls_verify: sources.given.kube.kube_insecure_skip_tls_verify
             || helms_tls.kube_insecure_skip_tls_verify,
     })
 }
@@ -226,7 +236,7 @@ fn helm_access(access: &Access) -> Option<Access> {
     helms.kubeconfig.take_if(|setting| setting.is_belays());
     helms.context.take_if(|setting| setting.is_belays());
     helms.server.take_if(|setting| setting.is_belays());
-    (helms != *access).then_some(helms)
+    if helms == *access { None } else { Some(helms) }
 }
 
 #[cfg(test)]

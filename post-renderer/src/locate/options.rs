@@ -1,3 +1,5 @@
+//! What belay's own options say about where Helm applies.
+
 use crate::{
     helm::KubeFlags,
     locate::{Source, Sourced},
@@ -15,6 +17,7 @@ pub struct Options {
 }
 
 impl Options {
+    /// Pairs the value of an option with its source, which is the flag or its variable.
     pub(super) fn sourced<T>(&self, flag: &'static str, value: Option<T>) -> Option<Sourced<T>> {
         let is_variable = self.variables.iter().any(|name| name == flag);
         let from = if is_variable { Source::BelayVariable(flag) } else { Source::Belay(flag) };

@@ -26,10 +26,11 @@ impl Sources<'_> {
         let ours = self.given.sourced(flag, field(&self.given.kube).cloned());
         let setting_from = |flags, from| Some(Sourced::new(field(flags)?.clone(), from));
         let variable = setting_from(&self.environment.kube, Source::HelmVariable(variable));
+
         // Without a visible Helm, belay's option wins.
         let Some(helm) = self.helm else { return Ok(ours.or(variable)) };
         // A flag with an empty value is unset, but still overrides the variable.
-        let variable = variable.filter(|_| !helm.given.contains(&flag));
+        let variable = if helm.given.contains(&flag) { None } else { variable };
         agreed(what, ours, setting_from(&helm.kube, Source::HelmCommandLine).or(variable))
     }
 }
@@ -43,15 +44,16 @@ pub(super) fn agreed<T: Setting>(
     match (ours, helms) {
         (Some(ours), Some(helms)) if ours.value != helms.value => Err(LocateError::Contradiction {
             what,
-            one: ours.from,
-            one_value: ours.value.shown(),
-            other: helms.from,
-            other_value: helms.value.shown(),
+            ours: ours.from,
+            our_value: ours.value.shown(),
+            helms: helms.from,
+            helms_value: helms.value.shown(),
         }),
         (ours, helms) => Ok(helms.or(ours)),
     }
 }
 
+/// The value of a setting that two sources may disagree about.
 pub(super) trait Setting: Clone + PartialEq + std::fmt::Debug {
     /// Formats the value for an error message.
     fn shown(&self) -> String {

@@ -38,7 +38,7 @@ fn variable(namespace: &str) -> Environment {
 }
 
 #[test]
-fn a_plain_helm_upgrade_tells_everything_by_its_defaults() {
+fn a_plain_helm_upgrade_uses_helms_defaults() {
     let place = locate(&Options::default(), &nothing(), &helm(|_| {}), false).unwrap();
     assert_eq!(place.access, Access::default());
     assert_eq!(place.helm_access, None);
@@ -71,7 +71,7 @@ fn a_plain_helm_upgrade_tells_everything_by_its_defaults() {
     Source::HelmCommandLine
 )]
 #[case::the_option_alone(namespace("shop"), nothing(), None, "shop", OPTION)]
-fn the_namespace_is_told_by(
+fn the_namespace_comes_from_helm_or_else_from_the_option(
     #[case] given: Options,
     #[case] environment: Environment,
     #[case] flag: Option<&str>,
@@ -98,7 +98,7 @@ fn the_namespace_is_told_by(
     None,
     "--namespace says \"a\", but HELM_NAMESPACE says \"b\""
 )]
-fn a_contradiction_fails_and_says_which(
+fn a_contradiction_fails_and_names_both_sources(
     #[case] given: Options,
     #[case] environment: Environment,
     #[case] flag: Option<&str>,
@@ -128,8 +128,12 @@ fn a_token_is_compared_but_never_shown() {
     "cannot be read: this platform does not show it; add `--kube-context NAME`"
 )]
 #[case::no_namespace(shell(), with_context(Options::default(), "prod"), "the namespace is unknown")]
-#[case::an_uncertain_helm(helm(|helm| helm.problem = Some(crate::helm::ParseProblem::Encoding)), Options::default(), "could not be understood in full")]
-fn where_nothing_tells_the_run_fails(
+#[case::an_uncertain_helm(
+    helm(|helm| helm.problem = Some(crate::helm::ParseProblem::Encoding)),
+    Options::default(),
+    "could not be understood in full"
+)]
+fn the_run_fails_if_no_source_gives_the_place(
     #[case] parent: Parent,
     #[case] given: Options,
     #[case] words: &str,
@@ -155,7 +159,7 @@ fn documents_that_all_name_their_namespace_need_no_other() {
 }
 
 #[test]
-fn an_empty_context_says_that_the_current_one_is_meant() {
+fn an_empty_context_selects_the_current_one() {
     let given = with_context(namespace("shop"), "");
     let place = locate(&given, &nothing(), &shell(), false).unwrap();
     assert_eq!(place.access.context, None);

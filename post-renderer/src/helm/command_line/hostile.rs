@@ -78,7 +78,7 @@ fn spelled(scope: Scope) -> impl Strategy<Value = Vec<String>> {
 
 proptest! {
     #[test]
-    fn no_arguments_make_it_panic(args in vec(argument(), 0..12)) {
+    fn random_arguments_never_cause_a_panic(args in vec(argument(), 0..12)) {
         let invocation = parse(&args);
         prop_assert!(invocation.strays.iter().all(|flag| invocation.given.contains(flag)));
     }
@@ -97,7 +97,7 @@ proptest! {
         let mut args = Vec::new();
         for (place, name) in [word, "web", "./chart"].into_iter().enumerate() {
             args.push(name.to_owned());
-            let here = flags.iter().zip(&places).filter(|(_, at)| **at == place);
+            let here = flags.iter().zip(&places).filter(|(_, position)| **position == place);
             args.extend(here.flat_map(|(flag, _)| flag.clone()));
         }
         let invocation = parse(&args);

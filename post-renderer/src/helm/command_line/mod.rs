@@ -29,47 +29,56 @@ pub fn parse(args: &[String]) -> Invocation {
 
 /// Like [`parse`], with more flags known. Also returns the first flag that is still unknown.
 pub(super) fn parse_with(args: &[String], learned: &Learned) -> (Invocation, Option<String>) {
-    let word = command_word(args, learned);
-    let command = word.and_then(|at| args.get(at)).map_or(Command::Foreign, |word| named(word));
+    let command_index = find_command(args, learned);
+    let command = command_index.map_or(Command::Foreign, |index| parse_command(&args[index]));
     let scope = match command {
         Command::Install => Some(Scope::Install),
         Command::Upgrade => Some(Scope::Upgrade),
         Command::Template => Some(Scope::Template),
         Command::Other(_) | Command::Foreign => None,
     };
+
+    // Helm's first pass knows only the global flags.
     let mut draft = Draft::default();
     draft.invocation.command = command;
     pflag::read(args, None, Scope::Root, learned, &mut |flag, value| draft.set(flag, value));
     let Some(scope) = scope else {
         // An unknown flag may have taken the command for its value.
-        let before = &args[..word.unwrap_or(args.len())];
+        let before = &args[..command_index.unwrap_or(args.len())];
         let unknown = pflag::read(before, None, Scope::Root, learned, &mut |_, _| Ok(())).unknown;
         return (draft.finish().with_problem(ParseProblem::Command), unknown);
     };
-    draft.early = mem::take(&mut draft.invocation.given);
+
+    // Its last pass knows the command's flags too.
+    draft.first_pass = mem::take(&mut draft.invocation.given);
     let Parsed { names, problem, unknown } =
-        pflag::read(args, word, scope, learned, &mut |flag, value| draft.set(flag, value));
-    let (release, unnamed) = match draft.release(&names, scope) {
+        pflag::read(args, command_index, scope, learned, &mut |flag, value| draft.set(flag, value));
+    let (release, release_problem) = match draft.release(&names, scope) {
         Ok(release) => (release, None),
         Err(problem) => (None, Some(problem)),
     };
+
     let malformed = draft.malformed();
     let mut invocation = draft.finish();
     invocation.release = release;
-    for problem in [problem, unnamed, malformed].into_iter().flatten() {
+    for problem in [problem, release_problem, malformed].into_iter().flatten() {
         invocation = invocation.with_problem(problem);
     }
     (invocation, unknown)
 }
 
-/// Finds the command as cobra does: the first argument that is neither a flag nor, judging by the
-/// global flags alone, a flag's value.
-fn command_word(args: &[String], learned: &Learned) -> Option<usize> {
-    let mut at = 0;
-    while let Some(word) = args.get(at) {
+/// Returns the index of the command. Like cobra, it takes the first argument that is neither a flag
+/// nor, judging by the global flags alone, a flag's value.
+fn find_command(args: &[String], learned: &Learned) -> Option<usize> {
+    let mut index = 0;
+    while let Some(word) = args.get(index) {
         if word == "--" {
             return None;
         }
+        if !word.is_empty() && !word.starts_with('-') {
+            return Some(index);
+        }
+
         let learned = learned.get(word).copied().filter(|flag| flag.known_to(Scope::Root));
         let stands_alone =
             |flag: Option<&Flag>| flag.or(learned).is_some_and(|flag| flag.arity != Arity::Value);
@@ -79,15 +88,12 @@ fn command_word(args: &[String], learned: &Learned) -> Option<usize> {
                 (None, [b'-', letter]) => !stands_alone(flags::short(*letter, Scope::Root)),
                 _ => false,
             };
-        if !word.is_empty() && !word.starts_with('-') {
-            return Some(at);
-        }
-        at += if takes_next { 2 } else { 1 };
+        index += if takes_next { 2 } else { 1 };
     }
     None
 }
 
-fn named(word: &str) -> Command {
+fn parse_command(word: &str) -> Command {
     match word {
         "install" => Command::Install,
         "upgrade" => Command::Upgrade,
@@ -107,7 +113,7 @@ fn named(word: &str) -> Command {
 struct Draft<'a> {
     invocation: Invocation,
     /// The global flags seen in the first pass.
-    early: Vec<&'static str>,
+    first_pass: Vec<&'static str>,
     server_side: Option<&'a str>,
     dry_run: Option<&'a str>,
     validate: bool,
@@ -118,47 +124,49 @@ struct Draft<'a> {
 impl<'a> Draft<'a> {
     fn set(&mut self, flag: &'static Flag, value: Option<&'a str>) -> Result<(), BadValue> {
         let text = value.unwrap_or_default();
-        let on = match flag.arity {
+        let is_on = match flag.arity {
             Arity::Switch => parse_bool(value.unwrap_or("true")).ok_or(BadValue)?,
             Arity::Value | Arity::OptionalValue => true,
         };
         // An empty value counts as unset.
-        let said = || Some(text.to_owned()).filter(|text| !text.is_empty());
+        let non_empty = || Some(text.to_owned()).filter(|text| !text.is_empty());
         let invocation = &mut self.invocation;
         let kube = &mut invocation.kube;
+
         match flag.meaning {
             Meaning::Nothing => {}
             Meaning::Integer => {
                 text.parse::<i32>().map_err(|_| BadValue)?;
             }
-            Meaning::Namespace => kube.namespace = said(),
-            Meaning::KubeContext => kube.kube_context = said(),
-            Meaning::Kubeconfig => kube.kubeconfig = said().map(PathBuf::from),
-            Meaning::KubeApiserver => kube.kube_apiserver = said(),
-            Meaning::KubeToken => kube.kube_token = said().map(Secret::from),
-            Meaning::KubeCaFile => kube.kube_ca_file = said().map(PathBuf::from),
-            Meaning::KubeAsUser => kube.kube_as_user = said(),
+            Meaning::Namespace => kube.namespace = non_empty(),
+            Meaning::KubeContext => kube.kube_context = non_empty(),
+            Meaning::Kubeconfig => kube.kubeconfig = non_empty().map(PathBuf::from),
+            Meaning::KubeApiserver => kube.kube_apiserver = non_empty(),
+            Meaning::KubeToken => kube.kube_token = non_empty().map(Secret::from),
+            Meaning::KubeCaFile => kube.kube_ca_file = non_empty().map(PathBuf::from),
+            Meaning::KubeAsUser => kube.kube_as_user = non_empty(),
             Meaning::KubeAsGroup => kube.kube_as_group.push(text.to_owned()),
-            Meaning::KubeTlsServerName => kube.kube_tls_server_name = said(),
-            Meaning::KubeInsecureSkipTlsVerify => kube.kube_insecure_skip_tls_verify = on,
+            Meaning::KubeTlsServerName => kube.kube_tls_server_name = non_empty(),
+            Meaning::KubeInsecureSkipTlsVerify => kube.kube_insecure_skip_tls_verify = is_on,
             Meaning::ServerSide if flag.arity == Arity::Switch => {
-                self.server_side = Some(if on { "true" } else { "false" });
+                self.server_side = Some(if is_on { "true" } else { "false" });
             }
             Meaning::ServerSide => self.server_side = Some(text),
             Meaning::DryRun => self.dry_run = Some(value.unwrap_or("client")),
-            Meaning::PostRenderer => invocation.post_renderer = said(),
+            Meaning::PostRenderer => invocation.post_renderer = non_empty(),
             Meaning::Timeout => invocation.timeout = text.parse().ok(),
-            Meaning::Validate => self.validate = on,
-            Meaning::ForceReplace => invocation.force_replace = on,
-            Meaning::TakeOwnership => invocation.take_ownership = on,
-            Meaning::RollbackOnFailure => invocation.rollback_on_failure = on,
-            Meaning::ForceConflicts => invocation.force_conflicts = on,
-            Meaning::IsUpgrade => invocation.is_upgrade = on,
+            Meaning::Validate => self.validate = is_on,
+            Meaning::ForceReplace => invocation.force_replace = is_on,
+            Meaning::TakeOwnership => invocation.take_ownership = is_on,
+            Meaning::RollbackOnFailure => invocation.rollback_on_failure = is_on,
+            Meaning::ForceConflicts => invocation.force_conflicts = is_on,
+            Meaning::IsUpgrade => invocation.is_upgrade = is_on,
             Meaning::OutputDir => invocation.has_output_dir = !text.is_empty(),
-            Meaning::NoHooks => invocation.no_hooks = on,
-            Meaning::GenerateName => self.generate_name = on,
+            Meaning::NoHooks => invocation.no_hooks = is_on,
+            Meaning::GenerateName => self.generate_name = is_on,
             Meaning::NameTemplate => self.name_template = !text.is_empty(),
         }
+
         let is_setting = flag.on == [Scope::Root]
             && !matches!(flag.meaning, Meaning::Nothing | Meaning::Integer);
         if is_setting && !invocation.given.contains(&flag.name) {
@@ -169,11 +177,13 @@ impl<'a> Draft<'a> {
 
     /// Picks the release name from the positional arguments.
     fn release(&self, names: &[&str], scope: Scope) -> Result<Option<String>, ParseProblem> {
-        let made_up = self.generate_name || self.name_template;
+        let is_generated = self.generate_name || self.name_template;
         match names {
-            [_, _] if made_up => Err(ParseProblem::NamedTwice),
+            [_, _] if is_generated => Err(ParseProblem::NamedTwice),
             [release, _] => Ok(Some((*release).to_owned())),
-            [_] if scope == Scope::Template || scope == Scope::Install && made_up => Ok(None),
+            [_] if scope == Scope::Template || (scope == Scope::Install && is_generated) => {
+                Ok(None)
+            }
             _ => Err(ParseProblem::Names { count: names.len() }),
         }
     }
@@ -188,7 +198,8 @@ impl<'a> Draft<'a> {
 
     fn dry_run(&self) -> Result<Option<DryRun>, ParseProblem> {
         let template = self.invocation.command == Command::Template;
-        let read = |text| dry_run(text, template).ok_or(ParseProblem::Value { flag: "dry-run" });
+        let read =
+            |text| parse_dry_run(text, template).ok_or(ParseProblem::Value { flag: "dry-run" });
         let dry_run = self.dry_run.map(read).transpose()?;
         // Only `helm template` has `--validate`.
         Ok(if self.validate { Some(DryRun::Server) } else { dry_run })
@@ -203,10 +214,11 @@ impl<'a> Draft<'a> {
         let server_side = self.server_side().unwrap_or_default();
         let dry_run = self.dry_run().unwrap_or_default();
         let mut invocation = Invocation { server_side, dry_run, ..self.invocation };
-        let late = mem::take(&mut invocation.given);
+        let last_pass = mem::take(&mut invocation.given);
         invocation.strays =
-            self.early.iter().copied().filter(|flag| !late.contains(flag)).collect();
-        invocation.given = without_duplicates(self.early.into_iter().chain(late).collect());
+            self.first_pass.iter().copied().filter(|flag| !last_pass.contains(flag)).collect();
+        invocation.given =
+            without_duplicates(self.first_pass.into_iter().chain(last_pass).collect());
         // Each pass appends the groups again.
         invocation.kube.kube_as_group =
             without_duplicates(mem::take(&mut invocation.kube.kube_as_group));
@@ -221,7 +233,7 @@ fn without_duplicates<T: Clone + Eq + std::hash::Hash>(mut items: Vec<T>) -> Vec
 }
 
 /// Parses a `--dry-run` value. A value that both Helm 3 and Helm 4 accept means the same in both.
-fn dry_run(text: &str, template: bool) -> Option<DryRun> {
+fn parse_dry_run(text: &str, template: bool) -> Option<DryRun> {
     let none = if template { DryRun::Server } else { DryRun::None };
     match text {
         // Helm 4 uses `unset` internally for the flag without a value.

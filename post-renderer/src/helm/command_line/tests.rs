@@ -15,7 +15,7 @@ fn line(text: &str) -> Invocation {
 }
 
 #[test]
-fn a_plain_upgrade_says_its_release_and_nothing_else() {
+fn a_plain_upgrade_sets_only_the_release_and_the_post_renderer() {
     let expected = Invocation {
         release: Some("web".to_owned()),
         command: Command::Upgrade,
@@ -26,11 +26,11 @@ fn a_plain_upgrade_says_its_release_and_nothing_else() {
 }
 
 #[test]
-fn every_flag_ends_in_its_own_field() {
+fn every_flag_sets_its_own_field() {
     let invocation = line(
-        "upgrade web ./chart --namespace shop --kube-context prod --kubeconfig ./k --kube-apiserver \
-         https://prod:6443 --kube-token hunter2 --kube-ca-file ca.pem --kube-as-user deployer \
-         --kube-as-group ops --kube-tls-server-name kube.example.com \
+        "upgrade web ./chart --namespace shop --kube-context prod --kubeconfig ./k \
+         --kube-apiserver https://prod:6443 --kube-token hunter2 --kube-ca-file ca.pem \
+         --kube-as-user deployer --kube-as-group ops --kube-tls-server-name kube.example.com \
          --kube-insecure-skip-tls-verify --server-side false --dry-run=server --install \
          --force-replace --force-conflicts --take-ownership --rollback-on-failure --reuse-values \
          --create-namespace --post-renderer belay --timeout 10m0s",
@@ -101,7 +101,7 @@ fn every_flag_ends_in_its_own_field() {
 #[case("version", Command::Other("version".to_owned()))]
 #[case("up web ./c", Command::Foreign)]
 #[case("UPGRADE web ./c", Command::Foreign)]
-fn the_command_is_the_first_word_that_is_no_flags_value(
+fn the_command_is_the_first_word_that_does_not_belong_to_a_flag(
     #[case] args: &str,
     #[case] command: Command,
 ) {
@@ -187,7 +187,7 @@ fn the_release_is_the_first_of_two_names(#[case] args: &str, #[case] release: Op
 #[case("template", None, false)]
 #[case("template a b c", None, false)]
 #[case("upgrade web ./c --generate-name", None, false)]
-fn a_name_that_helm_makes_up_is_not_known(
+fn a_generated_release_name_is_unknown(
     #[case] args: &str,
     #[case] release: Option<&str>,
     #[case] certain: bool,
@@ -213,7 +213,10 @@ fn a_name_that_helm_makes_up_is_not_known(
 #[case("upgrade web ./c --=x", ParseProblem::Syntax { argument: 4 })]
 #[case("upgrade web ./c ---x", ParseProblem::Syntax { argument: 4 })]
 #[case("upgrade web", ParseProblem::Names { count: 1 })]
-fn what_is_not_understood_hides_the_release(#[case] args: &str, #[case] problem: ParseProblem) {
+fn an_argument_that_is_not_understood_leaves_the_release_unknown(
+    #[case] args: &str,
+    #[case] problem: ParseProblem,
+) {
     let invocation = line(args);
     assert_eq!(invocation.problem, Some(problem));
     assert_eq!(invocation.release, None);
@@ -248,7 +251,7 @@ fn an_unknown_flag_that_holds_its_value_hides_nothing() {
 #[case("upgrade web ./c --dry-run=yes", "dry-run")]
 #[case("template web ./c --dry-run=0", "dry-run")]
 #[case("upgrade web ./c --burst-limit=x", "burst-limit")]
-fn a_value_helm_refuses_leaves_a_doubt_but_the_names(
+fn an_invalid_value_is_a_problem_but_leaves_the_release_known(
     #[case] args: &str,
     #[case] flag: &'static str,
 ) {
@@ -269,7 +272,7 @@ fn a_value_helm_refuses_leaves_a_doubt_but_the_names(
 #[case("install web ./c --server-side=0", Some(ServerSide::False))]
 #[case("install web ./c --server-side=T", Some(ServerSide::True))]
 #[case("template web ./c --server-side=false", Some(ServerSide::False))]
-fn server_side_is_a_switch_but_for_upgrade(
+fn server_side_is_a_switch_except_in_an_upgrade(
     #[case] args: &str,
     #[case] expected: Option<ServerSide>,
 ) {
@@ -311,7 +314,10 @@ fn a_dry_run_is_what_helm_makes_of_its_value(#[case] args: &str, #[case] expecte
 #[case("--force --force-replace=false", false)]
 #[case("--force=false --force-replace", true)]
 #[case("--force=0", false)]
-fn both_names_of_one_switch_set_the_same(#[case] args: &str, #[case] expected: bool) {
+fn the_old_and_the_new_name_of_a_switch_set_the_same_field(
+    #[case] args: &str,
+    #[case] expected: bool,
+) {
     assert_eq!(line(&format!("upgrade web ./c {args}")).force_replace, expected);
     let atomic = args.replace("force-replace", "rollback-on-failure").replace("force", "atomic");
     assert_eq!(line(&format!("install web ./c {atomic}")).rollback_on_failure, expected);
@@ -347,14 +353,14 @@ fn helm_takes_its_own_flags_out_of_other_arguments(
 }
 
 #[test]
-fn a_flag_of_its_own_goes_before_one_out_of_another_argument() {
+fn a_real_flag_wins_over_one_found_inside_another_argument() {
     let invocation = line("upgrade web ./c -n shop --description -note");
     assert_eq!(invocation.kube.namespace.as_deref(), Some("shop"));
     assert_eq!(invocation.strays, [""; 0]);
 }
 
 #[test]
-fn helms_first_reading_ends_at_its_first_error() {
+fn helms_first_pass_ends_at_its_first_error() {
     // `-v` rejects a value that is not a number. That ends the first pass, so only the last one
     // sees the rest.
     let invocation = line("upgrade web ./c -fvalues.yaml --description -note");
@@ -364,7 +370,7 @@ fn helms_first_reading_ends_at_its_first_error() {
 }
 
 #[test]
-fn a_command_that_renders_nothing_still_says_where() {
+fn global_flags_are_read_even_for_a_command_that_renders_nothing() {
     let invocation = line("get manifest web -n shop --kube-context=prod -o yaml");
     assert_eq!(invocation.kube.namespace.as_deref(), Some("shop"));
     assert_eq!(invocation.kube.kube_context.as_deref(), Some("prod"));
@@ -373,7 +379,7 @@ fn a_command_that_renders_nothing_still_says_where() {
 }
 
 #[test]
-fn paths_become_absolute_where_they_are_not() {
+fn relative_paths_become_absolute() {
     let invocation = line("upgrade web ./c --kubeconfig ../k --kube-ca-file /etc/ca.pem");
     let invocation = invocation.resolve(Path::new("/srv/ci"));
     assert_eq!(invocation.kube.kubeconfig.as_deref(), Some(Path::new("/srv/ci/../k")));
@@ -381,7 +387,7 @@ fn paths_become_absolute_where_they_are_not() {
 }
 
 #[test]
-fn a_token_is_nowhere_in_what_is_printed() {
+fn a_token_is_never_printed() {
     let token = "eyJhbGciOi.hunter2.c2ln";
     for args in [
         format!("upgrade web ./c --kube-token {token}"),
@@ -413,6 +419,6 @@ fn a_token_is_nowhere_in_what_is_printed() {
 #[case(ParseProblem::NamedTwice, "the release is both named and to be named")]
 #[case(ParseProblem::Encoding, "an argument is not UTF-8 text")]
 #[case(ParseProblem::Command, "its command runs no post-renderer")]
-fn a_doubt_reads_as_part_of_a_sentence(#[case] problem: ParseProblem, #[case] expected: &str) {
+fn a_problem_reads_as_part_of_a_sentence(#[case] problem: ParseProblem, #[case] expected: &str) {
     assert_eq!(problem.to_string(), expected);
 }

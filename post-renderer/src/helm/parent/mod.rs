@@ -62,23 +62,23 @@ pub fn id() -> Option<u32> {
 
 /// Searches this process's ancestors for Helm.
 pub fn detect() -> Parent {
-    let watched = id();
-    let found = match watched.or_else(|| platform::process(std::process::id()).ok()?.parent) {
+    let parent_id = id();
+    let parent = match parent_id.or_else(|| platform::process(std::process::id()).ok()?.parent) {
         None => Parent::Hidden { why: "this platform does not show it".to_owned() },
         Some(0) => Parent::Hidden { why: "it runs in another PID namespace".to_owned() },
         Some(parent) => search(parent, platform::process),
     };
     // If the parent exited meanwhile, another process may have reused its ID.
-    if id() == watched { found } else { Parent::Hidden { why: "it has ended".to_owned() } }
+    if id() == parent_id { parent } else { Parent::Hidden { why: "it has ended".to_owned() } }
 }
 
-/// Whether OpenTofu or Terraform runs above this process, and only shows what it would do. Its Helm
-/// provider calls a post-renderer in a plan too, and has no command line that tells.
+/// Whether OpenTofu or Terraform runs above this process, and only makes a plan. Its Helm provider
+/// calls a post-renderer for a plan too, and only the command line of OpenTofu itself shows that.
 pub fn is_planning() -> bool {
-    plans(std::process::id(), platform::process)
+    is_planning_above(std::process::id(), platform::process)
 }
 
-fn plans(id: u32, read: impl Fn(u32) -> Result<Process, String>) -> bool {
+fn is_planning_above(id: u32, read: impl Fn(u32) -> Result<Process, String>) -> bool {
     let is_terraform =
         |(_, process): &(u32, Process)| matches!(&*process.program(), "tofu" | "terraform");
     let Some((_, terraform)) = ancestors(id, &read).find(is_terraform) else { return false };
@@ -88,17 +88,19 @@ fn plans(id: u32, read: impl Fn(u32) -> Result<Process, String>) -> bool {
     !matches!(&*command, "apply" | "destroy" | "test")
 }
 
+/// What the operating system shows of a process.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Process {
     parent: Option<u32>,
     executable: Option<PathBuf>,
     /// Starts with the program name.
     arguments: Vec<OsString>,
+    /// Its working directory.
     folder: Option<PathBuf>,
 }
 
 impl Process {
-    /// The base name of its executable, or an empty string if that does not show.
+    /// The base name of its executable, or an empty string if that is not visible.
     fn program(&self) -> String {
         let called = self.executable.as_deref().or(self.arguments.first().map(AsRef::as_ref));
         name::base(&called.map(|path| path.to_string_lossy()).unwrap_or_default()).to_owned()
@@ -115,6 +117,7 @@ fn ancestors(
         .take(MAX_ANCESTORS)
 }
 
+/// Finds the nearest Helm, starting at the parent. Without one, describes the parent itself.
 fn search(parent: u32, read: impl Fn(u32) -> Result<Process, String>) -> Parent {
     let process = match read(parent) {
         Ok(process) => process,
@@ -147,13 +150,16 @@ fn identify(process: &Process) -> Parent {
     let Some((_, arguments)) = arguments.split_first() else {
         return Parent::Hidden { why: format!("the arguments of {program} do not show") };
     };
-    let words: Vec<_> = arguments.iter().map(|one| one.to_string_lossy().into_owned()).collect();
+
+    let words: Vec<_> =
+        arguments.iter().map(|argument| argument.to_string_lossy().into_owned()).collect();
     let help = |command: &str| ask(executable.as_deref()?, &[command, "--help"]);
     let mut invocation =
         Invocation { executable: executable.clone(), ..unknown::parse(&words, help) };
-    if arguments.iter().any(|one| one.to_str().is_none()) {
+    if arguments.iter().any(|argument| argument.to_str().is_none()) {
         invocation = invocation.with_problem(ParseProblem::Encoding);
     }
+
     if invocation.command == Command::Foreign {
         return Parent::Other { program: format!("{program} (a plugin's command)") };
     }

@@ -13,6 +13,7 @@ pub(super) fn process(id: u32) -> Result<Process, String> {
     let wanted = ProcessRefreshKind::nothing().with_exe(Always).with_cmd(Always).with_cwd(Always);
     system.refresh_processes_specifics(ProcessesToUpdate::Some(&[pid]), false, wanted);
     let process = system.process(pid).ok_or_else(|| format!("process {id} could not be read"))?;
+
     let is_exact = !cfg!(target_os = "macos") || !ends_in_a_variable(process.cmd());
     Ok(Process {
         parent: process.parent().map(Pid::as_u32),

@@ -10,13 +10,15 @@ pub(super) fn process(id: u32) -> Result<Process, String> {
             .map_err(|cause| format!("/proc/{id}/{file} could not be read: {cause}"))
     };
     let link = |name| fs::read_link(format!("/proc/{id}/{name}")).ok();
-    let (stat, cmdline) = (read("stat")?, read("cmdline")?);
+    let stat = read("stat")?;
+    let cmdline = read("cmdline")?;
+
     let arguments = cmdline.split_inclusive(|byte| *byte == 0);
     Ok(Process {
         parent: parent(&String::from_utf8_lossy(&stat)),
         executable: link("exe")
-            .map(|path| without(path.as_os_str().as_bytes(), b" (deleted)").into()),
-        arguments: arguments.map(|argument| without(argument, b"\0").into()).collect(),
+            .map(|path| without_suffix(path.as_os_str().as_bytes(), b" (deleted)").into()),
+        arguments: arguments.map(|argument| without_suffix(argument, b"\0").into()).collect(),
         folder: link("cwd"),
     })
 }
@@ -27,6 +29,6 @@ fn parent(stat: &str) -> Option<u32> {
     stat.rsplit_once(") ")?.1.split(' ').nth(1)?.parse().ok()
 }
 
-fn without<'b>(bytes: &'b [u8], suffix: &[u8]) -> &'b OsStr {
+fn without_suffix<'b>(bytes: &'b [u8], suffix: &[u8]) -> &'b OsStr {
     OsStr::from_bytes(bytes.strip_suffix(suffix).unwrap_or(bytes))
 }

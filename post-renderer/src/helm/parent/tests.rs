@@ -43,7 +43,7 @@ fn a_helm_may_have_a_version_and_a_platform_in_its_name(#[case] name: &str) {
 #[case("helm-controller")]
 #[case("xhelm")]
 #[case("myhelm-3")]
-fn other_names_are_no_helm(#[case] name: &str) {
+fn other_names_are_not_helm(#[case] name: &str) {
     assert!(!name::is_helm(name));
 }
 
@@ -79,13 +79,16 @@ fn helm(parent: Parent) -> Invocation {
 #[case("tofu -chdir=prod apply -auto-approve", false)]
 #[case("terraform apply saved.plan", false)]
 #[case("pulumi up", false)]
-fn the_command_line_of_opentofu_tells_a_plan(#[case] line: &str, #[case] expected: bool) {
+fn a_plan_is_recognised_by_the_command_line_of_opentofu(
+    #[case] line: &str,
+    #[case] expected: bool,
+) {
     let lines = ["belay", "terraform-provider-helm_v3.1.2", line, "bash"];
     let read = |id: u32| {
         let words: Vec<_> = lines.get(id as usize).ok_or("refused")?.split(' ').collect();
         Ok(Process { parent: Some(id + 1), ..process(None, &words) })
     };
-    assert_eq!(plans(0, read), expected);
+    assert_eq!(is_planning_above(0, read), expected);
 }
 
 #[test]
@@ -157,7 +160,10 @@ fn nothing_of_another_programs_arguments_is_kept() {
 #[case::no_helm(&["skaffold", "bash"], "other skaffold")]
 #[case::unreadable_above(&["sh", "?", "helm upgrade a c --post-renderer x"], "other sh")]
 #[case::unreadable(&["?", "helm upgrade a c --post-renderer x"], "hidden refused")]
-fn the_nearest_helm_that_runs_a_post_renderer_counts(#[case] lines: &[&str], #[case] found: &str) {
+fn the_nearest_helm_that_runs_a_post_renderer_counts(
+    #[case] lines: &[&str],
+    #[case] expected: &str,
+) {
     let parent = search(0, |id| {
         let line = lines.get(id as usize).filter(|line| **line != "?").ok_or("refused")?;
         Ok(Process { parent: Some(id + 1), ..process(None, &line.split(' ').collect::<Vec<_>>()) })
@@ -165,7 +171,7 @@ fn the_nearest_helm_that_runs_a_post_renderer_counts(#[case] lines: &[&str], #[c
     let release = parent.helm().map(|helm| {
         helm.release.clone().unwrap() + if helm.behind_script { " behind a script" } else { "" }
     });
-    assert_eq!(release.unwrap_or_else(|| kind(&parent)), found);
+    assert_eq!(release.unwrap_or_else(|| kind(&parent)), expected);
 }
 
 #[test]
@@ -176,7 +182,7 @@ fn a_loop_of_process_ids_ends_the_search() {
 
 #[cfg(unix)]
 #[test]
-fn an_argument_that_is_no_text_leaves_a_doubt_and_the_rest() {
+fn an_argument_that_is_not_text_is_a_problem_but_the_rest_is_read() {
     let mut odd = process(None, &["helm", "upgrade", "web", "./c", "-n", "shop", "--set"]);
     odd.arguments.push(std::os::unix::ffi::OsStringExt::from_vec(b"a=\xff".to_vec()));
     let invocation = helm(identify(&odd));
@@ -202,13 +208,16 @@ fn a_running_process_is_read_exactly(
         .stderr(Stdio::null())
         .spawn()
         .unwrap();
-    let (mut input, mut output) = (child.stdin.take().unwrap(), child.stdout.take().unwrap());
+    let mut input = child.stdin.take().unwrap();
+    let mut output = child.stdout.take().unwrap();
+
     // Wait until the child runs. Before that, it still has this process's command line.
     input.write_all(b"x").unwrap();
     output.read_exact(&mut [0]).unwrap();
     let seen = read(child.id());
     drop(input);
     child.wait().unwrap();
+
     let seen = seen.unwrap();
     assert_eq!(seen.arguments[1..], *arguments);
     assert_eq!((seen.parent, seen.folder), (Some(std::process::id()), Some(folder)));
