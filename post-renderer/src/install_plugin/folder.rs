@@ -9,7 +9,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::helm::Helm;
+use super::{InstallError, helm::Helm};
 
 const NAME: &str = "belay";
 const MANIFEST: &str = "plugin.yaml";
@@ -28,19 +28,20 @@ pub fn manifest() -> String {
 }
 
 /// Creates or updates the plugin, and returns its folder.
-pub(super) fn install(helm: &Helm, program: &Path) -> Result<PathBuf, String> {
-    let first = helm.plugins.first().ok_or("HELM_PLUGINS is empty; unset it, or name a folder")?;
+pub(super) fn install(helm: &Helm, program: &Path) -> Result<PathBuf, InstallError> {
+    let first = helm.plugins.first().ok_or(InstallError::NoPluginFolder)?;
     let (folder, is_new) = match installed(helm)? {
         Some(folder) => (folder, false),
         None => (first.join(NAME), true),
     };
-    let failed = |error: io::Error| {
-        let next = match error.kind() {
+    let failed = |cause: io::Error| {
+        let advice = match cause.kind() {
             ErrorKind::AlreadyExists => "move it away",
             _ => "set HELM_PLUGINS to a folder that you can write to",
         };
-        format!("write {}: {error}; {next}", folder.display())
+        InstallError::Write { folder: folder.clone(), cause, advice }
     };
+
     if is_new {
         fs::create_dir_all(first).and_then(|()| fs::create_dir(&folder)).map_err(failed)?;
     }
@@ -55,7 +56,7 @@ pub(super) fn install(helm: &Helm, program: &Path) -> Result<PathBuf, String> {
 
 /// Finds the folder of an earlier installation. Fails if any folder holds another plugin with this
 /// name, because Helm rejects duplicates.
-fn installed(helm: &Helm) -> Result<Option<PathBuf>, String> {
+fn installed(helm: &Helm) -> Result<Option<PathBuf>, InstallError> {
     let mut own = None;
     for plugins in &helm.plugins {
         let entries = fs::read_dir(plugins).and_then(Iterator::collect::<io::Result<Vec<_>>>);
@@ -68,25 +69,27 @@ fn installed(helm: &Helm) -> Result<Option<PathBuf>, String> {
             if text.starts_with(MARK) {
                 own = Some(entry.path());
             } else if plugin.is_ok_and(|plugin| plugin["name"] == NAME) {
-                return Err(format!(
-                    "a plugin named {NAME} is already in {}; to replace it, first run `{} plugin uninstall {NAME}`",
-                    entry.path().display(),
-                    helm.program.display()
-                ));
+                let helm = helm.program.clone();
+                return Err(InstallError::OtherPlugin { folder: entry.path(), helm });
             }
         }
     }
     Ok(own)
 }
 
-fn if_present<T>(path: &Path, read: io::Result<T>) -> Result<Option<T>, String> {
-    read.map(Some).or_else(|error| match error.kind() {
-        ErrorKind::NotFound | ErrorKind::NotADirectory => Ok(None),
-        _ => Err(format!("read {}: {error}; make it readable, or remove it", path.display())),
-    })
+/// Turns the error for a path that does not exist into `None`.
+fn if_present<T>(path: &Path, read: io::Result<T>) -> Result<Option<T>, InstallError> {
+    match read {
+        Ok(value) => Ok(Some(value)),
+        Err(cause) if matches!(cause.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
+            Ok(None)
+        }
+        Err(cause) => Err(InstallError::Read { path: path.to_owned(), cause }),
+    }
 }
 
-/// Writes the manifest last, so that Helm never sees an incomplete plugin.
+/// Puts the program and the manifest into the folder. The manifest comes last, so that Helm never
+/// sees an incomplete plugin.
 fn fill(folder: &Path, program: &Path) -> io::Result<()> {
     let link = folder.join(NAME).with_extension(env::consts::EXE_EXTENSION);
     // The program may have been started through this same link.
@@ -104,5 +107,9 @@ fn fill(folder: &Path, program: &Path) -> io::Result<()> {
 /// Replaces a file atomically, in case Helm is running.
 fn replace(file: &Path, create: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<()> {
     let new = file.with_extension(format!("{}.new", std::process::id()));
-    create(&new).and_then(|()| fs::rename(&new, file)).inspect_err(|_| drop(fs::remove_file(&new)))
+    let result = create(&new).and_then(|()| fs::rename(&new, file));
+    if result.is_err() {
+        let _ = fs::remove_file(&new);
+    }
+    result
 }

@@ -6,6 +6,8 @@ use std::{
     process::Command,
 };
 
+use super::InstallError;
+
 #[derive(Debug)]
 pub(super) struct Helm {
     pub(super) program: PathBuf,
@@ -16,26 +18,27 @@ pub(super) struct Helm {
 
 impl Helm {
     /// Finds Helm on `PATH` under its usual names. Fails if there is none.
-    pub(super) fn on_path() -> Result<Vec<Self>, String> {
-        let (mut found, mut failure) = (Vec::new(), None);
+    pub(super) fn on_path() -> Result<Vec<Self>, InstallError> {
+        let mut helms = Vec::new();
+        let mut failure = None;
         for name in ["helm", "helm4", "helm3"] {
             match Self::ask(Path::new(name)) {
-                Ok(helm) => found.push(helm),
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                Ok(helm) => helms.push(helm),
+                Err(InstallError::AskHelm { cause, .. })
+                    if cause.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => failure = failure.or(Some(error)),
             }
         }
+
         match failure {
             // The one that failed might be Helm 4.
-            Some(error) if !found.iter().any(Self::needs_plugin) => Err(error.to_string()),
-            _ if found.is_empty() => {
-                Err("there is no helm on PATH; install Helm, or name it with --helm".to_owned())
-            }
-            _ => Ok(found),
+            Some(error) if !helms.iter().any(Self::needs_plugin) => Err(error),
+            _ if helms.is_empty() => Err(InstallError::NoHelm),
+            _ => Ok(helms),
         }
     }
 
-    pub(super) fn ask(program: &Path) -> io::Result<Self> {
+    pub(super) fn ask(program: &Path) -> Result<Self, InstallError> {
         let major = ask(program, ["version", "--short"], |version| {
             version.strip_prefix('v')?.split('.').next()?.parse().ok()
         })?;
@@ -50,7 +53,12 @@ impl Helm {
     }
 }
 
-fn ask<T>(program: &Path, words: [&str; 2], read: fn(&str) -> Option<T>) -> io::Result<T> {
+/// Runs Helm with these arguments, and parses what it prints.
+fn ask<T>(
+    program: &Path,
+    words: [&str; 2],
+    parse: fn(&str) -> Option<T>,
+) -> Result<T, InstallError> {
     let answer = Command::new(program).args(words).output().and_then(|output| {
         if !output.status.success() {
             let stderr = String::from_utf8_lossy(&output.stderr);
@@ -58,11 +66,11 @@ fn ask<T>(program: &Path, words: [&str; 2], read: fn(&str) -> Option<T>) -> io::
         }
         let text = String::from_utf8(output.stdout).map_err(io::Error::other)?;
         let text = text.trim_end_matches(['\r', '\n']);
-        read(text).ok_or_else(|| io::Error::other(format!("unexpected answer {text:?}")))
+        parse(text).ok_or_else(|| io::Error::other(format!("unexpected answer {text:?}")))
     });
-    answer.map_err(|error| {
-        let command = format!("{} {}", program.display(), words.join(" "));
-        let message = format!("run `{command}`: {error}; name a working Helm with --helm");
-        io::Error::new(error.kind(), message)
+
+    answer.map_err(|cause| InstallError::AskHelm {
+        command: format!("{} {}", program.display(), words.join(" ")),
+        cause,
     })
 }

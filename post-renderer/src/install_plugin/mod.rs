@@ -50,9 +50,33 @@ pub fn main() -> ExitCode {
     }
 }
 
-fn run(cli: Cli) -> Result<(), String> {
+/// Why the plugin cannot be installed.
+#[derive(Debug, thiserror::Error)]
+enum InstallError {
+    #[error("there is no helm on PATH; install Helm, or name it with --helm")]
+    NoHelm,
+    #[error("run `{command}`: {cause}; name a working Helm with --helm")]
+    AskHelm { command: String, cause: io::Error },
+    #[error("find this program: {0}")]
+    FindProgram(io::Error),
+    #[error("HELM_PLUGINS is empty; unset it, or name a folder")]
+    NoPluginFolder,
+    #[error(
+        "a plugin named belay is already in {}; to replace it, first run `{} plugin uninstall \
+         belay`",
+        folder.display(),
+        helm.display()
+    )]
+    OtherPlugin { folder: PathBuf, helm: PathBuf },
+    #[error("read {}: {cause}; make it readable, or remove it", path.display())]
+    Read { path: PathBuf, cause: io::Error },
+    #[error("write {}: {cause}; {advice}", folder.display())]
+    Write { folder: PathBuf, cause: io::Error, advice: &'static str },
+}
+
+fn run(cli: Cli) -> Result<(), InstallError> {
     let helms = match cli.helm {
-        Some(program) => vec![Helm::ask(&program).map_err(|error| error.to_string())?],
+        Some(program) => vec![Helm::ask(&program)?],
         None => Helm::on_path()?,
     };
     let Some(helm) = helms.iter().find(|helm| helm.needs_plugin()) else {
@@ -63,16 +87,23 @@ fn run(cli: Cli) -> Result<(), String> {
         );
         return Ok(());
     };
-    let program = env::current_exe().map_err(|error| format!("find this program: {error}"))?;
+
+    let program = env::current_exe().map_err(InstallError::FindProgram)?;
     let folder = folder::install(helm, &program)?;
-    let (folder, program) = (folder.display(), program.display());
-    let _ = writeln!(io::stdout(), "Installed the Helm 4 plugin in {folder}. It runs {program}.");
-    if let Some(old) = helms.iter().find(|it| !it.needs_plugin() && it.plugins == helm.plugins) {
+    let _ = writeln!(
+        io::stdout(),
+        "Installed the Helm 4 plugin in {}. It runs {}.",
+        folder.display(),
+        program.display()
+    );
+
+    let shares_folder = |other: &&Helm| !other.needs_plugin() && other.plugins == helm.plugins;
+    if let Some(old) = helms.iter().find(shares_folder) {
         let _ = writeln!(
             io::stderr(),
-            "Warning: {} is Helm 3 and uses the same folder, where it now cannot load its own plugins. \
-             To avoid that, run `{} plugin uninstall belay`, give Helm 4 its own HELM_DATA_HOME, and \
-             install again with --helm.",
+            "Warning: {} is Helm 3 and uses the same folder, where it now cannot load its own \
+             plugins. To avoid that, run `{} plugin uninstall belay`, give Helm 4 its own \
+             HELM_DATA_HOME, and install again with --helm.",
             old.program.display(),
             helm.program.display()
         );

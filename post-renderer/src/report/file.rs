@@ -8,14 +8,12 @@ use std::{
 /// Returns the report's path when `--log-file` is not set: under `$XDG_STATE_HOME` or
 /// `~/.local/state`, or `%LOCALAPPDATA%` on Windows. `None` if those variables are unset.
 pub fn default_path(variable: impl Fn(&str) -> Option<PathBuf>) -> Option<PathBuf> {
-    let absolute = |path: PathBuf| path.is_absolute().then_some(path);
+    let absolute = |name| variable(name).filter(|path| path.is_absolute());
     let state = if cfg!(windows) {
         variable("LOCALAPPDATA")
     } else {
         // The XDG specification says to ignore a relative path.
-        variable("XDG_STATE_HOME")
-            .and_then(absolute)
-            .or_else(|| Some(variable("HOME").and_then(absolute)?.join(".local/state")))
+        absolute("XDG_STATE_HOME").or_else(|| Some(absolute("HOME")?.join(".local/state")))
     };
     Some(state?.join("belay").join("last-run.log"))
 }
@@ -25,29 +23,30 @@ pub fn default_path(variable: impl Fn(&str) -> Option<PathBuf>) -> Option<PathBu
 ///
 /// An error here must not fail the run.
 pub fn write(path: &Path, text: &str) -> io::Result<()> {
-    if let Ok(known) = fs::symlink_metadata(path) {
+    if let Ok(metadata) = fs::symlink_metadata(path) {
         if is_pipe_or_stdout(path) {
             return Err(io::Error::other("it is a pipe, or standard output"));
         }
         // Write to a special file, such as a terminal, instead of replacing it.
-        if !known.is_file() {
+        if !metadata.is_file() {
             return fs::write(path, text);
         }
     } else if let Some(folder) = path.parent().filter(|folder| !folder.as_os_str().is_empty()) {
         fs::create_dir_all(folder)?;
     }
+
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(format!(".{}", std::process::id()));
-    let beside = path.with_file_name(name);
-    let written = write_private(&beside, text).and_then(|()| {
+    let temporary = path.with_file_name(name);
+    let written = write_private(&temporary, text).and_then(|()| {
         // Some file systems flush a file that is renamed over another, which would take as long as
         // the rest of the run.
         let _ = fs::remove_file(path);
-        fs::rename(&beside, path)
+        fs::rename(&temporary, path)
     });
     if written.is_err() {
         // Clean up, but report the original error.
-        let _ = fs::remove_file(&beside);
+        let _ = fs::remove_file(&temporary);
     }
     written
 }
@@ -59,11 +58,11 @@ fn is_pipe_or_stdout(path: &Path) -> bool {
         fd::AsFd as _,
         unix::fs::{FileTypeExt as _, MetadataExt as _},
     };
-    let Ok(there) = fs::metadata(path) else { return false };
+    let Ok(file) = fs::metadata(path) else { return false };
     let stdout = io::stdout().as_fd().try_clone_to_owned().map(fs::File::from);
     let stdout = stdout.and_then(|stdout| stdout.metadata());
-    there.file_type().is_fifo()
-        || stdout.is_ok_and(|stdout| (stdout.dev(), stdout.ino()) == (there.dev(), there.ino()))
+    file.file_type().is_fifo()
+        || stdout.is_ok_and(|stdout| (stdout.dev(), stdout.ino()) == (file.dev(), file.ino()))
 }
 
 #[cfg(not(unix))]
@@ -77,7 +76,8 @@ fn write_private(path: &Path, text: &str) -> io::Result<()> {
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     let mut file = match options.open(path) {
-        // In a folder that others can write to, the name may be somebody's link: never follow one.
+        // In a folder that others can write to, the name may be somebody else's symbolic link,
+        // which must not be followed.
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
             fs::remove_file(path)?;
             options.open(path)?
@@ -102,7 +102,7 @@ mod tests {
         Some("/users/u/.local/state/belay/last-run.log")
     )]
     #[case::nothing(None, None, None)]
-    fn the_report_is_kept_where_state_belongs(
+    fn the_default_path_is_in_the_state_folder(
         #[case] xdg: Option<&str>,
         #[case] home: Option<&str>,
         #[case] expected: Option<&str>,

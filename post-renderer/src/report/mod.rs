@@ -48,7 +48,7 @@ pub struct Report {
     /// The notes that are warnings, for Helm's standard error.
     #[serde(skip)]
     pub alerts: Vec<String>,
-    /// The notes that go there too, but that `--strict` does not refuse.
+    /// The notes that also go to Helm's standard error, but that `--strict` does not refuse.
     #[serde(skip)]
     pub hints: Vec<String>,
 }
@@ -172,7 +172,7 @@ impl Report {
         }
     }
 
-    /// Adds notes that people must see, each once.
+    /// Adds warnings of a harm, each only once. People see them, and `--strict` refuses the run.
     pub fn warn(&mut self, warnings: impl IntoIterator<Item = String>) {
         for warning in warnings {
             if !self.alerts.contains(&warning) {
@@ -182,7 +182,7 @@ impl Report {
         }
     }
 
-    /// Adds notes that people must see, but that tell of no harm by this run.
+    /// Adds notes that people must see, but that report no harm by this run.
     pub fn hint(&mut self, hints: impl IntoIterator<Item = String>) {
         for hint in hints {
             if !self.hints.contains(&hint) {

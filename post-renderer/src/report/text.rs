@@ -1,3 +1,5 @@
+//! Formats a report as plain text.
+
 use std::fmt::Write as _;
 
 use belay_render_rules::one_line;
@@ -10,6 +12,7 @@ pub(super) fn text(report: &Report) -> String {
         // Writing to a String cannot fail.
         let _ = writeln!(text, "{}", one_line(words));
     };
+
     let facts = [
         ("server", &report.server),
         ("context", &report.context),
@@ -22,6 +25,7 @@ pub(super) fn text(report: &Report) -> String {
             line(&format!("{name}: {value} (from: {from})"));
         }
     }
+
     for decision in &report.decisions {
         line(&decision.sentence);
     }
@@ -31,6 +35,7 @@ pub(super) fn text(report: &Report) -> String {
     for note in &report.notes {
         line(&format!("note: {note}"));
     }
+
     if report.succeeded && report.decisions.is_empty() && report.fields.is_empty() {
         line(match report.input.workloads {
             0 => "no workload in the manifests: nothing to decide",
