@@ -35,6 +35,7 @@ macro_rules! kinds {
     };
 }
 
+/// The API version, the kind, the resource name, and whether the kind is namespaced.
 const KINDS: &[(&str, &str, &str, bool)] = kinds! {
     APIService CustomResourceDefinition
     admission::MutatingWebhookConfiguration admission::ValidatingWebhookConfiguration
@@ -53,6 +54,8 @@ const KINDS: &[(&str, &str, &str, bool)] = kinds! {
 
 /// Returns the resource name of a kind, and whether it is namespaced.
 pub(super) fn resource(api_version: &str, kind: &str) -> Option<(&'static str, bool)> {
-    let found = KINDS.iter().find(|known| (known.0, known.1) == (api_version, kind));
-    found.map(|&(.., resource, is_namespaced)| (resource, is_namespaced))
+    let mut kinds = KINDS.iter();
+    let &(.., resource, is_namespaced) =
+        kinds.find(|&&(version, name, ..)| version == api_version && name == kind)?;
+    Some((resource, is_namespaced))
 }

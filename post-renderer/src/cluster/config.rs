@@ -29,26 +29,30 @@ pub struct Destination {
 /// Helm uses.
 pub fn resolve(place: &Place, expected: Option<&str>) -> Result<Destination, ConfigError> {
     let mut destination = load(&place.access)?;
-    let mut default = destination.namespace.value.clone();
+    let mut default_namespace = destination.namespace.value.clone();
     if let Some(helm) = &place.helm_access {
         let helms = load(helm)?;
         ensure_same("the API server", &destination.server.value, &helms.server.value)?;
         if place.namespace.is_none() {
-            ensure_same("the namespace", &default, &helms.namespace.value)?;
+            ensure_same("the namespace", &default_namespace, &helms.namespace.value)?;
         }
-        default = helms.namespace.value;
+        default_namespace = helms.namespace.value;
     }
+
     if let Some(namespace) = &place.namespace {
         if place.namespace_must_be_default {
-            ensure_same("the namespace", &namespace.value, &default)?;
+            ensure_same("the namespace", &namespace.value, &default_namespace)?;
         }
         destination.namespace = namespace.clone();
     }
+
     if let Some(expected) = expected {
         let server = &destination.server.value;
         if normalize_url(server) != normalize_url(expected) {
-            let (server, expected) = (server.clone(), expected.to_owned());
-            return Err(ConfigError::UnexpectedServer { server, expected });
+            return Err(ConfigError::UnexpectedServer {
+                server: server.clone(),
+                expected: expected.to_owned(),
+            });
         }
     }
     Ok(destination)
@@ -67,8 +71,8 @@ fn normalize_url(url: &str) -> String {
     let (Some(scheme), Some(host)) = (uri.scheme_str(), uri.host()) else {
         return url.trim().trim_end_matches('/').to_owned();
     };
-    let default = if scheme == "http" { 80 } else { 443 };
-    let port = uri.port_u16().unwrap_or(default);
+    let default_port = if scheme == "http" { 80 } else { 443 };
+    let port = uri.port_u16().unwrap_or(default_port);
     let host = host.to_ascii_lowercase();
     format!("{scheme}://{host}:{port}{}", uri.path().trim_end_matches('/'))
 }
@@ -77,11 +81,13 @@ fn load(access: &Access) -> Result<Destination, ConfigError> {
     fn value<T>(setting: Option<Sourced<T>>) -> Option<T> {
         setting.map(|setting| setting.value)
     }
+
     let access = access.clone();
     let context_from = (access.context.as_ref().map(|setting| setting.from))
         .or(access.kubeconfig.as_ref().map(|setting| setting.from))
         .unwrap_or(Source::HelmDefault);
     let server_from = access.server.as_ref().map_or(context_from, |setting| setting.from);
+
     let overrides = Overrides {
         kubeconfig: value(access.kubeconfig),
         context: value(access.context),
@@ -97,6 +103,7 @@ fn load(access: &Access) -> Result<Destination, ConfigError> {
         },
         ..Overrides::default()
     };
+
     let endpoint = belay_connect::resolve(&overrides, &belay_connect::environment())
         .map_err(ConfigError::Resolve)?;
     let server = Sourced::new(endpoint.server(), server_from);

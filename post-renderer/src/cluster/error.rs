@@ -55,8 +55,10 @@ impl Cluster {
     /// The error for a request that got no response. It includes all causes, because Helm shows the
     /// user nothing else.
     pub(super) fn unreachable(&self, error: &(dyn std::error::Error + 'static)) -> FetchError {
-        let why = ProxyError::within(error)
-            .map_or_else(|| error_chain(error), |proxy| format!("{proxy}; {}", proxy.hint));
+        let why = match ProxyError::within(error) {
+            Some(proxy) => format!("{proxy}; {}", proxy.hint),
+            None => error_chain(error),
+        };
         self.failed(&format!(
             "cannot be reached: {why}; check the cluster; `--offline`, for `helm template` and \
              client dry runs, contacts none"

@@ -16,7 +16,7 @@ use serde::Deserialize;
 use crate::{
     cluster::{
         Cluster,
-        objects::{JSON, Located, first_then_rest},
+        objects::{FetchedObject, JSON, first_then_rest},
         path::{collection, rule, segment},
         status::check_not_found,
     },
@@ -38,23 +38,22 @@ impl ObjectKey {
 }
 
 /// The result of reading one workload. `Ok(None)` means that it does not exist.
-pub type Fetched = Result<Option<Found>, FetchError>;
+pub type WorkloadRead = Result<Option<LiveWorkload>, FetchError>;
 
-/// What becomes of a container with the upgrade.
+/// Whether Belay follows a container after the upgrade.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outlook {
+pub enum AfterUpgrade {
     /// Its workload will not be followed.
     NoRepo,
-    /// Only other containers will be.
+    /// Only other containers of its workload will be followed.
     LeftOut,
-    Followed {
-        is_followed_now: bool,
-    },
+    /// It will be followed, and may be already.
+    Followed { is_followed_now: bool },
 }
 
 /// A live workload.
 #[derive(Debug)]
-pub struct Found {
+pub struct LiveWorkload {
     kind: WorkloadKind,
     annotations: BTreeMap<String, String>,
     pub(crate) ownership: Ownership,
@@ -63,7 +62,7 @@ pub struct Found {
     containers: Vec<belay_workload::LiveContainer>,
     prefix: AnnotationPrefix,
     /// The response body and request path, so that `--fields all` needs no second GET.
-    answer: Option<(Bytes, String)>,
+    response: Option<(Bytes, String)>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -89,47 +88,67 @@ struct Metadata {
 
 impl Cluster {
     /// Reads each workload with one GET. Results are in the order of `keys`.
-    pub async fn workloads(&self, keys: &[ObjectKey], prefix: &AnnotationPrefix) -> Vec<Fetched> {
+    pub async fn workloads(
+        &self,
+        keys: &[ObjectKey],
+        prefix: &AnnotationPrefix,
+    ) -> Vec<WorkloadRead> {
         first_then_rest(keys.iter().map(|key| self.workload(key, prefix))).await
     }
 
-    pub(crate) async fn workload(&self, key: &ObjectKey, prefix: &AnnotationPrefix) -> Fetched {
+    pub(crate) async fn workload(
+        &self,
+        key: &ObjectKey,
+        prefix: &AnnotationPrefix,
+    ) -> WorkloadRead {
         let ObjectKey { kind, namespace, name } = key;
-        let (api_version, resource) = (kind.api_version(), kind.plural());
+        let api_version = kind.api_version();
+        let resource = kind.plural();
         let workloads = collection(api_version, resource, Some(namespace))?;
         let path = format!("{workloads}/{}", segment(name)?);
+
         let (status, body) = self.get(&path, JSON).await?;
-        let rule = rule(api_version, resource, "get", Some(namespace));
-        let answer = match status {
-            StatusCode::OK => parse(key, &body, prefix)
-                .map(|found| Some(Found { answer: Some((body, path)), ..found })),
-            StatusCode::NOT_FOUND => check_not_found(name, &body).map(|()| None),
-            _ => return Err(self.refused(status, &body, &rule)),
-        };
-        answer.map_err(|why| self.invalid_response(&key.to_string(), &why))
+        let invalid = |why: String| self.invalid_response(&key.to_string(), &why);
+        match status {
+            StatusCode::OK => {
+                let workload = parse(key, &body, prefix).map_err(invalid)?;
+                Ok(Some(LiveWorkload { response: Some((body, path)), ..workload }))
+            }
+            StatusCode::NOT_FOUND => check_not_found(name, &body).map(|()| None).map_err(invalid),
+            _ => {
+                let rule = rule(api_version, resource, "get", Some(namespace));
+                Err(self.refused(status, &body, &rule))
+            }
+        }
     }
 }
 
+/// Parses a workload. The error says why `body` is not the workload that `key` names.
 pub(super) fn parse(
     key: &ObjectKey,
     body: &[u8],
     prefix: &AnnotationPrefix,
-) -> Result<Found, String> {
+) -> Result<LiveWorkload, String> {
     let object: Object = serde_json::from_slice(body).map_err(|error| error.to_string())?;
     let Metadata { name, namespace, annotations, deletion_timestamp, managed_fields: ownership } =
         object.metadata;
+
     if WorkloadKind::of(&object.api_version, &object.kind) != Some(key.kind)
-        || (&name, &namespace) != (&key.name, &key.namespace)
+        || name != key.name
+        || namespace != key.namespace
     {
         return Err("it is another object".to_owned());
     }
     if let Some(undecodable) = ownership.undecodable().first() {
         // The entry that cannot be decoded might own the image.
-        let (manager, problem) = (&undecodable.manager, &undecodable.problem);
-        return Err(format!("its managedFields: the entry of {manager:?}: {problem}"));
+        return Err(format!(
+            "its managedFields: the entry of {:?}: {}",
+            undecodable.manager, undecodable.problem
+        ));
     }
+
     let pod = object.spec.pod().ok_or("it has no pod template")?;
-    Ok(Found {
+    Ok(LiveWorkload {
         kind: key.kind,
         annotations: annotations.unwrap_or_default(),
         ownership,
@@ -137,7 +156,7 @@ pub(super) fn parse(
         is_being_deleted: deletion_timestamp.is_some(),
         containers: pod.containers(),
         prefix: prefix.clone(),
-        answer: None,
+        response: None,
     })
 }
 
@@ -147,11 +166,11 @@ impl std::fmt::Display for ObjectKey {
     }
 }
 
-impl Found {
+impl LiveWorkload {
     /// Returns the whole object, or `None` if it came from a file.
-    pub(crate) fn whole(&self) -> Option<Located> {
-        let (body, path) = self.answer.as_ref()?;
-        Some(Located { value: serde_json::from_slice(body).ok()?, path: Some(path.clone()) })
+    pub(crate) fn whole(&self) -> Option<FetchedObject> {
+        let (body, path) = self.response.as_ref()?;
+        Some(FetchedObject { value: serde_json::from_slice(body).ok()?, path: Some(path.clone()) })
     }
 
     pub fn release_name(&self) -> Option<&str> {
@@ -159,12 +178,15 @@ impl Found {
     }
 
     pub(crate) fn is_in_group(&self) -> bool {
-        self.annotations.contains_key(&self.prefix.key(AnnotationKey::Group))
+        self.annotation(AnnotationKey::Group).is_some()
     }
 
-    /// Its replicas beside those that the chart writes. DaemonSets and CronJobs have none.
+    /// Pairs the live replicas with the chart's. DaemonSets and CronJobs have none.
     pub fn replicas(&self, chart: Option<&str>) -> Option<Replicas> {
-        let number = |text: &str| text.parse::<i64>().map_or_else(|_| text.into(), Into::into);
+        let number = |text: &str| match text.parse::<i64>() {
+            Ok(number) => number.into(),
+            Err(_) => text.into(),
+        };
         let owners = self.ownership.at(&replicas::path()).owners;
         Some(Replicas {
             chart: chart.map(number).unwrap_or_default(),
@@ -190,6 +212,7 @@ impl Found {
         self.owners(&self.kind.container_path(name))
     }
 
+    /// Which images the operator has applied.
     pub(crate) fn applied(&self) -> Applied {
         let release = self.prefix.key(AnnotationKey::Release);
         Applied::of(self.kind, &self.containers, &self.ownership, &release)
@@ -209,50 +232,55 @@ impl Found {
     }
 
     /// The field managers of one of Belay's annotations.
-    pub(crate) fn annotators(&self, key: AnnotationKey) -> Vec<Owner> {
+    pub(crate) fn annotation_owners(&self, key: AnnotationKey) -> Vec<Owner> {
         self.owners(&FieldPath::of_fields(["metadata", "annotations", &self.prefix.key(key)]))
     }
 
     /// Converts the workload and one of its containers into the input of the rules. `was_kept` says
     /// whether the deployed revision holds an image in place of the chart's.
-    pub fn about(
+    pub fn state_of(
         &self,
         name: &ContainerName,
-        outlook: Outlook,
+        after_upgrade: AfterUpgrade,
         was_kept: impl Fn(&str) -> bool,
     ) -> Live {
-        let live = self.containers.iter().find(|live| live.name == *name);
-        let own = |key: String| self.annotations.get(&key).cloned();
+        let image = self.image(name);
         let owners = self.image_owners(name);
         let has = |key| self.annotation(key).is_some();
-        let followed = if outlook == Outlook::NoRepo {
-            let was = has(AnnotationKey::Release) || has(AnnotationKey::Repo);
-            if was { Followed::Formerly } else { Followed::No }
-        } else if let Outlook::Followed { is_followed_now } = outlook {
-            // A rollback that creates the workload again brings back the kept image, but neither the
-            // operator's annotation nor its ownership.
-            let was = has(AnnotationKey::Repo)
-                && (is_followed_now || live.is_none())
-                && (has(AnnotationKey::Release) || live.is_some_and(|live| was_kept(&live.image)));
-            if was { Followed::Yes } else { Followed::No }
-        } else {
-            // Another operator may own the image of a container that Belay leaves out.
-            let is_belays =
-                self.annotators(AnnotationKey::Release).iter().any(|it| owners.contains(it));
-            if is_belays { Followed::Formerly } else { Followed::No }
+
+        let followed = match after_upgrade {
+            AfterUpgrade::NoRepo if has(AnnotationKey::Release) || has(AnnotationKey::Repo) => {
+                Followed::Formerly
+            }
+            AfterUpgrade::NoRepo => Followed::No,
+            AfterUpgrade::LeftOut => {
+                // Another operator may own the image of a container that Belay leaves out.
+                let belay = self.annotation_owners(AnnotationKey::Release);
+                let is_belays = belay.iter().any(|owner| owners.contains(owner));
+                if is_belays { Followed::Formerly } else { Followed::No }
+            }
+            AfterUpgrade::Followed { is_followed_now } => {
+                // A rollback that creates the workload again brings back the kept image, but
+                // neither the operator's annotation nor its ownership.
+                let was_updated = has(AnnotationKey::Repo)
+                    && (is_followed_now || image.is_none())
+                    && (has(AnnotationKey::Release) || image.is_some_and(was_kept));
+                if was_updated { Followed::Yes } else { Followed::No }
+            }
         };
+
         Live::Found(LiveObject {
             followed,
             release_name: self.release_name().map(str::to_owned),
-            release_namespace: own("meta.helm.sh/release-namespace".to_owned()),
-            image_annotation: own(self.prefix.key(AnnotationKey::Image)),
-            container: live.map(|live| LiveContainer { image: live.image.clone(), owners }),
+            release_namespace: self.annotations.get("meta.helm.sh/release-namespace").cloned(),
+            image_annotation: self.annotation(AnnotationKey::Image).map(str::to_owned),
+            container: image.map(|image| LiveContainer { image: image.to_owned(), owners }),
         })
     }
 
     fn owners(&self, path: &FieldPath) -> Vec<Owner> {
-        let answer = self.ownership.at(path);
-        answer.owners.iter().map(|owner| owner.entry.identity().into()).collect()
+        let owners = self.ownership.at(path).owners;
+        owners.iter().map(|owner| owner.entry.identity().into()).collect()
     }
 }
 

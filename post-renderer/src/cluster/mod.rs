@@ -17,10 +17,10 @@ pub use self::{
     client::Cluster,
     config::{Destination, resolve},
     error::ConfigError,
-    live::{Fetched, Found, ObjectKey, Outlook},
+    live::{AfterUpgrade, LiveWorkload, ObjectKey, WorkloadRead},
 };
 pub(crate) use self::{
-    objects::{Located, Reference, concurrently},
+    objects::{FetchedObject, ObjectRef, concurrently},
     record::Records,
-    saved::read_saved,
+    saved::{SavedFileError, SavedObjects, read_saved},
 };

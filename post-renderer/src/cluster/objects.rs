@@ -23,7 +23,7 @@ const MAX_IN_FLIGHT: usize = 16;
 
 /// Identifies an object of any kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Reference<'o> {
+pub(crate) struct ObjectRef<'o> {
     pub(crate) api_version: &'o str,
     pub(crate) kind: &'o str,
     /// Ignored for cluster-scoped kinds.
@@ -31,15 +31,15 @@ pub(crate) struct Reference<'o> {
     pub(crate) name: &'o str,
 }
 
-impl<'o> Reference<'o> {
+impl<'o> ObjectRef<'o> {
     /// `namespace` is the default for an object that does not set one.
     pub(crate) fn of(object: &'o Value, namespace: &'o str) -> Self {
-        let text = |at| object.pointer(at).and_then(Value::as_str).unwrap_or_default();
-        let own = text("/metadata/namespace");
+        let text = |pointer| object.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
+        let own_namespace = text("/metadata/namespace");
         Self {
             api_version: text("/apiVersion"),
             kind: text("/kind"),
-            namespace: if own.is_empty() { namespace } else { own },
+            namespace: if own_namespace.is_empty() { namespace } else { own_namespace },
             name: text("/metadata/name"),
         }
     }
@@ -47,16 +47,16 @@ impl<'o> Reference<'o> {
 
 /// A live object and its API path. The path is `None` if the object came from a file.
 #[derive(Debug, Clone)]
-pub(crate) struct Located {
+pub(crate) struct FetchedObject {
     pub(crate) value: Value,
     pub(crate) path: Option<String>,
 }
 
 /// Runs requests concurrently and returns the results in order.
 pub(crate) async fn concurrently<T>(
-    all: impl IntoIterator<Item = impl Future<Output = T>>,
+    requests: impl IntoIterator<Item = impl Future<Output = T>>,
 ) -> Vec<T> {
-    stream::iter(all).buffered(MAX_IN_FLIGHT).collect().await
+    stream::iter(requests).buffered(MAX_IN_FLIGHT).collect().await
 }
 
 /// Runs the first request alone, so that the others can share its connection.
@@ -75,32 +75,32 @@ impl Cluster {
     /// kind.
     pub(crate) async fn objects(
         &self,
-        wanted: &[Reference<'_>],
-    ) -> Vec<Result<Option<Located>, FetchError>> {
-        let known = |one: &Reference<'_>| built_in::resource(one.api_version, one.kind);
-        let custom = wanted.iter().filter(|one| known(one).is_none());
-        let versions: BTreeSet<_> = custom.map(|one| one.api_version).collect();
+        wanted: &[ObjectRef<'_>],
+    ) -> Vec<Result<Option<FetchedObject>, FetchError>> {
+        let custom_versions: BTreeSet<_> = wanted
+            .iter()
+            .filter(|object| built_in::resource(object.api_version, object.kind).is_none())
+            .map(|object| object.api_version)
+            .collect();
         let discover = async |version| (version, self.discover(version).await);
-        let served = BTreeMap::from_iter(concurrently(versions.into_iter().map(discover)).await);
-        let read = async |one: &Reference<'_>| {
-            let resource = match known(one) {
-                None => {
-                    let resources = served[one.api_version].as_ref().map_err(FetchError::clone)?;
-                    resources.iter().filter(|it| it["kind"] == one.kind).find_map(|it| {
-                        let resource = it["name"].as_str().filter(|name| !name.contains('/'))?;
-                        Some((resource, it["namespaced"] == true))
-                    })
-                }
-                known => known,
-            };
-            match resource.filter(|_| !one.name.is_empty()) {
-                Some(resource) => self.object(*one, resource).await,
-                None => Ok(None),
+        let served = concurrently(custom_versions.into_iter().map(discover)).await;
+        let served = BTreeMap::from_iter(served);
+
+        let read = async |object: &ObjectRef<'_>| {
+            let mut resource = built_in::resource(object.api_version, object.kind);
+            if resource.is_none() {
+                let resources = served[object.api_version].as_ref().map_err(FetchError::clone)?;
+                resource = find_resource(resources, object.kind);
+            }
+            match resource {
+                Some(resource) if !object.name.is_empty() => self.object(*object, resource).await,
+                _ => Ok(None),
             }
         };
         first_then_rest(wanted.iter().map(read)).await
     }
 
+    /// Returns the resources that the API server serves in an API version.
     async fn discover(&self, api_version: &str) -> Result<Vec<Value>, FetchError> {
         let path = base(api_version)?;
         let rule = format!("nonResourceURLs: [\"{path}\"], verbs: [\"get\"] in a ClusterRole");
@@ -109,17 +109,18 @@ impl Cluster {
 
     async fn object(
         &self,
-        wanted: Reference<'_>,
+        wanted: ObjectRef<'_>,
         (resource, is_namespaced): (&str, bool),
-    ) -> Result<Option<Located>, FetchError> {
-        let Reference { api_version, kind, namespace, name } = wanted;
+    ) -> Result<Option<FetchedObject>, FetchError> {
+        let ObjectRef { api_version, kind, namespace, name } = wanted;
         let namespace = is_namespaced.then_some(namespace);
         let path = format!("{}/{}", collection(api_version, resource, namespace)?, segment(name)?);
+
         let (status, body) = self.get(&path, JSON).await?;
         let value: Value = serde_json::from_slice(&body).unwrap_or_default();
         match status {
             StatusCode::OK if value["kind"] == kind && value["metadata"]["name"] == name => {
-                Ok(Some(Located { value, path: Some(path) }))
+                Ok(Some(FetchedObject { value, path: Some(path) }))
             }
             StatusCode::OK => Err(self.invalid_response(&path, "it is another object")),
             StatusCode::NOT_FOUND => check_not_found(name, &body)
@@ -141,15 +142,19 @@ impl Cluster {
             first.push_str("&fieldSelector=");
             first.extend(utf8_percent_encode(selector, NON_ALPHANUMERIC));
         }
-        let (mut all, mut next) = (Vec::new(), Some(first.clone()));
+
+        let rule = rule(api_version, resource, "list", Some(namespace));
+        let mut all = Vec::new();
+        let mut next = Some(first.clone());
         while let Some(path) = next {
-            let rule = rule(api_version, resource, "list", Some(namespace));
             let (items, token) = self.page(&path, "items", &rule).await?;
             all.extend(items);
             next = token.map(|token| {
                 format!("{first}&continue={}", utf8_percent_encode(&token, NON_ALPHANUMERIC))
             });
         }
+
+        // The items of a list lack these two fields.
         for item in all.iter_mut().filter(|item| item.is_object()) {
             item["apiVersion"] = api_version.into();
             item["kind"] = kind.into();
@@ -180,9 +185,12 @@ impl Cluster {
         }
     }
 
+    /// Sends a server-side apply as a dry run.
     async fn try_apply(
         &self,
-        (path, object, manager): (&str, &Value, &str),
+        path: &str,
+        object: &Value,
+        manager: &str,
         force: bool,
     ) -> Result<(StatusCode, Bytes), FetchError> {
         let manager = utf8_percent_encode(manager, NON_ALPHANUMERIC);
@@ -196,7 +204,8 @@ impl Cluster {
     /// Whether validation and admission accept `object` in a forced dry run. `None` if the answer
     /// does not tell.
     pub(crate) async fn accepts(&self, path: &str, object: &Value, manager: &str) -> Option<bool> {
-        match self.try_apply((path, object, manager), true).await.ok()?.0.as_u16() {
+        let (status, _) = self.try_apply(path, object, manager, true).await.ok()?;
+        match status.as_u16() {
             200 | 201 => Some(true),
             400 | 403 | 422 => Some(false),
             _ => None,
@@ -210,15 +219,25 @@ impl Cluster {
         object: &Value,
         manager: &str,
     ) -> Result<Vec<ReportedConflict>, FetchError> {
-        let (status, body) = self.try_apply((path, object, manager), false).await?;
+        let (status, body) = self.try_apply(path, object, manager, false).await?;
         let answer: Value = serde_json::from_slice(&body).unwrap_or_default();
         let conflicts = ReportedConflict::of_status(&answer);
-        if status.is_success() && answer["kind"] == object["kind"] || !conflicts.is_empty() {
+        if (status.is_success() && answer["kind"] == object["kind"]) || !conflicts.is_empty() {
             return Ok(conflicts);
         }
+
         // The error response may quote the Secret's data.
-        let hides = object["kind"].as_str().is_some_and(is_secret);
-        let words = if hides { b"(hidden)" } else { &body[..] };
-        Err(self.refused(status, words, &format!("\"patch\" on {path}")))
+        let is_hidden = object["kind"].as_str().is_some_and(is_secret);
+        let shown_body = if is_hidden { b"(hidden)" } else { &body[..] };
+        Err(self.refused(status, shown_body, &format!("\"patch\" on {path}")))
     }
+}
+
+/// Finds a kind among discovered resources, and returns its name and whether it is namespaced.
+fn find_resource<'r>(resources: &'r [Value], kind: &str) -> Option<(&'r str, bool)> {
+    resources.iter().filter(|resource| resource["kind"] == kind).find_map(|resource| {
+        // A name with a slash is a subresource.
+        let name = resource["name"].as_str().filter(|name| !name.contains('/'))?;
+        Some((name, resource["namespaced"] == true))
+    })
 }

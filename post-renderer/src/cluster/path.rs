@@ -28,7 +28,8 @@ pub(super) fn collection(
     resource: &str,
     namespace: Option<&str>,
 ) -> Result<String, FetchError> {
-    let (base, resource) = (base(version)?, segment(resource)?);
+    let base = base(version)?;
+    let resource = segment(resource)?;
     Ok(match namespace {
         Some(namespace) => format!("{base}/namespaces/{}/{resource}", segment(namespace)?),
         None => format!("{base}/{resource}"),
@@ -38,8 +39,10 @@ pub(super) fn collection(
 /// Formats the RBAC rule that would allow a request.
 pub(super) fn rule(version: &str, resource: &str, verb: &str, namespace: Option<&str>) -> String {
     let group = version.split_once('/').map_or("", |(group, _)| group);
-    let role = namespace
-        .map_or_else(|| "ClusterRole".to_owned(), |name| format!("Role of the namespace {name}"));
+    let role = match namespace {
+        Some(name) => format!("Role of the namespace {name}"),
+        None => "ClusterRole".to_owned(),
+    };
     format!(
         "apiGroups: [\"{group}\"], resources: [\"{resource}\"], verbs: [\"{verb}\"] in a {role}"
     )

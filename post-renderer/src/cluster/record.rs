@@ -49,7 +49,7 @@ pub(crate) struct Records {
 }
 
 impl Cluster {
-    /// This takes one metadata LIST and one GET per record.
+    /// Reads a release's records, with one LIST of their metadata and one GET for each record.
     pub(crate) async fn records(
         &self,
         driver: Driver,
@@ -65,18 +65,20 @@ impl Cluster {
         };
         let wanted = format!("the records of the release {namespace}/{release}");
         let invalid_response = |why: String| self.invalid_response(&wanted, &why);
-        let all = collection("v1", driver.resource(), Some(namespace))?;
+
+        let records_path = collection("v1", driver.resource(), Some(namespace))?;
         let selector = format!("owner=helm,name={release}");
         let query = utf8_percent_encode(&selector, NON_ALPHANUMERIC);
-        let body = get(format!("{all}?labelSelector={query}"), METADATA_LIST, "list").await?;
+        let body =
+            get(format!("{records_path}?labelSelector={query}"), METADATA_LIST, "list").await?;
         let list: List =
-            serde_json::from_slice(&body).map_err(|e| invalid_response(e.to_string()))?;
+            serde_json::from_slice(&body).map_err(|error| invalid_response(error.to_string()))?;
         if !list.kind.ends_with("List") {
             return Err(invalid_response(format!("it is a {}", list.kind)));
         }
 
         let read = async |name: &str| {
-            let body = get(format!("{all}/{}", segment(name)?), JSON, "get").await?;
+            let body = get(format!("{records_path}/{}", segment(name)?), JSON, "get").await?;
             decode(driver, &body).map_err(invalid_response)
         };
         let items =
@@ -126,7 +128,7 @@ mod tests {
     #[case::truncated(secret(r#"{"name":"web","manif"#), false)]
     #[case::no_name(secret(r#"{"apply_method":"ssa"}"#), false)]
     #[case::no_record(secret("[]"), false)]
-    fn only_a_whole_record_is_read(#[case] secret: Vec<u8>, #[case] expected: bool) {
+    fn only_a_complete_record_is_decoded(#[case] secret: Vec<u8>, #[case] expected: bool) {
         assert_eq!(decode(Driver::Secret, &secret).is_ok(), expected);
     }
 }

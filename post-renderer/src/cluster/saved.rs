@@ -1,29 +1,44 @@
 //! Reads live objects from a file that `kubectl get` wrote.
 
-use std::{collections::BTreeMap, path::Path};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
 
 use belay_api::AnnotationPrefix;
 use belay_connect::file;
 use serde_json::Value;
 use tower::BoxError;
 
-use super::{Found, ObjectKey, live};
+use super::{LiveWorkload, ObjectKey, live};
 use crate::scan::WorkloadKind;
 
-/// The workloads in a file, and all objects in it.
-type Saved = (BTreeMap<ObjectKey, Found>, Vec<Value>);
-
-pub(crate) fn read_saved(path: &Path, prefix: &AnnotationPrefix) -> Result<Saved, String> {
-    workloads(path, prefix).map_err(|why| {
-        format!(
-            "read the live objects from {}: {why}; write the file with `kubectl get \
-             deployments,statefulsets,daemonsets,cronjobs -n NAMESPACE -o yaml --show-managed-fields`",
-            path.display()
-        )
-    })
+/// The contents of the file.
+pub(crate) struct SavedObjects {
+    pub(crate) workloads: BTreeMap<ObjectKey, LiveWorkload>,
+    /// All objects, including the workloads.
+    pub(crate) objects: Vec<Value>,
 }
 
-fn workloads(path: &Path, prefix: &AnnotationPrefix) -> Result<Saved, BoxError> {
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "read the live objects from {}: {cause}; write the file with `kubectl get \
+     deployments,statefulsets,daemonsets,cronjobs -n NAMESPACE -o yaml --show-managed-fields`",
+    path.display()
+)]
+pub(crate) struct SavedFileError {
+    path: PathBuf,
+    cause: BoxError,
+}
+
+pub(crate) fn read_saved(
+    path: &Path,
+    prefix: &AnnotationPrefix,
+) -> Result<SavedObjects, SavedFileError> {
+    read(path, prefix).map_err(|cause| SavedFileError { path: path.to_owned(), cause })
+}
+
+fn read(path: &Path, prefix: &AnnotationPrefix) -> Result<SavedObjects, BoxError> {
     let mut workloads = BTreeMap::new();
     let objects = file::objects(&file::read(path)?)?;
     for object in &objects {
@@ -32,17 +47,18 @@ fn workloads(path: &Path, prefix: &AnnotationPrefix) -> Result<Saved, BoxError> 
         if object["metadata"]["managedFields"].as_array().is_none_or(Vec::is_empty) {
             return Err(format!("{key} has no managedFields").into());
         }
-        let found = live::parse(&key, &serde_json::to_vec(object)?, prefix)
+
+        let workload = live::parse(&key, &serde_json::to_vec(object)?, prefix)
             .map_err(|why| format!("{key}: {why}"))?;
-        if workloads.insert(key.clone(), found).is_some() {
+        if workloads.insert(key.clone(), workload).is_some() {
             return Err(format!("{key} is there twice").into());
         }
     }
-    Ok((workloads, objects))
+    Ok(SavedObjects { workloads, objects })
 }
 
 /// Returns `None` if the object is not a workload.
-fn key(object: &Value) -> Result<Option<ObjectKey>, String> {
+fn key(object: &Value) -> Result<Option<ObjectKey>, BoxError> {
     let field = |path: &str| {
         let missing = || format!("an object has no {}", path[1..].replace('/', "."));
         object.pointer(path).and_then(Value::as_str).ok_or_else(missing)

@@ -34,12 +34,12 @@ impl Status {
 /// Checks that a 404 is the API server's `NotFound` for this object. Otherwise a proxy's 404 page
 /// would look like a first install.
 pub(super) fn check_not_found(name: &str, body: &[u8]) -> Result<(), String> {
-    let said = Status::of(body);
-    let of_it = said.details.as_ref().is_some_and(|details| details.name == name);
-    if said.kind == "Status" && said.reason == "NotFound" && of_it {
+    let status = Status::of(body);
+    let names_object = status.details.as_ref().is_some_and(|details| details.name == name);
+    if status.kind == "Status" && status.reason == "NotFound" && names_object {
         return Ok(());
     }
-    Err(format!("a 404 that is not the API server's: {}", said.message))
+    Err(format!("a 404 that is not the API server's: {}", status.message))
 }
 
 #[cfg(test)]
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_words_of_a_server_are_one_bounded_line() {
+    fn a_servers_message_becomes_one_line_of_limited_length() {
         let long = format!("{{\"kind\":\"Status\",\"message\":\"a\\nb{}\"}}", "c".repeat(10_000));
         let message = Status::of(long.as_bytes()).message;
         assert!(message.starts_with("a b") && message.len() == 500, "{message}");

@@ -1,3 +1,5 @@
+//! `belay`'s options. The comments on [`Cli`] and on its values are the text of `--help`.
+
 use std::{
     env,
     ffi::{OsStr, OsString},
@@ -56,7 +58,8 @@ pub struct Cli {
         long,
         value_name = "NAME",
         default_value = "belay-operator",
-        env = "BELAY_OWNER", help_heading = KEEP,
+        env = "BELAY_OWNER",
+        help_heading = KEEP,
         value_delimiter = ','
     )]
     pub owner: Vec<String>,
@@ -66,23 +69,45 @@ pub struct Cli {
         long,
         value_enum,
         default_value = "image,jobs,replicas",
-        env = "BELAY_FIELDS", help_heading = KEEP,
+        env = "BELAY_FIELDS",
+        help_heading = KEEP,
         value_delimiter = ','
     )]
     pub fields: Vec<Fields>,
 
-    /// With --fields all: the field managers whose fields are kept; repeatable. "controllers" stands for
-    /// all but people's tools and deployers, "autoscalers" for those that use the scale subresource
-    #[arg(long, value_name = "NAME", default_value = owners::CONTROLLERS, value_parser = controller, env = "BELAY_KEEP_OWNER", help_heading = KEEP, value_delimiter = ',')]
+    /// With --fields all: the field managers whose fields are kept; repeatable. "controllers"
+    /// stands for all but people's tools and deployers, "autoscalers" for those that use the scale
+    /// subresource
+    #[arg(
+        long,
+        value_name = "NAME",
+        default_value = owners::CONTROLLERS,
+        value_parser = parse_keep_owner,
+        env = "BELAY_KEEP_OWNER",
+        help_heading = KEEP,
+        value_delimiter = ','
+    )]
     pub keep_owner: Vec<String>,
 
     /// With --fields all: keep a controller's value even if the chart changes it, as for a random
     /// value. Example: Secret/tls:.data. Repeatable, or separated by semicolons
-    #[arg(long, value_name = "KIND/NAME:.PATH", env = "BELAY_KEEP_FIELD", help_heading = KEEP, value_delimiter = ';')]
+    #[arg(
+        long,
+        value_name = "KIND/NAME:.PATH",
+        env = "BELAY_KEEP_FIELD",
+        help_heading = KEEP,
+        value_delimiter = ';'
+    )]
     pub keep_field: Vec<KeepField>,
 
     /// The prefix of Belay's annotations
-    #[arg(long, value_name = "P", default_value_t, env = "BELAY_ANNOTATION_PREFIX", help_heading = KEEP)]
+    #[arg(
+        long,
+        value_name = "P",
+        default_value_t,
+        env = "BELAY_ANNOTATION_PREFIX",
+        help_heading = KEEP
+    )]
     pub annotation_prefix: AnnotationPrefix,
 
     /// The Helm release; by default, the one on Helm's command line or the one that the live
@@ -95,7 +120,13 @@ pub struct Cli {
 
     /// Whether Helm uses server-side apply; auto detects it from the input, Helm's command line or
     /// the newest release record
-    #[arg(long, value_enum, default_value_t = ServerSide::Auto, env = "BELAY_SERVER_SIDE", help_heading = PLACE)]
+    #[arg(
+        long,
+        value_enum,
+        default_value_t = ServerSide::Auto,
+        env = "BELAY_SERVER_SIDE",
+        help_heading = PLACE
+    )]
     pub server_side: ServerSide,
 
     /// Fail if the API server is not this one
@@ -112,17 +143,28 @@ pub struct Cli {
         num_args = 0..=1,
         require_equals = true,
         default_missing_value = "true",
-        env = "BELAY_ACCEPT_IMAGE", help_heading = KEEP,
+        env = "BELAY_ACCEPT_IMAGE",
+        help_heading = KEEP,
         value_delimiter = ','
     )]
     accept_image: Vec<String>,
 
     /// Allow the chart to change the image's repository in this run
-    #[arg(long, env = "BELAY_ACCEPT_REPOSITORY", help_heading = KEEP, value_parser = BoolishValueParser::new())]
+    #[arg(
+        long,
+        env = "BELAY_ACCEPT_REPOSITORY",
+        help_heading = KEEP,
+        value_parser = BoolishValueParser::new()
+    )]
     pub accept_repository: bool,
 
     /// Contact no cluster and change nothing
-    #[arg(long, env = "BELAY_OFFLINE", help_heading = RUN, value_parser = BoolishValueParser::new())]
+    #[arg(
+        long,
+        env = "BELAY_OFFLINE",
+        help_heading = RUN,
+        value_parser = BoolishValueParser::new()
+    )]
     pub offline: bool,
 
     /// Contact no cluster and take the live objects from this file, as written by
@@ -131,7 +173,14 @@ pub struct Cli {
     pub live: Option<PathBuf>,
 
     /// Time limit for the whole run
-    #[arg(long, value_name = "D", default_value = "10s", value_parser = duration, env = "BELAY_TIMEOUT", help_heading = RUN)]
+    #[arg(
+        long,
+        value_name = "D",
+        default_value = "10s",
+        value_parser = parse_timeout,
+        env = "BELAY_TIMEOUT",
+        help_heading = RUN
+    )]
     pub timeout: Duration,
 
     /// Save the report to this file instead of the state folder
@@ -139,11 +188,22 @@ pub struct Cli {
     pub log_file: Option<PathBuf>,
 
     /// The format of the report
-    #[arg(long, value_enum, default_value_t = Format::Text, env = "BELAY_REPORT", help_heading = RUN)]
+    #[arg(
+        long,
+        value_enum,
+        default_value_t = Format::Text,
+        env = "BELAY_REPORT",
+        help_heading = RUN
+    )]
     pub report: Format,
 
     /// Write the report to standard output instead of manifests
-    #[arg(long, env = "BELAY_EXPLAIN", help_heading = RUN, value_parser = BoolishValueParser::new())]
+    #[arg(
+        long,
+        env = "BELAY_EXPLAIN",
+        help_heading = RUN,
+        value_parser = BoolishValueParser::new()
+    )]
     pub explain: bool,
 
     /// Do not repeat failures and warnings on Helm's standard error, or on the terminal
@@ -157,7 +217,7 @@ pub struct Cli {
 
     /// The options that select the cluster, with whether each came from a flag or a variable.
     #[arg(skip)]
-    given: Options,
+    place: Options,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -168,7 +228,8 @@ pub enum Fields {
     Jobs,
     /// The replicas of a workload that an HPA or ScaledObject targets.
     Replicas,
-    /// These, and any field that a controller owns and the chart has not changed; reads every object.
+    /// These, and any field that a controller owns and the chart has not changed; reads every
+    /// object.
     All,
 }
 
@@ -200,23 +261,17 @@ pub(crate) struct Reporting {
 }
 
 impl Reporting {
-    /// Extracts these options from a command line that clap rejected. clap stops at the first
-    /// error.
+    /// Extracts these options from a command line that clap has rejected, because clap stops at the
+    /// first error.
     pub(crate) fn salvage(arguments: impl Iterator<Item = OsString>) -> Self {
         let words: Vec<_> = arguments.map(|word| word.to_string_lossy().into_owned()).collect();
-        let value = |option: &str, variable: &str| {
-            let given = words.iter().enumerate().rev().find_map(|(at, word)| {
-                match word.strip_prefix(option)? {
-                    "" => words.get(at + 1).filter(|next| !next.starts_with('-')).cloned(),
-                    rest => rest.strip_prefix('=').map(str::to_owned),
-                }
-            });
-            given.or_else(|| env::var(variable).ok())
-        };
+        let value =
+            |option, variable| last_value(&words, option).or_else(|| env::var(variable).ok());
         let is_on = |option: &str, variable: &str| {
             words.iter().any(|word| word == option)
                 || env::var(variable).is_ok_and(|value| matches!(&*value, "1" | "true"))
         };
+
         let format = value("--report", "BELAY_REPORT").map(|word| Format::from_str(&word, false));
         Self {
             log_file: value("--log-file", "BELAY_LOG_FILE").map(Into::into),
@@ -225,6 +280,14 @@ impl Reporting {
             quiet: is_on("--quiet", "BELAY_QUIET"),
         }
     }
+}
+
+/// Finds the last value of an option, written as `OPTION VALUE` or as `OPTION=VALUE`.
+fn last_value(words: &[String], option: &str) -> Option<String> {
+    words.iter().enumerate().rev().find_map(|(index, word)| match word.strip_prefix(option)? {
+        "" => words.get(index + 1).filter(|next| !next.starts_with('-')).cloned(),
+        rest => rest.strip_prefix('=').map(str::to_owned),
+    })
 }
 
 impl From<Mode> for belay_render_rules::Mode {
@@ -248,12 +311,14 @@ impl Cli {
         let command = Self::command().mut_args(without_empty_variable);
         let mut matches =
             command.try_get_matches_from(arguments.into_iter().map(Into::<OsString>::into))?;
+
         let is_variable =
             |id: &&Id| matches.value_source(id.as_str()) == Some(ValueSource::EnvVariable);
         let variables =
             matches.ids().filter(is_variable).map(|id| id.as_str().replace('_', "-")).collect();
+
         let mut cli = Self::from_arg_matches_mut(&mut matches)?;
-        cli.given = cli.given(variables);
+        cli.place = cli.place_options(variables);
         if cli.keeps(Fields::Jobs) && !cli.keeps(Fields::Image) {
             let why = "--fields jobs copies the images that are kept; use --fields image,jobs";
             return Err(Self::command().error(clap::error::ErrorKind::ArgumentConflict, why));
@@ -265,7 +330,8 @@ impl Cli {
         self.fields.contains(&fields) || self.fields.contains(&Fields::All)
     }
 
-    /// The option also takes the words of a switch, such as `BELAY_ACCEPT_IMAGE=true`.
+    /// Interprets `--accept-image`. Besides names of workloads, it takes the values of a switch, as
+    /// in `BELAY_ACCEPT_IMAGE=true`.
     pub(crate) fn accept_image(&self) -> AcceptImage {
         let command = clap::Command::new("belay");
         let switch =
@@ -294,11 +360,13 @@ impl Cli {
 
     /// The options that select the cluster, namespace and release.
     pub fn place(&self) -> &Options {
-        &self.given
+        &self.place
     }
 
-    fn given(&self, variables: Vec<String>) -> Options {
-        let (mut kube, mut release) = (self.kube.clone(), self.release.clone());
+    fn place_options(&self, variables: Vec<String>) -> Options {
+        let mut kube = self.kube.clone();
+        let mut release = self.release.clone();
+
         // An empty value counts as unset, except for the context.
         for text in [
             &mut release,
@@ -316,7 +384,8 @@ impl Cli {
     }
 }
 
-/// No shell expands the `~` in `--kubeconfig=~/…`, but OpenTofu's provider does in its own settings.
+/// Makes a path absolute, and expands a leading `~`. No shell expands it in `--kubeconfig=~/…`, and
+/// users of OpenTofu's provider expect it to work as in the provider's own settings.
 fn absolute(path: PathBuf) -> PathBuf {
     match (path.strip_prefix("~"), env::home_dir()) {
         (Ok(rest), Some(home)) if !path.exists() => home.join(rest),
@@ -332,7 +401,7 @@ fn without_empty_variable(argument: Arg) -> Arg {
     if unset { argument.env(Resettable::Reset) } else { argument }
 }
 
-fn controller(name: &str) -> Result<String, &'static str> {
+fn parse_keep_owner(name: &str) -> Result<String, &'static str> {
     match name.trim() {
         "" => Err("a field manager has a name"),
         name if owners::may_be_listed(name) => Ok(name.to_owned()),
@@ -341,7 +410,7 @@ fn controller(name: &str) -> Result<String, &'static str> {
 }
 
 /// Parses a duration such as `10s`, `1m30s` or `500ms`.
-fn duration(text: &str) -> Result<Duration, String> {
+fn parse_timeout(text: &str) -> Result<Duration, String> {
     let duration = match text.strip_suffix("ms") {
         Some(number) => {
             Duration::from_millis(number.parse().map_err(|_| format!("{text:?} is no duration"))?)
@@ -387,7 +456,7 @@ mod tests {
     #[case("ten", None)]
     #[case("-1s", None)]
     fn a_timeout_is_a_duration(#[case] text: &str, #[case] milliseconds: Option<u64>) {
-        assert_eq!(duration(text).ok(), milliseconds.map(Duration::from_millis));
+        assert_eq!(parse_timeout(text).ok(), milliseconds.map(Duration::from_millis));
     }
 
     #[rstest]
@@ -423,7 +492,7 @@ mod tests {
     #[case(&["belay", "--fields", "jobs"])]
     #[case(&["belay", "--keep-owner", "vault,kubectl-edit"])]
     #[case(&["belay", "--server-side"])]
-    fn usage_errors_are_told_by_clap(#[case] words: &[&str]) {
+    fn wrong_usage_is_an_error_for_standard_error(#[case] words: &[&str]) {
         let error = Cli::parse_from(words).unwrap_err();
         assert!(error.use_stderr());
     }

@@ -1,13 +1,13 @@
-//! Answers empty input.
+//! Decides what to do with empty input.
 //!
-//! Helm deletes whatever the output lacks. That is right for a chart that renders nothing, and a
+//! Helm deletes whatever the output lacks. That is right for a chart that renders nothing, but a
 //! disaster if a script has swallowed the manifests. Only Helm's command line tells the two apart.
 
 use std::{env, fs, path::Path};
 
 use crate::{
-    helm::{Command, Invocation, Parent, ask::ask},
-    program::{Context, read::observe},
+    helm::{Command, Invocation, Parent},
+    program::{Context, process::error::RunError, read::observe},
     report::Report,
     scan::Manifest,
 };
@@ -15,37 +15,35 @@ use crate::{
 /// Helm 4 rejects empty output, but accepts this.
 const NO_DOCUMENT: &[u8] = b"# belay: the chart renders no document\n";
 
-const DANGER: &str = "the input is empty, which would delete every object of the release. If a \
-    script runs belay, check that it passes the manifests on. If the chart is meant to render \
-    nothing, upgrade once with `--post-renderer belay` or with no post-renderer";
-
 pub(super) fn answer<'i>(
     context: &Context,
     manifest: &Manifest<'i>,
     report: &mut Report,
-) -> Result<&'i [u8], String> {
+) -> Result<&'i [u8], RunError> {
     let is_helm_4 = context.environment.plugin_name.is_some();
     if !may_delete(context, manifest, report)? {
         return Ok(if is_helm_4 && is_fed_by_helm(context) { NO_DOCUMENT } else { manifest.input });
     }
-    // Helm 3 accepts empty output, and may have the variable from a plugin that runs it.
-    if !is_helm_4 || context.parent.helm().is_some_and(is_helm_3) {
-        return Err(DANGER.to_owned());
+
+    // Helm 4 rejects empty output by itself, but Helm 3 accepts it. And Helm 3 has the plugin's
+    // variable too if a plugin runs it.
+    if !is_helm_4 || context.parent.helm().is_some_and(may_be_helm_3) {
+        return Err(RunError::EmptyInput);
     }
-    report.warn([DANGER.to_owned()]);
+    report.warn([RunError::EmptyInput.to_string()]);
     Ok(manifest.input)
 }
 
-fn is_helm_3(helm: &Invocation) -> bool {
-    let version = helm.executable.as_deref().and_then(|helm| ask(helm, &["version", "--short"]));
-    version.is_none_or(|version| version.starts_with("v3."))
+fn may_be_helm_3(helm: &Invocation) -> bool {
+    helm.ask_version().is_none_or(|version| version.starts_with("v3."))
 }
 
+/// Whether empty output might delete objects that the chart still renders.
 fn may_delete(
     context: &Context,
     manifest: &Manifest<'_>,
     report: &mut Report,
-) -> Result<bool, String> {
+) -> Result<bool, RunError> {
     let is_upgrade = match context.parent.helm() {
         Some(helm) => helm.command == Command::Upgrade && !helm.is_dry_run(),
         // Without the release's name, an install of a chart with nothing but hooks looks the same.
@@ -81,10 +79,11 @@ fn is_named_by_helm(context: &Context) -> bool {
 
 /// Looks a bare name up on `PATH`, as Helm 3 does.
 fn is_this_program(name: &Path) -> bool {
-    let mut folders = vec![".".into()];
-    if name.components().count() == 1 {
-        folders = env::split_paths(&env::var_os("PATH").unwrap_or_default()).collect();
-    }
+    let folders = if name.components().count() == 1 {
+        env::split_paths(&env::var_os("PATH").unwrap_or_default()).collect()
+    } else {
+        vec![".".into()]
+    };
     let with_suffix = format!("{}{}", name.display(), env::consts::EXE_SUFFIX);
     let mut files =
         folders.iter().flat_map(|folder| [folder.join(name), folder.join(&with_suffix)]);
@@ -93,7 +92,8 @@ fn is_this_program(name: &Path) -> bool {
     named.is_some() && named == env::current_exe().and_then(fs::canonicalize).ok()
 }
 
-/// In a script, empty input may come from a failed step.
+/// Whether the input comes straight from Helm. In a script, empty input may come from a failed
+/// step.
 fn is_fed_by_helm(context: &Context) -> bool {
     let is_redirected = fs::metadata("/dev/stdin").is_ok_and(|stdin| stdin.is_file());
     !is_redirected && !context.parent.helm().is_some_and(|helm| helm.behind_script)

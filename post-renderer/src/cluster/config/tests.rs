@@ -21,17 +21,17 @@ users:
 ";
 
 /// A temporary kubeconfig, and the `Access` that results from passing it to Helm's `--kubeconfig`.
-struct Bed {
+struct Fixture {
     _folder: tempfile::TempDir,
     access: Access,
 }
 
-fn bed() -> Bed {
+fn fixture() -> Fixture {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("kubeconfig");
     fs::write(&path, KUBECONFIG).unwrap();
     let kubeconfig = Some(Sourced::new(path, Source::HelmCommandLine));
-    Bed { _folder: folder, access: Access { kubeconfig, ..Access::default() } }
+    Fixture { _folder: folder, access: Access { kubeconfig, ..Access::default() } }
 }
 
 fn place(access: Access) -> Place {
@@ -43,25 +43,24 @@ fn ours(value: &str) -> Sourced<String> {
 }
 
 #[test]
-fn the_current_context_tells_server_and_namespace() {
-    let found = resolve(&place(bed().access), None).unwrap();
-    assert_eq!(found.server.value, "https://Dev.example:6443");
-    assert_eq!(found.context.map(|setting| setting.value).as_deref(), Some("dev"));
-    assert_eq!(found.namespace.value, "shop");
+fn the_current_context_gives_server_and_namespace() {
+    let destination = resolve(&place(fixture().access), None).unwrap();
+    assert_eq!(destination.server.value, "https://Dev.example:6443");
+    assert_eq!(destination.context.map(|setting| setting.value).as_deref(), Some("dev"));
+    assert_eq!(destination.namespace.value, "shop");
 }
 
 #[test]
 fn a_context_without_a_namespace_means_default() {
-    let access = Access { context: Some(ours("prod")), ..bed().access };
-    let Bed { _folder, access: files } = bed();
-    let access = Access { kubeconfig: files.kubeconfig, ..access };
+    let fixture = fixture();
+    let access = Access { context: Some(ours("prod")), ..fixture.access };
     assert_eq!(resolve(&place(access), None).unwrap().namespace.value, "default");
 }
 
 #[test]
-fn an_unknown_context_is_an_error_with_those_there_are() {
-    let bed = bed();
-    let access = Access { context: Some(ours("test")), ..bed.access };
+fn an_unknown_context_is_an_error_that_lists_the_known_ones() {
+    let fixture = fixture();
+    let access = Access { context: Some(ours("test")), ..fixture.access };
     let error = resolve(&place(access), None).unwrap_err().to_string();
     assert_eq!(
         error,
@@ -70,7 +69,7 @@ fn an_unknown_context_is_an_error_with_those_there_are() {
 }
 
 #[test]
-fn a_kubeconfig_that_is_told_must_be_there() {
+fn a_named_kubeconfig_must_exist() {
     let kubeconfig = Some(Sourced::new(PathBuf::from("/nowhere/at/all"), Source::HelmCommandLine));
     let error = resolve(&place(Access { kubeconfig, ..Access::default() }), None).unwrap_err();
     assert!(error.to_string().contains("/nowhere/at/all"), "{error}");
@@ -83,8 +82,8 @@ fn a_kubeconfig_that_is_told_must_be_there() {
 #[case("https://prod.example:443", false)]
 #[case("http://dev.example:6443", false)]
 fn only_the_expected_server_is_used(#[case] expected: &str, #[case] fits: bool) {
-    let bed = bed();
-    match resolve(&place(bed.access), Some(expected)) {
+    let fixture = fixture();
+    match resolve(&place(fixture.access), Some(expected)) {
         Ok(_) => assert!(fits),
         Err(error @ ConfigError::UnexpectedServer { .. }) => {
             assert!(!fits && !error.to_string().contains("secret"), "{error}");
@@ -96,13 +95,13 @@ fn only_the_expected_server_is_used(#[case] expected: &str, #[case] fits: bool) 
 #[rstest]
 #[case::the_same_server_and_namespace("copy", None)]
 #[case::another_server("prod", Some("the API server"))]
-fn an_option_in_place_of_a_default_of_helms_must_lead_there(
+fn an_option_that_overrides_helms_default_must_lead_to_the_same_server(
     #[case] context: &str,
     #[case] differs: Option<&str>,
 ) {
-    let bed = bed();
-    let access = Access { context: Some(ours(context)), ..bed.access.clone() };
-    let place = Place { helm_access: Some(bed.access), ..place(access) };
+    let fixture = fixture();
+    let access = Access { context: Some(ours(context)), ..fixture.access.clone() };
+    let place = Place { helm_access: Some(fixture.access), ..place(access) };
     let error = resolve(&place, None).err().map(|error| error.to_string());
     assert_eq!(error.is_some(), differs.is_some(), "{error:?}");
     assert!(error.unwrap_or_default().contains(differs.unwrap_or_default()));
@@ -115,15 +114,15 @@ fn a_namespace_in_place_of_helms_default_must_be_that_default(
     #[case] namespace: &str,
     #[case] fits: bool,
 ) {
-    let bed = bed();
+    let fixture = fixture();
     let namespace = Some(Sourced::new(namespace.to_owned(), Source::Belay("namespace")));
-    let place = Place { namespace, namespace_must_be_default: true, ..place(bed.access) };
+    let place = Place { namespace, namespace_must_be_default: true, ..place(fixture.access) };
     assert_eq!(resolve(&place, None).is_ok(), fits);
 }
 
 #[test]
 fn an_option_overrides_what_the_kubeconfig_says() {
-    let bed = bed();
+    let fixture = fixture();
     let text = |value: &str| Some(Sourced::new(value.to_owned(), Source::HelmCommandLine));
     let access = Access {
         server: text("10.0.0.1:6443"),
@@ -132,24 +131,24 @@ fn an_option_overrides_what_the_kubeconfig_says() {
         as_groups: Some(Sourced::new(vec!["dev".to_owned()], Source::HelmCommandLine)),
         tls_server_name: text("kubernetes"),
         insecure_skip_tls_verify: true,
-        ..bed.access
+        ..fixture.access
     };
-    let found = resolve(&place(access), None).unwrap();
+    let destination = resolve(&place(access), None).unwrap();
     assert_eq!(
-        found.server,
+        destination.server,
         Sourced::new("https://10.0.0.1:6443".to_owned(), Source::HelmCommandLine)
     );
-    assert_eq!(found.config.auth_info.impersonate.as_deref(), Some("alice"));
-    assert_eq!(found.config.auth_info.impersonate_groups, Some(vec!["dev".to_owned()]));
-    assert_eq!(found.config.tls_server_name.as_deref(), Some("kubernetes"));
-    assert!(found.config.accept_invalid_certs);
+    assert_eq!(destination.config.auth_info.impersonate.as_deref(), Some("alice"));
+    assert_eq!(destination.config.auth_info.impersonate_groups, Some(vec!["dev".to_owned()]));
+    assert_eq!(destination.config.tls_server_name.as_deref(), Some("kubernetes"));
+    assert!(destination.config.accept_invalid_certs);
 }
 
 #[test]
 fn an_authority_without_a_certificate_is_an_error() {
-    let bed = bed();
-    let path = bed.access.kubeconfig.as_ref().unwrap().value.clone();
+    let fixture = fixture();
+    let path = fixture.access.kubeconfig.as_ref().unwrap().value.clone();
     let ca_file = Some(Sourced::new(path, Source::HelmCommandLine));
-    let error = resolve(&place(Access { ca_file, ..bed.access }), None).unwrap_err();
+    let error = resolve(&place(Access { ca_file, ..fixture.access }), None).unwrap_err();
     assert!(error.to_string().ends_with("it holds no certificate"), "{error}");
 }

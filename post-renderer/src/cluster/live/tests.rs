@@ -31,18 +31,21 @@ fn deployment(annotations: &Value) -> Value {
     })
 }
 
-fn found(annotations: &Value) -> Found {
+fn parsed(annotations: &Value) -> LiveWorkload {
     let body = deployment(annotations).to_string();
     parse(&key(), body.as_bytes(), &AnnotationPrefix::default()).unwrap()
 }
 
-fn about(found: &Found, list: ContainerList, container: &str) -> LiveObject {
+fn state_of(workload: &LiveWorkload, list: ContainerList, container: &str) -> LiveObject {
     let name =
         ContainerName { is_init: list == ContainerList::InitContainers, name: container.into() };
-    let is_followed_now = found.followed().contains(&name);
-    let outlook =
-        if is_followed_now { Outlook::Followed { is_followed_now } } else { Outlook::LeftOut };
-    match found.about(&name, outlook, |_| false) {
+    let is_followed_now = workload.followed().contains(&name);
+    let after_upgrade = if is_followed_now {
+        AfterUpgrade::Followed { is_followed_now }
+    } else {
+        AfterUpgrade::LeftOut
+    };
+    match workload.state_of(&name, after_upgrade, |_| false) {
         Live::Found(object) => object,
         other => panic!("{other:?}"),
     }
@@ -56,17 +59,17 @@ fn annotations(more: &[(&str, &str)]) -> Value {
 
 #[test]
 fn a_container_is_found_by_list_and_name_with_its_owners() {
-    let found = found(&annotations(&[("meta.helm.sh/release-name", "web")]));
-    let app = about(&found, ContainerList::Containers, "app").container.unwrap();
+    let workload = parsed(&annotations(&[("meta.helm.sh/release-name", "web")]));
+    let app = state_of(&workload, ContainerList::Containers, "app").container.unwrap();
     assert_eq!(app.image, "web:2");
     assert_eq!(app.owners.len(), 1);
     assert_eq!(app.owners[0].to_string(), "belay-operator, Apply");
-    let init = about(&found, ContainerList::InitContainers, "app").container.unwrap();
+    let init = state_of(&workload, ContainerList::InitContainers, "app").container.unwrap();
     assert_eq!((init.image.as_str(), init.owners.len()), ("init:1", 0));
-    let empty = about(&found, ContainerList::InitContainers, "empty").container.unwrap();
+    let empty = state_of(&workload, ContainerList::InitContainers, "empty").container.unwrap();
     assert_eq!(empty.image, "");
-    assert_eq!(about(&found, ContainerList::Containers, "other").container, None);
-    assert_eq!(found.release_name(), Some("web"));
+    assert_eq!(state_of(&workload, ContainerList::Containers, "other").container, None);
+    assert_eq!(workload.release_name(), Some("web"));
 }
 
 #[rstest]
@@ -84,7 +87,7 @@ fn belay_follows_the_containers_that_its_annotation_names(
     #[case] expected: bool,
 ) {
     let more: Vec<_> = names.iter().map(|names| ("belay.dev/container", *names)).collect();
-    let followed = about(&found(&annotations(&more)), list, container).followed;
+    let followed = state_of(&parsed(&annotations(&more)), list, container).followed;
     assert_eq!(followed == Followed::Yes, expected, "{followed:?}");
 }
 
@@ -99,7 +102,10 @@ fn belay_follows_the_containers_that_its_annotation_names(
     json!({"metadata": {"managedFields": [{"manager": "x", "operation": "Apply", "fieldsType": "FieldsV2", "fieldsV1": {}}]}}),
     "managedFields"
 )]
-fn an_answer_that_is_not_the_object_is_no_object(#[case] patch: Value, #[case] words: &str) {
+fn a_response_that_is_not_the_wanted_workload_is_an_error(
+    #[case] patch: Value,
+    #[case] words: &str,
+) {
     let mut body = deployment(&json!({}));
     merge(&mut body, &patch);
     let error = parse(&key(), body.to_string().as_bytes(), &AnnotationPrefix::default());
@@ -123,7 +129,7 @@ fn merge(value: &mut Value, patch: &Value) {
 #[case::empty("")]
 #[case::an_empty_object("{}")]
 #[case::a_list(r#"{"apiVersion":"apps/v1","kind":"DeploymentList","items":[]}"#)]
-fn what_is_no_deployment_is_no_object(#[case] body: &str) {
+fn a_response_that_is_not_a_deployment_is_an_error(#[case] body: &str) {
     parse(&key(), body.as_bytes(), &AnnotationPrefix::default()).unwrap_err();
 }
 

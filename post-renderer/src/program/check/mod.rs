@@ -11,11 +11,13 @@ pub(super) use self::validate::give_up_invalid_values;
 use crate::{
     program::{
         decide::Decisions,
+        process::error::RunError,
         read::{Facts, Reader, Run},
     },
     report::Report,
 };
 
+/// Runs the checks that need the edited manifests. Most of them only warn.
 pub(super) fn output(
     run: &Run<'_>,
     reader: &Reader,
@@ -23,8 +25,8 @@ pub(super) fn output(
     decisions: &Decisions<'_>,
     output: &[u8],
     report: &mut Report,
-) -> Result<(), String> {
-    way_back::Check { run, reader, decisions }.output(output, report)?;
+) -> Result<(), RunError> {
+    way_back::RollbackCheck { run, reader, decisions }.check(output, report)?;
     report.warn(record_size::warning(run.observed, &decisions.fields, output));
     if run.is_helm_4 {
         report.warn(newline::warnings(run));

@@ -1,65 +1,77 @@
-//! Warns where Helm 4 has cut the last newline off a block of text at the end of a document. It does
-//! so only for a post-renderer, and hands over `|-` where the chart has `|`.
+//! Warns if Helm 4 has cut the last newline off a block of text at the end of a document.
+//!
+//! Helm does that only when it runs a post-renderer, and passes on `|-` where the chart has `|`. So
+//! adding `belay` could change a configuration file in a ConfigMap.
 
 use std::cell::LazyCell;
 
 use belay_ownership::{Element, FieldPath};
 use serde_json::Value;
 
-use crate::{helm::ask::ask, program::read::Run, scan::FILENAME_ANNOTATION};
+use crate::{
+    helm::Invocation,
+    program::read::Run,
+    scan::{FILENAME_ANNOTATION, Manifest},
+};
 
 /// These versions cut every document that another one follows in its file. The others cut only a
 /// file that does not end with a newline.
-const CUTTING: [&str; 4] = ["v4.2.0", "v4.2.1", "v4.2.2", "v4.2.3"];
+const CUTTING_VERSIONS: [&str; 4] = ["v4.2.0", "v4.2.1", "v4.2.2", "v4.2.3"];
 
 pub(super) fn warnings(Run { context, manifest, observed, .. }: &Run<'_>) -> Vec<String> {
     let (objects, _) = manifest.objects(ends_in_a_cut_block);
     if objects.is_empty() {
         return Vec::new();
     }
+
     let names: Vec<_> = objects.iter().map(|object| observed.reference(object).name).collect();
     let history = observed.history(|document| names.iter().any(|name| document.contains(name)));
     let helm_cuts = LazyCell::new(|| {
-        let helm = context.parent.helm().and_then(|helm| helm.executable.as_deref());
-        let version = helm.and_then(|helm| ask(helm, &["version", "--short"])).unwrap_or_default();
-        CUTTING.contains(&version.split(['+', '-', '\n']).next().unwrap_or_default())
+        let version = context.parent.helm().and_then(Invocation::ask_version).unwrap_or_default();
+        CUTTING_VERSIONS.contains(&version.split(['+', '-', '\n']).next().unwrap_or_default())
     });
-    let template = |document: usize| {
-        let body = str::from_utf8(manifest.documents.get(document)?.body(manifest.input)).ok()?;
-        let rest =
-            body.split_once(FILENAME_ANNOTATION)?.1.trim_start_matches([':', ' ', '\'', '"']);
-        rest.split(['\'', '"', '\n']).next()
-    };
-    let warning = |object: &crate::scan::Object| {
-        let (path, text) = last_text(&object.value)?;
+
+    let mut warnings = Vec::new();
+    for object in &objects {
+        let Some((path, text)) = last_text(&object.value) else { continue };
         let previous = history.as_ref().ok().and_then(|history| history.of(&object.value).ok());
-        let is_followed = || template(object.document) == template(object.document + 1);
-        let verb = match previous.and_then(|it| it.text(&path)) {
+        let file_goes_on =
+            || template(manifest, object.document) == template(manifest, object.document + 1);
+        let verb = match previous.and_then(|previous| previous.text(&path)) {
             Some(before) if before.ends_with('\n') && !text.ends_with('\n') => "loses",
-            None if is_followed() && *helm_cuts => "may lose",
-            _ => return None,
+            None if file_goes_on() && *helm_cuts => "may lose",
+            _ => continue,
         };
+
         let reference = observed.reference(object);
         let slash = if reference.namespace.is_empty() { "" } else { "/" };
-        Some(format!(
-            "{path} of {} {}{slash}{} {verb} its last newline. Unless the chart says `|-`, Helm cut it \
-             before belay ran: put a comment line below that text in the template, or use Helm 4.2.4 \
-             or newer and end the file with a newline",
+        warnings.push(format!(
+            "{path} of {} {}{slash}{} {verb} its last newline. Unless the chart says `|-`, Helm \
+             cut it before belay ran: put a comment line below that text in the template, or use \
+             Helm 4.2.4 or newer and end the file with a newline",
             reference.kind, reference.namespace, reference.name
-        ))
-    };
-    objects.iter().filter_map(warning).collect()
+        ));
+    }
+    warnings
+}
+
+/// The name of the template that a document comes from, according to Helm 4's annotation.
+fn template<'i>(manifest: &Manifest<'i>, document: usize) -> Option<&'i str> {
+    let body = str::from_utf8(manifest.documents.get(document)?.body(manifest.input)).ok()?;
+    let rest = body.split_once(FILENAME_ANNOTATION)?.1.trim_start_matches([':', ' ', '\'', '"']);
+    rest.split(['\'', '"', '\n']).next()
 }
 
 /// Whether a document ends inside a block scalar that starts with `|-` or `>-`.
 fn ends_in_a_cut_block(body: &[u8]) -> bool {
-    let mut least = None;
+    // Walk up from the last line, and look only at lines that are indented less than all below.
+    let mut least_indent = None;
     for line in body.rsplit(|byte| *byte == b'\n').filter(|line| !line.trim_ascii().is_empty()) {
         let indent = line.len() - line.trim_ascii_start().len();
-        if least.is_some_and(|least| indent >= least) {
+        if least_indent.is_some_and(|least_indent| indent >= least_indent) {
             continue;
         }
-        if least.is_some()
+        if least_indent.is_some()
             && matches!(line, [.., b'|' | b'>', b'-'] | [.., b'|' | b'>', b'1'..=b'9', b'-'])
         {
             return true;
@@ -67,7 +79,7 @@ fn ends_in_a_cut_block(body: &[u8]) -> bool {
         if indent == 0 {
             break;
         }
-        least = Some(indent);
+        least_indent = Some(indent);
     }
     false
 }
@@ -78,14 +90,16 @@ fn last_text(mut value: &Value) -> Option<(FieldPath, &str)> {
     loop {
         let (element, inner) = match value {
             Value::Object(fields) => {
-                fields.iter().next_back().map(|(key, it)| (Element::field(key.as_str()), it))?
+                let (key, field) = fields.iter().next_back()?;
+                (Element::field(key.as_str()), field)
             }
             Value::Array(items) => {
                 (Element::Index(items.len().checked_sub(1)?.try_into().ok()?), items.last()?)
             }
             other => return Some((path, other.as_str()?)),
         };
-        (path, value) = (path.join(element), inner);
+        path = path.join(element);
+        value = inner;
     }
 }
 
@@ -102,7 +116,10 @@ mod tests {
     #[case("data:\n  a: |-\n    one\n  b: two\n", false)]
     #[case("data:\n  a: |-\n    one\n# end\n", false)]
     #[case("", false)]
-    fn only_the_end_of_a_document_is_cut(#[case] body: &str, #[case] expected: bool) {
+    fn only_a_block_at_the_end_of_a_document_counts_as_cut(
+        #[case] body: &str,
+        #[case] expected: bool,
+    ) {
         assert_eq!(ends_in_a_cut_block(body.as_bytes()), expected);
     }
 }

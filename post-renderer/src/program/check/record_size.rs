@@ -5,10 +5,10 @@ use belay_render_rules::FieldDecision;
 
 use crate::program::{decide::DecidedField, read::Observed};
 
-/// Less than this is not worth compressing the manifests for.
+/// If the kept values add fewer bytes than this, the manifests are not compressed for an estimate.
 const MIN_GROWTH: usize = 1 << 10;
 
-/// Helm's compressor is not ours, so the estimate may be off by this much.
+/// Helm uses another compressor, so the estimate may be off by this much.
 const MARGIN: usize = MAX_STORED_BYTES / 100;
 
 pub(super) fn warning(
@@ -16,15 +16,13 @@ pub(super) fn warning(
     fields: &[DecidedField],
     output: &[u8],
 ) -> Option<String> {
-    let growth = |field: &&DecidedField| {
-        field.verdict.live.to_string().len().saturating_sub(field.verdict.chart.to_string().len())
-    };
-    let preserved =
-        || fields.iter().filter(|field| field.verdict.decision == FieldDecision::Preserve);
-    if preserved().map(|field| growth(&field)).sum::<usize>() < MIN_GROWTH {
+    let preserved = fields.iter().filter(|field| field.verdict.decision == FieldDecision::Preserve);
+    if preserved.clone().map(growth).sum::<usize>() < MIN_GROWTH {
         return None;
     }
-    // The chart and the values are taken to be as large as in the last revision.
+
+    // Assume that the chart and the values are as large as in the last revision. Try a generous
+    // upper bound first, which needs no compression.
     let (_, last) = observed.newest_record().ok()?;
     let is_too_large = |size| size + MARGIN > MAX_STORED_BYTES;
     if !is_too_large(last.stored_size + output.len() * 2) {
@@ -32,17 +30,24 @@ pub(super) fn warning(
     }
     let rest = last.stored_size.saturating_sub(stored_size(&last.manifest));
     let size = rest + stored_size(&String::from_utf8_lossy(output));
-    let largest = &preserved().max_by_key(growth)?.line;
-    is_too_large(size).then(|| {
-        format!(
-            "Helm may fail to store this revision: with the live values that belay keeps, its record \
-             takes about {} KiB, and the limit is 1024. The largest is {} of {} {}/{}. Take that field \
-             out of the chart, or leave its owner out with --keep-owner",
-            size >> 10,
-            largest.path,
-            largest.kind,
-            largest.namespace,
-            largest.name,
-        )
-    })
+    if !is_too_large(size) {
+        return None;
+    }
+
+    let largest = &preserved.max_by_key(|field| growth(field))?.line;
+    Some(format!(
+        "Helm may fail to store this revision: with the live values that belay keeps, its record \
+         takes about {} KiB, and the limit is 1024. The largest is {} of {} {}/{}. Take that field \
+         out of the chart, or leave its owner out with --keep-owner",
+        size >> 10,
+        largest.path,
+        largest.kind,
+        largest.namespace,
+        largest.name,
+    ))
+}
+
+/// How many more bytes the live value takes than the chart's.
+fn growth(DecidedField { verdict, .. }: &DecidedField) -> usize {
+    verdict.live.to_string().len().saturating_sub(verdict.chart.to_string().len())
 }

@@ -1,4 +1,5 @@
-//! Looks at the chart as a whole: what will not work, and which places get another version.
+//! Has the rules review the chart as a whole: which settings will not work, and which parts of an
+//! application get another version than the rest.
 
 use std::collections::BTreeMap;
 
@@ -12,6 +13,7 @@ use belay_workload::{LiveContainer, is_setting};
 use memchr::memmem::Finder;
 
 use crate::{
+    cluster::ObjectRef,
     program::{
         decide::Decisions,
         read::{self, Facts, Run},
@@ -30,17 +32,20 @@ pub(super) fn chart(
     let kept = &decisions.kept;
     let prefix = &context.cli.annotation_prefix;
     let is_mentioned = Finder::new(&format!("{prefix}/")).find(manifest.input).is_some();
-    let is_followed = run.lasting().any(|workload| workload.followed_containers().next().is_some());
+    let is_followed =
+        run.non_hook_workloads().any(|workload| workload.followed_containers().next().is_some());
     let is_of_interest = is_mentioned || is_followed || !kept.is_empty();
     if context.cli.offline || !is_of_interest {
         return;
     }
+
     let mut workloads = rendered(run);
     // Helm 3 shows a post-renderer no hooks, but those of the deployed revision are in its record.
-    let record =
-        if settings.hides_hooks && is_followed { observed.deployed_record() } else { None };
     let mut advice = Vec::new();
-    if let Some(record) = record {
+    if settings.hides_hooks
+        && is_followed
+        && let Some(record) = observed.deployed_record()
+    {
         for manifest in &record.upgrade_hooks {
             let hooks = hooks(run, manifest);
             if record.hooks.contains(manifest) {
@@ -57,7 +62,8 @@ pub(super) fn chart(
     };
     report.warn(chart.overrides(kept, unapproved, settings));
 
-    // The operator reports on settings that are all from kubectl, so their hints count as said.
+    // The operator itself reports on settings that were all made with kubectl. Treating the chart
+    // as unchanged suppresses their hints.
     let earlier = || if is_mentioned { deployed(run, &workloads) } else { workloads.clone() };
     advice.extend(chart.advice(kept, earlier));
     for Advice { is_harm, sentence } in advice {
@@ -73,26 +79,9 @@ pub(super) fn chart(
 /// The objects of this run that have a pod template.
 fn rendered(run: &Run<'_>) -> Vec<Workload> {
     let Run { context, manifest, observed, .. } = run;
-    let scanned = |workload: &read::Workload<'_>| {
-        let target = workload.target;
-        let mut settings = target.annotations.clone();
-        settings.retain(|name, _| is_setting(name));
-        settings.append(&mut set_by_hand(workload));
-        let containers = target.containers.iter().map(|container| LiveContainer {
-            name: container.full_name(),
-            image: container.image.clone().unwrap_or_default(),
-        });
-        Workload {
-            kind: target.kind.to_string(),
-            namespace: workload.namespace.to_owned(),
-            name: target.name.clone().unwrap_or_default(),
-            runs: Runs::Always,
-            settings,
-            containers: containers.collect(),
-            arguments: Vec::new(),
-        }
-    };
-    let mut workloads: Vec<_> = run.lasting().map(scanned).collect();
+    let mut workloads: Vec<_> = run.non_hook_workloads().map(from_scanned).collect();
+
+    // The scan skips hooks, other kinds and arguments, so documents that may have any are parsed.
     let containers = Finder::new("containers");
     let words = [HOOK_ANNOTATION, "ScaledJob", "Rollout"].map(Finder::new);
     let definition = Finder::new("CustomResourceDefinition");
@@ -101,6 +90,7 @@ fn rendered(run: &Run<'_>) -> Vec<Workload> {
             && definition.find(body).is_none()
             && (words.iter().any(|word| word.find(body).is_some()) || may_have_image_argument(body))
     });
+
     let prefix = &context.cli.annotation_prefix;
     let others = objects
         .iter()
@@ -115,7 +105,29 @@ fn rendered(run: &Run<'_>) -> Vec<Workload> {
     workloads
 }
 
-/// Spares most documents a full parse.
+fn from_scanned(workload: &read::Workload<'_>) -> Workload {
+    let target = workload.target;
+    let mut settings = target.annotations.clone();
+    settings.retain(|name, _| is_setting(name));
+    settings.append(&mut set_by_hand(workload));
+
+    let containers = target.containers.iter().map(|container| LiveContainer {
+        name: container.full_name(),
+        image: container.image.clone().unwrap_or_default(),
+    });
+    Workload {
+        kind: target.kind.to_string(),
+        namespace: workload.namespace.to_owned(),
+        name: target.name.clone().unwrap_or_default(),
+        runs: Runs::Always,
+        settings,
+        containers: containers.collect(),
+        arguments: Vec::new(),
+    }
+}
+
+/// Whether a document names an image outside an `image` field. This spares most documents a full
+/// parse.
 fn may_have_image_argument(document: &[u8]) -> bool {
     String::from_utf8_lossy(document).lines().any(|line| {
         let is_image_field = line.trim_start_matches([' ', '-']).starts_with("image:");
@@ -138,18 +150,20 @@ fn hooks(run: &Run<'_>, manifest: &str) -> Vec<Workload> {
 fn deployed(run: &Run<'_>, next: &[Workload]) -> Vec<Workload> {
     let Run { context, observed, revisions, settings, .. } = run;
     let record = observed.deployed_record().filter(|record| record.status == "deployed");
-    let Some((record, history)) = record.zip(revisions.history.as_ref().ok()) else {
-        return Vec::new();
-    };
+    let Some(record) = record else { return Vec::new() };
+    let Ok(history) = &revisions.history else { return Vec::new() };
+
     let next: BTreeMap<_, _> =
         next.iter().map(|workload| ((&*workload.kind, &*workload.name), workload)).collect();
-    let joined: BTreeMap<_, _> =
-        run.lasting().map(|own| ((own.target.kind.as_str(), own.name()), own)).collect();
+    let joined: BTreeMap<_, _> = run
+        .non_hook_workloads()
+        .map(|workload| ((workload.target.kind.as_str(), workload.name()), workload))
+        .collect();
+
     let mut workloads = Vec::new();
     for previous in history.current() {
-        let text =
-            |at| previous.object().pointer(at).and_then(|value| value.as_str()).unwrap_or_default();
-        let key = (text("/kind"), text("/metadata/name"));
+        let ObjectRef { kind, name, .. } = ObjectRef::of(previous.object(), "");
+        let key = (kind, name);
         let prefix = &context.cli.annotation_prefix;
         let Some(mut workload) = Workload::of_revision(previous, next.get(&key).copied(), prefix)
         else {
@@ -160,6 +174,7 @@ fn deployed(run: &Run<'_>, next: &[Workload]) -> Vec<Workload> {
         }
         workloads.push(workload);
     }
+
     // At a first install, Helm 3 had no record to find the hooks in.
     if !settings.hides_hooks || record.revision > 1 {
         workloads.extend(record.upgrade_hooks.iter().flat_map(|manifest| hooks(run, manifest)));
@@ -167,20 +182,21 @@ fn deployed(run: &Run<'_>, next: &[Workload]) -> Vec<Workload> {
     workloads
 }
 
-/// One line for each image that a person lets in.
+/// Returns one message for each image that the user has accepted.
 fn acceptances(run: &Run<'_>, decisions: &Decisions<'_>, chart: Chart<'_>) -> Vec<String> {
     let mut lines = Vec::new();
     for pod in &decisions.pods {
         for (container, _) in pod.containers().filter(|(_, verdict)| verdict.is_accepted) {
             let question = pod.workload.question(container);
             let running = question.live_image().or_else(|| pod.workload.predecessor(container));
-            let mut all = chart.workloads.iter();
-            let workload = all.find(|own| own.kind == question.kind && own.name == question.name);
+            let Some(running) = running else { continue };
+
+            let workload = chart
+                .workloads
+                .iter()
+                .find(|workload| workload.kind == question.kind && workload.name == question.name);
             let migration = workload.and_then(|workload| chart.migration(workload));
-            lines.extend(
-                running
-                    .map(|running| kept::acceptance(&question, running, migration, &run.settings)),
-            );
+            lines.push(kept::acceptance(&question, running, migration, &run.settings));
         }
     }
     lines

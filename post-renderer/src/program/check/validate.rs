@@ -1,4 +1,7 @@
 //! Asks the API server whether an object is still valid with the values that are kept.
+//!
+//! A live value may not fit the rest of the new chart. For example, a kept memory request may
+//! exceed the chart's new limit. Plain Helm would succeed there, so such a value is given up.
 
 use belay_ownership::FieldPath;
 use belay_render_rules::FieldVerdict;
@@ -6,12 +9,12 @@ use belay_render_rules::FieldVerdict;
 use crate::{
     cluster::{Cluster, concurrently},
     program::{
-        decide::DecidedField,
-        read::{Connection, Facts, Reader, Run, Shared},
+        decide::{DecidedField, FieldLocation},
+        read::{Connection, Facts, Reader, Run, SharedObject},
     },
 };
 
-/// Gives up kept values that would make their object invalid.
+/// Lets the chart's value pass wherever the kept one would make its object invalid.
 pub(crate) fn give_up_invalid_values(
     run: &Run<'_>,
     reader: &Reader,
@@ -23,26 +26,30 @@ pub(crate) fn give_up_invalid_values(
     let answers = runtime.block_on(concurrently(dry_runs));
 
     let refused: Vec<_> = answers.into_iter().flatten().flatten().collect();
-    for field in fields.iter_mut().filter(|field| refused.contains(&field.at)) {
+    for field in fields.iter_mut().filter(|field| refused.contains(&field.location)) {
         field.change(FieldVerdict::refused);
     }
 }
 
-/// Returns the places of the kept values that the API server refuses in one object.
+/// Returns the locations of the kept values that the API server refuses in one object.
 async fn refused(
     run: &Run<'_>,
     cluster: &Cluster,
-    Shared { object, path, comparison, fields, .. }: &Shared<'_>,
+    SharedObject { object, path, comparison, fields, .. }: &SharedObject<'_>,
     decided: &[DecidedField],
-) -> Option<Vec<(usize, FieldPath)>> {
-    let place = |path: &FieldPath| (object.document, object.in_document(path));
-    let is_kept = |DecidedField { at, verdict, .. }: &&DecidedField| {
-        *at == place(&verdict.path) && verdict.decision.keeps() && verdict.chart != verdict.live
+) -> Option<Vec<FieldLocation>> {
+    let locate = |path: &FieldPath| FieldLocation::in_object(object, path);
+    let is_kept = |DecidedField { location, verdict, .. }: &&DecidedField| {
+        *location == locate(&verdict.path)
+            && verdict.decision.keeps()
+            && verdict.chart != verdict.live
     };
     let kept: Vec<_> = decided.iter().filter(is_kept).map(|field| &field.verdict.path).collect();
+
     let whole = comparison.keeping(fields, &kept);
     let previous = run.revisions.previous(&object.value);
-    if kept.is_empty() || previous.is_ok_and(|old| comparison.stays_as_it_is(&whole, old)) {
+    if kept.is_empty() || previous.is_ok_and(|previous| comparison.stays_as_it_is(&whole, previous))
+    {
         return None;
     }
 
@@ -51,6 +58,7 @@ async fn refused(
     let accepts = async |kept: &[&FieldPath]| {
         cluster.accepts(path, &comparison.keeping(fields, kept), manager).await
     };
+    // Give up values only if the object is invalid with them, and valid without them.
     if accepts(&kept).await? || !accepts(&[]).await? {
         return None;
     }
@@ -66,5 +74,5 @@ async fn refused(
             }
         }
     }
-    Some(refused.into_iter().map(place).collect())
+    Some(refused.into_iter().map(locate).collect())
 }

@@ -13,7 +13,7 @@ use crate::{
 
 pub(super) fn decide<'a>(run: &'a Run<'a>, decisions: &mut Decisions<'a>, report: &mut Report) {
     let prefix = &run.context.cli.annotation_prefix;
-    for workload in run.lasting() {
+    for workload in run.non_hook_workloads() {
         let target = workload.target;
         let mut annotations = Map::new();
 
@@ -33,7 +33,7 @@ pub(super) fn decide<'a>(run: &'a Run<'a>, decisions: &mut Decisions<'a>, report
             }
         }
 
-        if let Some(mark) = carried_mark(run, workload, decisions) {
+        if let Some(mark) = mark_for_manifest(run, workload, decisions) {
             annotations.insert(prefix.key(AnnotationKey::HelmUpgrade), mark);
         }
         if !annotations.is_empty() {
@@ -42,9 +42,10 @@ pub(super) fn decide<'a>(run: &'a Run<'a>, decisions: &mut Decisions<'a>, report
     }
 }
 
-/// The mark can only be in the manifest if Helm creates the workload, or replaces it under
+/// Returns the upgrade mark to put into the manifest. Usually `belay` patches the mark onto the
+/// live workload instead, but that does not work if Helm creates the workload, or replaces it under
 /// `--force`.
-fn carried_mark(
+fn mark_for_manifest(
     run: &Run<'_>,
     workload: &Workload<'_>,
     decisions: &Decisions<'_>,
@@ -63,7 +64,7 @@ fn carried_mark(
 
     let write = decisions.writes.iter().find(|write| workload.key.as_ref() == Some(write.key))?;
     let mark = write.mark.as_ref()?;
-    // Once the manifest has arrived, so have the accepted images.
+    // Once Helm has applied this manifest, the accepted images need no exception from the guard.
     let unguarded = mark.unguarded.difference(&mark.accepted).cloned().collect();
     Some(UpgradeMark { unguarded, ..mark.clone() }.to_annotation().into())
 }

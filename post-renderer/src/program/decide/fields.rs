@@ -14,27 +14,45 @@ use memchr::memmem::Finder;
 use serde_json::Value;
 
 use crate::{
-    cluster::Reference,
+    cluster::ObjectRef,
     program::{
         cli::Fields,
-        read::{Facts, Run, Scaled, Shared, may_be_a_job},
+        read::{Facts, Run, ScaledWorkload, SharedObject, may_be_a_job},
     },
     report::{FieldLine, Report},
-    scan::{HOOK_ANNOTATION, Object},
+    scan::{HOOK_ANNOTATION, Object, Target},
 };
+
+/// Where a field is in the manifests.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct FieldLocation {
+    /// The document's index.
+    pub(crate) document: usize,
+    /// The path from the document's root.
+    pub(crate) path: FieldPath,
+}
+
+impl FieldLocation {
+    pub(crate) fn in_object(object: &Object, path: &FieldPath) -> Self {
+        Self { document: object.document, path: object.in_document(path) }
+    }
+
+    fn in_target(target: &Target, path: &FieldPath) -> Self {
+        Self { document: target.document, path: target.in_document(path) }
+    }
+}
 
 /// A verdict and the location of its field.
 #[derive(Clone)]
 pub(crate) struct DecidedField {
-    /// The document's index, and the path from its root.
-    pub(crate) at: (usize, FieldPath),
+    pub(crate) location: FieldLocation,
     pub(crate) verdict: FieldVerdict,
     pub(crate) line: FieldLine,
 }
 
 impl DecidedField {
-    fn new(object: Reference<'_>, at: (usize, FieldPath), verdict: FieldVerdict) -> Self {
-        let Reference { kind, namespace, name, .. } = object;
+    fn new(object: ObjectRef<'_>, location: FieldLocation, verdict: FieldVerdict) -> Self {
+        let ObjectRef { kind, namespace, name, .. } = object;
         let reportable =
             |value: &Value| (!is_secret(kind) && !value.is_null()).then(|| value.clone());
         let line = FieldLine {
@@ -48,17 +66,18 @@ impl DecidedField {
             reason: verdict.reason.clone(),
             sentence: verdict.sentence(kind, namespace, name),
         };
-        Self { at, verdict, line }
+        Self { location, verdict, line }
     }
 
-    fn within(object: &Object, reference: Reference<'_>, verdict: FieldVerdict) -> Self {
-        Self::new(reference, (object.document, object.in_document(&verdict.path)), verdict)
+    fn in_object(object: &Object, reference: ObjectRef<'_>, verdict: FieldVerdict) -> Self {
+        Self::new(reference, FieldLocation::in_object(object, &verdict.path), verdict)
     }
 
+    /// Changes the verdict, and its line in the report with it.
     pub(crate) fn change(&mut self, change: fn(FieldVerdict) -> FieldVerdict) {
         let FieldLine { kind, namespace, name, .. } = &self.line;
-        let object = Reference { api_version: "", kind, namespace, name };
-        *self = Self::new(object, self.at.clone(), change(self.verdict.clone()));
+        let object = ObjectRef { api_version: "", kind, namespace, name };
+        *self = Self::new(object, self.location.clone(), change(self.verdict.clone()));
     }
 
     /// Whether this keeps a value of a Secret that the chart does not have.
@@ -86,51 +105,59 @@ pub(super) fn decide(
     kept: &[KeptImage],
     report: &mut Report,
 ) -> Vec<DecidedField> {
-    let mut all = Vec::new();
+    let mut decided = Vec::new();
     if run.context.cli.keeps(Fields::Jobs) {
-        all = decide_jobs(run, facts, kept, report);
+        decided = decide_jobs(run, facts, kept, report);
     }
 
-    // The fields that have a rule of their own.
-    let mut settled = Vec::new();
-    for workload in run.lasting().filter(|_| !facts.shared.is_empty()) {
-        let settings = AnnotationKey::of_workloads()
-            .filter(|key| workload.setting(*key).is_some_and(|setting| setting.effect().is_some()));
-        for key in settings.chain([AnnotationKey::HelmUpgrade]) {
-            let path = workload.target.in_document(&workload.annotation_path(key));
-            settled.push((workload.target.document, path));
-        }
-    }
+    // These fields have a rule of their own, so the rule of `--fields all` must leave them alone.
+    let mut settled = if facts.shared.is_empty() { Vec::new() } else { own_annotations(run) };
 
-    for Scaled { workload, replicas, autoscaler } in &facts.scaled {
+    for ScaledWorkload { workload, replicas, autoscaler } in &facts.scaled {
         let target = workload.target;
-        let at = (target.document, target.in_document(&replicas::path()));
+        let location = FieldLocation::in_target(target, &replicas::path());
         if matches!(autoscaler, Ok(Some(_))) || replicas::is_left_over(&replicas.owners, autoscaler)
         {
-            settled.push(at.clone());
+            settled.push(location.clone());
         }
 
         let named = (target.kind.as_str(), workload.namespace, workload.name());
         let (kind, namespace, name) = named;
-        let reference = Reference { api_version: "apps/v1", kind, namespace, name };
+        let reference = ObjectRef { api_version: "apps/v1", kind, namespace, name };
         let previous = || workload.previous.clone().map(|_| workload.revisions.clone());
         let verdict = replicas::decide(named, replicas, autoscaler, previous, &run.settings);
-        all.extend(verdict.map(|verdict| DecidedField::new(reference, at, verdict)));
+        decided.extend(verdict.map(|verdict| DecidedField::new(reference, location, verdict)));
     }
 
-    for Shared { object, comparison, fields, conflicts, .. } in &facts.shared {
+    for SharedObject { object, comparison, fields, conflicts, .. } in &facts.shared {
         let previous = || run.revisions.previous(&object.value);
         for verdict in comparison.decide(fields, conflicts.as_deref(), previous, &run.settings) {
-            let new = DecidedField::within(object, Reference::of(&comparison.live, ""), verdict);
-            match all.iter_mut().find(|known| known.at == new.at) {
-                _ if settled.contains(&new.at) => {}
+            let new = DecidedField::in_object(object, ObjectRef::of(&comparison.live, ""), verdict);
+            if settled.contains(&new.location) {
+                continue;
+            }
+            match decided.iter_mut().find(|known| known.location == new.location) {
                 Some(known) if known.verdict.decision.keeps() => {}
                 Some(known) => *known = new,
-                None => all.push(new),
+                None => decided.push(new),
             }
         }
     }
-    all
+    decided
+}
+
+/// The locations of those of Belay's annotations that [`annotations`](super::annotations) decides.
+fn own_annotations(run: &Run<'_>) -> Vec<FieldLocation> {
+    let mut locations = Vec::new();
+    for workload in run.non_hook_workloads() {
+        let settings = AnnotationKey::of_workloads()
+            .filter(|key| workload.setting(*key).is_some_and(|setting| setting.effect().is_some()));
+        for key in settings.chain([AnnotationKey::HelmUpgrade]) {
+            locations
+                .push(FieldLocation::in_target(workload.target, &workload.annotation_path(key)));
+        }
+    }
+    locations
 }
 
 /// Gives hooks, Jobs and CronJobs the images that their workloads keep.
@@ -150,7 +177,7 @@ fn decide_jobs(
         report.warn(unreadable.iter().map(|why| format!("{why}; its images are the chart's")));
     }
 
-    let mut all = Vec::new();
+    let mut decided = Vec::new();
     for object in objects.iter().filter(|object| jobs::follows(&object.value)) {
         let reference = run.observed.reference(object);
         let revisions =
@@ -166,7 +193,7 @@ fn decide_jobs(
             None => Ok(None),
         };
         let verdicts = follower.decide(live).into_iter();
-        all.extend(verdicts.map(|verdict| DecidedField::within(object, reference, verdict)));
+        decided.extend(verdicts.map(|verdict| DecidedField::in_object(object, reference, verdict)));
     }
-    all
+    decided
 }

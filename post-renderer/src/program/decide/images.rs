@@ -3,7 +3,6 @@
 use std::cmp::Ordering;
 
 use belay_api::annotations::AnnotationKey;
-use belay_ownership::FieldPath;
 use belay_render_rules::{
     Decision, Followed, Live, Verdict,
     accept::{self, AcceptImage},
@@ -13,21 +12,25 @@ use belay_render_rules::{
     recreated,
 };
 
+use super::FieldLocation;
 use crate::{
-    program::read::{Facts, Run, Workload, is_always_read},
+    program::{
+        process::error::RunError,
+        read::{Facts, Run, Workload, is_always_read},
+    },
     report::Report,
     scan::Container,
 };
 
 /// A workload, with one verdict for each of its rendered containers.
-pub(crate) struct Pod<'a> {
+pub(crate) struct PodVerdicts<'a> {
     pub(crate) workload: &'a Workload<'a>,
     pub(crate) verdicts: Vec<Verdict>,
     /// Whether the workload was deleted, and is created with the version that it ran.
     is_recreated: bool,
 }
 
-impl<'a> Pod<'a> {
+impl<'a> PodVerdicts<'a> {
     pub(crate) fn containers(&self) -> impl Iterator<Item = (&'a Container, &Verdict)> {
         self.workload.target.containers.iter().zip(&self.verdicts)
     }
@@ -36,18 +39,24 @@ impl<'a> Pod<'a> {
         self.workload.target.containers.iter().zip(&mut self.verdicts)
     }
 
-    /// The image that `workload` gets because it ran before, if this is its pod.
+    /// If this is the pod of `workload` and it is recreated, returns the image that it ran before.
     pub(super) fn ran_before(&self, workload: &Workload<'_>) -> Option<&str> {
-        let is_its_own = self.is_recreated && self.workload.key == workload.key;
-        self.verdicts.iter().find_map(|verdict| verdict.decision.image()).filter(|_| is_its_own)
+        if !self.is_recreated || self.workload.key != workload.key {
+            return None;
+        }
+        self.verdicts.iter().find_map(|verdict| verdict.decision.image())
     }
 
-    /// The verdict about the image at this path of this document.
-    pub(super) fn verdict_at(&mut self, at: &(usize, FieldPath)) -> Option<&mut Verdict> {
+    /// The verdict about the image at this location, if that is in this pod.
+    pub(super) fn verdict_at(&mut self, location: &FieldLocation) -> Option<&mut Verdict> {
         let target = self.workload.target;
-        let is_there =
-            |container: &Container| target.document == at.0 && target.image_path(container) == at.1;
-        self.verdicts.get_mut(target.containers.iter().position(is_there)?)
+        if target.document != location.document {
+            return None;
+        }
+        let mut containers = target.containers.iter();
+        let index =
+            containers.position(|container| target.image_path(container) == location.path)?;
+        self.verdicts.get_mut(index)
     }
 }
 
@@ -55,14 +64,15 @@ pub(super) fn decide<'a>(
     run: &'a Run<'a>,
     facts: &Facts<'_>,
     report: &mut Report,
-) -> Result<Vec<Pod<'a>>, String> {
+) -> Result<Vec<PodVerdicts<'a>>, RunError> {
     let mut pods = Vec::new();
     for workload in &run.workloads {
         if is_always_read(workload.target) || workload.fetched.is_some() {
-            let questions = workload.target.containers.iter().map(|own| workload.question(own));
-            let decide = |question| belay_render_rules::decide(&question, &run.settings);
+            let verdicts = workload.target.containers.iter().map(|container| {
+                belay_render_rules::decide(&workload.question(container), &run.settings)
+            });
             let mut pod =
-                Pod { workload, verdicts: questions.map(decide).collect(), is_recreated: false };
+                PodVerdicts { workload, verdicts: verdicts.collect(), is_recreated: false };
             start_as_before(run, facts, &mut pod, report);
             pods.push(pod);
         }
@@ -74,7 +84,7 @@ pub(super) fn decide<'a>(
     let leaders = kept(run, &pods);
     for pod in &mut pods {
         join_group(pod, &leaders);
-        align(pod);
+        align_containers(pod);
     }
 
     if run.settings.accept_image.is_given() {
@@ -87,12 +97,21 @@ pub(super) fn decide<'a>(
 }
 
 /// Gives a workload that does not exist the version that ran before it was deleted.
-fn start_as_before(run: &Run<'_>, facts: &Facts<'_>, pod: &mut Pod<'_>, report: &mut Report) {
+fn start_as_before(
+    run: &Run<'_>,
+    facts: &Facts<'_>,
+    pod: &mut PodVerdicts<'_>,
+    report: &mut Report,
+) {
     let workload = pod.workload;
-    let Some(target) = workload.target_name().filter(|_| workload.is_missing()) else { return };
+    if !workload.is_missing() {
+        return;
+    }
+    let Some(target) = workload.target_name() else { return };
     let Some(releases) = facts.releases.get(&(workload.namespace.to_owned(), target)) else {
         return;
     };
+
     let is_held_at_a_tag =
         workload.upcoming(AnnotationKey::Hold).is_some_and(|hold| hold != "true");
     if is_held_at_a_tag || workload.upcoming(AnnotationKey::Mode) == Some("observe") {
@@ -118,11 +137,11 @@ fn start_as_before(run: &Run<'_>, facts: &Facts<'_>, pod: &mut Pod<'_>, report: 
 }
 
 /// Gives a member of a group that Belay has not updated yet the image of the other members.
-fn join_group(pod: &mut Pod<'_>, kept: &[KeptImage]) {
+fn join_group(pod: &mut PodVerdicts<'_>, kept: &[KeptImage]) {
     let workload = pod.workload;
     for (container, verdict) in pod.containers_mut() {
         let Some(leader) = leader(workload, container, kept) else { continue };
-        let is_new = workload.found().is_none_or(|live| {
+        let is_new = workload.live().is_none_or(|live| {
             live.annotation(AnnotationKey::Repo).is_none()
                 || live.annotation(AnnotationKey::Group) != group(workload, container)
         });
@@ -134,8 +153,8 @@ fn join_group(pod: &mut Pod<'_>, kept: &[KeptImage]) {
     }
 }
 
-/// Gives the containers of one pod the image that is kept in place of theirs.
-fn align(pod: &mut Pod<'_>) {
+/// Gives a container the image that the rest of its pod keeps in place of the chart's.
+fn align_containers(pod: &mut PodVerdicts<'_>) {
     let workload = pod.workload;
     let kept: Vec<_> = pod
         .containers()
@@ -162,24 +181,24 @@ fn align(pod: &mut Pod<'_>) {
     }
 }
 
-/// A misspelt name would deliver the new settings without the version that needs them.
-fn check_accepted_names(run: &Run<'_>) -> Result<(), String> {
+/// Fails if `--accept-image` names a workload that the chart lacks. With a misspelt name, Helm
+/// would apply the new settings without the version that needs them.
+fn check_accepted_names(run: &Run<'_>) -> Result<(), RunError> {
     let AcceptImage::Of(values) = &run.settings.accept_image else { return Ok(()) };
     for value in values {
-        let is_named =
-            |own: &Workload<'_>| accept::names(value, own.target.kind.as_str(), own.name());
-        if !run.lasting().any(is_named) {
-            let names: Vec<_> = run.lasting().map(Workload::name).collect();
-            return Err(format!(
-                "--accept-image names {value:?}, but the chart has no such workload; name one of: {}",
-                names.join(", ")
-            ));
+        let is_named = |workload: &Workload<'_>| {
+            accept::names(value, workload.target.kind.as_str(), workload.name())
+        };
+        if !run.non_hook_workloads().any(is_named) {
+            let workloads =
+                run.non_hook_workloads().map(|workload| workload.name().to_owned()).collect();
+            return Err(RunError::NoSuchWorkload { name: value.clone(), workloads });
         }
     }
     Ok(())
 }
 
-fn accept(run: &Run<'_>, pod: &mut Pod<'_>, report: &mut Report) {
+fn accept(run: &Run<'_>, pod: &mut PodVerdicts<'_>, report: &mut Report) {
     let workload = pod.workload;
     for (container, verdict) in pod.containers_mut() {
         let question = workload.question(container);
@@ -213,7 +232,8 @@ fn leader<'k>(
     kept::leader(container.image.as_deref()?, workload.namespace, members)
 }
 
-pub(super) fn kept(run: &Run<'_>, pods: &[Pod<'_>]) -> Vec<KeptImage> {
+/// Collects the live images that the verdicts keep.
+pub(super) fn kept(run: &Run<'_>, pods: &[PodVerdicts<'_>]) -> Vec<KeptImage> {
     let mut kept = Vec::new();
     let mut places = Vec::new();
     for pod in pods.iter().filter(|pod| !pod.workload.target.hook) {
@@ -225,9 +245,9 @@ pub(super) fn kept(run: &Run<'_>, pods: &[Pod<'_>]) -> Vec<KeptImage> {
         }
     }
 
-    // A new member has no earlier image, and shares the news of the others.
+    // A new member has no earlier image. It counts as changed if its group's leader does.
     for (index, (workload, container)) in places.into_iter().enumerate() {
-        if workload.found().is_none() {
+        if workload.live().is_none() {
             let leader = leader(workload, container, &kept);
             kept[index].change = leader.map(|leader| leader.change.clone()).unwrap_or_default();
         }
@@ -259,8 +279,8 @@ fn kept_image<'a>(
     })
 }
 
-/// Whether the chart has changed a container's image since the deployed revision, to another one
-/// than `live`.
+/// Whether the chart has changed a container's image since the deployed revision. A change to
+/// `live` does not count.
 fn change_in_chart(
     run: &Run<'_>,
     workload: &Workload<'_>,
@@ -272,7 +292,7 @@ fn change_in_chart(
     };
     if !run.context.is_deploying() && run.observed.newest_record().is_err() {
         // Without Helm, there may never be a revision to compare with. Only a higher version is
-        // surely news.
+        // certainly a change.
         let is_higher = kept::compare(chart, live) == Some(Ordering::Greater);
         return if is_higher { Change::Yes } else { Change::No };
     }
@@ -282,7 +302,8 @@ fn change_in_chart(
         Err(why) => return Change::Unknown(why.to_string()),
     };
     let change_of = |name| previous.change_of(&workload.target.kind.image_path(name), chart);
-    // A new container has no earlier image, and shares the news of the others in its pod.
+
+    // A new container has no earlier image. It counts as unchanged if another one in its pod is.
     let is_new = workload.live_image(container).is_none();
     if is_new && workload.followed_now.iter().any(|name| change_of(name) == Change::No) {
         return Change::No;
@@ -291,15 +312,17 @@ fn change_in_chart(
 }
 
 /// The comments that record the chart's images, each with the index of its document.
-pub(super) fn memos(run: &Run<'_>, pods: &[Pod<'_>]) -> Vec<(usize, Memo)> {
+pub(super) fn memos(run: &Run<'_>, pods: &[PodVerdicts<'_>]) -> Vec<(usize, Memo)> {
+    if !run.may_be_stored() {
+        return Vec::new();
+    }
+
     let mut memos = Vec::new();
-    for pod in pods.iter().filter(|pod| !pod.workload.target.hook && run.may_be_stored()) {
+    for pod in pods.iter().filter(|pod| !pod.workload.target.hook) {
         let target = pod.workload.target;
         for (container, verdict) in pod.containers() {
-            let Some((chart, live)) = container.image.as_deref().zip(verdict.decision.image())
-            else {
-                continue;
-            };
+            let Some(chart) = container.image.as_deref() else { continue };
+            let Some(live) = verdict.decision.image() else { continue };
             if live != chart || matches!(verdict.decision, Decision::Strip { .. }) {
                 let path = target.kind.image_path(&container.full_name());
                 let memo =

@@ -11,20 +11,26 @@ use belay_render_rules::{
 };
 use serde_json::{Map, Value};
 
-pub(super) use self::{fields::DecidedField, images::Pod, writes::Write};
+pub(super) use self::{
+    fields::{DecidedField, FieldLocation},
+    images::PodVerdicts,
+    writes::Write,
+};
 use crate::{
     helm::{Invocation, ParseProblem},
     program::{
         cli::Fields,
+        process::error::RunError,
         read::{Facts, Run},
     },
     report::{Fact, Line, Report},
     scan::Target,
 };
 
+/// Everything that `belay` has decided about a run.
 #[derive(Default)]
 pub(crate) struct Decisions<'a> {
-    pub(crate) pods: Vec<Pod<'a>>,
+    pub(crate) pods: Vec<PodVerdicts<'a>>,
     pub(crate) fields: Vec<DecidedField>,
     pub(crate) kept: Vec<KeptImage>,
     /// The annotations to set in the manifest of each workload.
@@ -41,43 +47,54 @@ impl<'a> Decisions<'a> {
         run: &'a Run<'a>,
         facts: &Facts<'_>,
         report: &mut Report,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, RunError> {
         let mut decisions = Self::default();
         if run.context.cli.keeps(Fields::Image) {
             decisions.pods = images::decide(run, facts, report)?;
         }
-        if !run.context.cli.offline && decisions.failures().is_none() {
+        if !run.context.cli.offline && decisions.failures().is_empty() {
             let kept = images::kept(run, &decisions.pods);
             decisions.fields = fields::decide(run, facts, &kept, report);
         }
         Ok(decisions)
     }
 
-    /// Works out what follows from the decisions, and reports them. Fails if one of them does.
-    pub(crate) fn complete(&mut self, run: &'a Run<'a>, report: &mut Report) -> Result<(), String> {
+    /// Works out what follows from the decisions, and reports them. Fails if any verdict is to
+    /// fail.
+    pub(crate) fn complete(
+        &mut self,
+        run: &'a Run<'a>,
+        report: &mut Report,
+    ) -> Result<(), RunError> {
         let settings = &run.settings;
         if run.context.parent.helm().is_some_and(Invocation::is_dry_run) {
-            let secrets = self.fields.iter_mut().filter(|field| field.keeps_a_secret());
-            secrets.for_each(|field| field.change(FieldVerdict::concealed));
+            for field in self.fields.iter_mut().filter(|field| field.keeps_a_secret()) {
+                field.change(FieldVerdict::concealed);
+            }
         }
         report.warn(self.fields.iter().flat_map(|field| field.warnings(settings)));
 
-        // A Job's image has a warning of its own, so it is merged only after the others are
-        // collected.
-        self.merge_image_verdicts(false);
-        if self.failures().is_none() {
+        // A Job's image has a warning of its own, and must not count among the kept images. So the
+        // verdicts about Jobs are merged only after those are collected.
+        self.merge_image_verdicts(|verdict| verdict.container.is_none());
+        if self.failures().is_empty() {
             self.kept = images::kept(run, &self.pods);
         }
-        self.merge_image_verdicts(true);
+        self.merge_image_verdicts(|verdict| verdict.container.is_some());
 
         self.memos = images::memos(run, &self.pods);
-        let of_fields = self.fields.iter();
-        self.memos
-            .extend(of_fields.filter_map(|field| Some((field.at.0, field.verdict.memo.clone()?))));
-        self.report(run, report);
-        warn_of_the_run(run, report);
-        if let Some(failures) = self.failures() {
-            return Err(failures);
+        for field in &self.fields {
+            if let Some(memo) = &field.verdict.memo {
+                self.memos.push((field.location.document, memo.clone()));
+            }
+        }
+
+        self.report_apply_method(run, report);
+        self.report_verdicts(report);
+        warn_about_options(run, report);
+        let failures = self.failures();
+        if !failures.is_empty() {
+            return Err(RunError::Verdicts(failures));
         }
 
         self.writes = writes::decide(run, &self.pods, report);
@@ -85,24 +102,23 @@ impl<'a> Decisions<'a> {
         Ok(())
     }
 
+    /// Whether any image or field is stripped.
     pub(crate) fn strips(&self) -> bool {
         let mut images = self.pods.iter().flat_map(|pod| &pod.verdicts);
         images.any(|verdict| matches!(verdict.decision, Decision::Strip { .. }))
             || self.fields.iter().any(|field| field.verdict.decision == FieldDecision::Strip)
     }
 
-    /// Merges a field verdict about a container's image (a hook's, for example) into that
-    /// container's verdict, where it replaces a pass. `of_jobs` selects the verdicts of that rule,
-    /// or the others.
-    fn merge_image_verdicts(&mut self, of_jobs: bool) {
+    /// Merges each selected field verdict that is about a container's image, such as a hook's, into
+    /// that container's verdict, where it replaces a pass.
+    fn merge_image_verdicts(&mut self, is_selected: fn(&FieldVerdict) -> bool) {
         self.fields.retain(|field| {
-            if field.verdict.container.is_some() != of_jobs || !field.verdict.decision.keeps() {
+            if !is_selected(&field.verdict) || !field.verdict.decision.keeps() {
                 return true;
             }
-            let same = self.pods.iter_mut().find_map(|pod| pod.verdict_at(&field.at));
-            let (Some(verdict), Some(image)) = (same, field.verdict.live.as_str()) else {
-                return true;
-            };
+            let Some(image) = field.verdict.live.as_str() else { return true };
+            let verdict = self.pods.iter_mut().find_map(|pod| pod.verdict_at(&field.location));
+            let Some(verdict) = verdict else { return true };
 
             if matches!(verdict.decision, Decision::Pass { .. }) {
                 verdict.sentence.clone_from(&field.line.sentence);
@@ -115,7 +131,8 @@ impl<'a> Decisions<'a> {
         });
     }
 
-    fn report(&self, run: &Run<'_>, report: &mut Report) {
+    /// Reports how Helm applies, and the hooks that make stripping unsafe.
+    fn report_apply_method(&self, run: &Run<'_>, report: &mut Report) {
         if let Some((method, from)) = &run.observed.apply {
             let word = match method {
                 Apply::ClientSide => Some("client-side"),
@@ -125,6 +142,7 @@ impl<'a> Decisions<'a> {
             };
             report.apply = word.map(|word| Fact::new(word, from));
         }
+
         if let Some(hook) = &run.hooks.first {
             let note = format!("nothing is stripped, because {hook} may run before Helm applies");
             report.notes.push(note);
@@ -138,7 +156,9 @@ impl<'a> Decisions<'a> {
                  then give belay --mode=preserve"
             )]);
         }
+    }
 
+    fn report_verdicts(&self, report: &mut Report) {
         report.fields.extend(self.fields.iter().map(|field| field.line.clone()));
         for pod in &self.pods {
             let workload = pod.workload;
@@ -163,32 +183,38 @@ impl<'a> Decisions<'a> {
         }
     }
 
-    /// Joins the messages of all failed verdicts. Containers that fail for the same cause share one
-    /// message.
-    fn failures(&self) -> Option<String> {
-        let mut lines: Vec<(&str, &str, usize)> = Vec::new();
+    /// Returns the messages of all failed verdicts. Containers that fail for the same cause share
+    /// one message.
+    fn failures(&self) -> Vec<String> {
+        struct Failure<'v> {
+            why: &'v str,
+            sentence: &'v str,
+            /// How many more containers fail for this cause.
+            others: usize,
+        }
+
+        let mut failures: Vec<Failure<'_>> = Vec::new();
         for verdict in self.pods.iter().flat_map(|pod| &pod.verdicts) {
             let Decision::Fail { why } = &verdict.decision else { continue };
-            match lines.iter_mut().find(|(known, ..)| known == why) {
-                Some((_, _, more)) => *more += 1,
-                None => lines.push((why, &verdict.sentence, 0)),
+            match failures.iter_mut().find(|failure| failure.why == why) {
+                Some(failure) => failure.others += 1,
+                None => failures.push(Failure { why, sentence: &verdict.sentence, others: 0 }),
             }
         }
 
-        let images = lines.iter().map(|(_, sentence, more)| match more {
+        let images = failures.iter().map(|Failure { sentence, others, .. }| match others {
             0 => (*sentence).to_owned(),
             1 => format!("{sentence} and 1 more container"),
             more => format!("{sentence} and {more} more containers"),
         });
         let fields =
             self.fields.iter().filter(|field| field.verdict.decision == FieldDecision::Fail);
-        let all: Vec<_> = images.chain(fields.map(|field| field.line.sentence.clone())).collect();
-        (!all.is_empty()).then(|| all.join("; "))
+        images.chain(fields.map(|field| field.line.sentence.clone())).collect()
     }
 }
 
 /// Warns of options and command lines that may not do what their user thinks.
-fn warn_of_the_run(run: &Run<'_>, report: &mut Report) {
+fn warn_about_options(run: &Run<'_>, report: &mut Report) {
     let Run { context, observed, settings, .. } = run;
     let has_read = observed.apply.is_some();
     if !context.cli.keeps(Fields::All) && has_read {
@@ -209,7 +235,7 @@ fn warn_of_the_run(run: &Run<'_>, report: &mut Report) {
         if has_read {
             report.warn(helm.problem.map(ParseProblem::explained));
         }
-    } else if let Some(missing) = run.lasting().find(|workload| workload.is_missing())
+    } else if let Some(missing) = run.non_hook_workloads().find(|workload| workload.is_missing())
         && context.cli.live.is_none()
     {
         let warning = format!(

@@ -12,14 +12,15 @@ use belay_render_rules::{
 use belay_workload::{ContainerName, UpgradeMark, last_write_by_helm};
 use serde_json::json;
 
-use super::Pod;
+use super::PodVerdicts;
 use crate::{
-    cluster::{Found, ObjectKey},
+    cluster::{LiveWorkload, ObjectKey},
     program::read::{Run, Workload},
     report::Report,
     scan::Container,
 };
 
+/// The patches that `belay` sends to one live workload.
 pub(crate) struct Write<'a> {
     pub(crate) key: &'a ObjectKey,
     /// The annotation `helm-upgrade`.
@@ -28,14 +29,18 @@ pub(crate) struct Write<'a> {
     pub(crate) parts: Vec<Part>,
 }
 
-pub(super) fn decide<'a>(run: &Run<'_>, pods: &[Pod<'a>], report: &mut Report) -> Vec<Write<'a>> {
+pub(super) fn decide<'a>(
+    run: &Run<'_>,
+    pods: &[PodVerdicts<'a>],
+    report: &mut Report,
+) -> Vec<Write<'a>> {
     let mut writes = Vec::new();
     for pod in pods.iter().filter(|pod| !pod.workload.target.hook) {
         let Some(key) = &pod.workload.key else { continue };
-        let Some(found) = pod.workload.found() else { continue };
+        let Some(live) = pod.workload.live() else { continue };
 
-        let mark = if run.context.is_writing() { mark(run, pod, found) } else { None };
-        let mut parts = parts_for_helm(run, pod, found, report);
+        let mark = if run.context.is_writing() { mark(run, pod, live) } else { None };
+        let mut parts = parts_for_helm(run, pod, live, report);
         if run.settings.apply == Apply::ClientSide {
             parts.clear();
         }
@@ -49,11 +54,11 @@ pub(super) fn decide<'a>(run: &Run<'_>, pods: &[Pod<'a>], report: &mut Report) -
     writes
 }
 
-fn mark(run: &Run<'_>, pod: &Pod<'_>, found: &Found) -> Option<UpgradeMark> {
+fn mark(run: &Run<'_>, pod: &PodVerdicts<'_>, live: &LiveWorkload) -> Option<UpgradeMark> {
     let workload = pod.workload;
-    let has = |key| found.annotation(key).is_some();
+    let has = |key| live.annotation(key).is_some();
     let is_followed = has(AnnotationKey::Repo) || has(AnnotationKey::Release);
-    if !is_followed || found.annotation(AnnotationKey::Mode) == Some("observe") {
+    if !is_followed || live.annotation(AnnotationKey::Mode) == Some("observe") {
         return None;
     }
 
@@ -62,7 +67,7 @@ fn mark(run: &Run<'_>, pod: &Pod<'_>, found: &Found) -> Option<UpgradeMark> {
         if workload.following(container) == Following::No {
             continue;
         }
-        let owners = found.image_owners(&container.full_name());
+        let owners = live.image_owners(&container.full_name());
         containers.push(FollowedImage {
             live: workload.live_image(container).or_else(|| workload.predecessor(container)),
             is_helms: !owners.is_empty()
@@ -80,14 +85,15 @@ fn mark(run: &Run<'_>, pod: &Pod<'_>, found: &Found) -> Option<UpgradeMark> {
 
     let helm = run.context.parent.helm();
     let upgrade = WorkloadUpgrade {
-        is_guarded: has(AnnotationKey::Release) || containers.iter().any(|own| !own.is_helms),
+        is_guarded: has(AnnotationKey::Release)
+            || containers.iter().any(|container| !container.is_helms),
         containers,
         restorable: run.observed.records.is_ok().then(|| restorable_images(workload)),
         is_first: run.observed.newest_record().is_ok_and(|(_, record)| record.revision == 1),
-        earlier: found.annotation(AnnotationKey::HelmUpgrade).and_then(UpgradeMark::parse),
+        earlier: live.annotation(AnnotationKey::HelmUpgrade).and_then(UpgradeMark::parse),
         // A program that embeds Helm does not show whether it rolls back by itself.
         is_atomic: helm.is_none_or(|helm| helm.rollback_on_failure),
-        helm_wrote: last_write_by_helm(&found.ownership),
+        helm_wrote: last_write_by_helm(&live.ownership),
         helm_timeout: helm.and_then(|helm| helm.timeout),
         now: run.observed.time?,
     };
@@ -109,17 +115,23 @@ fn restorable_images<'a>(workload: &Workload<'a>) -> Vec<&'a str> {
     images.filter(is_followed).map(|image| image.image).collect()
 }
 
-/// What Helm must own alone, because server-side apply would otherwise keep it or conflict.
-fn parts_for_helm(run: &Run<'_>, pod: &Pod<'_>, found: &Found, report: &mut Report) -> Vec<Part> {
+/// Finds the parts that Helm must own alone. Server-side apply would otherwise leave them in place,
+/// or fail with a conflict.
+fn parts_for_helm(
+    run: &Run<'_>,
+    pod: &PodVerdicts<'_>,
+    live: &LiveWorkload,
+    report: &mut Report,
+) -> Vec<Part> {
     let Run { context, settings, .. } = run;
     let workload = pod.workload;
     let is_operator = |owner: &Owner| settings.owners.contains(&owner.manager);
     let mut parts = Vec::new();
 
-    for name in workload.dropped_containers().map(|live| &live.name) {
-        let owners = found.container_owners(name);
+    for name in workload.dropped_containers().map(|container| &container.name) {
+        let owners = live.container_owners(name);
         if !owners.is_empty() && owners.iter().all(is_operator) {
-            report.hint(leftover(run, workload, name));
+            report.hint(leftover_hint(run, workload, name));
         } else if owners.iter().any(|owner| settings.is_helm_manager(&owner.manager))
             && (owners.iter().any(is_operator) || workload.followed_now.contains(name))
         {
@@ -143,13 +155,18 @@ fn parts_for_helm(run: &Run<'_>, pod: &Pod<'_>, found: &Found, report: &mut Repo
     parts
 }
 
-/// An upgrade without the hand-over has left a container that Helm no longer knows.
-fn leftover(run: &Run<'_>, workload: &Workload<'_>, container: &ContainerName) -> Option<String> {
+/// Says how to remove a container that Helm no longer knows. An earlier upgrade has dropped it from
+/// the chart without handing it over to Helm.
+fn leftover_hint(
+    run: &Run<'_>,
+    workload: &Workload<'_>,
+    container: &ContainerName,
+) -> Option<String> {
     let pod = json!({ container.list(): [{ "name": container.name, "$patch": "delete" }] });
     let patch = workload.target.kind.with_pod_spec(pod);
     let command = workload.key.as_ref()?.patch_command("strategic", &patch, &run.settings);
     Some(format!(
-        "{workload}: the container {container} is not in the chart, and only the operator keeps it. \
-         To remove it, run `{command}`"
+        "{workload}: the container {container} is not in the chart, and only the operator keeps \
+         it. To remove it, run `{command}`"
     ))
 }

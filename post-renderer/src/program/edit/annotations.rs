@@ -2,16 +2,16 @@
 
 use std::borrow::Cow;
 
-use belay_connect::error_chain;
 use belay_ownership::{Element, FieldPath};
 use belay_workload::is_setting;
 use serde_json::{Map, Value};
 
+use super::apply_and_verify;
 use crate::{
+    program::process::error::RunError,
     report::Report,
     scan::{Manifest, Target},
-    splice::{self, Action, Edit},
-    verify,
+    splice::{Action, Edit},
 };
 
 /// Copies Belay's settings from each pod template to its workload, because many charts let users
@@ -19,8 +19,8 @@ use crate::{
 pub(crate) fn copy_from_pods<'i>(
     manifest: &Manifest<'i>,
     report: &mut Report,
-) -> Result<Cow<'i, [u8]>, String> {
-    let mut all = Vec::new();
+) -> Result<Cow<'i, [u8]>, RunError> {
+    let mut all_edits = Vec::new();
     for target in manifest.targets.iter().filter(|target| !target.hook) {
         let copies: Map<_, _> = target
             .pod_annotations
@@ -29,27 +29,30 @@ pub(crate) fn copy_from_pods<'i>(
             .map(|(name, value)| (format!("{}/{name}", manifest.prefix), value.as_str().into()))
             .collect();
         if !copies.is_empty() {
-            let workload =
-                format!("{} {}", target.kind, target.name.as_deref().unwrap_or("(no name)"));
             let keys = copies.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
-            report.notes.push(format!("{workload} gets {keys} from its pod template"));
-            all.extend(edits(manifest, target, copies));
+            report.notes.push(format!("{} gets {keys} from its pod template", short_name(target)));
+            all_edits.extend(edits(manifest, target, copies));
         }
     }
-    let failed = |why| format!("{why}; set Belay's annotations on the workload itself");
-    let spliced = splice::apply(manifest, &all).map_err(|error| failed(error_chain(&error)))?;
-    if !all.is_empty() {
-        verify::check(manifest, &all, &spliced).map_err(|error| failed(error_chain(&error)))?;
+    if all_edits.is_empty() {
+        return Ok(Cow::Borrowed(manifest.input));
     }
-    Ok(spliced.bytes)
+
+    let advice = "; set Belay's annotations on the workload itself";
+    Ok(apply_and_verify(manifest, &all_edits, advice)?.bytes)
 }
 
+fn short_name(target: &Target) -> String {
+    format!("{} {}", target.kind, target.name.as_deref().unwrap_or("(no name)"))
+}
+
+/// Returns the edits that set these annotations on a workload.
 pub(super) fn edits(
     manifest: &Manifest<'_>,
     target: &Target,
     annotations: Map<String, Value>,
 ) -> Vec<Edit> {
-    let workload = format!("{} {}", target.kind, target.name.as_deref().unwrap_or("(no name)"));
+    let workload = short_name(target);
     let map = target.in_document(&FieldPath::of_fields(["metadata", "annotations"]));
     let edit = |path, value| Edit {
         field: manifest.field(target.document, path, format!("the annotations of {workload}")),
@@ -78,17 +81,25 @@ mod tests {
     #[case::empty("metadata: {name: a, annotations: {}}", json!({}))]
     #[case::flow("metadata: {annotations: {b: c}}", json!({ "b": "c" }))]
     #[case::its_own_wins("metadata:\n  annotations:\n    belay.dev/hold: x", json!({ "belay.dev/hold": "x" }))]
-    fn what_users_write_is_copied(#[case] metadata: &str, #[case] own: Value) {
-        let copies = json!({ "belay.dev/hold": "true", "belay.dev/range": ">=1, <2 #", "belay.dev/aproval": "all" });
+    fn only_settings_that_the_workload_lacks_are_copied_from_its_pods(
+        #[case] metadata: &str,
+        #[case] own: Value,
+    ) {
+        let copies = json!({
+            "belay.dev/hold": "true", "belay.dev/range": ">=1, <2 #", "belay.dev/aproval": "all",
+        });
         let mut of_pods = copies.clone();
-        (of_pods["belay.dev/release"], of_pods["other"]) = ("r".into(), "o".into());
+        of_pods["belay.dev/release"] = "r".into();
+        of_pods["other"] = "o".into();
         let template =
             json!({ "metadata": { "annotations": of_pods }, "spec": { "containers": [] } });
         let spec = json!({ "jobTemplate": { "spec": { "template": template } } });
         let input = format!("apiVersion: batch/v1\nkind: CronJob\n{metadata}\nspec: {spec}\n");
         let manifest = scan::read(input.as_bytes(), "belay.dev").unwrap();
+
         let output =
             file::objects(&copy_from_pods(&manifest, &mut Report::new()).unwrap()).unwrap();
+
         let expected: Map<_, _> =
             [copies, own].iter().filter_map(Value::as_object).flat_map(Map::clone).collect();
         assert_eq!(output[0]["metadata"]["annotations"], Value::from(expected));

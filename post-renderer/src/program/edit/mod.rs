@@ -5,18 +5,18 @@ mod signature;
 
 use std::borrow::Cow;
 
-use belay_connect::error_chain;
 use belay_render_rules::{Decision, FieldDecision};
 
 use crate::{
     helm::Command,
     program::{
         decide::{DecidedField, Decisions},
+        process::error::RunError,
         read::Run,
     },
     report::{FieldLine, Report, outcome_note},
     scan::Manifest,
-    splice::{self, Action, Edit, Outcome},
+    splice::{self, Action, Edit, Outcome, Spliced},
     split, verify,
 };
 
@@ -25,7 +25,7 @@ pub(super) fn apply<'i>(
     manifest: &Manifest<'i>,
     decisions: &Decisions<'_>,
     report: &mut Report,
-) -> Result<Cow<'i, [u8]>, String> {
+) -> Result<Cow<'i, [u8]>, RunError> {
     let context = run.context;
     let (mut edits, sentences) = image_edits(decisions);
     let fields: Vec<_> = decisions.fields.iter().filter(|field| field.is_edit()).collect();
@@ -36,23 +36,24 @@ pub(super) fn apply<'i>(
 
     let advice =
         if decisions.fields.is_empty() { "" } else { "; --fields chooses which fields are edited" };
-    let spliced = splice::apply(manifest, &edits).map_err(|error| error_chain(&error) + advice)?;
-    verify::check(manifest, &edits, &spliced).map_err(|error| error_chain(&error) + advice)?;
+    let spliced = apply_and_verify(manifest, &edits, advice)?;
 
+    // The outcomes are in the order of the edits: first the images, then the other fields.
     let mut outcomes = spliced.outcomes.iter().copied();
     for (sentence, outcome) in sentences.into_iter().zip(&mut outcomes) {
         report.notes.extend(outcome_note(sentence, outcome));
     }
-    let is_printed = context
-        .parent
-        .helm()
-        .map_or(!context.cli.explain, |helm| helm.command == Command::Template);
+    let is_printed = match context.parent.helm() {
+        Some(helm) => helm.command == Command::Template,
+        None => !context.cli.explain,
+    };
     for (field, outcome) in fields.into_iter().zip(outcomes) {
         let FieldLine { path, name, namespace, sentence, .. } = &field.line;
         report.notes.extend(outcome_note(sentence, outcome));
         if is_printed && field.keeps_a_secret() && outcome != Outcome::Stripped {
             report.warn([format!(
-                "the output has the live value of {path} of Secret {namespace}/{name}; keep it out of logs"
+                "the output has the live value of {path} of Secret {namespace}/{name}; keep it out \
+                 of logs"
             )]);
         }
     }
@@ -62,17 +63,34 @@ pub(super) fn apply<'i>(
         decisions.memos.iter().map(|(document, memo)| (*document, memo.comment())).collect();
     if !comments.is_empty() {
         let commented = splice::add_comments(&output, &comments);
-        verify::same_values(&output, &commented).map_err(|error| error_chain(&error) + advice)?;
+        verify::same_values(&output, &commented)
+            .map_err(|error| RunError::Edit { cause: error.into(), advice })?;
         output = commented.into();
     }
-    if context.signs() {
-        output = signature::sign(&output).map_or(output, Cow::Owned);
+    if context.signs()
+        && let Some(signed) = signature::sign(&output)
+    {
+        output = signed.into();
     }
+
     // Borrowed output is the unchanged input.
     if let Cow::Owned(output) = &output {
         check_document_count(manifest, output)?;
     }
     Ok(output)
+}
+
+/// Makes the edits, and checks the result with the independent parser. `advice` ends any error.
+fn apply_and_verify<'i>(
+    manifest: &Manifest<'i>,
+    edits: &[Edit],
+    advice: &'static str,
+) -> Result<Spliced<'i>, RunError> {
+    let spliced = splice::apply(manifest, edits)
+        .map_err(|error| RunError::Edit { cause: error.into(), advice })?;
+    verify::check(manifest, edits, &spliced)
+        .map_err(|error| RunError::Edit { cause: error.into(), advice })?;
+    Ok(spliced)
 }
 
 /// Returns the edits, and the line in the report for each.
@@ -92,22 +110,23 @@ fn image_edits<'d>(decisions: &'d Decisions<'_>) -> (Vec<Edit>, Vec<&'d str>) {
     edits.into_iter().unzip()
 }
 
-fn field_edit(manifest: &Manifest<'_>, DecidedField { at, verdict, line }: &DecidedField) -> Edit {
+fn field_edit(manifest: &Manifest<'_>, field: &DecidedField) -> Edit {
+    let DecidedField { location, verdict, line } = field;
     let action = match verdict.decision {
         FieldDecision::Strip => Action::Strip(verdict.live.clone()),
         _ => Action::Preserve(verdict.live.clone()),
     };
     let subject = format!("{} of {} {}", line.path, line.kind, line.name);
-    Edit { field: manifest.field(at.0, at.1.clone(), subject), action }
+    Edit { field: manifest.field(location.document, location.path.clone(), subject), action }
 }
 
 /// Checks the number of documents. `verify` already has, but losing all documents deletes the
 /// release, which is the worst thing this program could do.
-fn check_document_count(manifest: &Manifest<'_>, output: &[u8]) -> Result<(), String> {
+fn check_document_count(manifest: &Manifest<'_>, output: &[u8]) -> Result<(), RunError> {
     let before = split::count(&manifest.documents);
     let after = split::count(&split::split(output));
     if before == after && before > 0 {
         return Ok(());
     }
-    Err(format!("count the documents before writing them: {after}, where {before} came in"))
+    Err(RunError::DocumentCount { before, after })
 }

@@ -1,4 +1,7 @@
-//! Signs a revision with a comment, so that the next run can trust it even if nothing was edited.
+//! Signs a revision with a comment.
+//!
+//! The signature tells the next run that every edited field has a comment, so that all other fields
+//! are as the chart rendered them.
 
 use belay_render_rules::memo::Memo;
 use memchr::memmem;
@@ -17,6 +20,8 @@ pub(super) fn sign(output: &[u8]) -> Option<Vec<u8>> {
             has("kind") && !has(HOOK_ANNOTATION)
         })
         .min_by_key(|(_, body)| body.len())?;
+
     let signed = splice::add_comments(output, &[(index, Memo::signature().comment())]);
-    verify::same_values(output, &signed).is_ok().then_some(signed)
+    verify::same_values(output, &signed).ok()?;
+    Some(signed)
 }

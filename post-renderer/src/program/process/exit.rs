@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-/// On anything but [`Done`](Self::Done), Helm fails and applies nothing.
+/// How `belay` ends. On anything but [`Done`](Self::Done), Helm fails and applies nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
     Done,
@@ -27,8 +27,9 @@ impl Exit {
         match self {
             Self::Done => "the manifests are written; with `--explain`, the report",
             Self::Failed => {
-                "refused or failed, or ended by a signal, by the end of its parent or by `--timeout`; \
-                 standard error says why, and standard output ends with a line that is not YAML"
+                "refused or failed, or ended by a signal, by the end of its parent or by \
+                 `--timeout`; standard error says why, and standard output ends with a line that \
+                 is not YAML"
             }
             Self::Usage => {
                 "an option or a variable is unknown, or has a value that cannot be read; standard \

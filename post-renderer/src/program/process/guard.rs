@@ -61,6 +61,7 @@ impl Signals {
 /// A thread that can exit the process, since the main thread may block forever on a read or write.
 #[derive(Debug)]
 pub(crate) struct Guard {
+    /// Dropping this tells the thread to stop.
     running: mpsc::Sender<()>,
     thread: JoinHandle<()>,
 }
@@ -72,7 +73,8 @@ impl Guard {
         signals: Signals,
         reporter: Reporter,
     ) -> Self {
-        let (start, (running, stopped)) = (Instant::now(), mpsc::channel());
+        let start = Instant::now();
+        let (running, stopped) = mpsc::channel();
         let thread = thread::spawn(move || {
             while stopped.recv_timeout(POLL_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
                 let signal = signals.last();
@@ -92,13 +94,15 @@ impl Guard {
         Self { running, thread }
     }
 
-    /// Never returns if the guard is already exiting the process, so only one thread reports.
+    /// Stops the thread. If that is already ending the process, this never returns, so that only
+    /// one thread reports the outcome.
     pub(crate) fn stop(self) {
         drop(self.running);
         let _ = self.thread.join();
     }
 }
 
+/// Says what the run was waiting for, as the rest of the message about the timeout.
 fn waiting_for(progress: Report) -> String {
     match progress {
         Report { succeeded: true, .. } => ": standard output is not read to its end".to_owned(),
@@ -114,6 +118,7 @@ fn abort(reporter: &Reporter, why: &str, signal: Option<c_int>) -> ! {
     let written =
         if progress.succeeded { "what was written is not whole" } else { "nothing was written" };
     reporter.fail(progress, format!("{why}; {written}"));
+
     if let Some(signal) = signal.filter(|signal| FATAL_SIGNALS.contains(signal)) {
         let _ = low_level::emulate_default_handler(signal);
     }

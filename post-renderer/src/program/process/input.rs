@@ -11,6 +11,7 @@ pub(crate) fn read(from: impl Read) -> Result<Vec<u8>, String> {
     from.take(limit)
         .read_to_end(&mut input)
         .map_err(|error| format!("read the manifests from standard input: {error}"))?;
+
     if input.len() > MAX_INPUT {
         return Err(format!("read the manifests: they are larger than {} MiB", MAX_INPUT >> 20));
     }
@@ -22,7 +23,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_input_without_end_is_refused() {
+    fn endless_input_is_refused() {
         let error = read(std::io::repeat(b'a')).unwrap_err();
         assert!(error.contains("256 MiB"), "{error}");
     }

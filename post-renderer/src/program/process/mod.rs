@@ -1,6 +1,7 @@
-//! What `belay` needs as a process between Helm's pipes: its streams, signals and exit codes.
+//! What `belay` needs as a process between Helm's pipes: streams, signals, errors and exit codes.
 
 mod alert;
+pub(super) mod error;
 pub mod exit;
 pub(super) mod guard;
 pub(super) mod input;

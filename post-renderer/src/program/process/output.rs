@@ -5,13 +5,11 @@
 
 use std::{
     io::{self, Write as _},
-    sync::{
-        atomic::{AtomicBool, Ordering::SeqCst},
-        mpsc,
-    },
-    thread,
+    sync::atomic::{AtomicBool, Ordering::SeqCst},
     time::Duration,
 };
+
+use crate::helm::timeout::with_timeout;
 
 /// YAML reserves `@`, so no token can start with it.
 pub const FAILURE_LINE: &str =
@@ -24,43 +22,43 @@ const CHUNK: usize = 64 << 10;
 const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 
 static FAILED: AtomicBool = AtomicBool::new(false);
+
+/// Whether the output so far may end in the middle of a line.
 static IN_A_LINE: AtomicBool = AtomicBool::new(false);
 
 /// Writes the manifests, unless another thread reports a failure meanwhile.
 pub(crate) fn write(manifests: &[u8]) -> io::Result<()> {
-    manifests.chunks(CHUNK).try_for_each(|chunk| {
+    for chunk in manifests.chunks(CHUNK) {
         let mut stdout = io::stdout().lock();
         if FAILED.load(SeqCst) {
             return Err(io::ErrorKind::Interrupted.into());
         }
+
         IN_A_LINE.store(true, SeqCst);
-        stdout.write_all(chunk).and_then(|()| stdout.flush())?;
+        stdout.write_all(chunk)?;
+        stdout.flush()?;
         IN_A_LINE.store(!chunk.ends_with(b"\n"), SeqCst);
-        Ok(())
-    })
+    }
+    Ok(())
 }
 
 /// Ends the output with [`FAILURE_LINE`]. Later calls do nothing.
 pub(crate) fn write_failure() {
-    fn write_line() {
-        let mut stdout = io::stdout().lock();
-        let start = if IN_A_LINE.load(SeqCst) { "\n" } else { "" };
-        // Ignore errors: a reader that has exited cannot be misled.
-        let _ = write!(stdout, "{start}{FAILURE_LINE}").and_then(|()| stdout.flush());
-    }
     if FAILED.swap(true, SeqCst) {
         return;
     }
+
     grow_pipe();
-    let (done, wait) = mpsc::channel::<()>();
-    let writer = thread::Builder::new().spawn(move || {
-        write_line();
-        drop(done);
-    });
-    match writer {
-        Ok(_) => drop(wait.recv_timeout(WRITE_TIMEOUT)),
-        Err(_) => write_line(),
+    if with_timeout(WRITE_TIMEOUT, write_failure_line).is_err() {
+        write_failure_line();
     }
+}
+
+fn write_failure_line() {
+    let mut stdout = io::stdout().lock();
+    let start = if IN_A_LINE.load(SeqCst) { "\n" } else { "" };
+    // Ignore errors: a reader that has exited cannot be misled.
+    let _ = write!(stdout, "{start}{FAILURE_LINE}").and_then(|()| stdout.flush());
 }
 
 /// Enlarges a full pipe, so that a slow reader still gets the line after `belay` exits.

@@ -18,7 +18,7 @@ use crate::{
     report::{Report, file},
 };
 
-/// Clones share the progress, so any thread can report a failure.
+/// Tells the user how the run ended. Clones share the progress, so any thread can report a failure.
 #[derive(Debug, Clone)]
 pub(crate) struct Reporter {
     log_file: Option<PathBuf>,
@@ -56,10 +56,11 @@ impl Reporter {
 
     /// Reports a panic like any other failure. Only the exit code differs.
     pub(crate) fn catch_panics(&self) {
-        let (reporter, default) = (self.clone(), panic::take_hook());
+        let reporter = self.clone();
+        let default_hook = panic::take_hook();
         panic::set_hook(Box::new(move |info| {
-            default(info);
-            let place = info.location().map(|at| format!(" at {at}")).unwrap_or_default();
+            default_hook(info);
+            let place = info.location().map(|place| format!(" at {place}")).unwrap_or_default();
             let why = format!("an internal error{place}; please report it as a bug");
             reporter.fail(reporter.progress(), why);
         }));
@@ -77,26 +78,25 @@ impl Reporter {
     /// visibly.
     pub(crate) fn fail(&self, report: Report, why: String) {
         let (error, is_shown) = self.fail_without_stderr(&report, why);
-        let shown = match self.format {
-            // Helm 3 prints this too, and would repeat the error.
+        let text = match self.format {
+            // Helm 3 prints our standard error too, and would repeat the error.
             Format::Text if is_shown => report.facts(),
             Format::Text => {
-                format!(
-                    "{}belay: {}\n",
-                    Report { succeeded: false, ..report }.text(),
-                    one_line(&error)
-                )
+                let report = Report { succeeded: false, ..report };
+                format!("{}belay: {}\n", report.text(), one_line(&error))
             }
             Format::Json => Report { succeeded: false, error: Some(error), ..report }.json(),
         };
-        let _ = io::stderr().write_all(shown.as_bytes());
+        let _ = io::stderr().write_all(text.as_bytes());
     }
 
-    /// Returns the error with the report's path appended, and whether Helm's standard error has it.
+    /// Reports a failure everywhere but on this process's standard error. Returns the error with
+    /// the report's path appended, and whether it has reached Helm's standard error.
     pub(crate) fn fail_without_stderr(&self, report: &Report, why: String) -> (String, bool) {
         if self.writes_manifests {
             output::write_failure();
         }
+
         let failed = Report { succeeded: false, error: Some(why.clone()), ..report.clone() };
         let error = match self.save(&self.format(&failed)) {
             Some(path) => why + &format!("; report: {}", path.display()),
@@ -106,8 +106,11 @@ impl Reporter {
         (error, is_shown)
     }
 
+    /// Writes the report file, and returns its path if that worked.
     fn save(&self, text: &str) -> Option<&PathBuf> {
-        self.log_file.as_ref().filter(|path| file::write(path, text).is_ok())
+        let path = self.log_file.as_ref()?;
+        file::write(path, text).ok()?;
+        Some(path)
     }
 
     fn format(&self, report: &Report) -> String {
@@ -140,10 +143,11 @@ mod tests {
             output::write(b"kind: Cut").unwrap();
             panic!("on purpose");
         }
+
         let log_file = tempfile::NamedTempFile::new().unwrap();
-        let mut again = Command::new(env::current_exe().unwrap());
-        let ended = again.arg("a_panic_ends_the_output").env(LOG_FILE, log_file.path()).output();
-        let stdout = String::from_utf8(ended.unwrap().stdout).unwrap();
+        let mut child = Command::new(env::current_exe().unwrap());
+        let result = child.arg("a_panic_ends_the_output").env(LOG_FILE, log_file.path()).output();
+        let stdout = String::from_utf8(result.unwrap().stdout).unwrap();
         assert!(stdout.contains(&format!("kind: Cut\n{}", output::FAILURE_LINE)), "{stdout}");
         assert!(fs::read_to_string(log_file).unwrap().starts_with("error: an internal error at "));
     }

@@ -5,12 +5,12 @@ use belay_render_rules::Apply;
 use crate::{
     helm::ServerSide,
     locate::Source,
-    program::{Context, read::Observed},
+    program::{Context, process::error::RunError, read::Observed},
     scan::{FILENAME_ANNOTATION, Manifest},
 };
 
-/// Helm 4 annotates each document with its template's name, so input without that annotation is from
-/// Helm 3, which has no server-side apply.
+/// Helm 4 annotates each document with its template's name, so input without that annotation is
+/// from Helm 3, which has no server-side apply.
 pub(crate) fn is_from_helm_4(manifest: &Manifest<'_>) -> bool {
     match &manifest.targets[..] {
         [] => memchr::memmem::find(manifest.input, FILENAME_ANNOTATION.as_bytes()).is_some(),
@@ -22,34 +22,37 @@ pub(crate) fn is_from_helm_4(manifest: &Manifest<'_>) -> bool {
 pub(super) fn known_method(
     context: &Context,
     manifest: &Manifest<'_>,
-) -> Result<Option<(Apply, String)>, String> {
-    // `helm template` output is never marked, so `--explain` needs the release record.
-    let helm_3 = !context.cli.explain && !is_from_helm_4(manifest);
+) -> Result<Option<(Apply, String)>, RunError> {
+    // The output of `helm template` never has Helm 4's annotation, so `--explain` needs the
+    // release's record.
+    let is_helm_3 = !context.cli.explain && !is_from_helm_4(manifest);
     let helm = context.parent.helm();
-    let method_of = |server_side| match server_side {
+    let ours = method_of(context.cli.server_side);
+    let helms = helm.and_then(|helm| method_of(helm.server_side?));
+
+    let contradiction = |ours, helms| Err(RunError::ServerSideContradiction { ours, helms });
+    match (ours, helms) {
+        (Some(Apply::ServerSide), _) if is_helm_3 && helm.is_some() => {
+            contradiction(true, "this is Helm 3, which applies on the client side")
+        }
+        (Some(Apply::ServerSide), Some(Apply::ClientSide)) => {
+            contradiction(true, "helm's command line says false")
+        }
+        (Some(Apply::ClientSide), Some(Apply::ServerSide)) => {
+            contradiction(false, "helm's command line says true")
+        }
+        (Some(apply), _) => Ok(Some((apply, "--server-side".to_owned()))),
+        (None, _) if is_helm_3 => Ok(Some((Apply::ClientSide, "the input is Helm 3's".to_owned()))),
+        (None, Some(apply)) => Ok(Some((apply, Source::HelmCommandLine.to_string()))),
+        (None, None) => Ok(None),
+    }
+}
+
+fn method_of(server_side: ServerSide) -> Option<Apply> {
+    match server_side {
         ServerSide::Auto => None,
         ServerSide::True => Some(Apply::ServerSide),
         ServerSide::False => Some(Apply::ClientSide),
-    };
-    let contradiction = |ours: &str, helms: &str| {
-        Err(format!(
-            "how Helm applies: --server-side says {ours}, but {helms}; belay must know how Helm \
-             applies, so make them agree or leave --server-side out"
-        ))
-    };
-    match (method_of(context.cli.server_side), helm.and_then(|helm| method_of(helm.server_side?))) {
-        (Some(Apply::ServerSide), _) if helm_3 && helm.is_some() => {
-            contradiction("true", "this is Helm 3, which applies on the client side")
-        }
-        (Some(Apply::ServerSide), Some(Apply::ClientSide)) => {
-            contradiction("true", "helm's command line says false")
-        }
-        (Some(Apply::ClientSide), Some(Apply::ServerSide)) => {
-            contradiction("false", "helm's command line says true")
-        }
-        (Some(apply), _) => Ok(Some((apply, "--server-side".to_owned()))),
-        (None, _) if helm_3 => Ok(Some((Apply::ClientSide, "the input is Helm 3's".to_owned()))),
-        (None, flag) => Ok(flag.map(|apply| (apply, Source::HelmCommandLine.to_string()))),
     }
 }
 

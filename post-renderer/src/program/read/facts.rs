@@ -17,43 +17,42 @@ use kube::Resource as _;
 use memchr::memmem::{self, Finder};
 use serde_json::Value;
 
-use super::{
-    Connection, Reader, Run, Workload,
-    reader::{ObjectRead, READS_ALL},
-};
+use super::{Connection, Reader, Run, Workload, reader::ObjectRead};
 use crate::{
-    cluster::{Reference, concurrently},
-    program::cli::Fields,
+    cluster::{ObjectRef, concurrently},
+    program::{cli::Fields, process::error::RunError},
     report::Report,
     scan::{HOOK_ANNOTATION, Object},
 };
 
 /// A workload whose rendered and live replicas differ.
-pub(crate) struct Scaled<'a> {
+pub(crate) struct ScaledWorkload<'a> {
     pub(crate) workload: &'a Workload<'a>,
     pub(crate) replicas: Replicas,
     pub(crate) autoscaler: Search,
 }
 
 /// An object in which a rendered field is owned by a manager that `--keep-owner` selects.
-pub(crate) struct Shared<'a> {
+pub(crate) struct SharedObject<'a> {
     pub(crate) object: &'a Object,
     /// The API path for a dry run, if one could find a conflict.
     pub(crate) path: Option<&'a str>,
     pub(crate) comparison: Comparison,
     pub(crate) fields: SharedFields,
+    /// What that dry run reported, if it was sent and succeeded.
     pub(crate) conflicts: Option<Vec<ReportedConflict>>,
 }
 
 /// A target's namespace and name.
 type TargetKey = (String, String);
 
+/// What was read from the cluster besides the workloads and Helm's records.
 #[derive(Default)]
 pub(crate) struct Facts<'a> {
-    /// The rendered Jobs that are no hooks, each with its live object.
+    /// The rendered Jobs that are not hooks, each with its live object.
     pub(crate) jobs: Vec<(Object, ObjectRead)>,
-    pub(crate) scaled: Vec<Scaled<'a>>,
-    pub(crate) shared: Vec<Shared<'a>>,
+    pub(crate) scaled: Vec<ScaledWorkload<'a>>,
+    pub(crate) shared: Vec<SharedObject<'a>>,
     /// The Releases of the targets whose workload does not exist.
     pub(crate) releases: BTreeMap<TargetKey, Vec<Release>>,
     /// The versions that wait for an approval, for the targets whose chart names a higher version.
@@ -66,7 +65,7 @@ impl<'a> Facts<'a> {
         run: &'a Run<'a>,
         reader: &Reader,
         report: &mut Report,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, RunError> {
         let cli = &run.context.cli;
         let mut facts = Self::default();
         if cli.offline || (run.observed.has_failed_read() && cli.keeps(Fields::Image)) {
@@ -91,20 +90,22 @@ impl<'a> Facts<'a> {
 
     fn read_releases(&mut self, run: &Run<'_>, reader: &Reader, report: &mut Report) {
         let kind = (&*Release::api_version(&()), &*Release::kind(&()), &*Release::plural(&()));
-        for workload in run.lasting().filter(|workload| workload.is_missing()) {
+        for workload in run.non_hook_workloads().filter(|workload| workload.is_missing()) {
             let Some(target) = workload.target_name() else { continue };
             let selector = format!("config.targetName={target}");
             match reader.list(kind, workload.namespace, Some(&selector)) {
                 Ok(listed) => {
-                    let own =
-                        listed.into_iter().filter(|own| own["config"]["targetName"] == target);
-                    let releases = own.filter_map(|own| serde_json::from_value(own).ok()).collect();
+                    let releases = listed
+                        .into_iter()
+                        .filter(|release| release["config"]["targetName"] == target)
+                        .filter_map(|release| serde_json::from_value(release).ok())
+                        .collect();
                     self.releases.insert((workload.namespace.to_owned(), target), releases);
                 }
                 Err(why) => {
                     report.notes.push(format!(
-                        "{workload} starts on the chart's image. If a newer version ran before, the \
-                         operator restores it, because belay could not list Releases: {why}"
+                        "{workload} starts on the chart's image. If a newer version ran before, \
+                         the operator restores it, because belay could not list Releases: {why}"
                     ));
                     return;
                 }
@@ -114,17 +115,9 @@ impl<'a> Facts<'a> {
 
     /// The answer only refines a warning, so a target that cannot be read is no failure.
     fn read_unapproved(&mut self, run: &Run<'_>, reader: &Reader) {
-        let is_behind_chart = |workload: &&Workload<'_>| {
-            let is_updated =
-                workload.found().and_then(|found| found.annotation(AnnotationKey::Release));
-            is_updated.is_some()
-                && workload.followed_containers().any(|container| {
-                    let images = container.image.as_deref().zip(workload.live_image(container));
-                    images.and_then(|(chart, live)| compare(chart, live)) == Some(Ordering::Greater)
-                })
-        };
-        let behind = run.lasting().filter(is_behind_chart);
-        let targets: Vec<_> = behind
+        let targets: Vec<_> = run
+            .non_hook_workloads()
+            .filter(|workload| is_behind_chart(workload))
             .filter_map(|workload| Some((workload.namespace.to_owned(), workload.target_name()?)))
             .collect();
 
@@ -132,8 +125,9 @@ impl<'a> Facts<'a> {
         let kind = &ReleaseTarget::kind(&());
         let references: Vec<_> = targets
             .iter()
-            .map(|(namespace, name)| Reference { api_version, kind, namespace, name })
+            .map(|(namespace, name)| ObjectRef { api_version, kind, namespace, name })
             .collect();
+
         for (target, read) in targets.iter().zip(reader.objects(run.observed, &references)) {
             let Ok(Some(live)) = read else { continue };
             let candidates = live.value["status"]["candidates"].as_array().into_iter().flatten();
@@ -159,27 +153,30 @@ impl<'a> Facts<'a> {
         run: &'a Run<'a>,
         reader: &Reader,
         report: &mut Report,
-    ) -> Result<(), String> {
+    ) -> Result<(), RunError> {
         let mut rendered = None;
         let mut lists = BTreeMap::new();
-        for workload in run.lasting() {
+        for workload in run.non_hook_workloads() {
             let Some(replicas) = changed_replicas(run, workload)? else { continue };
             let Workload { target, namespace, .. } = *workload;
             let find = |objects: &[&Value]| {
                 replicas::autoscaler(objects.iter().copied(), target.kind.as_str(), workload.name())
             };
 
-            let rendered = rendered.get_or_insert_with(|| rendered_autoscalers(run, report)).iter();
-            let beside =
-                rendered.filter(|other| run.observed.reference(other).namespace == namespace);
-            let beside: Vec<_> = beside.map(|other| &other.value).collect();
+            let rendered = rendered.get_or_insert_with(|| rendered_autoscalers(run, report));
+            let in_namespace: Vec<_> = rendered
+                .iter()
+                .filter(|object| run.observed.reference(object).namespace == namespace)
+                .map(|object| &object.value)
+                .collect();
             let history = || run.revisions.history.as_ref().ok();
             let stays = |live: &&Value| {
                 find(&[live]).is_some()
-                    && !replicas::is_outgoing(live, &beside, history, &run.settings)
+                    && !replicas::is_outgoing(live, &in_namespace, history, &run.settings)
             };
 
-            let mut autoscaler = Ok(find(&beside));
+            // An autoscaler in the chart saves the requests for the live ones.
+            let mut autoscaler = Ok(find(&in_namespace));
             for resource in AUTOSCALERS {
                 if matches!(autoscaler, Ok(Some(_))) {
                     break;
@@ -191,11 +188,11 @@ impl<'a> Facts<'a> {
                     list.as_ref().map(|list| find(&list.iter().filter(stays).collect::<Vec<_>>()));
                 autoscaler = replicas::either(autoscaler, listed.map_err(FetchError::clone));
             }
-            self.scaled.push(Scaled { workload, replicas, autoscaler });
+            self.scaled.push(ScaledWorkload { workload, replicas, autoscaler });
         }
 
-        let lacks_one = self.scaled.iter().any(|scaled| scaled.autoscaler == Ok(None));
-        if run.context.cli.live.is_some() && lacks_one {
+        let is_any_unscaled = self.scaled.iter().any(|scaled| scaled.autoscaler == Ok(None));
+        if run.context.cli.live.is_some() && is_any_unscaled {
             let note = "an autoscaler that the file lacks counts as absent; save \
                         horizontalpodautoscalers and scaledobjects too";
             report.notes.push(note.to_owned());
@@ -208,28 +205,35 @@ impl<'a> Facts<'a> {
         run: &'a Run<'a>,
         reader: &Reader,
         report: &mut Report,
-    ) -> Result<(), String> {
+    ) -> Result<(), RunError> {
         let Run { observed, settings, .. } = run;
         for (object, live) in &observed.all {
             let Some(live) = live else { continue };
-            let Reference { kind, name, .. } = observed.reference(object);
-            let comparison = Comparison::new(&object.value, live.value.clone())
-                .map_err(|why| format!("read the live {kind} {name}: {why}; {READS_ALL}"))?;
+            let ObjectRef { kind, name, .. } = observed.reference(object);
+            let comparison = Comparison::new(&object.value, live.value.clone()).map_err(|why| {
+                RunError::UnreadableObject { kind: kind.to_owned(), name: name.to_owned(), why }
+            })?;
             let fields = comparison.shared(settings);
             if !fields.is_empty() {
-                let path = live.path.as_deref().filter(|_| fields.may_conflict());
-                self.shared.push(Shared { object, path, comparison, fields, conflicts: None });
+                let path = if fields.may_conflict() { live.path.as_deref() } else { None };
+                self.shared.push(SharedObject {
+                    object,
+                    path,
+                    comparison,
+                    fields,
+                    conflicts: None,
+                });
             }
         }
 
         let Some(Connection { cluster, runtime }) = &reader.connection else { return Ok(()) };
-        let dry_runs = self.shared.iter().map(async |Shared { path, comparison, .. }| {
+        let dry_runs = self.shared.iter().map(async |SharedObject { path, comparison, .. }| {
             let manager = comparison.helm_manager(settings);
             Some(cluster.dry_run((*path)?, &comparison.body, manager).await)
         });
         let answers = runtime.block_on(concurrently(dry_runs));
         for (answer, shared) in answers.into_iter().zip(&mut self.shared) {
-            let Reference { kind, name, .. } = observed.reference(shared.object);
+            let ObjectRef { kind, name, .. } = observed.reference(shared.object);
             match answer {
                 None => {}
                 Some(Ok(conflicts)) => shared.conflicts = Some(conflicts),
@@ -242,15 +246,27 @@ impl<'a> Facts<'a> {
     }
 }
 
-/// Returns the replicas of a workload if somebody other than Helm has changed them.
-fn changed_replicas(run: &Run<'_>, workload: &Workload<'_>) -> Result<Option<Replicas>, String> {
-    if let Some(Err(error)) = workload.fetched {
-        return Err(format!("read the replicas of {workload}: {error}"));
+/// Whether the operator has updated a workload, and the chart names a higher version than it runs.
+fn is_behind_chart(workload: &Workload<'_>) -> bool {
+    let release = workload.live().and_then(|live| live.annotation(AnnotationKey::Release));
+    release.is_some()
+        && workload.followed_containers().any(|container| {
+            let images = container.image.as_deref().zip(workload.live_image(container));
+            images.and_then(|(chart, live)| compare(chart, live)) == Some(Ordering::Greater)
+        })
+}
+
+/// Returns the replicas of a workload if the upgrade would change them.
+fn changed_replicas(run: &Run<'_>, workload: &Workload<'_>) -> Result<Option<Replicas>, RunError> {
+    if let Some(Err(cause)) = workload.fetched {
+        let workload = workload.to_string();
+        return Err(RunError::UnreadableReplicas { workload, cause: cause.clone() });
     }
+
     let had_none =
         || workload.previous.as_ref().is_ok_and(|old| old.stored(&replicas::path()).is_null());
     let chart = workload.target.replicas.as_deref();
-    let replicas = workload.found().and_then(|found| found.replicas(chart));
+    let replicas = workload.live().and_then(|live| live.replicas(chart));
     Ok(replicas.filter(|count| count.differ() && !count.is_untouched(&run.settings, had_none)))
 }
 
@@ -263,7 +279,7 @@ fn rendered_autoscalers(run: &Run<'_>, report: &mut Report) -> Vec<Object> {
     objects
 }
 
-/// Whether a document may hold a Job that is no hook. An earlier upgrade may have given it a
+/// Whether a document may hold a Job that is not a hook. An earlier upgrade may have given it a
 /// workload's image, which it must keep even if that workload is gone.
 pub(crate) fn may_be_a_job(body: &[u8]) -> bool {
     mentions_a_job(body) && memmem::find(body, HOOK_ANNOTATION.as_bytes()).is_none()
@@ -272,6 +288,6 @@ pub(crate) fn may_be_a_job(body: &[u8]) -> bool {
 fn mentions_a_job(body: &[u8]) -> bool {
     let has = |word: &str| memmem::find(body, word.as_bytes()).is_some();
     has("batch/v1")
-        && memmem::find_iter(body, "Job").any(|at| !body[..at].ends_with(b"Cron"))
+        && memmem::find_iter(body, "Job").any(|start| !body[..start].ends_with(b"Cron"))
         && has("containers")
 }

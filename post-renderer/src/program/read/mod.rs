@@ -13,7 +13,7 @@ mod workload;
 
 pub(super) use self::{
     apply::is_from_helm_4,
-    facts::{Facts, Scaled, Shared, may_be_a_job},
+    facts::{Facts, ScaledWorkload, SharedObject, may_be_a_job},
     observed::{Observed, is_always_read},
     reader::{Connection, Reader, observe},
     run::{Revisions, Run},
@@ -21,17 +21,18 @@ pub(super) use self::{
 };
 use crate::{
     helm::Command,
-    program::{Context, cli::Fields},
+    program::{Context, cli::Fields, process::error::RunError},
     report::Report,
     scan::{Manifest, Target},
 };
 
-/// Contacts no cluster if the chart has nothing that `belay` could keep or warn of.
+/// Reads the live workloads and Helm's records. It contacts no cluster if the chart has nothing
+/// that `belay` could keep or warn of.
 pub(super) fn release(
     context: &Context,
     manifest: &Manifest<'_>,
     report: &mut Report,
-) -> Result<(Reader, Observed), String> {
+) -> Result<(Reader, Observed), RunError> {
     let cli = &context.cli;
     if cli.offline {
         return Ok(Default::default());
@@ -63,7 +64,9 @@ pub(super) fn release(
     if !may_break_a_rollback && !bodies.any(may_be_a_job) {
         return Ok(Default::default());
     }
-    let unreachable =
-        |why| (Reader::default(), Observed { records: Err(why), ..Observed::default() });
-    Ok(observe(context, manifest, &[], report).unwrap_or_else(unreachable))
+
+    // Here a cluster that cannot be reached is no reason to fail.
+    Ok(observe(context, manifest, &[], report).unwrap_or_else(|error| {
+        (Reader::default(), Observed { records: Err(error.to_string()), ..Observed::default() })
+    }))
 }

@@ -8,12 +8,12 @@ use belay_render_rules::{Apply, history::History, record::Record};
 use jiff::Timestamp;
 
 use crate::{
-    cluster::{Fetched, Found, Located, ObjectKey, Records, Reference},
+    cluster::{FetchedObject, LiveWorkload, ObjectKey, ObjectRef, Records, WorkloadRead},
     scan::{Object, Target, WorkloadKind},
 };
 
-/// Belay follows a CronJob only as a member of a group. Charts without groups therefore need no
-/// request, and no permission, for their CronJobs.
+/// Whether a workload is read in every run. Belay follows a CronJob only as a member of a group, so
+/// charts without groups need no request, and no permission, for their CronJobs.
 pub(crate) fn is_always_read(target: &Target) -> bool {
     target.kind != WorkloadKind::CronJob
         || target.annotations.contains_key(AnnotationKey::Group.as_str())
@@ -29,10 +29,10 @@ pub(crate) struct Observed {
     pub(crate) time: Option<Timestamp>,
     /// How Helm applies, and how that is known. Absent if no workload was asked for.
     pub(crate) apply: Option<(Apply, String)>,
-    pub(crate) workloads: BTreeMap<ObjectKey, Fetched>,
+    pub(crate) workloads: BTreeMap<ObjectKey, WorkloadRead>,
     /// With `--fields all`, every rendered object except hooks, paired with its live object.
-    pub(crate) all: Vec<(Object, Option<Located>)>,
-    /// The error says why they are unknown.
+    pub(crate) all: Vec<(Object, Option<FetchedObject>)>,
+    /// Helm's records of the release, or the reason why they are unknown.
     pub(crate) records: Result<Records, String>,
 }
 
@@ -53,7 +53,10 @@ impl Default for Observed {
 
 impl Observed {
     pub(crate) fn namespace_of<'a>(&'a self, target: &'a Target) -> &'a str {
-        target.namespace.as_deref().filter(|own| !own.is_empty()).unwrap_or(&self.namespace)
+        match target.namespace.as_deref() {
+            None | Some("") => &self.namespace,
+            Some(namespace) => namespace,
+        }
     }
 
     pub(crate) fn key(&self, target: &Target) -> Option<ObjectKey> {
@@ -61,16 +64,17 @@ impl Observed {
         Some(ObjectKey::new(target.kind, self.namespace_of(target), name))
     }
 
-    pub(crate) fn reference<'a>(&'a self, object: &'a Object) -> Reference<'a> {
-        Reference::of(&object.value, &self.namespace)
+    pub(crate) fn reference<'a>(&'a self, object: &'a Object) -> ObjectRef<'a> {
+        ObjectRef::of(&object.value, &self.namespace)
     }
 
     /// The workloads that exist.
-    pub(crate) fn found(&self) -> impl Iterator<Item = &Found> {
+    pub(crate) fn live_workloads(&self) -> impl Iterator<Item = &LiveWorkload> {
         self.workloads.values().flatten().flatten()
     }
 
-    /// Such a run fails, so any further request would only delay its error.
+    /// Whether a workload could not be read. The run then fails, so any further request would only
+    /// delay its error.
     pub(crate) fn has_failed_read(&self) -> bool {
         self.workloads.values().any(Result::is_err)
     }
@@ -78,7 +82,7 @@ impl Observed {
     /// Whether a live object is about to disappear.
     pub(crate) fn is_any_being_deleted(&self) -> bool {
         let mut others = self.all.iter().filter_map(|(_, live)| live.as_ref());
-        self.found().any(|found| found.is_being_deleted)
+        self.live_workloads().any(|workload| workload.is_being_deleted)
             || others.any(|live| !live.value["metadata"]["deletionTimestamp"].is_null())
     }
 
@@ -112,10 +116,11 @@ impl Observed {
         records: impl IntoIterator<Item = &'r Record>,
         wanted: impl Fn(&str) -> bool,
     ) -> History {
-        let read = |document: &str| {
-            if wanted(document) { file::objects(document.as_bytes()).ok() } else { None }
-        };
-        let records = records.into_iter().cloned();
-        History::new(&self.namespace, records, |document| read(document).unwrap_or_default())
+        History::new(&self.namespace, records.into_iter().cloned(), |document| {
+            if !wanted(document) {
+                return Vec::new();
+            }
+            file::objects(document.as_bytes()).unwrap_or_default()
+        })
     }
 }

@@ -3,7 +3,6 @@
 use std::{collections::BTreeSet, path::Path};
 
 use belay_api::shell::quote;
-use belay_connect::error_chain;
 use belay_render_rules::{FetchError, hooks};
 use jiff::Timestamp;
 use serde_json::Value;
@@ -11,22 +10,23 @@ use tokio::runtime::Runtime;
 
 use super::{Observed, is_always_read};
 use crate::{
-    cluster::{self, Cluster, Fetched, Found, Located, ObjectKey, Records, Reference},
+    cluster::{
+        self, Cluster, FetchedObject, LiveWorkload, ObjectKey, ObjectRef, Records, SavedObjects,
+        WorkloadRead,
+    },
     locate::{self, Access, Source, Sourced},
-    program::{Context, cli::Fields},
+    program::{Context, cli::Fields, process::error::RunError},
     report::{Fact, Report},
     scan::{Manifest, Target, WorkloadKind},
 };
 
-/// The end of error messages under `--fields all`.
-pub(super) const READS_ALL: &str = "--fields all must read every object of the release";
-
+/// A client for the cluster, and the runtime on which its requests run.
 pub(crate) struct Connection {
     pub(crate) cluster: Cluster,
     pub(crate) runtime: Runtime,
 }
 
-/// Where further objects come from.
+/// Reads further objects, from the cluster or else from the `--live` file.
 #[derive(Default)]
 pub(crate) struct Reader {
     pub(crate) connection: Option<Connection>,
@@ -34,18 +34,14 @@ pub(crate) struct Reader {
     saved: Vec<Value>,
 }
 
-pub(crate) type ObjectRead = Result<Option<Located>, FetchError>;
+/// The result of reading one object. `Ok(None)` means that it does not exist.
+pub(crate) type ObjectRead = Result<Option<FetchedObject>, FetchError>;
 
 impl Reader {
     /// Reads objects of any kind, reusing those already read.
-    pub(crate) fn objects(&self, observed: &Observed, wanted: &[Reference<'_>]) -> Vec<ObjectRead> {
+    pub(crate) fn objects(&self, observed: &Observed, wanted: &[ObjectRef<'_>]) -> Vec<ObjectRead> {
         let Some(Connection { cluster, runtime }) = &self.connection else {
-            let saved = |wanted: &Reference<'_>| {
-                let mut all = self.saved.iter();
-                let value = all.find(|saved| Reference::of(saved, wanted.namespace) == *wanted)?;
-                Some(Located { value: value.clone(), path: None })
-            };
-            return wanted.iter().map(saved).map(Ok).collect();
+            return wanted.iter().map(|wanted| Ok(self.saved_object(*wanted))).collect();
         };
 
         let known: Vec<_> = wanted.iter().map(|wanted| already_read(observed, *wanted)).collect();
@@ -55,7 +51,14 @@ impl Reader {
         known.into_iter().filter_map(|known| known.or_else(|| read.next())).collect()
     }
 
-    /// `kind` holds the API version, the kind and the resource name. A file ignores the selector.
+    fn saved_object(&self, wanted: ObjectRef<'_>) -> Option<FetchedObject> {
+        let value =
+            self.saved.iter().find(|saved| ObjectRef::of(saved, wanted.namespace) == wanted)?;
+        Some(FetchedObject { value: value.clone(), path: None })
+    }
+
+    /// Lists a kind in a namespace. `kind` holds the API version, the kind and the resource name.
+    /// The selector does not apply to the `--live` file.
     pub(super) fn list(
         &self,
         kind: (&str, &str, &str),
@@ -71,14 +74,14 @@ impl Reader {
     }
 }
 
-fn already_read(observed: &Observed, wanted: Reference<'_>) -> Option<ObjectRead> {
+fn already_read(observed: &Observed, wanted: ObjectRef<'_>) -> Option<ObjectRead> {
     let mut all = observed.all.iter();
     if let Some((_, live)) = all.find(|(object, _)| observed.reference(object) == wanted) {
         return Some(Ok(live.clone()));
     }
     let kind = WorkloadKind::of(wanted.api_version, wanted.kind)?;
     match observed.workloads.get(&ObjectKey::new(kind, wanted.namespace, wanted.name))? {
-        Ok(Some(found)) => found.whole().map(|whole| Ok(Some(whole))),
+        Ok(Some(workload)) => workload.whole().map(|whole| Ok(Some(whole))),
         Ok(None) => Some(Ok(None)),
         Err(why) => Some(Err(why.clone())),
     }
@@ -90,9 +93,8 @@ pub(crate) fn observe(
     manifest: &Manifest<'_>,
     targets: &[&Target],
     report: &mut Report,
-) -> Result<(Reader, Observed), String> {
-    let configured =
-        locate::release(context.cli.place(), &context.parent).map_err(|error| error.to_string())?;
+) -> Result<(Reader, Observed), RunError> {
+    let configured = locate::release(context.cli.place(), &context.parent)?;
     let (reader, mut observed) = match &context.cli.live {
         Some(path) => from_file(context, path, targets, report)?,
         None => from_cluster(context, targets, report)?,
@@ -124,15 +126,15 @@ fn read_records(
     runtime.block_on(read).map_err(|error| format!("its record could not be read: {error}"))
 }
 
-/// The remaining CronJobs are read only if a live workload is in a group, because the annotation
-/// may have been set with kubectl.
+/// Reads the workloads that are [always read](is_always_read). The remaining CronJobs follow only
+/// if a live workload is in a group, because their annotation may have been set with kubectl.
 fn read_workloads(
     observed: &mut Observed,
     targets: &[&Target],
-    mut read: impl FnMut(&[ObjectKey]) -> Vec<Fetched>,
+    mut read: impl FnMut(&[ObjectKey]) -> Vec<WorkloadRead>,
 ) {
     for reads_the_rest in [false, true] {
-        if reads_the_rest && !observed.found().any(Found::is_in_group) {
+        if reads_the_rest && !observed.live_workloads().any(LiveWorkload::is_in_group) {
             return;
         }
         let wanted = targets.iter().filter(|target| reads_the_rest || is_always_read(target));
@@ -147,18 +149,21 @@ fn read_all(
     reader: &Reader,
     observed: &mut Observed,
     manifest: &Manifest<'_>,
-) -> Result<(), String> {
+) -> Result<(), RunError> {
     let (mut objects, unreadable) = manifest.objects(|_| true);
     if let Some(why) = unreadable.first() {
-        return Err(format!("{why}; {READS_ALL}"));
+        return Err(RunError::UnreadableDocument(why.clone()));
     }
     objects.retain(|object| !hooks::is_hook(&object.value));
 
     let references: Vec<_> = objects.iter().map(|object| observed.reference(object)).collect();
     let mut live = Vec::new();
     for (read, wanted) in reader.objects(observed, &references).into_iter().zip(references) {
-        let Reference { kind, name, .. } = wanted;
-        live.push(read.map_err(|why| format!("read the live {kind} {name}: {why}; {READS_ALL}"))?);
+        live.push(read.map_err(|error| RunError::UnreadableObject {
+            kind: wanted.kind.to_owned(),
+            name: wanted.name.to_owned(),
+            why: error.to_string(),
+        })?);
     }
     observed.all = objects.into_iter().zip(live).collect();
     Ok(())
@@ -169,43 +174,48 @@ fn all_name_their_namespace(context: &Context, targets: &[&Target]) -> bool {
         && targets
             .iter()
             .filter(|target| is_always_read(target))
-            .all(|target| target.namespace.as_ref().is_some_and(|own| !own.is_empty()))
+            .all(|target| target.namespace.as_ref().is_some_and(|namespace| !namespace.is_empty()))
 }
 
 fn from_cluster(
     context: &Context,
     targets: &[&Target],
     report: &mut Report,
-) -> Result<(Reader, Observed), String> {
+) -> Result<(Reader, Observed), RunError> {
     let Context { cli, environment, parent, reporter, .. } = context;
     let needs_no_namespace = all_name_their_namespace(context, targets);
-    let place = locate::locate(cli.place(), environment, parent, needs_no_namespace)
-        .map_err(|error| error_chain(&error))?;
+    let place = locate::locate(cli.place(), environment, parent, needs_no_namespace)?;
     let expected = cli.expect_server.as_deref().filter(|url| !url.is_empty());
-    let destination = cluster::resolve(&place, expected).map_err(|error| error_chain(&error))?;
+    let destination = cluster::resolve(&place, expected)?;
+
     report.server = Some(Fact::from(&destination.server));
     report.context = destination.context.as_ref().map(Fact::from);
     report.namespace = Some(Fact::from(&destination.namespace));
     reporter.save_progress(report);
 
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| format!("start the runtime: {error}"))?;
+    let runtime = runtime.map_err(RunError::Runtime)?;
     // Stop retrying before the timeout, so that the error can quote the server's response.
-    let cluster = Cluster::new(&destination, cli.timeout / 5 * 4);
-    let cluster = cluster.map_err(|error| error_chain(&error))?;
+    let cluster = Cluster::new(&destination, cli.timeout / 5 * 4)?;
 
-    let Access { kubeconfig, context, .. } = place.access;
-    let flags = [
-        kubeconfig.map(|path| format!("--kubeconfig={}", path.value.display())),
-        context.map(|name| format!("--context={}", name.value)),
-    ];
-    let cluster_flags = flags.iter().flatten().flat_map(|flag| [" ".into(), quote(flag)]).collect();
-    let namespace = destination.namespace.value;
-    let mut observed = Observed { namespace, cluster_flags, ..Observed::default() };
+    let mut observed = Observed {
+        namespace: destination.namespace.value,
+        cluster_flags: kubectl_flags(place.access),
+        ..Observed::default()
+    };
     read_workloads(&mut observed, targets, |keys| {
         runtime.block_on(cluster.workloads(keys, &cli.annotation_prefix))
     });
     Ok((Reader { connection: Some(Connection { cluster, runtime }), saved: Vec::new() }, observed))
+}
+
+/// The flags with which `kubectl` reaches the same cluster, each after a space.
+fn kubectl_flags(Access { kubeconfig, context, .. }: Access) -> String {
+    let flags = [
+        kubeconfig.map(|path| format!("--kubeconfig={}", path.value.display())),
+        context.map(|name| format!("--context={}", name.value)),
+    ];
+    flags.iter().flatten().flat_map(|flag| [" ".into(), quote(flag)]).collect()
 }
 
 fn from_file(
@@ -213,19 +223,17 @@ fn from_file(
     path: &Path,
     targets: &[&Target],
     report: &mut Report,
-) -> Result<(Reader, Observed), String> {
+) -> Result<(Reader, Observed), RunError> {
     let Context { cli, environment, parent, .. } = context;
     let file = path.display();
-    let (mut workloads, saved) = cluster::read_saved(path, &cli.annotation_prefix)?;
+    let SavedObjects { mut workloads, objects: saved } =
+        cluster::read_saved(path, &cli.annotation_prefix)?;
     let is_bare = |object: &Value| object["metadata"]["managedFields"].is_null();
     if cli.keeps(Fields::All) && !saved.is_empty() && saved.iter().all(is_bare) {
-        return Err(format!(
-            "read the owners of fields from {file}: it has no managedFields; save it with --show-managed-fields"
-        ));
+        return Err(RunError::NoManagedFields(path.to_owned()));
     }
 
-    let configured =
-        locate::namespace(cli.place(), environment, parent).map_err(|error| error.to_string())?;
+    let configured = locate::namespace(cli.place(), environment, parent)?;
     let mut namespaces: BTreeSet<_> = workloads.keys().map(|key| key.namespace.clone()).collect();
     if cli.keeps(Fields::All) && namespaces.is_empty() {
         let named = saved.iter().filter_map(|object| object["metadata"]["namespace"].as_str());
@@ -235,10 +243,8 @@ fn from_file(
         (Some(configured), _) => configured,
         (None, [only]) => Sourced::new(only.clone(), Source::LiveObjects),
         (None, several @ [_, _, ..]) if !all_name_their_namespace(context, targets) => {
-            return Err(format!(
-                "the namespace is unknown: {file} has workloads of {}; add `--namespace NAME` to belay's arguments",
-                several.join(" and ")
-            ));
+            let namespaces = several.to_vec();
+            return Err(RunError::SeveralNamespaces { file: path.to_owned(), namespaces });
         }
         (None, _) => Sourced::new("default".to_owned(), Source::HelmDefault),
     };
@@ -255,8 +261,9 @@ fn from_file(
 }
 
 /// Returns the release that all live objects belong to.
-fn release_of_objects(observed: &Observed) -> Result<Option<Sourced<String>>, String> {
-    let mut names: BTreeSet<&str> = observed.found().filter_map(Found::release_name).collect();
+fn release_of_objects(observed: &Observed) -> Result<Option<Sourced<String>>, RunError> {
+    let mut names: BTreeSet<&str> =
+        observed.live_workloads().filter_map(LiveWorkload::release_name).collect();
     if names.is_empty() {
         let others = observed.all.iter().filter_map(|(_, live)| live.as_ref());
         let name = "/metadata/annotations/meta.helm.sh~1release-name";
@@ -266,10 +273,8 @@ fn release_of_objects(observed: &Observed) -> Result<Option<Sourced<String>>, St
     match Vec::from_iter(names).as_slice() {
         [] => Ok(None),
         [only] => Ok(Some(Sourced::new((*only).to_owned(), Source::LiveObjects))),
-        several => Err(format!(
-            "the release is unknown: the live objects belong to {}; add `--release NAME` to \
-             belay's arguments",
-            several.join(" and ")
-        )),
+        several => {
+            Err(RunError::SeveralReleases(several.iter().map(ToString::to_string).collect()))
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! The one view of a run that all later steps read.
+//! Combines the options, the manifest and what was read into one view for all later steps.
 
 use std::collections::BTreeSet;
 
@@ -52,6 +52,7 @@ impl Revisions {
     }
 }
 
+/// One run of `belay`, after the cluster has been read.
 pub(crate) struct Run<'a> {
     pub(crate) context: &'a Context,
     pub(crate) manifest: &'a Manifest<'a>,
@@ -121,7 +122,7 @@ impl<'a> Run<'a> {
     }
 
     /// The workloads that are part of the release, and not hooks.
-    pub(crate) fn lasting(&self) -> impl Iterator<Item = &Workload<'a>> {
+    pub(crate) fn non_hook_workloads(&self) -> impl Iterator<Item = &Workload<'a>> {
         self.workloads.iter().filter(|workload| !workload.target.hook)
     }
 }

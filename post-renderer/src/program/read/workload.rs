@@ -17,24 +17,25 @@ use serde_json::json;
 
 use super::{Observed, Revisions};
 use crate::{
-    cluster::{Fetched, Found, ObjectKey, Outlook},
+    cluster::{AfterUpgrade, LiveWorkload, ObjectKey, WorkloadRead},
     program::Context,
     scan::{Container, Target},
 };
 
+/// A workload in the manifest, together with its live and earlier states.
 pub(crate) struct Workload<'a> {
     context: &'a Context,
     pub(crate) target: &'a Target,
     pub(crate) namespace: &'a str,
     /// Absent if the manifest gives it no name.
     pub(crate) key: Option<ObjectKey>,
-    /// Absent if it was not asked for.
-    pub(crate) fetched: Option<&'a Fetched>,
-    /// As the revision that Helm diffs against has it, or else a failed one after that.
+    /// The result of reading the live workload. Absent if it was not asked for.
+    pub(crate) fetched: Option<&'a WorkloadRead>,
+    /// The workload in the revision that Helm diffs against, or else in a failed one after that.
     pub(crate) previous: Result<Previous<'a>, UnknownPrevious>,
-    /// As the deployed revision has it, and then a failed one after it.
+    /// The workload in the deployed revision, and then in a failed one after it.
     pub(crate) revisions: Vec<Previous<'a>>,
-    /// As the revision has it that an automatic rollback restores, if that is another one.
+    /// The workload in the revision that an automatic rollback restores, if that is another one.
     pub(crate) restored: Option<Previous<'a>>,
     /// The containers that Belay follows now, by the live images and annotations.
     pub(crate) followed_now: Vec<ContainerName>,
@@ -69,13 +70,14 @@ impl<'a> Workload<'a> {
             followed_now: Vec::new(),
             followed_next: Vec::new(),
         };
-        workload.followed_now = workload.found().map(Found::followed).unwrap_or_default();
+        workload.followed_now = workload.live().map(LiveWorkload::followed).unwrap_or_default();
         if !target.hook && workload.upcoming(AnnotationKey::Repo).is_some() {
             workload.followed_next = workload.choose_containers();
         }
         workload
     }
 
+    /// Predicts which containers the operator will follow after the upgrade.
     fn choose_containers(&self) -> Vec<ContainerName> {
         // A chart may leave the image to the operator, or have a placeholder for it.
         let rendered = |container: &Container| {
@@ -86,8 +88,8 @@ impl<'a> Workload<'a> {
         };
         let pod: Vec<_> = self.target.containers.iter().map(rendered).collect();
 
-        // A person's edit is not in the chart.
-        let owned = self.found().map(|found| found.applied().owned).unwrap_or_default();
+        // `edited` stays empty, because a person's edit of an image is not in the chart.
+        let owned = self.live().map(|live| live.applied().owned).unwrap_or_default();
         let applied = Applied { owned, edited: Vec::new() };
         ContainerChoice::of(|key| self.upcoming(key)).possibly_followed(&pod, &applied)
     }
@@ -96,7 +98,8 @@ impl<'a> Workload<'a> {
         self.target.name.as_deref().unwrap_or("(no name)")
     }
 
-    pub(crate) fn found(&self) -> Option<&'a Found> {
+    /// The live workload, if it was read and exists.
+    pub(crate) fn live(&self) -> Option<&'a LiveWorkload> {
         self.fetched?.as_ref().ok()?.as_ref()
     }
 
@@ -106,7 +109,7 @@ impl<'a> Workload<'a> {
     }
 
     pub(crate) fn live_image(&self, container: &Container) -> Option<&'a str> {
-        self.found()?.image(&container.full_name())
+        self.live()?.image(&container.full_name())
     }
 
     /// The name of its target, if Belay follows it after the upgrade.
@@ -126,17 +129,17 @@ impl<'a> Workload<'a> {
 
     /// Compares one of Belay's annotations in the chart with the live one, if the two differ.
     pub(crate) fn setting(&self, key: AnnotationKey) -> Option<Setting<'a>> {
-        let found = self.found()?;
+        let workload = self.live()?;
         let chart = self.target.annotations.get(key.as_str()).map(String::as_str);
-        let live = found.annotation(key);
+        let live = workload.annotation(key);
         if chart == live {
             return None;
         }
 
         let path = self.annotation_path(key);
-        let owners = found.annotators(key);
+        let owners = workload.annotation_owners(key);
         let is_held_by_person =
-            key == AnnotationKey::Hold && found.annotation(AnnotationKey::HeldBy).is_some();
+            key == AnnotationKey::Hold && workload.annotation(AnnotationKey::HeldBy).is_some();
         // `kubectl rollout undo` brings back the values of an old ReplicaSet, which nobody has
         // chosen.
         let is_undo = |owner: &Owner| {
@@ -164,10 +167,11 @@ impl<'a> Workload<'a> {
             return setting.live;
         }
 
-        // The owners tell where the record does not, as in a take-over or after a failed revision.
-        let owners = self.found()?.annotators(key);
+        // Helm deletes an annotation that it has set and that the chart now lacks. The owners show
+        // that where the record does not, as in a take-over or after a failed revision.
+        let owners = self.live()?.annotation_owners(key);
         let is_dropped = setting.was_in_manifest
-            || self.context.is_deploying() && owners.iter().any(|owner| is_helm(&owner.manager));
+            || (self.context.is_deploying() && owners.iter().any(|owner| is_helm(&owner.manager)));
         if chart.is_some() || is_dropped { chart } else { setting.live }
     }
 
@@ -196,14 +200,14 @@ impl<'a> Workload<'a> {
     /// The live containers that the chart does not have.
     pub(crate) fn dropped_containers(&self) -> impl Iterator<Item = &'a LiveContainer> {
         let rendered: Vec<_> = self.target.containers.iter().map(Container::full_name).collect();
-        let live = self.found().into_iter().flat_map(Found::containers);
+        let live = self.live().into_iter().flat_map(LiveWorkload::containers);
         live.filter(move |live| !rendered.contains(&live.name))
     }
 
-    /// The live image of a followed container that the chart drops, and that has the repository and
-    /// variant of this one. That is how a renamed container looks.
+    /// If the chart has renamed a followed container to this one, returns that container's live
+    /// image. A dropped container counts if it has the same repository and variant.
     pub(crate) fn predecessor(&self, container: &Container) -> Option<&'a str> {
-        self.found()?.annotation(AnnotationKey::Release)?;
+        self.live()?.annotation(AnnotationKey::Release)?;
         let chart: ImageRef = container.image.as_deref()?.trim().parse().ok()?;
         let is_like_chart = |live: ImageRef| {
             live.repository().is_copy_of(chart.repository()) && !live.is_other_variant(&chart)
@@ -212,9 +216,10 @@ impl<'a> Workload<'a> {
         let renamed = self.dropped_containers().find(|live| {
             self.followed_now.contains(&live.name) && live.image.parse().is_ok_and(is_like_chart)
         })?;
-        (self.following(container) != Following::No).then_some(&renamed.image)
+        if self.following(container) == Following::No { None } else { Some(&renamed.image) }
     }
 
+    /// Collects what the rules need to know about a container's image.
     pub(crate) fn question(&self, container: &'a Container) -> Question<'a> {
         Question {
             kind: self.target.kind.as_str(),
@@ -225,30 +230,34 @@ impl<'a> Workload<'a> {
             chart_image: container.image.as_deref(),
             has_image: container.has_image,
             chart_annotation: self.target.annotations.get("image").map(String::as_str),
-            live: self.live(container),
+            live: self.live_state(container),
         }
     }
 
-    fn live(&self, container: &Container) -> Live {
-        let found = match self.fetched {
-            _ if self.target.hook || self.context.cli.offline => return Live::NotFound,
-            _ if self.key.is_none() => return Live::Unnamed,
+    fn live_state(&self, container: &Container) -> Live {
+        if self.target.hook || self.context.cli.offline {
+            return Live::NotFound;
+        }
+        if self.key.is_none() {
+            return Live::Unnamed;
+        }
+        let workload = match self.fetched {
             None => return Live::Unknown { why: "it was not asked for".to_owned() },
             Some(Err(error)) => return Live::Unknown { why: error.to_string() },
             Some(Ok(None)) => return Live::NotFound,
-            Some(Ok(Some(found))) => found,
+            Some(Ok(Some(workload))) => workload,
         };
 
         let name = container.full_name();
-        let outlook = if self.following(container) != Following::No {
-            Outlook::Followed { is_followed_now: self.followed_now.contains(&name) }
+        let after_upgrade = if self.following(container) != Following::No {
+            AfterUpgrade::Followed { is_followed_now: self.followed_now.contains(&name) }
         } else if self.upcoming(AnnotationKey::Repo).is_some() {
-            Outlook::LeftOut
+            AfterUpgrade::LeftOut
         } else {
-            Outlook::NoRepo
+            AfterUpgrade::NoRepo
         };
         let path = self.target.kind.image_path(&name);
-        found.about(&name, outlook, |image| {
+        workload.state_of(&name, after_upgrade, |image| {
             container.image.as_deref() != Some(image)
                 && self.previous.as_ref().is_ok_and(|previous| {
                     previous.memos().contains_key(&path) && previous.stored(&path) == image

@@ -1,0 +1,111 @@
+//! The reasons why a run fails.
+
+use std::{io, path::PathBuf};
+
+use belay_connect::error_chain;
+use belay_render_rules::FetchError;
+
+use crate::{
+    cluster::{ConfigError, SavedFileError},
+    locate::LocateError,
+    scan::ScanError,
+};
+
+const READS_ALL: &str = "--fields all must read every object of the release";
+
+/// Why `belay` writes no manifests. Each message includes its causes, because Helm shows the user
+/// nothing else.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RunError {
+    #[error("{}", error_chain(.0))]
+    Scan(#[from] ScanError),
+    #[error("{0}")]
+    Locate(#[from] LocateError),
+    #[error("{}", error_chain(.0))]
+    Config(#[from] ConfigError),
+    #[error("{0}")]
+    SavedFile(#[from] SavedFileError),
+    #[error("start the runtime: {0}")]
+    Runtime(io::Error),
+
+    #[error(
+        "the input is empty, which would delete every object of the release. If a script runs \
+         belay, check that it passes the manifests on. If the chart is meant to render nothing, \
+         upgrade once with `--post-renderer belay` or with no post-renderer"
+    )]
+    EmptyInput,
+    #[error("--offline ignores the objects of --live; leave one of them out")]
+    OfflineAndLive,
+    #[error(
+        "{option} is refused: this Helm is about to write to a cluster, and {harm}; leave \
+         {option} out, or add --dry-run=client to Helm"
+    )]
+    NeedsCluster { option: &'static str, harm: &'static str },
+    #[error(
+        "how Helm applies: --server-side says {ours}, but {helms}; belay must know how Helm \
+         applies, so make them agree or leave --server-side out"
+    )]
+    ServerSideContradiction { ours: bool, helms: &'static str },
+    #[error(
+        "--accept-image names {name:?}, but the chart has no such workload; name one of: {}",
+        workloads.join(", ")
+    )]
+    NoSuchWorkload { name: String, workloads: Vec<String> },
+
+    #[error(
+        "the namespace is unknown: {} has workloads of {}; add `--namespace NAME` to belay's \
+         arguments",
+        file.display(),
+        namespaces.join(" and ")
+    )]
+    SeveralNamespaces { file: PathBuf, namespaces: Vec<String> },
+    #[error(
+        "the release is unknown: the live objects belong to {}; add `--release NAME` to belay's \
+         arguments",
+        .0.join(" and ")
+    )]
+    SeveralReleases(Vec<String>),
+    #[error(
+        "read the owners of fields from {}: it has no managedFields; save it with \
+         --show-managed-fields",
+        .0.display()
+    )]
+    NoManagedFields(PathBuf),
+    #[error("{0}; {READS_ALL}")]
+    UnreadableDocument(String),
+    #[error("read the live {kind} {name}: {why}; {READS_ALL}")]
+    UnreadableObject { kind: String, name: String, why: String },
+    #[error("read the replicas of {workload}: {cause}")]
+    UnreadableReplicas { workload: String, cause: FetchError },
+
+    /// Holds the report's lines about the images and fields whose verdict is to fail.
+    #[error("{}", .0.join("; "))]
+    Verdicts(Vec<String>),
+    /// An edit cannot be made, or does not pass verification. `advice` may be empty.
+    #[error("{}{advice}", error_chain(cause.as_ref()))]
+    Edit { cause: Box<dyn std::error::Error>, advice: &'static str },
+    #[error("count the documents before writing them: {after}, where {before} came in")]
+    DocumentCount { before: usize, after: usize },
+
+    #[error(
+        "--rollback-on-failure (--atomic) is refused, and nothing was changed: {}. Upgrade once \
+         without that flag; {advice}",
+        dangers.join("; ")
+    )]
+    RollbackWouldFail { dangers: Vec<String>, advice: String },
+    #[error(
+        "--strict refuses this run, and nothing was changed: {}. To go on all the same, run it \
+         once without --strict",
+        .0.join(". Also: ")
+    )]
+    Strict(Vec<String>),
+    /// One of `belay`'s own writes to the cluster failed.
+    #[error("{0}")]
+    Write(String),
+}
+
+impl From<RunError> for String {
+    fn from(error: RunError) -> Self {
+        error.to_string()
+    }
+}
