@@ -111,7 +111,11 @@ impl FieldVerdict {
         let object = display_name(kind, namespace, name);
         let mut warnings = Vec::new();
         if let Some(warning) = &self.warning {
-            warnings.push(format!("{} of {object} {warning}", self.path));
+            // A warning about an image names it, so all containers of that image share one.
+            warnings.push(match self.container {
+                Some(_) => format!("{object} {warning}"),
+                None => format!("{} of {object} {warning}", self.path),
+            });
         }
 
         let stays_stopped = self.decision.keeps()

@@ -14,7 +14,7 @@ use super::{
     FetchError, FieldDecision, FieldVerdict,
     history::{Change, Previous},
     hooks::is_hook,
-    kept::{ACCEPT, KeptImage, compare, is_pinned, leader},
+    kept::{ACCEPT, KeptImage, compare, is_pinned, leader, shortened},
     memo::Memo,
     object::kind_and_name,
     parse_image,
@@ -239,8 +239,9 @@ impl<'a> Follower<'a> {
 
         let warning = (!is_same && *change != Change::No).then(|| {
             format!(
-                "gets {live} instead of the chart's {image}; each upgrade gives it the image that \
-                 {workload} runs"
+                "gets {} instead of the chart's {image}; each upgrade gives it the image that \
+                 {workload} runs",
+                shortened(live, image)
             )
         });
         JobChoice::preserve(live, format!("as {workload}"), warning)

@@ -94,7 +94,7 @@ impl KeptImage {
             ACCEPT.to_owned()
         };
 
-        let mut advice = match (self.target.as_deref().map(quote), waiting) {
+        match (self.target.as_deref().map(quote), waiting) {
             (Some(target), Some(tag)) => format!(
                 "That version waits for an approval: `kubectl release approve {target} {} {place}`",
                 quote(tag)
@@ -105,14 +105,7 @@ impl KeptImage {
                  `kubectl release rollback {target} {place}`"
             ),
             _ => format!("To run the chart's image, {accept}"),
-        };
-
-        if settings.hides_hooks && self.is_behind_chart() {
-            advice.push_str(
-                ". Under Helm 3, a hook of this image gets the chart's version all the same",
-            );
         }
-        advice
     }
 
     /// Warns that the chart moves the image to another repository. The advice uses the running tag,
@@ -165,6 +158,17 @@ pub(crate) fn is_pinned(chart: &str, live: &str) -> bool {
 /// Whether two images are the same, but for a digest that only one of them has.
 pub(crate) fn is_same_version(left: &str, right: &str) -> bool {
     left == right || is_pinned(left, right) || is_pinned(right, left)
+}
+
+/// Shortens an image for a message that compares it with `other`. The digest is left out if the
+/// tags already tell the two apart.
+pub(crate) fn shortened<'i>(image: &'i str, other: &str) -> &'i str {
+    let tag_of = |image| Some(parse_image(image)?.tag()?.to_owned());
+    let tag = tag_of(image);
+    if tag.is_none() || tag == tag_of(other) {
+        return image;
+    }
+    image.split_once('@').map_or(image, |(name, _)| name)
 }
 
 /// Among the workloads for which the chart renders `image`, returns the one whose live image hooks,
@@ -265,6 +269,7 @@ pub fn acceptance(
         ),
         _ => String::new(),
     };
+    let running = shortened(running, chart);
     format!(
         "{kind} {namespace}/{name}: the chart's {chart} is accepted in place of \
          {running}{consequence}"

@@ -18,6 +18,7 @@ use belay_workload::{
 };
 
 pub(crate) use self::application::Application;
+pub use self::overrides::Override;
 use super::{
     chart::{Chart, Runs, Workload},
     kept::KeptImage,
@@ -85,6 +86,33 @@ pub fn kind_limit(kind: &str) -> Option<String> {
     }
 }
 
+/// The messages for Helm's log, by the followed workload of their application.
+#[derive(Default)]
+struct Messages {
+    by_leader: BTreeMap<String, Advice>,
+}
+
+impl Messages {
+    /// Starts the application's message, or appends to it.
+    fn add(&mut self, leader: &str, advice: Advice) {
+        let Some(message) = self.by_leader.get_mut(leader) else {
+            self.by_leader.insert(leader.to_owned(), advice);
+            return;
+        };
+        message.is_harm |= advice.is_harm;
+        message.sentence = format!("{}. {}", message.sentence, advice.sentence);
+    }
+
+    fn add_hint(&mut self, leader: &str, text: &str) {
+        let sentence = if self.by_leader.contains_key(leader) {
+            capitalized(text)
+        } else {
+            format!("{leader}: {text}")
+        };
+        self.add(leader, Advice { is_harm: false, sentence });
+    }
+}
+
 impl<'a> Chart<'a> {
     pub fn hints(self) -> Vec<Hint> {
         let (hints, _) = self.review();
@@ -114,12 +142,13 @@ impl<'a> Chart<'a> {
         (hints, applications)
     }
 
-    /// Builds the messages for Helm's log. They contain the hints that did not yet apply to the
-    /// `earlier` revision, and name the parts that run another version than `kept`. `earlier` is
-    /// called only if there are any hints.
+    /// Builds the messages for Helm's log, one for each application. A message starts with the
+    /// `overrides`, names the parts that run another version than `kept`, and ends with the hints
+    /// that did not yet apply to the `earlier` revision. `earlier` is called only if there are hints.
     pub fn advice(
         self,
         kept: &[KeptImage],
+        overrides: Vec<Override<'_>>,
         earlier: impl FnOnce() -> Vec<Workload>,
     ) -> Vec<Advice> {
         let (hints, applications) = self.review();
@@ -130,34 +159,46 @@ impl<'a> Chart<'a> {
         };
         let known_causes: BTreeSet<_> = earlier_hints.iter().map(Hint::cause).collect();
 
-        let mut by_workload: BTreeMap<String, Advice> = BTreeMap::new();
+        let mut messages = Messages::default();
+        let mut overridden = BTreeSet::new();
+        for Override { image, warning, .. } in overrides {
+            let application = applications.iter().find(|application| {
+                application.parts.iter().any(|part| part.workload.keeps(image))
+            });
+            let leader = match application {
+                Some(application) => application.leader.to_string(),
+                None => image.workload(),
+            };
+            messages.add(&leader, Advice { is_harm: true, sentence: warning });
+            overridden.insert(leader);
+        }
+
+        let mut skewed = BTreeSet::new();
         for application in &applications {
             if let Some(skew) = skew::of_application(application, kept) {
-                by_workload.insert(application.leader.to_string(), skew);
+                let leader = application.leader.to_string();
+                messages.add(&leader, skew);
+                skewed.insert(leader);
             }
         }
-        let skewed: BTreeSet<_> = by_workload.keys().cloned().collect();
 
         for hint in &hints {
             let Hint { workload, problem, fix, .. } = hint;
             let fixes_skew = skewed.contains(workload) && hint.ends_a_skew();
-            let text = if fixes_skew && hint.topic != Topic::Kind {
-                // The message about the skew has already described the problem.
-                fix.clone()
-            } else if fixes_skew || !known_causes.contains(&hint.cause()) {
-                format!("{problem}. {fix}")
-            } else {
+            if fixes_skew && hint.topic == Topic::OutOfReach && overridden.contains(workload) {
+                // Helm has given those parts the chart's version, and the override says how the
+                // rest gets there. A second step would contradict it.
                 continue;
-            };
+            }
 
-            if let Some(advice) = by_workload.get_mut(workload) {
-                advice.sentence = format!("{}. {}", advice.sentence, capitalized(&text));
-            } else {
-                let advice = Advice { is_harm: false, sentence: format!("{workload}: {text}") };
-                by_workload.insert(workload.clone(), advice);
+            if fixes_skew && hint.topic != Topic::Kind {
+                // The message about the skew has already described the problem.
+                messages.add_hint(workload, fix);
+            } else if fixes_skew || !known_causes.contains(&hint.cause()) {
+                messages.add_hint(workload, &format!("{problem}. {fix}"));
             }
         }
-        by_workload.into_values().collect()
+        messages.by_leader.into_values().collect()
     }
 
     fn missing_repo(self, workload: &Workload) -> Option<Hint> {
@@ -429,11 +470,11 @@ mod tests {
             assert!(hint.topic == *topic && text.contains(words), "{hint:#?}");
         }
 
-        let advice = review.advice(&[], Vec::new);
+        let advice = review.advice(&[], Vec::new(), Vec::new);
         assert_eq!(advice.len(), expected.len(), "{advice:#?}");
         assert!(advice.iter().all(|advice| !advice.is_harm), "{advice:#?}");
         let earlier = chart.replace("4.0", "3.9").replace("hook schema", "hook schema-39");
-        assert_eq!(review.advice(&[], || workloads(&earlier)), []);
+        assert_eq!(review.advice(&[], Vec::new(), || workloads(&earlier)), []);
     }
 
     /// Adds the annotations of a message to the workloads that it names.
@@ -479,7 +520,9 @@ mod tests {
         let mut workloads = workloads(chart);
         let prefix = AnnotationPrefix::default();
         let chart = Chart { workloads: &workloads, prefix: &prefix, release: Some("till") };
-        let [advice] = &chart.advice(&[], Vec::new)[..] else { panic!("not one message") };
+        let [advice] = &chart.advice(&[], Vec::new(), Vec::new)[..] else {
+            panic!("not one message")
+        };
 
         paste(&advice.sentence, &mut workloads);
 

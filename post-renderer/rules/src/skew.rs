@@ -10,7 +10,7 @@ use belay_workload::WorkloadKind;
 use super::{
     chart::Workload,
     history::Change,
-    kept::{ACCEPT, KeptImage, compare, is_same_version, leader},
+    kept::{ACCEPT, KeptImage, compare, is_same_version, leader, shortened},
     parse_image,
     review::Application,
 };
@@ -74,7 +74,7 @@ pub(crate) fn of_application(application: &Application<'_>, kept: &[KeptImage]) 
         is_harm: running.change != Change::No && places.iter().any(goes_ahead),
         sentence: format!(
             "{leading}: it runs {}, but {}",
-            version(&running.live),
+            version(shortened(&running.live, &running.chart)),
             others.collect::<Vec<_>>().join(", and ")
         ),
     })
@@ -150,12 +150,19 @@ fn version(image: &str) -> &str {
 /// Warns about a hook that Helm 3 hides from the post-renderer, and that therefore gets the chart's
 /// image instead of a kept one. `hook` comes from the deployed revision, so it may have an earlier
 /// version.
+///
+/// If this very upgrade raises the chart's version, [`Chart::overrides`] names the hook instead.
+///
+/// [`Chart::overrides`]: crate::chart::Chart::overrides
 pub fn hidden_hook(hook: &Workload, kept: &[KeptImage]) -> Option<Advice> {
     let kept = kept.iter().find(|kept| {
         kept.target.is_some()
             && !is_same_version(&kept.chart, &kept.live)
             && hook.runs_a_version_of(&kept.chart)
     })?;
+    if kept.is_behind_chart() && kept.change != Change::No {
+        return None;
+    }
 
     let accept = if kept.is_behind_chart() { format!(", or {ACCEPT}") } else { String::new() };
     Some(Advice {
@@ -168,7 +175,7 @@ pub fn hidden_hook(hook: &Workload, kept: &[KeptImage]) -> Option<Advice> {
             hook.name,
             kept.chart,
             kept.workload(),
-            kept.live,
+            shortened(&kept.live, &kept.chart),
         ),
     })
 }
@@ -207,7 +214,6 @@ mod tests {
     #[case::another_image_ahead("Deployment web FOLLOW app=:4.5; Deployment jobs run=r.example/jobs:4.5", Some(("Deployment jobs gets 4.5", false)))]
     #[case::an_argument_ahead("Deployment web FOLLOW app=:4.5 --image=:4.5", Some(("an argument of Deployment web gets 4.5", false)))]
     #[case::a_hook_behind("Deployment web FOLLOW app=:4.0; hook schema run=:4.0", Some(("hook Job schema", false)))]
-    #[case::a_hook_ahead("Deployment web FOLLOW app=:4.5; hook schema run=:4.2", Some(("runs r.example/till:4.5", true)))]
     #[case::a_hook_of_another_image("Deployment web FOLLOW app=:4.5; hook wait run=:tools", None)]
     fn a_place_with_another_version_is_named(
         #[case] chart: &str,
@@ -228,7 +234,7 @@ mod tests {
         let prefix = AnnotationPrefix::default();
         let chart = Chart { workloads: &workloads, prefix: &prefix, release: Some("till") };
 
-        let mut skews = chart.advice(&kept, || workloads.clone());
+        let mut skews = chart.advice(&kept, Vec::new(), || workloads.clone());
         let hooks = workloads.iter().filter(|hook| hook.runs == Runs::AtUpgrades);
         skews.extend(hooks.filter_map(|hook| hidden_hook(hook, &kept)));
 

@@ -5,24 +5,31 @@
 
 use belay_workload::image::ImageRef;
 
-use crate::{Settings, chart::Chart, kept::KeptImage, parse_image};
+use crate::{
+    Settings,
+    chart::{Chart, Runs, Workload},
+    kept::KeptImage,
+    parse_image,
+};
 
-/// The warning about one image, and the other workloads that it stands for.
-struct Override<'k> {
-    image: &'k KeptImage,
-    warning: String,
+/// The warning that the chart's change of an image is not applied.
+#[derive(Debug)]
+pub struct Override<'k> {
+    pub(super) image: &'k KeptImage,
+    pub(super) warning: String,
+    /// The other members of its group, for which the same step works.
     others: Vec<&'k str>,
 }
 
 impl Chart<'_> {
-    /// Returns one warning for each application. `unapproved` returns the versions of an image's
-    /// target that wait for an approval.
-    pub fn overrides<'u>(
+    /// Returns one warning for each step that the user has to take. `unapproved` returns the
+    /// versions of an image's target that wait for an approval.
+    pub fn overrides<'k, 'u>(
         self,
-        kept: &[KeptImage],
+        kept: &'k [KeptImage],
         unapproved: impl Fn(&KeptImage) -> &'u [String],
         settings: &Settings,
-    ) -> Vec<String> {
+    ) -> Vec<Override<'k>> {
         let mut overrides: Vec<Override<'_>> = Vec::new();
         for image in kept {
             let Some(warning) = self.override_of(image, unapproved(image), settings) else {
@@ -35,14 +42,37 @@ impl Chart<'_> {
             }
         }
 
-        let sentence = |Override { warning, mut others, .. }: Override<'_>| {
+        for Override { image, warning, others } in &mut overrides {
             others.dedup();
-            if others.is_empty() {
-                return warning;
+            if !others.is_empty() {
+                *warning =
+                    format!("{warning}. That also covers {} in its group", others.join(", "));
             }
-            format!("{warning}. That also covers {} in its group", others.join(", "))
+            if settings.hides_hooks && image.is_behind_chart() {
+                let hooks = self.hooks_of(image, kept);
+                *warning = format!(
+                    "{warning}. Helm 3 hides hooks from post-renderers, so the chart's version \
+                     still runs in {hooks}"
+                );
+            }
+        }
+        overrides
+    }
+
+    /// Names the hooks that run this image, or an image that moves with it. Under Helm 3, only the
+    /// hooks of the deployed revision are known.
+    fn hooks_of(self, image: &KeptImage, kept: &[KeptImage]) -> String {
+        let runs_image = |hook: &&Workload| {
+            let mut images = kept.iter().filter(|other| moves_with(other, image));
+            hook.runs == Runs::AtUpgrades
+                && images.any(|other| hook.runs_a_version_of(&other.chart))
         };
-        overrides.into_iter().map(sentence).collect()
+        let names: Vec<_> =
+            self.workloads.iter().filter(runs_image).map(Workload::short_name).collect();
+        if names.is_empty() {
+            return "any hook of this image".to_owned();
+        }
+        format!("the hook {}", names.join(" and the hook "))
     }
 
     fn override_of(
@@ -87,10 +117,7 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
-    use crate::{
-        chart::{Runs, tests::workloads},
-        history::Change,
-    };
+    use crate::{chart::tests::workloads, history::Change, skew::Advice};
 
     /// All followed containers run 4.2, and 4.5 waits for an approval.
     #[rstest]
@@ -105,7 +132,17 @@ mod tests {
          Deployment web @repo=acme/till @group=g app=:4.5; hook schema run=:4.5",
         "hooks. That also covers web in its group"
     )]
+    #[case::a_hook_under_helm_3(
+        "Deployment web FOLLOW app=:4.5; hook hidden run=:4.2",
+        "the chart's version still runs in the hook Job hidden"
+    )]
+    #[case::an_argument(
+        "Deployment api @repo=acme/till @group=g app=r.example/api:4.5; \
+         Deployment web @repo=acme/till @group=g app=:4.5 --image=r.example/runner:4.5",
+        "in its group. Deployment shop/api: it runs 4.2, but an argument of Deployment web gets 4.5"
+    )]
     fn one_warning_has_the_step_that_runs_the_migration(#[case] chart: &str, #[case] words: &str) {
+        let settings = Settings { hides_hooks: chart.contains("hidden"), ..Settings::default() };
         let workloads = workloads(chart);
         let long_running = workloads.iter().filter(|workload| workload.runs == Runs::Always);
         let kept = long_running.map(|workload| KeptImage {
@@ -122,10 +159,12 @@ mod tests {
         let prefix = AnnotationPrefix::default();
         let chart = Chart { workloads: &workloads, prefix: &prefix, release: None };
         let waiting = ["4.5".to_owned()];
+        let kept: Vec<_> = kept.collect();
 
-        let lines = chart.overrides(&kept.collect::<Vec<_>>(), |_| &waiting, &Settings::default());
+        let overrides = chart.overrides(&kept, |_| &waiting, &settings);
+        let advice = chart.advice(&kept, overrides, || workloads.clone());
 
-        let [line] = &lines[..] else { panic!("{lines:#?}") };
+        let [Advice { sentence: line, is_harm: true }] = &advice[..] else { panic!("{advice:#?}") };
         assert!(line.contains(words), "{line}");
         assert_ne!(line.contains("release approve"), line.contains("--accept-image"), "{line}");
     }

@@ -60,12 +60,12 @@ pub(super) fn chart(
         let target = (image.namespace.clone(), image.target.clone().unwrap_or_default());
         facts.unapproved.get(&target).map_or(&[][..], Vec::as_slice)
     };
-    report.warn(chart.overrides(kept, unapproved, settings));
+    let overrides = chart.overrides(kept, unapproved, settings);
 
     // The operator itself reports on settings that were all made with kubectl. Treating the chart
     // as unchanged suppresses their hints.
     let earlier = || if is_mentioned { deployed(run, &workloads) } else { workloads.clone() };
-    advice.extend(chart.advice(kept, earlier));
+    advice.extend(chart.advice(kept, overrides, earlier));
     for Advice { is_harm, sentence } in advice {
         if is_harm {
             report.warn([sentence]);

@@ -13,3 +13,8 @@ exporter: "1"
 tools: false
 podAnnotations: {}
 workerAnnotations: {}
+# Further images of the same version: two in one pod, one in an argument, and one in a StatefulSet.
+# A CronJob runs the main image.
+product: false
+# The pod annotations of those workloads, by their names.
+annotationsOf: {}

@@ -1,8 +1,10 @@
 //! Charts that give one image to several places, with the real operator.
 
 use anyhow::{Context as _, Result, ensure};
-use belay_suite::operator::support::{release, target};
+use belay_api::target::Gate;
+use belay_suite::operator::support::{gated, release, target};
 use rstest::rstest;
+use serde_json::{Value, json};
 
 use crate::story::{Story, Way};
 
@@ -128,6 +130,71 @@ async fn nothing_runs_ahead_unnamed_and_the_log_has_the_remedy(#[case] way: Way)
     story.has("deploy/worker", "1.1.0").await?;
     assert_eq!(story.upgrade(STRICT).await?, "");
     Ok(())
+}
+
+/// The values that a user writes after reading `… add these annotations to a, b: LINES; to c: …`.
+fn pasted_values(message: &str) -> Result<Value> {
+    let (_, additions) = message.split_once("add these annotations to ").context("no advice")?;
+
+    let mut annotations = json!({});
+    for addition in additions.split("; to ") {
+        let (names, lines) = addition.split_once(": ").context("no workloads")?;
+        let lines = lines.split('`').filter(|line| line.starts_with("belay.dev/"));
+        for line in lines {
+            let (key, value) = line.split_once(": ").context("no value")?;
+            for name in names.split(", ") {
+                annotations[name][key] = serde_yaml::from_str(value)?;
+            }
+        }
+    }
+    Ok(json!({ "podAnnotations": annotations["web"], "annotationsOf": annotations }))
+}
+
+#[rstest]
+#[case::server_side(Way::Unforced)]
+#[case::exhaustive_helm_3(Way::Helm3)]
+#[tokio::test(flavor = "multi_thread")]
+async fn one_round_of_pasting_moves_all_images_of_a_product(#[case] way: Way) -> Result<()> {
+    let story = Story::start("shapes", way, "warn").await?;
+    let publish = async |tag| {
+        for image in ["store", "control", "scanner", "web"] {
+            let repository = format!("{}/{image}", story.bed.namespace);
+            story.bed.world.registry.push(&repository, tag).await?;
+        }
+        anyhow::Ok(())
+    };
+    let all_run = async |tag| {
+        story.has("deploy/files", &format!("{tag} {tag}")).await?;
+        story.has("statefulset/scanner", tag).await?;
+        story.has("cronjob/cleanup", tag).await?;
+        story.is_healthy_on(tag, &format!("{tag} 1 {tag}")).await?;
+        story.bed.wait_for_healthy("files", tag).await?;
+        story.bed.wait_for_healthy("statefulset.scanner", tag).await.map(drop)
+    };
+    publish("1.0.0").await?;
+
+    let advice = story.upgrade(&format!("{STRICT} --set=product=true")).await?;
+    ensure!(advice.lines().count() == 1, "{advice}");
+    ensure!(advice.contains("lists StatefulSet") && advice.contains("/runner in an argument"));
+    let values = tempfile::NamedTempFile::new()?;
+    std::fs::write(&values, pasted_values(&advice)?.to_string())?;
+    let advice = story.upgrade(&format!("{STRICT} --values={}", values.path().display())).await?;
+    ensure!(!advice.contains("add these annotations"), "{advice}");
+    all_run("1.0.0").await?;
+
+    publish("1.0.1").await?;
+    all_run("1.0.1").await?;
+
+    // The chart's next version names a version that waits for an approval.
+    publish("1.1.0").await?;
+    gated(&story.bed, "web", "1.1.0", Gate::Approval).await?;
+    gated(&story.bed, "files", "1.1.0", Gate::Approval).await?;
+    let advice = story.upgrade("--set=tag=1.1.0").await?;
+    ensure!(advice.lines().count() == 1 && !advice.contains(ACCEPT), "{advice}");
+    let command = advice.split('`').find_map(|text| text.strip_prefix("kubectl release "));
+    let (command, _place) = command.and_then(|text| text.split_once(" -n ")).context("no step")?;
+    story.plugin(&format!("{command} --yes")).await?;
+    all_run("1.1.0").await
 }
 
 #[rstest]

@@ -5,6 +5,7 @@ use std::fs;
 use anyhow::{Context as _, Result, ensure};
 use belay_api::conditions::find;
 use belay_components::Binary;
+use belay_engine::workload::WorkloadKind;
 use belay_suite::{
     helms::{self, Major, suite},
     operator::{
@@ -80,8 +81,10 @@ impl Story {
 
     pub(crate) fn start_operator(&mut self) -> Result<()> {
         // A repair that waits for the clock must not pass for one that knew the cause.
-        let wiring =
-            wired(|settings| settings.windows.reassert = belay_api::Duration::from_secs(3600));
+        let wiring = wired(|settings| {
+            settings.windows.reassert = belay_api::Duration::from_secs(3600);
+            settings.kinds = WorkloadKind::FOLLOWABLE.into();
+        });
         self.operator = Some(Running::start(&self.bed, wiring)?);
         Ok(())
     }
