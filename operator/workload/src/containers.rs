@@ -5,7 +5,7 @@ use std::{fmt, str::FromStr};
 use belay_api::limits;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-const INIT: &str = "init:";
+const INIT_PREFIX: &str = "init:";
 
 /// A container of a pod template: `NAME`, or `init:NAME` for an init container.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -33,27 +33,30 @@ impl FromStr for ContainerName {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (is_init, name) = match text.strip_prefix(INIT) {
+        let (is_init, name) = match text.strip_prefix(INIT_PREFIX) {
             Some(name) => (true, name),
             None => (false, text),
         };
-        let is_label = !name.is_empty()
-            && name.len() <= 63
-            && name.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
-            && !name.starts_with('-')
-            && !name.ends_with('-');
-        if is_label {
-            Ok(Self { is_init, name: name.to_owned() })
-        } else {
-            Err(format!("{:?} is not a valid container name", limits::clip(text, 70)))
+        if !is_dns_label(name) {
+            return Err(format!("{:?} is not a valid container name", limits::clip(text, 70)));
         }
+
+        Ok(Self { is_init, name: name.to_owned() })
     }
+}
+
+fn is_dns_label(name: &str) -> bool {
+    !name.is_empty()
+        && name.len() <= 63
+        && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
+        && !name.starts_with('-')
+        && !name.ends_with('-')
 }
 
 impl fmt::Display for ContainerName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let init = if self.is_init { INIT } else { "" };
-        write!(f, "{init}{}", self.name)
+        let prefix = if self.is_init { INIT_PREFIX } else { "" };
+        write!(f, "{prefix}{}", self.name)
     }
 }
 

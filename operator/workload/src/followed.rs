@@ -1,5 +1,10 @@
-//! Which containers of a workload Belay follows: those that the annotation `container` lists, or
-//! else all that run the followed image.
+//! Decides which containers of a workload Belay follows.
+//!
+//! A pod often runs the application's image more than once, for example in an init container that
+//! copies assets, and next to sidecars with other images. All containers of the application must
+//! move together, and the sidecars must stay. So Belay follows the containers that the annotation
+//! `container` lists, or else all that run the followed image. If several images could be that
+//! image, it reports an error and does not guess.
 
 use std::cmp::Reverse;
 
@@ -15,7 +20,7 @@ use crate::{
     version::{TagPattern, TagTemplate, Version},
 };
 
-/// Why no containers can be followed. It reads as the rest of a sentence about the annotation.
+/// Why Belay cannot choose the containers. Each message is printed after the annotation's name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ContainerError {
     #[error("{0}")]
@@ -35,14 +40,15 @@ pub enum ContainerError {
 /// The containers to which the operator last applied an image.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Applied {
-    /// Those whose image it still owns.
+    /// The containers whose image the operator still owns.
     pub owned: Vec<ContainerName>,
-    /// Those whose image a person has changed since.
+    /// The containers whose image a person has changed since.
     pub edited: Vec<ContainerName>,
 }
 
 impl Applied {
-    /// The operator is the field manager that applied the annotation `release_key`.
+    /// Finds these containers in `managedFields`. The operator's name can be configured, so it is
+    /// recognized as the field manager that applied the annotation `release_key`.
     pub fn of(
         kind: WorkloadKind,
         pod: &[LiveContainer],
@@ -55,16 +61,15 @@ impl Applied {
                 && !writes_manifests(entry.manager())
                 && entry.has(&release)
         });
+        let Some(operator) = operator else { return Self::default() };
+
         let mut applied = Self::default();
-        let Some(operator) = operator else { return applied };
         for LiveContainer { name, .. } in pod {
             let image = kind.image_path(name);
             if operator.has(&image) {
                 applied.owned.push(name.clone());
             } else if operator.has(&kind.container_path(name))
-                && ownership
-                    .entries()
-                    .any(|entry| entry.has(&image) && !writes_manifests(entry.manager()))
+                && is_owned_by_person(ownership, &image)
             {
                 applied.edited.push(name.clone());
             }
@@ -73,9 +78,14 @@ impl Applied {
     }
 }
 
+fn is_owned_by_person(ownership: &Ownership, field: &FieldPath) -> bool {
+    ownership.entries().any(|entry| entry.has(field) && !writes_manifests(entry.manager()))
+}
+
 /// What a workload's annotations say about the containers to follow.
 #[derive(Debug, Clone)]
 pub struct ContainerChoice<'a> {
+    /// The value of the annotation `container`.
     listed: Option<&'a str>,
     repository: Option<Repository>,
     fixed_tag: Option<String>,
@@ -83,12 +93,13 @@ pub struct ContainerChoice<'a> {
 }
 
 /// A container, with its image parsed.
-struct Candidate<'p> {
+struct ParsedContainer<'p> {
     container: &'p LiveContainer,
+    /// `None` if the image is not a valid reference.
     image: Option<ImageRef>,
 }
 
-impl<'p> Candidate<'p> {
+impl<'p> ParsedContainer<'p> {
     fn all(pod: &'p [LiveContainer]) -> Vec<Self> {
         pod.iter()
             .map(|container| Self { container, image: container.image.parse().ok() })
@@ -99,6 +110,7 @@ impl<'p> Candidate<'p> {
         &self.container.name
     }
 
+    /// An invalid image equals no other container's image.
     fn has_same_image(&self, other: &Self) -> bool {
         match (&self.image, &other.image) {
             (Some(own), Some(other)) => own == other,
@@ -107,11 +119,24 @@ impl<'p> Candidate<'p> {
     }
 }
 
+/// The signs that a container runs the followed image. They compare field by field, so an earlier
+/// field outweighs all later ones.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Likelihood {
+    has_named_repository: bool,
+    has_expected_tag: bool,
+    matches_template: bool,
+    is_owned_by_operator: bool,
+    is_regular_container: bool,
+}
+
 impl<'a> ContainerChoice<'a> {
-    /// An invalid `repo`, `image` or `tag-template` counts as absent.
+    /// Reads the choice from a workload's annotations. An invalid `repo`, `image` or `tag-template`
+    /// counts as absent.
     pub fn of(annotation: impl Fn(AnnotationKey) -> Option<&'a str>) -> Self {
         let source = annotation(AnnotationKey::Repo).and_then(|text| text.parse::<Source>().ok());
         let image = annotation(AnnotationKey::Image).and_then(|text| text.parse().ok());
+
         Self {
             listed: annotation(AnnotationKey::Container),
             repository: image.or_else(|| source.as_ref()?.repository().cloned()),
@@ -125,130 +150,190 @@ impl<'a> ContainerChoice<'a> {
         self.repository.as_ref()
     }
 
-    /// The followed containers. The first gives the running version, and does not depend on the
-    /// order of names in the annotation.
+    /// Returns the followed containers. The first one's image gives the running version. Which one
+    /// comes first does not depend on the order of the names in the annotation.
     pub fn followed(
         &self,
         pod: &[LiveContainer],
         applied: &Applied,
     ) -> Result<Vec<ContainerName>, ContainerError> {
-        let all = Candidate::all(pod);
+        let containers = ParsedContainer::all(pod);
         let mut followed = match self.listed {
             Some(listed) => listed_containers(listed, pod)?,
-            None => self.by_image(&all, applied)?,
+            None => self.choose_by_image(&containers, applied)?,
         };
         if followed.len() > limits::CONTAINERS {
             return Err(ContainerError::TooMany);
         }
-        let first = all.iter().filter(|candidate| followed.contains(candidate.name())).min_by_key(
-            |candidate| {
+
+        // Among equals `min_by_key` picks the first in the pod, whereas `max_by_key` picks the
+        // last.
+        let main_container = containers
+            .iter()
+            .filter(|container| followed.contains(container.name()))
+            .min_by_key(|container| {
                 // A person's edit says which version is meant to run.
-                let is_edited = applied.edited.contains(candidate.name());
-                Reverse((is_edited && !candidate.name().is_init, self.rank(candidate, applied)))
-            },
-        );
-        followed.sort_by_key(|name| Some(name) != first.map(Candidate::name));
+                let name = container.name();
+                let is_edited = applied.edited.contains(name) && !name.is_init;
+                Reverse((is_edited, self.likelihood(container, applied)))
+            })
+            .map(ParsedContainer::name);
+
+        // `false` sorts first, so this moves the main container to the front.
+        followed.sort_by_key(|name| Some(name) != main_container);
         Ok(followed)
     }
 
-    /// The post-renderer's cautious form of [`Self::followed`]. If the choice is invalid or
-    /// ambiguous, the operator may have moved an image before, and keeping an image does less harm
-    /// than resetting it.
+    /// Like [`Self::followed`], but returns every container that might be followed if the choice is
+    /// invalid or ambiguous. The post-renderer needs this: the operator may have updated an image
+    /// earlier, and keeping an image does less harm than resetting it.
     pub fn possibly_followed(
         &self,
         pod: &[LiveContainer],
         applied: &Applied,
     ) -> Vec<ContainerName> {
-        self.followed(pod, applied).unwrap_or_else(|_| {
-            let names = pod.iter().map(|container| &container.name);
-            let is_possible = |name: &&ContainerName| {
+        if let Ok(followed) = self.followed(pod, applied) {
+            return followed;
+        }
+
+        pod.iter()
+            .map(|container| &container.name)
+            .filter(|name| {
                 may_be_followed(self.listed, name)
                     || (self.listed.is_none() && applied.owned.contains(name))
-            };
-            names.filter(is_possible).cloned().collect()
-        })
+            })
+            .cloned()
+            .collect()
     }
 
-    /// The other containers of a followed repository. Unless the annotation has left it out, a tag
-    /// such as `tools` is simply another image.
+    /// Returns the containers that use the repository of a followed container, but are not followed
+    /// themselves.
     pub fn left_out(
         &self,
         pod: &[LiveContainer],
         followed: &[ContainerName],
     ) -> Vec<ContainerName> {
-        let (followed, others): (Vec<_>, Vec<_>) = Candidate::all(pod)
+        let (followed, others): (Vec<_>, Vec<_>) = ParsedContainer::all(pod)
             .into_iter()
-            .partition(|candidate| followed.contains(candidate.name()));
-        let is_left_out = |other: &&Candidate<'_>| {
-            let Some(image) = &other.image else { return false };
-            let mut images = followed.iter().filter_map(|candidate| candidate.image.as_ref());
-            images.any(|own| {
-                own.repository().is_mirror_of(image.repository())
-                    && (self.listed.is_some() || own.tag() == image.tag() || self.fits(image))
-            })
-        };
-        others.iter().filter(is_left_out).map(|other| other.name().clone()).collect()
+            .partition(|container| followed.contains(container.name()));
+
+        others
+            .iter()
+            .filter(|container| self.is_left_out(container, &followed))
+            .map(|container| container.name().clone())
+            .collect()
     }
 
-    fn by_image(
+    /// Without the annotation `container`, a tag such as `tools` counts as an unrelated image, even
+    /// in the followed repository.
+    fn is_left_out(
         &self,
-        all: &[Candidate<'_>],
+        container: &ParsedContainer<'_>,
+        followed: &[ParsedContainer<'_>],
+    ) -> bool {
+        let Some(image) = &container.image else { return false };
+
+        let mut followed_images = followed.iter().filter_map(|container| container.image.as_ref());
+        followed_images.any(|followed_image| {
+            followed_image.repository().is_mirror_of(image.repository())
+                && (self.listed.is_some()
+                    || followed_image.tag() == image.tag()
+                    || self.has_source_tag(image))
+        })
+    }
+
+    /// Returns all containers that run the same image as the likeliest ones.
+    fn choose_by_image(
+        &self,
+        containers: &[ParsedContainer<'_>],
         applied: &Applied,
     ) -> Result<Vec<ContainerName>, ContainerError> {
         // After `kubectl set image` the images no longer show which containers belong together.
         if !applied.edited.is_empty() {
             return Ok([&applied.edited[..], &applied.owned].concat());
         }
-        let ordinary = || all.iter().filter(|candidate| !candidate.name().is_init);
-        let mut best: Vec<_> = all.iter().filter(|candidate| self.is_named(candidate)).collect();
-        if best.is_empty() {
-            best = ordinary().collect();
-            if best.iter().any(|candidate| applied.owned.contains(candidate.name())) {
-                best.retain(|candidate| applied.owned.contains(candidate.name()));
-            }
-        } else if ordinary().count() == 1 && ordinary().all(|only| self.is_named(only)) {
-            best = ordinary().collect();
-        } else {
-            let highest = best.iter().map(|candidate| self.rank(candidate, applied)).max();
-            best.retain(|candidate| Some(self.rank(candidate, applied)) == highest);
+
+        let likeliest = self.likeliest(containers, applied);
+        let first = likeliest.first().ok_or(ContainerError::NoContainers)?;
+        if !likeliest.iter().all(|container| container.has_same_image(first)) {
+            let names = join_names(likeliest.iter().map(|container| container.name()));
+            return Err(ContainerError::Ambiguous(names));
         }
-        let first = best.first().ok_or(ContainerError::NoContainers)?;
-        if !best.iter().all(|candidate| candidate.has_same_image(first)) {
-            return Err(ContainerError::Ambiguous(list(best.iter().map(|rival| rival.name()))));
-        }
-        let same = all.iter().filter(|candidate| candidate.has_same_image(first));
-        Ok(same.map(|candidate| candidate.name().clone()).collect())
+
+        Ok(containers
+            .iter()
+            .filter(|container| container.has_same_image(first))
+            .map(|container| container.name().clone())
+            .collect())
     }
 
-    /// How surely a container runs the followed image. Earlier criteria weigh more.
-    fn rank(&self, candidate: &Candidate<'_>, applied: &Applied) -> [bool; 5] {
-        let image = candidate.image.as_ref();
-        let has_form = self.template.as_ref().zip(image.and_then(ImageRef::tag)).is_some_and(
-            |(template, tag)| template.version_in(tag, &TagPattern::default()).is_some(),
-        );
-        [
-            self.is_named(candidate),
+    /// Returns the containers that most likely run the followed image.
+    fn likeliest<'c, 'p>(
+        &self,
+        containers: &'c [ParsedContainer<'p>],
+        applied: &Applied,
+    ) -> Vec<&'c ParsedContainer<'p>> {
+        let mut regular: Vec<_> =
+            containers.iter().filter(|container| !container.name().is_init).collect();
+        if matches!(regular[..], [only] if self.has_named_repository(only)) {
+            return regular;
+        }
+
+        let mut named: Vec<_> =
+            containers.iter().filter(|container| self.has_named_repository(container)).collect();
+        if !named.is_empty() {
+            let highest = named.iter().map(|container| self.likelihood(container, applied)).max();
+            named.retain(|container| Some(self.likelihood(container, applied)) == highest);
+            return named;
+        }
+
+        // The annotations point to no container, so prefer those that the operator updated before.
+        if regular.iter().any(|container| applied.owned.contains(container.name())) {
+            regular.retain(|container| applied.owned.contains(container.name()));
+        }
+        regular
+    }
+
+    fn likelihood(&self, container: &ParsedContainer<'_>, applied: &Applied) -> Likelihood {
+        let image = container.image.as_ref();
+        let has_expected_tag = image.is_some_and(|image| {
             // A rollback by digest leaves no tag.
-            image.is_some_and(|image| {
-                self.fits(image) || (image.tag().is_none() && image.digest().is_some())
-            }),
-            has_form,
-            applied.owned.contains(candidate.name()),
-            !candidate.name().is_init,
-        ]
+            let has_only_digest = image.tag().is_none() && image.digest().is_some();
+            self.has_source_tag(image) || has_only_digest
+        });
+
+        Likelihood {
+            has_named_repository: self.has_named_repository(container),
+            has_expected_tag,
+            matches_template: image.is_some_and(|image| self.matches_template(image)),
+            is_owned_by_operator: applied.owned.contains(container.name()),
+            is_regular_container: !container.name().is_init,
+        }
     }
 
-    fn is_named(&self, candidate: &Candidate<'_>) -> bool {
-        let both = self.repository.as_ref().zip(candidate.image.as_ref());
-        both.is_some_and(|(named, image)| named.is_copy_of(image.repository()))
+    /// Whether the container's image is from the repository that the annotations name.
+    fn has_named_repository(&self, container: &ParsedContainer<'_>) -> bool {
+        match (&self.repository, &container.image) {
+            (Some(named), Some(image)) => named.is_copy_of(image.repository()),
+            _ => false,
+        }
     }
 
-    /// Whether an image has a tag of the kind that the source publishes.
-    fn fits(&self, image: &ImageRef) -> bool {
+    /// Whether an image has the kind of tag that the source publishes: the fixed tag, or a version.
+    fn has_source_tag(&self, image: &ImageRef) -> bool {
         let tag = image.tag().unwrap_or("latest");
         match &self.fixed_tag {
             Some(fixed) => tag == fixed,
             None => Version::find(tag).is_some(),
+        }
+    }
+
+    fn matches_template(&self, image: &ImageRef) -> bool {
+        match (&self.template, image.tag()) {
+            (Some(template), Some(tag)) => {
+                template.version_in(tag, &TagPattern::default()).is_some()
+            }
+            _ => false,
         }
     }
 }
@@ -259,7 +344,7 @@ pub fn listed_containers(
     pod: &[LiveContainer],
 ) -> Result<Vec<ContainerName>, ContainerError> {
     let mut listed: Vec<ContainerName> = Vec::new();
-    for name in names(annotation) {
+    for name in parse_names(annotation) {
         let name = name.map_err(ContainerError::InvalidName)?;
         if listed.contains(&name) {
             return Err(ContainerError::ListedTwice(name));
@@ -268,7 +353,7 @@ pub fn listed_containers(
             return Err(ContainerError::TooMany);
         }
         if !pod.iter().any(|container| container.name == name) {
-            let present = list(pod.iter().map(|container| &container.name));
+            let present = join_names(pod.iter().map(|container| &container.name));
             return Err(ContainerError::Missing { name, present });
         }
         listed.push(name);
@@ -276,19 +361,21 @@ pub fn listed_containers(
     Ok(listed)
 }
 
-/// Whether the annotation `container` lists a container, however invalid the rest of it is. Without
-/// the annotation, every container counts but an init container.
+/// Whether the annotation `container` lists a container, even if its other names are invalid.
+/// Without the annotation, any container but an init container may be followed.
 pub fn may_be_followed(annotation: Option<&str>, container: &ContainerName) -> bool {
-    annotation.map_or(!container.is_init, |annotation| {
-        names(annotation).any(|name| name.as_ref() == Ok(container))
-    })
+    match annotation {
+        Some(annotation) => parse_names(annotation).any(|name| name.as_ref() == Ok(container)),
+        None => !container.is_init,
+    }
 }
 
-fn names(annotation: &str) -> impl Iterator<Item = Result<ContainerName, String>> {
+fn parse_names(annotation: &str) -> impl Iterator<Item = Result<ContainerName, String>> {
     annotation.split(',').map(|name| name.trim().parse())
 }
 
-fn list<'n>(names: impl Iterator<Item = &'n ContainerName>) -> String {
+/// Joins names for a message, whose length is limited.
+fn join_names<'n>(names: impl Iterator<Item = &'n ContainerName>) -> String {
     let names: Vec<_> = names.take(10).map(ToString::to_string).collect();
     limits::clip(&names.join(", "), 300)
 }
@@ -309,21 +396,27 @@ mod tests {
         let mut containers = Vec::new();
         for (word, image) in pod.split(' ').filter_map(|word| word.split_once('=')) {
             let name: ContainerName = word.trim_end_matches(['*', '!']).parse().unwrap();
-            applied.owned.extend(word.ends_with('*').then(|| name.clone()));
-            applied.edited.extend(word.ends_with('!').then(|| name.clone()));
+            if word.ends_with('*') {
+                applied.owned.push(name.clone());
+            }
+            if word.ends_with('!') {
+                applied.edited.push(name.clone());
+            }
             let repository = if image.starts_with(':') { "r.example/till" } else { "" };
             containers.push(LiveContainer { name, image: format!("{repository}{image}") });
         }
+
         let choice = ContainerChoice::of(|key| {
             settings.split(' ').find_map(|word| word.strip_prefix(&format!("{key}=")))
         });
         let followed = choice.followed(&containers, &applied)?;
         let left_out = choice.left_out(&containers, &followed);
+
         let left_out = left_out.iter().map(|name| format!("({name})"));
         Ok(followed.iter().map(ToString::to_string).chain(left_out).collect::<Vec<_>>().join(" "))
     }
 
-    /// `expected` has the containers that are left out in parentheses.
+    /// In `expected`, the containers that are left out stand in parentheses.
     #[rstest]
     #[case::the_only_one("repo=acme/till", "app=till:main", "app")]
     #[case::its_init_container(
@@ -397,7 +490,7 @@ mod tests {
     #[case("container=app,app", "app=:4.0", "twice")]
     #[case("container=copy", "init:copy=:4.0", "no container copy")]
     #[case("container=init:app", "app=:4.0", "no container init:app")]
-    fn what_cannot_be_followed_is_refused(
+    fn invalid_or_ambiguous_choice_is_refused(
         #[case] settings: &str,
         #[case] pod: &str,
         #[case] expected: &str,

@@ -13,14 +13,15 @@ use crate::ContainerName;
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub enum WorkloadKind {
-    /// Followed by default.
+    /// Belay follows Deployments by default.
     #[default]
     Deployment,
-    /// Followed if the administrator enables it.
+    /// Belay follows StatefulSets if the administrator enables them.
     StatefulSet,
-    /// Never followed: it counts pods on dead nodes, so its rollout cannot be judged.
+    /// Belay never follows DaemonSets. Their status counts pods on dead nodes, so their rollouts
+    /// cannot be judged.
     DaemonSet,
-    /// Followed only as a member of a group, if the administrator enables it.
+    /// Belay follows a CronJob only as a member of a group, and if the administrator enables it.
     CronJob,
 }
 
@@ -36,7 +37,7 @@ impl WorkloadKind {
         kind.parse().ok().filter(|kind: &Self| kind.api_version() == api_version)
     }
 
-    /// As in a manifest: `StatefulSet`.
+    /// The name in a manifest, such as `StatefulSet`.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Deployment => "Deployment",
@@ -46,7 +47,7 @@ impl WorkloadKind {
         }
     }
 
-    /// As in a kubectl command: `statefulset`.
+    /// The name in a kubectl command, such as `statefulset`.
     pub const fn singular(self) -> &'static str {
         match self {
             Self::Deployment => "deployment",
@@ -56,7 +57,7 @@ impl WorkloadKind {
         }
     }
 
-    /// As in a URL or an RBAC rule: `statefulsets`.
+    /// The name in a URL or an RBAC rule, such as `statefulsets`.
     pub const fn plural(self) -> &'static str {
         match self {
             Self::Deployment => "deployments",
@@ -66,7 +67,7 @@ impl WorkloadKind {
         }
     }
 
-    /// The API group: `apps`.
+    /// The API group, such as `apps`.
     pub const fn group(self) -> &'static str {
         match self {
             Self::Deployment | Self::StatefulSet | Self::DaemonSet => "apps",
@@ -74,7 +75,7 @@ impl WorkloadKind {
         }
     }
 
-    /// Group and version: `apps/v1`.
+    /// The API group and version, such as `apps/v1`.
     pub const fn api_version(self) -> &'static str {
         match self {
             Self::Deployment | Self::StatefulSet | Self::DaemonSet => "apps/v1",
@@ -90,9 +91,9 @@ impl WorkloadKind {
         }
     }
 
-    /// A partial object of this kind, for a patch: it has only this spec of its pod template.
-    pub fn with_pod_spec(self, pod: Value) -> Value {
-        self.pod_spec_path().iter().rfold(pod, |inner, field| json!({ *field: inner }))
+    /// Builds the body of a patch: an object of this kind that has nothing but this pod spec.
+    pub fn with_pod_spec(self, pod_spec: Value) -> Value {
+        self.pod_spec_path().iter().rfold(pod_spec, |inner, field| json!({ *field: inner }))
     }
 
     /// The path of a container, as `managedFields` names it.

@@ -1,12 +1,16 @@
 //! Recognizes field managers by name.
+//!
+//! `managedFields` records only the name of whoever wrote an image. Belay must tell from that name
+//! whether the writer is a deployment tool, whose image it may replace, or a person or a GitOps
+//! controller, whose image it must leave alone.
 
 /// Whether a field manager is Helm. Programs that embed Helm use their own file name, and Helm
 /// before 3.7 used the name of Go's HTTP client.
 pub fn is_helm(manager: &str) -> bool {
+    const EMBEDDING_PROGRAMS: [&str; 2] = ["terraform-provider-helm", "pulumi-resource-kubernetes"];
+
     matches!(manager, "helm" | "Go-http-client")
-        || ["terraform-provider-helm", "pulumi-resource-kubernetes"]
-            .iter()
-            .any(|name| manager.starts_with(name))
+        || EMBEDDING_PROGRAMS.iter().any(|program| manager.starts_with(program))
 }
 
 /// Whether a manager is a GitOps controller, which would revert Belay's image.
@@ -32,19 +36,20 @@ pub struct DeploymentTools<'a> {
 }
 
 impl DeploymentTools<'_> {
-    /// `applies` says whether the manager wrote with server-side apply.
-    pub fn contains(self, manager: &str, applies: bool) -> bool {
+    /// Whether the manager is one of these tools. `uses_server_side_apply` says how it wrote.
+    pub fn contains(self, manager: &str, uses_server_side_apply: bool) -> bool {
         is_helm(manager)
             // A server-side apply under this name does not come from `kubectl apply`.
-            || (manager == "kubectl-client-side-apply" && !applies)
+            || (manager == "kubectl-client-side-apply" && !uses_server_side_apply)
             || self.migrate_from == Some(manager)
             || self.take_over.iter().any(|listed| listed == manager)
     }
 
-    /// Whether an update may take an image that the manager owns, but that it has not changed.
-    pub fn may_lose_image(self, manager: &str, applies: bool) -> bool {
+    /// Whether an update may take over an image that the manager owns but has not changed.
+    pub fn may_lose_image(self, manager: &str, uses_server_side_apply: bool) -> bool {
         // `kubectl apply --server-side` co-owns every image that it leaves unchanged.
-        self.contains(manager, applies) || (manager == "kubectl" && applies)
+        self.contains(manager, uses_server_side_apply)
+            || (manager == "kubectl" && uses_server_side_apply)
     }
 }
 
@@ -69,7 +74,7 @@ mod tests {
     #[case("kustomize-controller", true)]
     #[case("helm-controller", true)]
     #[case("helm", false)]
-    fn gitops_controllers_are_known(#[case] manager: &str, #[case] expected: bool) {
+    fn gitops_controllers_are_recognized_by_name(#[case] manager: &str, #[case] expected: bool) {
         assert_eq!(is_gitops(manager), expected);
     }
 }

@@ -1,4 +1,8 @@
 //! Works out which nodes a workload's pods can run on.
+//!
+//! An image needs to support only the platforms of those nodes. For example, an image that is built
+//! for amd64 alone is fine in a cluster with arm64 nodes, if a node selector keeps its pods off
+//! them. The rules here are the scheduler's for selectors, required affinity and taints.
 
 use std::collections::BTreeMap;
 
@@ -25,11 +29,15 @@ impl From<Node> for NodeFacts {
             taint.effect != "PreferNoSchedule"
                 && !matches!(condition, Some("not-ready" | "unreachable" | "unschedulable"))
         });
-        let info = node.status.node_info;
+
+        let platform = node
+            .status
+            .node_info
+            .map(|info| (info.operating_system, info.architecture))
+            .filter(|(os, architecture)| !os.is_empty() && !architecture.is_empty());
+
         Self {
-            platform: info
-                .map(|info| (info.operating_system, info.architecture))
-                .filter(|(os, architecture)| !os.is_empty() && !architecture.is_empty()),
+            platform,
             name: node.metadata.name.unwrap_or_default(),
             labels: node.metadata.labels.unwrap_or_default(),
             taints,
@@ -56,6 +64,7 @@ impl From<&PodSpec> for Placement {
                 .required_during_scheduling_ignored_during_execution
                 .clone()
         });
+
         Self {
             node_name: pod.node_name.clone(),
             os: pod.os.as_ref().map(|os| os.name.clone()),
@@ -72,32 +81,53 @@ impl Placement {
         if let Some(name) = &self.node_name {
             return *name == node.name;
         }
-        self.os.as_ref().zip(node.platform.as_ref()).is_none_or(|(wanted, (os, _))| wanted == os)
-            && self.selector.iter().all(|(key, value)| node.labels.get(key) == Some(value))
-            && self
-                .affinity
-                .as_ref()
-                .is_none_or(|terms| terms.iter().any(|term| selects(term, node)))
-            && node
-                .taints
-                .iter()
-                .all(|taint| self.tolerations.iter().any(|one| tolerates(one, taint)))
+
+        self.matches_os(node)
+            && self.matches_selector(node)
+            && self.matches_affinity(node)
+            && node.taints.iter().all(|taint| self.tolerates(taint))
+    }
+
+    fn matches_os(&self, node: &NodeFacts) -> bool {
+        match (&self.os, &node.platform) {
+            (Some(wanted), Some((os, _architecture))) => wanted == os,
+            _ => true,
+        }
+    }
+
+    fn matches_selector(&self, node: &NodeFacts) -> bool {
+        self.selector.iter().all(|(key, value)| node.labels.get(key) == Some(value))
+    }
+
+    fn matches_affinity(&self, node: &NodeFacts) -> bool {
+        let Some(terms) = &self.affinity else { return true };
+        terms.iter().any(|term| term_matches(term, node))
+    }
+
+    fn tolerates(&self, taint: &Taint) -> bool {
+        self.tolerations.iter().any(|toleration| toleration_matches(toleration, taint))
     }
 }
 
-/// An empty term matches nothing. `matchFields` only supports `metadata.name`.
-fn selects(term: &NodeSelectorTerm, node: &NodeFacts) -> bool {
-    let labels =
-        term.match_expressions.iter().flatten().map(|rule| holds(rule, node.labels.get(&rule.key)));
-    let fields = term.match_fields.iter().flatten().map(|rule| holds(rule, Some(&node.name)));
-    labels.chain(fields).reduce(|one, other| one && other).unwrap_or_default()
+/// Whether the node meets all requirements of a term. An empty term matches no node.
+fn term_matches(term: &NodeSelectorTerm, node: &NodeFacts) -> bool {
+    let on_labels = term.match_expressions.as_deref().unwrap_or_default();
+    // The only field that Kubernetes supports here is `metadata.name`.
+    let on_name = term.match_fields.as_deref().unwrap_or_default();
+    if on_labels.is_empty() && on_name.is_empty() {
+        return false;
+    }
+
+    on_labels.iter().all(|requirement| is_met(requirement, node.labels.get(&requirement.key)))
+        && on_name.iter().all(|requirement| is_met(requirement, Some(&node.name)))
 }
 
-fn holds(rule: &NodeSelectorRequirement, value: Option<&String>) -> bool {
-    let values = rule.values.as_deref().unwrap_or_default();
-    let number = |text: Option<&String>| text?.parse::<i64>().ok();
-    let numbers = number(value).zip(number(values.first()));
-    match rule.operator.as_str() {
+fn is_met(requirement: &NodeSelectorRequirement, value: Option<&String>) -> bool {
+    let values = requirement.values.as_deref().unwrap_or_default();
+    let parse_number = |text: Option<&String>| text?.parse::<i64>().ok();
+    let numbers = parse_number(value).zip(parse_number(values.first()));
+
+    match requirement.operator.as_str() {
         "In" => value.is_some_and(|value| values.contains(value)),
         "NotIn" => value.is_none_or(|value| !values.contains(value)),
         "Exists" => value.is_some(),
@@ -109,18 +139,17 @@ fn holds(rule: &NodeSelectorRequirement, value: Option<&String>) -> bool {
     }
 }
 
-fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {
-    let [key, operator, value, effect, tainted] = [
-        &toleration.key,
-        &toleration.operator,
-        &toleration.value,
-        &toleration.effect,
-        &taint.value,
-    ]
-    .map(|text| text.as_deref().unwrap_or_default());
+fn toleration_matches(toleration: &Toleration, taint: &Taint) -> bool {
+    let key = toleration.key.as_deref().unwrap_or_default();
+    let effect = toleration.effect.as_deref().unwrap_or_default();
+    let operator = toleration.operator.as_deref().unwrap_or_default();
+    let value = toleration.value.as_deref().unwrap_or_default();
+    let taint_value = taint.value.as_deref().unwrap_or_default();
+    let compares_values = matches!(operator, "" | "Equal");
+
     (key.is_empty() || key == taint.key)
         && (effect.is_empty() || effect == taint.effect)
-        && (value == tainted || !matches!(operator, "" | "Equal"))
+        && (!compares_values || value == taint_value)
 }
 
 #[cfg(test)]
@@ -130,13 +159,15 @@ mod tests {
 
     use super::*;
 
+    /// A pod spec with one term of required node affinity for each key, operator and value.
     fn required(terms: &[(&str, &str, &str)]) -> Value {
         let term = |(key, operator, value): &(&str, &str, &str)| {
             let list = if *key == "metadata.name" { "matchFields" } else { "matchExpressions" };
             json!({ list: [{ "key": key, "operator": operator, "values": [value] }] })
         };
         let required = json!({ "nodeSelectorTerms": terms.iter().map(term).collect::<Vec<_>>() });
-        json!({ "affinity": { "nodeAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": required } } })
+        let affinity = json!({ "requiredDuringSchedulingIgnoredDuringExecution": required });
+        json!({ "affinity": { "nodeAffinity": affinity } })
     }
 
     #[rstest]
@@ -162,14 +193,19 @@ mod tests {
             ("arm", "linux", "8", "pool", "NoSchedule"),
             ("win", "windows", "16", "pool", "PreferNoSchedule"),
         ];
-        let allowed = nodes.into_iter().filter_map(|(name, os, cores, key, effect)| {
+
+        let mut allowed = Vec::new();
+        for (name, os, cores, taint, effect) in nodes {
             let node = json!({
                 "metadata": { "name": name, "labels": { "os": os, "cores": cores } },
-                "spec": { "taints": [{ "key": key, "value": "a", "effect": effect }] },
+                "spec": { "taints": [{ "key": taint, "value": "a", "effect": effect }] },
                 "status": { "nodeInfo": { "operatingSystem": os, "architecture": "any" } },
             });
-            placement.allows(&from_value::<Node>(node).unwrap().into()).then_some(name)
-        });
-        assert_eq!(allowed.collect::<Vec<_>>().join(" "), expected);
+            if placement.allows(&from_value::<Node>(node).unwrap().into()) {
+                allowed.push(name);
+            }
+        }
+
+        assert_eq!(allowed.join(" "), expected);
     }
 }

@@ -51,7 +51,7 @@ pub struct Volume {
     pub downward_api: Option<IgnoredAny>,
 }
 
-/// The union of the references to a claim, a Secret and a ConfigMap.
+/// A volume's reference to a claim, a Secret or a ConfigMap. Each sets only its own fields.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct VolumeSource {
@@ -167,7 +167,9 @@ pub struct NodeInfo {
 }
 
 /// Reads metadata but skips its `managedFields`, which cost more to parse than all the rest.
-pub fn without_managed_fields<'de, D: Deserializer<'de>>(from: D) -> Result<ObjectMeta, D::Error> {
+pub fn without_managed_fields<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<ObjectMeta, D::Error> {
     #[derive(Deserialize)]
     struct Fields {
         #[serde(rename = "managedFields", default)]
@@ -175,19 +177,21 @@ pub fn without_managed_fields<'de, D: Deserializer<'de>>(from: D) -> Result<Obje
         #[serde(flatten)]
         rest: ObjectMeta,
     }
-    Ok(Fields::deserialize(from)?.rest)
+
+    Ok(Fields::deserialize(deserializer)?.rest)
 }
 
-/// Gives each slim type the URL of its whole kind.
+/// Implements `Resource` and `Metadata` for each type here, with the constants of the full type in
+/// k8s-openapi, so that a client can request it.
 macro_rules! resources {
-    ($($slim:ty = $whole:ty;)*) => {$(
+    ($($slim:ty = $full:ty;)*) => {$(
         impl Resource for $slim {
-            const API_VERSION: &str = <$whole>::API_VERSION;
-            const GROUP: &str = <$whole>::GROUP;
-            const KIND: &str = <$whole>::KIND;
-            const VERSION: &str = <$whole>::VERSION;
-            const URL_PATH_SEGMENT: &str = <$whole>::URL_PATH_SEGMENT;
-            type Scope = <$whole as Resource>::Scope;
+            const API_VERSION: &str = <$full>::API_VERSION;
+            const GROUP: &str = <$full>::GROUP;
+            const KIND: &str = <$full>::KIND;
+            const VERSION: &str = <$full>::VERSION;
+            const URL_PATH_SEGMENT: &str = <$full>::URL_PATH_SEGMENT;
+            type Scope = <$full as Resource>::Scope;
         }
 
         impl Metadata for $slim {

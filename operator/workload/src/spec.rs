@@ -13,21 +13,25 @@ use serde::Deserialize;
 
 use crate::{ContainerName, LiveContainer, placement::Placement};
 
-/// The union of the specs of all kinds.
+/// The fields that Belay reads in the spec of any kind of workload. Those that a kind lacks keep
+/// their defaults.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Spec {
     pub replicas: Option<i32>,
     pub selector: Option<LabelSelector>,
     template: PodTemplate,
+
     // Deployment
     pub paused: bool,
     pub progress_deadline_seconds: Option<i32>,
     pub strategy: DeploymentStrategy,
+
     // StatefulSet
     pub min_ready_seconds: i32,
     pub pod_management_policy: Option<String>,
     pub update_strategy: StatefulSetUpdateStrategy,
+
     // CronJob
     job_template: Option<Box<JobTemplate>>,
 }
@@ -71,6 +75,15 @@ struct Container {
     image: Option<String>,
 }
 
+impl Container {
+    fn to_live(&self, is_init: bool) -> LiveContainer {
+        LiveContainer {
+            name: ContainerName { is_init, name: self.name.clone() },
+            image: self.image.clone().unwrap_or_default(),
+        }
+    }
+}
+
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct Affinity {
@@ -94,19 +107,19 @@ impl Spec {
     }
 
     fn template(&self) -> &PodTemplate {
-        &self.job_template.as_ref().map_or(self, |job| &job.spec).template
+        match &self.job_template {
+            Some(job) => &job.spec.template,
+            None => &self.template,
+        }
     }
 }
 
 impl PodSpec {
-    /// Init containers come first.
+    /// Returns all containers, with the init containers first.
     pub fn containers(&self) -> Vec<LiveContainer> {
-        let live = |is_init, container: &Container| LiveContainer {
-            name: ContainerName { is_init, name: container.name.clone() },
-            image: container.image.clone().unwrap_or_default(),
-        };
-        let init = self.init_containers.iter().flatten().map(|one| live(true, one));
-        init.chain(self.containers.iter().map(|one| live(false, one))).collect()
+        let init = self.init_containers.iter().flatten().map(|container| container.to_live(true));
+        let regular = self.containers.iter().map(|container| container.to_live(false));
+        init.chain(regular).collect()
     }
 
     pub fn placement(&self) -> Placement {

@@ -13,21 +13,24 @@ use serde::{Deserialize, Serialize};
 
 use crate::is_helm;
 
-/// **A stored format:** the two programs are upgraded apart, so each ignores unknown fields.
+/// The value of the annotation, which is stored as JSON.
+///
+/// Users upgrade `belay` and the operator separately, so both must ignore unknown fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UpgradeMark {
     /// The images that the upgrade or its rollback may write, although nobody has asked for them.
     pub images: BTreeSet<String>,
-    /// The chart's images that a person has let in, as with `--accept-image`.
+    /// The chart's images that a person has accepted, for example with `--accept-image`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub accepted: BTreeSet<String>,
-    /// What the chart's `helmGuard` lets Helm write: an accepted image, and what a rollback of that
-    /// upgrade restores. An admission policy has no clock, so the operator empties this list.
+    /// The images that the chart's `helmGuard` lets Helm write: an accepted image, and the one that
+    /// a rollback of that upgrade restores. An admission policy has no clock, so the operator
+    /// empties this list.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub unguarded: BTreeSet<String>,
-    /// Until when the upgrade may still be running.
+    /// The time until which the upgrade may still be running.
     pub until: Timestamp,
-    /// Absent in the marks of version 0.1.1, which mean nothing once `until` has passed.
+    /// Marks that version 0.1.1 wrote lack this field. They mean nothing once `until` has passed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start: Option<UpgradeStart>,
 }
@@ -36,9 +39,9 @@ pub struct UpgradeMark {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct UpgradeStart {
-    /// By the API server's clock.
+    /// When the upgrade began, by the API server's clock.
     pub time: Timestamp,
-    /// The followed images that ran, and that undoing the upgrade leaves in place.
+    /// The images that the followed containers ran. Undoing the upgrade leaves them in place.
     pub keeps: BTreeSet<String>,
     /// When Helm had last written the workload, according to `managedFields`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -60,39 +63,48 @@ impl UpgradeMark {
         serde_json::json!(self).to_string()
     }
 
-    /// Orders the marks of one workload.
+    /// The time that tells which of two marks of one workload is the later one.
     pub fn time(&self) -> Timestamp {
-        self.start.as_ref().map_or(self.until, |start| start.time)
+        match &self.start {
+            Some(start) => start.time,
+            None => self.until,
+        }
     }
 
-    /// Whether both are of the same upgrade. The operator changes only `until` and `unguarded`.
+    /// Whether both marks belong to the same upgrade. The comparison leaves out `until` and
+    /// `unguarded`, because the operator changes them.
     pub fn is_like(&self, other: &Self) -> bool {
         self.start == other.start && self.images == other.images && self.accepted == other.accepted
     }
 
-    /// Whether the upgrade or its rollback may write this image unasked.
+    /// Whether the upgrade or its rollback may write this image although nobody has asked for it.
     pub fn lists(&self, image: &str) -> bool {
-        contains(&self.images, image)
+        contains_image(&self.images, image)
     }
 
     /// Whether this image ran when the upgrade began.
     pub fn keeps(&self, image: &str) -> bool {
-        self.start.as_ref().is_some_and(|start| contains(&start.keeps, image))
+        self.start.as_ref().is_some_and(|start| contains_image(&start.keeps, image))
     }
 
-    /// Whether a person has let this image in.
+    /// Whether a person has accepted this image.
     pub fn accepts(&self, image: &str) -> bool {
-        contains(&self.accepted, image)
+        contains_image(&self.accepted, image)
     }
 }
 
 /// When Helm last changed any field of an object.
 pub fn last_write_by_helm(ownership: &Ownership) -> Option<Timestamp> {
-    let helms = ownership.entries().filter(|entry| is_helm(entry.manager()));
-    helms.filter_map(belay_ownership::Entry::time).max()
+    ownership
+        .entries()
+        .filter(|entry| is_helm(entry.manager()))
+        .filter_map(belay_ownership::Entry::time)
+        .max()
 }
 
-/// Ignores host and folders, because admission may have sent an image to a mirror.
-fn contains(images: &BTreeSet<String>, image: &str) -> bool {
-    images.iter().any(|listed| listed.rsplit('/').next() == image.rsplit('/').next())
+/// Compares only what follows the last `/`, because an admission webhook may have redirected an
+/// image to a mirror.
+fn contains_image(images: &BTreeSet<String>, image: &str) -> bool {
+    let name = image.rsplit('/').next();
+    images.iter().any(|listed| listed.rsplit('/').next() == name)
 }

@@ -4,10 +4,10 @@ use belay_api::limits;
 
 use crate::{is_gitops, is_kubectl};
 
-/// Limit on the managers in `take-over`.
+/// The most managers that `take-over` can list.
 const MAX_MANAGERS: usize = 20;
 
-/// The `adopt` annotation: a one-time takeover.
+/// The `adopt` annotation, with which a person allows a single takeover.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Adopt {
     /// Take the image from this field manager, as long as it still has this value.
@@ -19,64 +19,86 @@ pub enum Adopt {
     },
 }
 
+/// Why `take-over` or `adopt` is invalid.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ManagerError {
+    #[error("a field manager's name is empty")]
+    EmptyName,
+    #[error("a field manager's name is longer than {}", limits::FIELD_MANAGER)]
+    LongName,
+    #[error("a field manager's name has spaces or control characters")]
+    UnprintableName,
+    #[error("{0:?} is not an exact field manager name")]
+    Wildcard(String),
+    #[error("{0} is a person's tool; use adopt to take over once")]
+    Kubectl(String),
+    #[error("{0} is a GitOps controller and would put its image back")]
+    GitOps(String),
+    #[error("more than {} managers", MAX_MANAGERS)]
+    TooMany,
+    #[error("expected MANAGER=IMAGE or instance=NAMESPACE/NAME")]
+    MalformedAdopt,
+}
+
 /// Parses `take-over`, a comma-separated list of exact names.
-pub(super) fn take_over(value: &str) -> Result<Vec<String>, String> {
+pub(super) fn parse_take_over(annotation: &str) -> Result<Vec<String>, ManagerError> {
     let mut managers: Vec<String> = Vec::new();
-    for name in value.split(',').map(str::trim) {
-        check_manager(name)?;
+    for name in annotation.split(',').map(str::trim) {
+        check_manager_name(name)?;
         if name.contains(['*', '?']) {
-            return Err(format!("{name:?} is not an exact field manager name"));
+            return Err(ManagerError::Wildcard(name.to_owned()));
         }
         if is_kubectl(name) {
-            return Err(format!("{name} is a person's tool; use adopt to take over once"));
+            return Err(ManagerError::Kubectl(name.to_owned()));
         }
         if is_gitops(name) {
-            return Err(format!("{name} is a GitOps controller and would put its image back"));
+            return Err(ManagerError::GitOps(name.to_owned()));
         }
         if managers.len() == MAX_MANAGERS {
-            return Err(format!("more than {MAX_MANAGERS} managers"));
+            return Err(ManagerError::TooMany);
         }
-        if !managers.iter().any(|one| one == name) {
+
+        if !managers.iter().any(|manager| manager == name) {
             managers.push(name.to_owned());
         }
     }
     Ok(managers)
 }
 
-/// Parses `adopt`: `MANAGER=VALUE` or `instance=NAMESPACE/NAME`.
-pub(super) fn adopt(value: &str) -> Result<Adopt, String> {
-    let expected = || "expected MANAGER=IMAGE or instance=NAMESPACE/NAME".to_owned();
-    let (manager, value) = value.split_once('=').ok_or_else(expected)?;
+/// Parses `adopt`, which is `MANAGER=IMAGE` or `instance=NAMESPACE/NAME`.
+pub(super) fn parse_adopt(annotation: &str) -> Result<Adopt, ManagerError> {
+    let (manager, value) = annotation.split_once('=').ok_or(ManagerError::MalformedAdopt)?;
     if manager == "instance" {
-        let is_name = |name: &str| {
-            belay_api::names::is_dns1123_subdomain(name) && name.len() <= limits::OBJECT_NAME
-        };
         return match value.split_once('/') {
-            Some((namespace, name)) if is_name(namespace) && is_name(name) => {
+            Some((namespace, name)) if is_object_name(namespace) && is_object_name(name) => {
                 Ok(Adopt::Instance { lease: value.to_owned() })
             }
-            _ => Err(expected()),
+            _ => Err(ManagerError::MalformedAdopt),
         };
     }
-    check_manager(manager)?;
+
+    check_manager_name(manager)?;
     if value.is_empty() || value.chars().count() > limits::IMAGE {
-        return Err(expected());
+        return Err(ManagerError::MalformedAdopt);
     }
     Ok(Adopt::Image { manager: manager.to_owned(), value: value.to_owned() })
 }
 
-fn check_manager(name: &str) -> Result<(), String> {
-    let is_printable = |c: char| !c.is_control() && !c.is_whitespace();
-    match name.chars().count() {
-        0 => Err("a field manager's name is empty".to_owned()),
-        length if length > limits::FIELD_MANAGER => {
-            Err(format!("a field manager's name is longer than {}", limits::FIELD_MANAGER))
-        }
-        _ if !name.chars().all(is_printable) => {
-            Err("a field manager's name has spaces or control characters".to_owned())
-        }
-        _ => Ok(()),
+fn is_object_name(name: &str) -> bool {
+    belay_api::names::is_dns1123_subdomain(name) && name.len() <= limits::OBJECT_NAME
+}
+
+fn check_manager_name(name: &str) -> Result<(), ManagerError> {
+    if name.is_empty() {
+        return Err(ManagerError::EmptyName);
     }
+    if name.chars().count() > limits::FIELD_MANAGER {
+        return Err(ManagerError::LongName);
+    }
+    if name.chars().any(|character| character.is_control() || character.is_whitespace()) {
+        return Err(ManagerError::UnprintableName);
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -90,7 +112,7 @@ mod tests {
     #[case("spinnaker, jenkins,spinnaker", &["spinnaker", "jenkins"])]
     #[case("helm", &["helm"])]
     fn managers_are_taken_over_by_name(#[case] value: &str, #[case] expected: &[&str]) {
-        assert_eq!(take_over(value).unwrap(), expected);
+        assert_eq!(parse_take_over(value).unwrap(), expected);
     }
 
     #[rstest]
@@ -107,9 +129,9 @@ mod tests {
     #[case("two words")]
     #[case("a\u{7}")]
     #[case(&"a".repeat(129))]
-    #[case(&(0..21).map(|n| format!("m{n}")).collect::<Vec<_>>().join(","))]
-    fn persons_gitops_and_patterns_are_refused(#[case] value: &str) {
-        take_over(value).unwrap_err();
+    #[case(&(0..21).map(|index| format!("m{index}")).collect::<Vec<_>>().join(","))]
+    fn take_over_rejects_kubectl_gitops_and_invalid_names(#[case] value: &str) {
+        parse_take_over(value).unwrap_err();
     }
 
     #[rstest]
@@ -122,13 +144,13 @@ mod tests {
         #[case] value: &str,
     ) {
         let expected = Adopt::Image { manager: manager.to_owned(), value: value.to_owned() };
-        assert_eq!(adopt(text).unwrap(), expected);
+        assert_eq!(parse_adopt(text).unwrap(), expected);
     }
 
     #[test]
     fn a_target_is_adopted_from_an_operator() {
         let expected = Adopt::Instance { lease: "ops/belay".to_owned() };
-        assert_eq!(adopt("instance=ops/belay").unwrap(), expected);
+        assert_eq!(parse_adopt("instance=ops/belay").unwrap(), expected);
     }
 
     #[rstest]
@@ -142,7 +164,7 @@ mod tests {
     #[case("instance=ops/a/b")]
     #[case("two words=x")]
     #[case(&format!("m={}", "a".repeat(1025)))]
-    fn anything_else_adopts_nothing(#[case] text: &str) {
-        adopt(text).unwrap_err();
+    fn malformed_adopt_is_rejected(#[case] text: &str) {
+        parse_adopt(text).unwrap_err();
     }
 }

@@ -34,9 +34,11 @@ use crate::{
     version::{Range, TagPattern, TagTemplate},
 };
 
-/// The value of `copies` with which the settings of the pod template count for the workload.
+/// The value of `copies` after an upgrade without the post-renderer. The settings are then only in
+/// the pod template, and Belay reads them there.
 pub const COPIES_LOST: &str = "lost";
-/// The value of `copies` after `kubectl release leave`, which removes the copies on purpose.
+/// The value of `copies` after `kubectl release leave`, which removes the workload's own copies of
+/// the settings on purpose.
 pub const COPIES_LEFT: &str = "left";
 
 /// The annotations that Belay's programs write on a workload.
@@ -56,15 +58,20 @@ pub fn is_setting(name: &str) -> bool {
     AnnotationKey::of_workloads().any(|setting| setting == key)
 }
 
-/// Returns one of Belay's annotations on an object. A plan asks this of every Release many times, and a
-/// Release has few annotations, so comparing them all is quicker than building the key.
+/// Returns one of Belay's annotations on an object.
+///
+/// A plan calls this many times for every Release. A Release has few annotations, so comparing them
+/// all is quicker than allocating the full key.
 pub fn annotation<'m>(
     metadata: &'m ObjectMeta,
     prefix: &AnnotationPrefix,
     key: AnnotationKey,
 ) -> Option<&'m str> {
-    let mut all = metadata.annotations.iter().flatten();
-    all.find(|(name, _)| prefix.strip(name) == Some(key.as_str())).map(|(_, value)| &**value)
+    let annotations = metadata.annotations.as_ref()?;
+    annotations
+        .iter()
+        .find(|(full_key, _)| prefix.strip(full_key) == Some(key.as_str()))
+        .map(|(_, value)| value.as_str())
 }
 
 /// A target's parsed annotations, with defaults applied.
@@ -90,7 +97,8 @@ pub struct TargetSettings {
     pub prereleases: bool,
     /// The minimum time since a release was published, or since Belay first saw an image.
     pub min_age: Duration,
-    /// Whether to append the digest to the tag. If absent, Belay does so if the running image has a digest.
+    /// Whether to append the digest to the tag. If absent, Belay does so if the running image has a
+    /// digest.
     pub digest: Option<bool>,
     pub image_check: ImageCheck,
     /// `None` if the annotation is not set.
@@ -104,13 +112,13 @@ pub struct TargetSettings {
     pub on_failure: OnFailure,
     pub mode: Mode,
     pub hold: Option<Hold>,
-    /// Whether the namespace is frozen. Unlike `hold`, a freeze lets an update that has already begun
-    /// finish.
+    /// Whether the namespace is frozen. Unlike `hold`, a freeze lets an update finish that has
+    /// already begun.
     pub is_frozen: bool,
     pub approval: Option<Approval>,
     pub window: Option<Windows>,
-    /// Problems with the annotations that only delay updates, such as `approval` and `window`. They stop
-    /// updates, but not rollbacks.
+    /// Problems with the annotations that only delay updates, such as `approval` and `window`. They
+    /// stop updates, but not rollbacks.
     pub unread_gates: Vec<Problem>,
     /// The tag of a blocked Release that may be tried once more.
     pub allow: Option<String>,
@@ -129,7 +137,7 @@ impl TargetSettings {
         self.approval.is_some() || self.window.is_some()
     }
 
-    /// Whether a person has stopped its updates, or those of its whole namespace.
+    /// Whether a person has stopped the updates of this target, or of its whole namespace.
     pub fn is_held(&self) -> bool {
         self.hold.is_some() || self.is_frozen
     }
@@ -143,9 +151,9 @@ impl TargetSettings {
 /// The `hold` annotation, with which a person stops updates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Hold {
-    /// Hold at whatever is running.
+    /// The target stays at the version that is running.
     Here,
-    /// Hold at this release tag or image tag.
+    /// The target stays at this release tag or image tag.
     Tag(String),
 }
 

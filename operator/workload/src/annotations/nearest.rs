@@ -2,48 +2,55 @@
 
 use belay_api::{NamedValue as _, annotations::AnnotationKey};
 
-/// Returns the annotation with the most similar name, if it is similar enough.
-pub fn nearest(name: &str) -> Option<AnnotationKey> {
-    let length = name.chars().count();
-    let near = |known: &AnnotationKey| {
-        let known = known.as_str();
-        let distance = distance(name, known);
-        // Allow one typo in a short name and two in a longer one, but never a wholly different
-        // word.
-        let most = if length.min(known.len()) < 5 { 1 } else { 2 };
-        (distance <= most && distance < known.len()).then_some(distance)
-    };
-    AnnotationKey::of_workloads()
-        .filter_map(|known| near(&known).map(|distance| (distance, known)))
-        .min_by_key(|(distance, _)| *distance)
-        .map(|(_, known)| known)
-}
-
-/// If `name` resembles `approval`, `window` or `min-age`, by its spelling or by a word in it, returns that
-/// annotation.
-pub(super) fn nearest_gate(name: &str) -> Option<AnnotationKey> {
-    use AnnotationKey::{Approval, MinAge, Window};
-    let lower = name.to_lowercase();
-    let by_word = [
-        (Approval, lower.contains("approv")),
-        (Window, lower.contains("window")),
-        (MinAge, lower.starts_with("min") && lower.ends_with("age")),
-    ];
-    let near = nearest(name);
-    by_word.into_iter().find(|(key, has_word)| *has_word || near == Some(*key)).map(|(key, _)| key)
-}
-
-/// The edit distance, counting a swap of neighbours as one edit. Ignores case, `-`, `_` and `.`.
-fn distance(one: &str, other: &str) -> usize {
-    let letters = |text: &str| {
-        let all = text.chars().filter(|c| !matches!(c, '-' | '_' | '.'));
-        all.flat_map(char::to_lowercase).take(MAX_LENGTH).collect::<String>()
-    };
-    strsim::osa_distance(&letters(one), &letters(other))
-}
-
 /// Names are truncated to this length, which exceeds every known name, to bound the work.
 const MAX_LENGTH: usize = 40;
+
+/// Returns the annotation with the most similar name, if it is similar enough.
+pub fn nearest(name: &str) -> Option<AnnotationKey> {
+    AnnotationKey::of_workloads()
+        .filter_map(|key| Some((key, count_typos(name, key.as_str())?)))
+        .min_by_key(|(_, typos)| *typos)
+        .map(|(key, _)| key)
+}
+
+/// If `name` resembles `approval`, `window` or `min-age`, by its spelling or by a word in it,
+/// returns that annotation.
+pub(super) fn nearest_gate(name: &str) -> Option<AnnotationKey> {
+    use AnnotationKey::{Approval, MinAge, Window};
+
+    let by_spelling = nearest(name);
+    let name = name.to_lowercase();
+
+    if by_spelling == Some(Approval) || name.contains("approv") {
+        Some(Approval)
+    } else if by_spelling == Some(Window) || name.contains("window") {
+        Some(Window)
+    } else if by_spelling == Some(MinAge) || (name.starts_with("min") && name.ends_with("age")) {
+        Some(MinAge)
+    } else {
+        None
+    }
+}
+
+/// Counts the edits that turn `name` into `known`, where swapping two neighbours is one edit.
+/// Returns `None` if there are too many for `name` to be a misspelling.
+fn count_typos(name: &str, known: &str) -> Option<usize> {
+    let typos = strsim::osa_distance(&normalize(name), &normalize(known));
+
+    // Allow one typo in a short name and two in a longer one, but never a wholly different word.
+    let is_short = name.chars().count().min(known.len()) < 5;
+    let allowed = if is_short { 1 } else { 2 };
+    if typos <= allowed && typos < known.len() { Some(typos) } else { None }
+}
+
+/// Removes the differences that do not count as typos: case, `-`, `_` and `.`.
+fn normalize(name: &str) -> String {
+    name.chars()
+        .filter(|character| !matches!(character, '-' | '_' | '.'))
+        .flat_map(char::to_lowercase)
+        .take(MAX_LENGTH)
+        .collect()
+}
 
 #[cfg(test)]
 mod tests {
@@ -70,7 +77,7 @@ mod tests {
     #[case("note", None)]
     #[case("something-else", None)]
     #[case(&"range".repeat(1000), None)]
-    fn a_slip_is_traced_to_what_was_meant(
+    fn misspelt_name_gives_the_nearest_annotation(
         #[case] name: &str,
         #[case] expected: Option<AnnotationKey>,
     ) {

@@ -1,9 +1,11 @@
+//! Describes what is wrong with one annotation.
+
 use std::fmt;
 
 use belay_api::limits;
 
 /// A value is truncated to this length in a problem.
-const MAX_VALUE: usize = 100;
+const MAX_VALUE_LENGTH: usize = 100;
 
 /// An invalid or missing annotation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,7 +19,7 @@ pub struct Problem {
 
 impl Problem {
     pub fn new(key: String, value: Option<&str>, problem: impl Into<String>) -> Self {
-        let value = value.map(|value| limits::clip(value, MAX_VALUE));
+        let value = value.map(|value| limits::clip(value, MAX_VALUE_LENGTH));
         Self { key, value, problem: problem.into() }
     }
 }

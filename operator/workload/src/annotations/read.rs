@@ -1,4 +1,7 @@
 //! Parses all annotations of one workload.
+//!
+//! The parser goes on after an invalid annotation, so that users see all problems at once. It also
+//! checks the combinations that cannot work, such as a fixed tag with a `range`.
 
 use std::{collections::BTreeMap, fmt, str::FromStr};
 
@@ -16,11 +19,18 @@ use super::{
 use crate::{
     Applied, ContainerChoice, ContainerName, LiveContainer, WorkloadKind,
     image::Repository,
-    version::{Range, TagPattern, TagTemplate, VersionId},
+    version::{InvalidRule, Range, TagPattern, TagTemplate, VersionId},
 };
 
 /// Kubernetes' default for `progressDeadlineSeconds`, also used for kinds without that field.
 const DEFAULT_DEADLINE: Duration = Duration::from_secs(600);
+/// The most unknown annotations that are reported.
+const MAX_UNKNOWN: usize = 10;
+/// The most misspelt gates that are reported.
+const MAX_MISSPELT: usize = 3;
+/// The length to which a message shortens an unknown annotation's name.
+const MAX_NAME_LENGTH: usize = 100;
+const EXPECTED_DURATION: &str = "expected a duration such as 90s, 30m or 1h30m";
 
 /// The parts of a workload that its annotations refer to.
 #[derive(Debug, Clone, Copy)]
@@ -54,26 +64,35 @@ pub enum ParsedAnnotations {
         /// Unknown names under the prefix, sorted. They are typos or belong to another version.
         unknown: Vec<String>,
     },
-    /// The workload has `repo`, but some annotations are invalid. Never empty, and in the
-    /// reference's order.
+    /// The workload has `repo`, but some annotations are invalid. The list is never empty, and has
+    /// the same order as the reference of annotations.
     Problems(Vec<Problem>),
 }
 
+/// Parses a workload's annotations under `prefix`, and applies the defaults.
 pub fn read(
     prefix: &AnnotationPrefix,
     subject: Subject<'_>,
     support: Support,
 ) -> ParsedAnnotations {
-    let ours = subject.annotations.iter();
-    let ours = ours.filter_map(|(key, value)| Some((prefix.strip(key)?, value.as_str())));
-    let mut reader = Reader { prefix, ours: ours.collect(), problems: Vec::new() };
-    if reader.value(AnnotationKey::Repo).is_none() {
+    let annotations = subject
+        .annotations
+        .iter()
+        .filter_map(|(key, value)| Some((prefix.strip(key)?, value.as_str())))
+        .collect();
+    let mut reader = Reader { prefix, annotations, problems: Vec::new() };
+    if !reader.has(AnnotationKey::Repo) {
         return ParsedAnnotations::NotFollowed;
     }
-    let settings = reader.settings(subject, support);
-    match settings {
+
+    match reader.settings(subject, support) {
         Some(settings) if reader.problems.is_empty() => {
-            ParsedAnnotations::Followed { settings: Box::new(settings), unknown: reader.unknown() }
+            let unknown = reader
+                .unknown_names()
+                .take(MAX_UNKNOWN)
+                .map(|name| limits::clip(name, MAX_NAME_LENGTH))
+                .collect();
+            ParsedAnnotations::Followed { settings: Box::new(settings), unknown }
         }
         _ => ParsedAnnotations::Problems(reader.problems),
     }
@@ -86,191 +105,125 @@ pub fn target_name(
     name: &str,
     annotations: &BTreeMap<String, String>,
 ) -> Option<TargetName> {
-    annotations.get(&prefix.key(AnnotationKey::Repo))?;
-    let written = annotations.get(&prefix.key(AnnotationKey::Target));
-    named(written.map(String::as_str), kind, name).ok()
+    if !annotations.contains_key(&prefix.key(AnnotationKey::Repo)) {
+        return None;
+    }
+
+    let annotation = annotations.get(&prefix.key(AnnotationKey::Target));
+    parse_target_name(annotation.map(String::as_str), kind, name).ok()
 }
 
 /// Parses the `target` annotation, or derives the default from the workload's name.
-fn named(written: Option<&str>, kind: &str, name: &str) -> Result<TargetName, &'static str> {
-    match written {
+fn parse_target_name(
+    annotation: Option<&str>,
+    kind: &str,
+    name: &str,
+) -> Result<TargetName, &'static str> {
+    match annotation {
         Some(text) => text.parse().map_err(|_| "expected a DNS name of at most 245 characters"),
         None => TargetName::default_for(kind, name)
             .map_err(|_| "it is needed, because the workload's own name is too long for it"),
     }
 }
 
+/// Parses annotations one by one, and collects their problems. Each method records a problem for
+/// an invalid annotation, and then returns `None` or the default.
 struct Reader<'a> {
     prefix: &'a AnnotationPrefix,
-    /// The names, without the prefix, and their values.
-    ours: Vec<(&'a str, &'a str)>,
+    /// The names of Belay's annotations, without the prefix, and their values.
+    annotations: Vec<(&'a str, &'a str)>,
+    problems: Vec<Problem>,
+}
+
+struct Containers {
+    followed: Vec<ContainerName>,
+    left_out: Vec<ContainerName>,
+}
+
+/// The annotations that make an update wait.
+struct Gates {
+    approval: Option<Approval>,
+    window: Option<Windows>,
+    /// These are kept apart from all other problems, because they must not stop a rollback.
     problems: Vec<Problem>,
 }
 
 impl<'a> Reader<'a> {
-    fn value(&self, annotation: AnnotationKey) -> Option<&'a str> {
-        let name = annotation.as_str();
-        self.ours.iter().find(|(key, _)| *key == name).map(|(_, value)| *value)
-    }
-
-    fn refuse(&mut self, annotation: AnnotationKey, problem: impl Into<String>) {
-        let key = self.prefix.key(annotation);
-        self.problems.push(Problem::new(key, self.value(annotation), problem));
-    }
-
-    /// Parses an annotation with `read` if it is present, and records any problem.
-    fn with<T>(
-        &mut self,
-        annotation: AnnotationKey,
-        read: impl FnOnce(&str) -> Result<T, String>,
-    ) -> Option<T> {
-        match read(self.value(annotation)?) {
-            Ok(value) => Some(value),
-            Err(problem) => {
-                self.refuse(annotation, problem);
-                None
-            }
-        }
-    }
-
-    fn parsed<T>(
-        &mut self,
-        annotation: AnnotationKey,
-        problem: impl FnOnce(T::Err) -> String,
-    ) -> Option<T>
-    where
-        T: FromStr,
-    {
-        self.with(annotation, |text| text.parse().map_err(problem))
-    }
-
-    /// Parses an annotation whose values are an enum.
-    fn word<T>(&mut self, annotation: AnnotationKey) -> Option<T>
-    where
-        T: belay_api::NamedValue,
-    {
-        self.with(annotation, |text| {
-            let words: Vec<_> = T::ALL.iter().map(|word| word.as_str()).collect();
-            text.parse().map_err(|_| format!("expected {}", words.join(" or ")))
-        })
-    }
-
-    fn bool(&mut self, annotation: AnnotationKey) -> bool {
-        self.with(annotation, |text| match text {
-            "true" => Ok(true),
-            "false" => Ok(false),
-            _ => Err("expected true or false".to_owned()),
-        })
-        .unwrap_or_default()
-    }
-
-    fn duration(&mut self, annotation: AnnotationKey) -> Duration {
-        let default = match annotation.default_value() {
-            DefaultValue::Value(text) => text.parse().unwrap_or_default(),
-            DefaultValue::Required | DefaultValue::Absent | DefaultValue::Derived(_) => {
-                Duration::default()
-            }
-        };
-        self.parsed(annotation, |_| duration_problem()).unwrap_or(default)
-    }
-
-    fn tag(&mut self, annotation: AnnotationKey) -> Option<String> {
-        self.with(annotation, |text| {
-            let is_valid = !text.is_empty()
-                && text.chars().count() <= limits::TAG
-                && !text.chars().any(|c| c.is_control() || c.is_whitespace());
-            if is_valid {
-                Ok(text.to_owned())
-            } else {
-                let length = limits::TAG;
-                Err(format!("expected a tag of at most {length} characters without spaces"))
-            }
-        })
-    }
-
+    /// The order of the steps is the order in which their problems are reported.
     fn settings(&mut self, subject: Subject<'_>, support: Support) -> Option<TargetSettings> {
         use AnnotationKey as Key;
 
-        let repo = self.parsed::<Source>(Key::Repo, |error| error.to_string());
-        let image = self.parsed::<Repository>(Key::Image, |error| error.problem().to_owned());
-        let followed = self.containers(subject);
+        // What Belay follows.
+        let repo = self.parse(Key::Repo, str::parse::<Source>);
+        let image = self
+            .parse(Key::Image, |text| text.parse::<Repository>().map_err(|error| error.problem()));
+        let containers = self.containers(subject);
         let target = self.target(subject);
         let scaled_object = self.scaled_object(support);
-        let lists_releases = self.value(Key::TagPattern).is_some();
-        let mut tag_pattern = self
-            .parsed::<TagPattern>(Key::TagPattern, |error| error.problem().to_owned())
-            .unwrap_or_default();
-        let tag_template =
-            self.parsed::<TagTemplate>(Key::TagTemplate, |error| error.problem().to_owned());
-        let range = self.parsed::<Range>(Key::Range, |error| error.problem().to_owned());
-        let prereleases = self.bool(Key::Prereleases);
-        let min_age = self.duration(Key::MinAge);
         let fixed_tag = repo.as_ref().and_then(Source::fixed_tag);
+        let is_registry = repo.as_ref().is_some_and(Source::is_registry);
+
+        // Which versions count.
+        let has_tag_pattern = self.has(Key::TagPattern);
+        let mut tag_pattern = self.rule::<TagPattern>(Key::TagPattern).unwrap_or_default();
+        let tag_template = self.rule::<TagTemplate>(Key::TagTemplate);
+        let range = self.rule::<Range>(Key::Range);
+        let prereleases = self.flag(Key::Prereleases);
+        let min_age = self.duration(Key::MinAge);
         if fixed_tag.is_some() {
             self.check_for_fixed_tag();
-        } else if repo.as_ref().is_some_and(Source::is_registry) {
+        } else if is_registry {
             self.check_for_registry(tag_template.as_ref());
-            // A registry lists image tags, so `tag-template` also serves as the pattern that selects them.
-            if let Some(template) = tag_template.as_ref().filter(|_| !lists_releases) {
+            // A registry lists image tags, so `tag-template` also serves as the pattern that
+            // selects them.
+            if !has_tag_pattern && let Some(template) = &tag_template {
                 tag_pattern = template.to_string().parse().unwrap_or_default();
             }
         }
-        let digest = self.value(Key::Digest).map(|_| self.bool(Key::Digest));
+
+        // How the image is checked.
+        let mut digest = self.has(Key::Digest).then(|| self.flag(Key::Digest));
         let image_check = self.image_check(support, digest == Some(true));
-        let ages = min_age.as_secs() > 0 && repo.as_ref().is_some_and(Source::is_registry);
-        let needs_digest = ages || fixed_tag.is_some();
+        let needs_digest = fixed_tag.is_some() || (is_registry && min_age.as_secs() > 0);
         if needs_digest && image_check == ImageCheck::Skip {
             let problem = "a fixed tag, and min-age for a registry, need the registry's digests";
-            self.refuse(Key::ImageCheck, problem);
+            self.reject(Key::ImageCheck, problem);
         }
-        let (approval, window, unread_gates) = self.gates(fixed_tag.is_some());
-        let pins_approved = approval.is_some() && image_check == ImageCheck::Required;
-        let digest = digest.or((needs_digest || pins_approved).then_some(true));
-        let version = |text: String| {
-            let digest = text.rsplit('@').next().unwrap_or_default();
-            let pinned = fixed_tag.and_then(|tag| VersionId::pinned(tag, digest));
-            pinned.map(|id| id.to_string()).unwrap_or(text)
-        };
-        let pause = self.word(Key::Pause);
+
+        // When an update may start. Pinning ensures that the approved image is the one that runs.
+        let gates = self.gates(fixed_tag.is_some());
+        let pins_approved_image = gates.approval.is_some() && image_check == ImageCheck::Required;
+        if digest.is_none() && (needs_digest || pins_approved_image) {
+            digest = Some(true);
+        }
+
+        // How the rollout runs.
+        let pause = self.choice(Key::Pause);
         let deadline = self.deadline(subject.progress_deadline);
         let bake = self.duration(Key::Bake);
-        let on_failure = self.word(Key::OnFailure).unwrap_or_default();
-        let mode = self.word(Key::Mode).unwrap_or_default();
-        let hold = self.tag(Key::Hold).and_then(|text| match text.as_str() {
-            "true" => Some(Hold::Here),
-            // `false` means "not held". No release would have that tag.
-            "false" => None,
-            _ => Some(Hold::Tag(version(text))),
-        });
-        let allow = self.tag(Key::Allow).map(version);
-        let take_over = self.with(Key::TakeOver, managers::take_over).unwrap_or_default();
-        let adopt = self.with(Key::Adopt, managers::adopt);
-        let fail_fast = self.bool(AnnotationKey::FailFast);
-        let group = self.with(AnnotationKey::Group, |text| {
-            let is_label = is_dns1123_subdomain(text) && text.len() <= 63 && !text.contains('.');
-            let problem = "expected at most 63 lower-case letters, digits and '-'";
-            is_label.then(|| text.to_owned()).ok_or_else(|| problem.to_owned())
-        });
-        if subject.kind == WorkloadKind::CronJob.as_str()
-            && self.value(AnnotationKey::Group).is_none()
-        {
-            let problem = "a CronJob needs it, because only the other members can test a release";
-            self.refuse(AnnotationKey::Group, problem);
-        }
-        let before = self.with(AnnotationKey::Before, |text| {
-            let problem = "expected the name of a CronJob in the same namespace";
-            is_dns1123_subdomain(text).then(|| text.to_owned()).ok_or_else(|| problem.to_owned())
-        });
-        let (containers, left_out) = followed?;
+        let on_failure = self.choice(Key::OnFailure).unwrap_or_default();
+        let mode = self.choice(Key::Mode).unwrap_or_default();
+
+        // What a person has stopped or allowed.
+        let hold = self.hold(fixed_tag);
+        let allow = self.tag(Key::Allow).map(|tag| normalize_version(tag, fixed_tag));
+        let take_over = self.parse(Key::TakeOver, managers::parse_take_over).unwrap_or_default();
+        let adopt = self.parse(Key::Adopt, managers::parse_adopt);
+
+        let fail_fast = self.flag(Key::FailFast);
+        let group = self.group(subject);
+        let before = self.migration();
+
+        let containers = containers?;
         Some(TargetSettings {
             repo: repo?,
             image,
-            containers,
-            left_out,
+            containers: containers.followed,
+            left_out: containers.left_out,
             target: target?,
             scaled_object,
             tag_pattern,
-            lists_releases,
+            lists_releases: has_tag_pattern,
             tag_template,
             range,
             prereleases,
@@ -285,9 +238,9 @@ impl<'a> Reader<'a> {
             on_failure,
             mode,
             hold,
-            approval,
-            window,
-            unread_gates,
+            approval: gates.approval,
+            window: gates.window,
+            unread_gates: gates.problems,
             allow,
             take_over,
             adopt,
@@ -296,142 +249,247 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// Returns the followed containers, and those that are left out.
-    fn containers(
+    fn value(&self, key: AnnotationKey) -> Option<&'a str> {
+        let wanted = key.as_str();
+        self.annotations.iter().find(|(name, _)| *name == wanted).map(|(_, value)| *value)
+    }
+
+    fn has(&self, key: AnnotationKey) -> bool {
+        self.value(key).is_some()
+    }
+
+    fn unknown_names(&self) -> impl Iterator<Item = &'a str> {
+        self.annotations.iter().map(|(name, _)| *name).filter(|name| !is_known(name))
+    }
+
+    fn reject(&mut self, key: AnnotationKey, problem: impl fmt::Display) {
+        let problem = Problem::new(self.prefix.key(key), self.value(key), problem.to_string());
+        self.problems.push(problem);
+    }
+
+    /// Parses an annotation with `parser` if it is present, and records any problem.
+    fn parse<T, E: fmt::Display>(
         &mut self,
-        subject: Subject<'_>,
-    ) -> Option<(Vec<ContainerName>, Vec<ContainerName>)> {
+        key: AnnotationKey,
+        parser: impl FnOnce(&str) -> Result<T, E>,
+    ) -> Option<T> {
+        match parser(self.value(key)?) {
+            Ok(value) => Some(value),
+            Err(problem) => {
+                self.reject(key, problem);
+                None
+            }
+        }
+    }
+
+    /// Parses a pattern, a template or a range.
+    fn rule<T: FromStr<Err = InvalidRule>>(&mut self, key: AnnotationKey) -> Option<T> {
+        self.parse(key, |text| text.parse::<T>().map_err(|error| error.problem().to_owned()))
+    }
+
+    /// Parses an annotation whose values are an enum.
+    fn choice<T: belay_api::NamedValue>(&mut self, key: AnnotationKey) -> Option<T> {
+        self.parse(key, |text| {
+            let choices: Vec<_> = T::ALL.iter().map(|choice| choice.as_str()).collect();
+            text.parse().map_err(|_| format!("expected {}", choices.join(" or ")))
+        })
+    }
+
+    fn flag(&mut self, key: AnnotationKey) -> bool {
+        let flag = self.parse(key, |text| match text {
+            "true" => Ok(true),
+            "false" => Ok(false),
+            _ => Err("expected true or false"),
+        });
+        flag.unwrap_or(false)
+    }
+
+    fn duration(&mut self, key: AnnotationKey) -> Duration {
+        let default = match key.default_value() {
+            DefaultValue::Value(text) => text.parse().unwrap_or_default(),
+            DefaultValue::Required | DefaultValue::Absent | DefaultValue::Derived(_) => {
+                Duration::default()
+            }
+        };
+        self.parse(key, |text| text.parse().map_err(|_| EXPECTED_DURATION)).unwrap_or(default)
+    }
+
+    fn tag(&mut self, key: AnnotationKey) -> Option<String> {
+        let text = self.value(key)?;
+        let is_valid = !text.is_empty()
+            && text.chars().count() <= limits::TAG
+            && !text.chars().any(|character| character.is_control() || character.is_whitespace());
+        if !is_valid {
+            let length = limits::TAG;
+            let problem = format!("expected a tag of at most {length} characters without spaces");
+            self.reject(key, problem);
+            return None;
+        }
+
+        Some(text.to_owned())
+    }
+
+    fn hold(&mut self, fixed_tag: Option<&str>) -> Option<Hold> {
+        let text = self.tag(AnnotationKey::Hold)?;
+        match text.as_str() {
+            "true" => Some(Hold::Here),
+            // `false` means "not held". No release would have that tag.
+            "false" => None,
+            _ => Some(Hold::Tag(normalize_version(text, fixed_tag))),
+        }
+    }
+
+    fn containers(&mut self, subject: Subject<'_>) -> Option<Containers> {
         let choice = ContainerChoice::of(|key| self.value(key));
         match choice.followed(subject.containers, subject.applied) {
             Ok(followed) => {
                 let left_out = choice.left_out(subject.containers, &followed);
-                Some((followed, left_out))
+                Some(Containers { followed, left_out })
             }
             Err(problem) => {
-                self.refuse(AnnotationKey::Container, problem.to_string());
+                self.reject(AnnotationKey::Container, problem);
                 None
             }
         }
     }
 
     fn target(&mut self, subject: Subject<'_>) -> Option<TargetName> {
-        let written = self.value(AnnotationKey::Target);
-        match named(written, subject.kind, subject.name) {
+        let annotation = self.value(AnnotationKey::Target);
+        match parse_target_name(annotation, subject.kind, subject.name) {
             Ok(name) => Some(name),
             Err(problem) => {
-                self.refuse(AnnotationKey::Target, problem);
+                self.reject(AnnotationKey::Target, problem);
                 None
             }
         }
     }
 
     fn scaled_object(&mut self, support: Support) -> Option<String> {
-        self.with(AnnotationKey::ScaledObject, |text| {
+        self.parse(AnnotationKey::ScaledObject, |text| {
             if !is_dns1123_subdomain(text) {
-                return Err("expected the name of a ScaledObject".to_owned());
+                return Err("expected the name of a ScaledObject");
             }
-            if support.scaled_objects {
-                Ok(text.to_owned())
-            } else {
-                Err("not supported by this version of Belay".to_owned())
+            if !support.scaled_objects {
+                return Err("not supported by this version of Belay");
             }
+            Ok(text.to_owned())
         })
     }
 
+    fn group(&mut self, subject: Subject<'_>) -> Option<String> {
+        if subject.kind == WorkloadKind::CronJob.as_str() && !self.has(AnnotationKey::Group) {
+            let problem = "a CronJob needs it, because only the other members can test a release";
+            self.reject(AnnotationKey::Group, problem);
+        }
+
+        self.parse(AnnotationKey::Group, |text| {
+            let is_label = is_dns1123_subdomain(text) && text.len() <= 63 && !text.contains('.');
+            if !is_label {
+                return Err("expected at most 63 lower-case letters, digits and '-'");
+            }
+            Ok(text.to_owned())
+        })
+    }
+
+    /// Parses `before`, which names the CronJob that is the template of the migration.
+    fn migration(&mut self) -> Option<String> {
+        self.parse(AnnotationKey::Before, |text| {
+            if !is_dns1123_subdomain(text) {
+                return Err("expected the name of a CronJob in the same namespace");
+            }
+            Ok(text.to_owned())
+        })
+    }
+
+    /// Rejects the annotations that make no sense if `repo` names a fixed tag.
     fn check_for_fixed_tag(&mut self) {
         use AnnotationKey as Key;
 
         for key in [Key::TagPattern, Key::TagTemplate, Key::Range] {
-            if self.value(key).is_some() {
+            if self.has(key) {
                 let repo = self.prefix.key(Key::Repo);
                 let problem = format!("{repo} names one tag; remove that tag, or this annotation");
-                self.refuse(key, problem);
+                self.reject(key, problem);
             }
         }
+
         if self.value(Key::Digest) == Some("false") {
-            self.refuse(Key::Digest, "a fixed tag cannot be rolled back without its digest");
+            self.reject(Key::Digest, "a fixed tag cannot be rolled back without its digest");
         }
     }
 
+    /// Checks the annotations of a target whose versions are the tags in a registry.
     fn check_for_registry(&mut self, template: Option<&TagTemplate>) {
         use AnnotationKey as Key;
 
-        if self.value(Key::Range).or(self.value(Key::TagPattern)).is_none() {
+        if !self.has(Key::Range) && !self.has(Key::TagPattern) {
             let problem = format!(
                 "a registry has stray tags too, so set {} or {} to say which count",
                 self.prefix.key(Key::Range),
                 self.prefix.key(Key::TagPattern)
             );
-            self.refuse(Key::Repo, problem);
+            self.reject(Key::Repo, problem);
         }
+
         if template.is_some_and(TagTemplate::needs_commit) {
-            self.refuse(
-                Key::TagTemplate,
-                "a registry's tags have no commits; remove the placeholder",
-            );
+            let problem = "a registry's tags have no commits; remove the placeholder";
+            self.reject(Key::TagTemplate, problem);
         }
     }
 
-    fn image_check(&mut self, support: Support, digest: bool) -> ImageCheck {
-        let check = self.word(AnnotationKey::ImageCheck).unwrap_or_default();
+    fn image_check(&mut self, support: Support, wants_digest: bool) -> ImageCheck {
+        let check = self.choice(AnnotationKey::ImageCheck).unwrap_or_default();
         if check == ImageCheck::Skip && !support.image_check_skip {
             let problem = "this operator is not configured to permit skip";
-            self.refuse(AnnotationKey::ImageCheck, problem);
-        } else if check == ImageCheck::Skip && digest {
-            self.refuse(
-                AnnotationKey::Digest,
-                "the digest comes from the registry, but image-check is skip",
-            );
+            self.reject(AnnotationKey::ImageCheck, problem);
+        } else if check == ImageCheck::Skip && wants_digest {
+            let problem = "the digest comes from the registry, but image-check is skip";
+            self.reject(AnnotationKey::Digest, problem);
         }
         check
     }
 
+    /// Parses `deadline`. Its default is the workload's own `progressDeadlineSeconds`.
     fn deadline(&mut self, progress_deadline: Option<i32>) -> Duration {
-        let deadline = self.with(AnnotationKey::Deadline, |text| match text.parse::<Duration>() {
-            Ok(deadline) if deadline.as_secs() > 0 => Ok(deadline),
-            Ok(_) => Err("it must be at least 1s".to_owned()),
-            Err(_) => Err(duration_problem()),
-        });
-        // Kubernetes treats `i32::MAX` as "no deadline".
-        let own = progress_deadline
-            .filter(|seconds| *seconds < i32::MAX)
-            .and_then(|seconds| u64::try_from(seconds).ok());
-        deadline.or(own.filter(|own| *own > 0).map(Duration::from_secs)).unwrap_or(DEFAULT_DEADLINE)
-    }
-
-    /// Parses `approval` and `window`. Their problems are returned separately, because they must not stop
-    /// rollbacks.
-    fn gates(&mut self, is_fixed_tag: bool) -> (Option<Approval>, Option<Windows>, Vec<Problem>) {
-        let others = self.problems.len();
-        let approval = self.word(AnnotationKey::Approval);
-        if is_fixed_tag && approval.is_some_and(|approval| approval != Approval::All) {
-            self.refuse(AnnotationKey::Approval, "digests are neither minor nor major; use all");
+        let annotated =
+            self.parse(AnnotationKey::Deadline, |text| match text.parse::<Duration>() {
+                Ok(deadline) if deadline.as_secs() > 0 => Ok(deadline),
+                Ok(_) => Err("it must be at least 1s"),
+                Err(_) => Err(EXPECTED_DURATION),
+            });
+        if let Some(deadline) = annotated {
+            return deadline;
         }
-        let window = self.parsed::<Windows>(AnnotationKey::Window, |error| error.to_string());
-        // Other unknown annotations only cause a note. But ignoring a misspelt gate would deploy a version
-        // that was meant to wait.
-        let unknown = self.ours.iter().filter(|(name, _)| !is_known(name));
-        let misspelt = unknown.filter_map(|(name, _)| {
-            let problem =
-                format!("it is unknown; is {} meant?", self.prefix.key(nearest_gate(name)?));
-            Some(Problem::new(
-                format!("{}/{}", self.prefix, limits::clip(name, 100)),
-                None,
-                problem,
-            ))
-        });
-        self.problems.extend(misspelt.take(3));
-        (approval, window, self.problems.split_off(others))
+
+        match progress_deadline {
+            // Kubernetes treats `i32::MAX` as "no deadline".
+            None | Some(..=0 | i32::MAX) => DEFAULT_DEADLINE,
+            Some(seconds) => Duration::from_secs(seconds.unsigned_abs().into()),
+        }
     }
 
-    fn unknown(&self) -> Vec<String> {
-        self.ours
-            .iter()
-            .map(|(name, _)| *name)
-            .filter(|name| !is_known(name))
-            .take(10)
-            .map(|name| limits::clip(name, 100))
-            .collect()
+    fn gates(&mut self, is_fixed_tag: bool) -> Gates {
+        let earlier_problems = self.problems.len();
+
+        let approval = self.choice(AnnotationKey::Approval);
+        if is_fixed_tag && approval.is_some_and(|approval| approval != Approval::All) {
+            self.reject(AnnotationKey::Approval, "digests are neither minor nor major; use all");
+        }
+        let window = self.parse(AnnotationKey::Window, str::parse::<Windows>);
+
+        let mut problems = self.problems.split_off(earlier_problems);
+        let misspelt = self.unknown_names().filter_map(|name| self.misspelt_gate(name));
+        problems.extend(misspelt.take(MAX_MISSPELT));
+
+        Gates { approval, window, problems }
+    }
+
+    /// Returns a problem if an unknown name resembles a gate. Other unknown annotations only cause
+    /// a note, but ignoring a misspelt gate would deploy a version that was meant to wait.
+    fn misspelt_gate(&self, name: &str) -> Option<Problem> {
+        let meant = self.prefix.key(nearest_gate(name)?);
+        let key = format!("{}/{}", self.prefix, limits::clip(name, MAX_NAME_LENGTH));
+        Some(Problem::new(key, None, format!("it is unknown; is {meant} meant?")))
     }
 }
 
@@ -439,8 +497,15 @@ fn is_known(name: &str) -> bool {
     AnnotationKey::of_workloads().chain(OWN_ANNOTATIONS).any(|key| key.as_str() == name)
 }
 
-fn duration_problem() -> String {
-    "expected a duration such as 90s, 30m or 1h30m".to_owned()
+/// Rewrites a digest of the fixed tag in the form that Releases store. Other text stays as it is.
+fn normalize_version(text: String, fixed_tag: Option<&str>) -> String {
+    let Some(tag) = fixed_tag else { return text };
+
+    let digest = text.rsplit('@').next().unwrap_or_default();
+    match VersionId::pinned(tag, digest) {
+        Some(version) => version.to_string(),
+        None => text,
+    }
 }
 
 impl fmt::Display for ParsedAnnotations {

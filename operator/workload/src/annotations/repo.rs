@@ -7,8 +7,8 @@ use std::{
     str::FromStr,
 };
 
-const MAX_OWNER: usize = 100;
-const MAX_NAME: usize = 100;
+const MAX_OWNER_LENGTH: usize = 100;
+const MAX_NAME_LENGTH: usize = 100;
 
 /// A GitHub repository as `owner/name`. It displays as written but, like GitHub, ignores case in
 /// comparisons.
@@ -30,11 +30,13 @@ impl RepoSlug {
     }
 
     pub fn owner(&self) -> &str {
-        self.text.split_once('/').map_or("", |(owner, _)| owner)
+        let (owner, _name) = self.text.split_once('/').unwrap_or_default();
+        owner
     }
 
     pub fn name(&self) -> &str {
-        self.text.split_once('/').map_or("", |(_, name)| name)
+        let (_owner, name) = self.text.split_once('/').unwrap_or_default();
+        name
     }
 }
 
@@ -42,22 +44,30 @@ impl FromStr for RepoSlug {
     type Err = InvalidRepo;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let is_word = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'_');
-        let is_valid = text.split_once('/').is_some_and(|(owner, name)| {
-            (1..=MAX_OWNER).contains(&owner.len())
-                && owner.bytes().all(is_word)
-                && !owner.starts_with('-')
-                && (1..=MAX_NAME).contains(&name.len())
-                && name.bytes().all(|b| is_word(b) || b == b'.')
-                && name != "."
-                && name != ".."
-        });
-        if is_valid {
-            Ok(Self { text: text.to_owned() })
-        } else {
-            Err(InvalidRepo { text: belay_api::limits::clip(text, 100) })
+        match text.split_once('/') {
+            Some((owner, name)) if is_valid_owner(owner) && is_valid_name(name) => {
+                Ok(Self { text: text.to_owned() })
+            }
+            _ => Err(InvalidRepo { text: belay_api::limits::clip(text, 100) }),
         }
     }
+}
+
+fn is_valid_owner(owner: &str) -> bool {
+    (1..=MAX_OWNER_LENGTH).contains(&owner.len())
+        && owner.bytes().all(is_word_byte)
+        && !owner.starts_with('-')
+}
+
+fn is_valid_name(name: &str) -> bool {
+    (1..=MAX_NAME_LENGTH).contains(&name.len())
+        && name.bytes().all(|byte| is_word_byte(byte) || byte == b'.')
+        && name != "."
+        && name != ".."
+}
+
+fn is_word_byte(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_')
 }
 
 impl PartialEq for RepoSlug {
@@ -124,12 +134,12 @@ mod tests {
     #[case("acme/web\n")]
     #[case("acme/%2e%2e")]
     #[case(&format!("acme/{}", "a".repeat(101)))]
-    fn anything_else_is_none(#[case] text: &str) {
+    fn invalid_repository_is_rejected(#[case] text: &str) {
         text.parse::<RepoSlug>().unwrap_err();
     }
 
     #[test]
-    fn capitals_do_not_make_another_repository() {
+    fn comparison_ignores_case() {
         assert_eq!("Acme/Web".parse::<RepoSlug>().unwrap(), "acme/web".parse().unwrap());
     }
 }

@@ -8,7 +8,7 @@ use crate::{
     version::VersionId,
 };
 
-/// Where a target's versions come from. It prints as the annotation has it.
+/// Where a target's versions come from. It displays as the value of the annotation.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Source {
     /// The releases of a GitHub repository.
@@ -46,22 +46,28 @@ impl Source {
 
     /// The version of an image that is pinned to a digest of the fixed tag.
     pub fn pinned_version(&self, image: &ImageRef) -> Option<String> {
-        let tag = self.fixed_tag().filter(|fixed| image.tag().is_none_or(|tag| tag == *fixed))?;
-        Some(VersionId::pinned(tag, image.digest()?)?.to_string())
+        let fixed_tag = self.fixed_tag()?;
+        if image.tag().is_some_and(|tag| tag != fixed_tag) {
+            return None;
+        }
+
+        let version = VersionId::pinned(fixed_tag, image.digest()?)?;
+        Some(version.to_string())
     }
 
-    /// Whether an image names the fixed tag without a digest, so that it is unknown which build a node will
-    /// pull.
+    /// Whether an image names the fixed tag without a digest, so that it is unknown which build a
+    /// node will pull.
     pub fn is_unpinned(&self, image: &str) -> bool {
-        self.fixed_tag().is_some_and(|fixed| {
-            let image = image.parse::<ImageRef>();
-            image.is_ok_and(|it| it.digest().is_none() && it.tag().unwrap_or("latest") == fixed)
-        })
+        let Some(fixed_tag) = self.fixed_tag() else { return false };
+        let Ok(image) = image.parse::<ImageRef>() else { return false };
+
+        image.digest().is_none() && image.tag().unwrap_or("latest") == fixed_tag
     }
 
     /// Whether `text`, such as the source of a Release's revision, names this source.
     pub fn is(&self, text: &str) -> bool {
-        // Every reconcile asks this of each Release, and the spelling is nearly always the same.
+        // Every reconcile calls this for each Release. The spelling is nearly always the same, so
+        // comparing the text first saves parsing it.
         matches!(self, Self::Github(repo) if repo.as_str() == text)
             || text.parse::<Self>().is_ok_and(|other| other == *self)
     }
@@ -74,7 +80,8 @@ impl Source {
         }
     }
 
-    /// Describes the annotation's value for messages: `GitHub acme/web`, `tags of ghcr.io/acme/web`.
+    /// Describes the annotation's value for a message, for example as `GitHub acme/web` or
+    /// `tags of ghcr.io/acme/web`.
     pub fn describe(annotation: &str) -> String {
         match annotation.strip_prefix(SCHEME) {
             Some(image) if matches!(annotation.parse(), Ok(Self::FixedTag(..))) => {
@@ -94,6 +101,7 @@ impl FromStr for Source {
             let invalid = InvalidSource("expected owner/name or oci://HOST/PATH");
             return text.parse().map(Self::Github).map_err(|_| invalid);
         };
+
         let image = name.parse::<ImageRef>().map_err(|error| InvalidSource(error.problem()))?;
         if image.digest().is_some() {
             return Err(InvalidSource("it must not have a digest"));
@@ -102,6 +110,7 @@ impl FromStr for Source {
         if !repository.has_host() {
             return Err(InvalidSource("expected oci://HOST/PATH; Docker Hub's host is docker.io"));
         }
+
         Ok(match image.tag() {
             Some(tag) => Self::FixedTag(repository, tag.to_owned()),
             None => Self::Registry(repository),

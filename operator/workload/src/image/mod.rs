@@ -14,16 +14,16 @@ pub use self::{
 
 /// An invalid image reference, or an invalid part of one.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("read {text:?} as {what}: {problem}")]
+#[error("read {text:?} as {expected}: {problem}")]
 pub struct InvalidImage {
-    what: &'static str,
+    expected: &'static str,
     text: String,
     problem: &'static str,
 }
 
 impl InvalidImage {
-    fn new(what: &'static str, text: &str, problem: &'static str) -> Self {
-        Self { what, text: belay_api::limits::clip(text, 100), problem }
+    fn new(expected: &'static str, text: &str, problem: &'static str) -> Self {
+        Self { expected, text: belay_api::limits::clip(text, 100), problem }
     }
 
     /// The problem, without the offending text.
@@ -35,12 +35,13 @@ impl InvalidImage {
 /// Whether `value` is one line of printable text. Anything else is never written as an image, even
 /// if the live object has it.
 pub fn is_writable(value: &str) -> bool {
-    let printable = |character: char| {
-        !character.is_control()
-            && !matches!(
-                character,
-                '\u{85}' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}'
-            )
-    };
-    !value.is_empty() && value.trim() == value && value.chars().all(printable)
+    !value.is_empty() && value.trim() == value && value.chars().all(is_printable)
+}
+
+fn is_printable(character: char) -> bool {
+    let is_line_break = matches!(character, '\u{85}' | '\u{2028}' | '\u{2029}');
+    let is_byte_order_mark = character == '\u{feff}';
+    let is_noncharacter = matches!(character, '\u{fffe}' | '\u{ffff}');
+
+    !(character.is_control() || is_line_break || is_byte_order_mark || is_noncharacter)
 }

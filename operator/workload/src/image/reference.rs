@@ -1,13 +1,15 @@
+//! Parses and prints whole image references, such as `ghcr.io/acme/web:1.2.0`.
+
 use std::{fmt, str::FromStr};
 
 use super::{InvalidImage, Repository, is_tag};
 use crate::version::Version;
 
-const WHAT: &str = "an image reference";
+const EXPECTED: &str = "an image reference";
 
 /// An image reference: a repository with an optional tag and an optional digest.
 ///
-/// Displays as it was spelled. If it has both a tag and a digest, nodes pull the digest.
+/// It displays as it was spelled. If it has both a tag and a digest, nodes pull the digest.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ImageRef {
     repository: Repository,
@@ -25,11 +27,18 @@ impl ImageRef {
         self.tag.as_deref()
     }
 
-    /// Whether the tags name different variants. A tag without a version, such as `main`, could be any
-    /// variant, so it never differs.
+    /// Whether the tags name different variants. A tag without a version, such as `main`, could be
+    /// any variant, so it never differs.
     pub fn is_other_variant(&self, other: &Self) -> bool {
-        let variant = |image: &Self| Some(Version::find(image.tag()?)?.variant());
-        variant(self).zip(variant(other)).is_some_and(|(own, other)| own != other)
+        match (self.variant(), other.variant()) {
+            (Some(own), Some(other)) => own != other,
+            _ => false,
+        }
+    }
+
+    fn variant(&self) -> Option<String> {
+        let version = Version::find(self.tag()?)?;
+        Some(version.variant())
     }
 
     /// The digest, `sha256:…`.
@@ -43,8 +52,9 @@ impl FromStr for ImageRef {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         if text.len() > belay_api::limits::IMAGE {
-            return Err(InvalidImage::new(WHAT, text, "it is longer than 1024 characters"));
+            return Err(InvalidImage::new(EXPECTED, text, "it is longer than 1024 characters"));
         }
+
         let (rest, digest) = match text.split_once('@') {
             Some((rest, digest)) => (rest, Some(digest)),
             None => (text, None),
@@ -54,17 +64,19 @@ impl FromStr for ImageRef {
             Some((name, tag)) if !tag.contains('/') => (name, Some(tag)),
             _ => (rest, None),
         };
+
         if digest.is_some_and(|digest| !is_digest(digest)) {
             let problem = "its digest must be an algorithm, ':' and at least 32 hex digits";
-            return Err(InvalidImage::new(WHAT, text, problem));
+            return Err(InvalidImage::new(EXPECTED, text, problem));
         }
         if tag.is_some_and(|tag| !is_tag(tag)) {
             let problem = "its tag must be at most 128 letters, digits, '_', '.' and '-'";
-            return Err(InvalidImage::new(WHAT, text, problem));
+            return Err(InvalidImage::new(EXPECTED, text, problem));
         }
         let repository = name
             .parse::<Repository>()
-            .map_err(|error| InvalidImage::new(WHAT, text, error.problem()))?;
+            .map_err(|error| InvalidImage::new(EXPECTED, text, error.problem()))?;
+
         Ok(Self {
             repository,
             tag: tag.map(ToOwned::to_owned),
@@ -73,17 +85,19 @@ impl FromStr for ImageRef {
     }
 }
 
+/// Whether `text` is an algorithm, a colon and a hash in lower-case hex digits.
 pub fn is_digest(text: &str) -> bool {
-    let Some((algorithm, hex)) = text.split_once(':') else { return false };
-    let is_word = |word: &str| {
-        word.starts_with(|c: char| c.is_ascii_alphabetic())
-            && word.bytes().all(|b| b.is_ascii_alphanumeric())
-    };
-    let is_hex = |b: u8| b.is_ascii_digit() || matches!(b, b'a'..=b'f');
-    algorithm.split(['+', '.', '_', '-']).all(is_word)
-        && (32..=128).contains(&hex.len())
-        && hex.bytes().all(is_hex)
-        && (algorithm != "sha256" || hex.len() == 64)
+    let Some((algorithm, hash)) = text.split_once(':') else { return false };
+
+    algorithm.split(['+', '.', '_', '-']).all(is_algorithm_component)
+        && (32..=128).contains(&hash.len())
+        && hash.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
+        && (algorithm != "sha256" || hash.len() == 64)
+}
+
+fn is_algorithm_component(text: &str) -> bool {
+    text.starts_with(|first: char| first.is_ascii_alphabetic())
+        && text.bytes().all(|byte| byte.is_ascii_alphanumeric())
 }
 
 impl fmt::Display for ImageRef {
@@ -145,13 +159,13 @@ mod tests {
     #[case(&format!("nginx:{}", "1".repeat(129)))]
     #[case(&format!("nginx@{DIGEST}0"))]
     #[case(&format!("nginx@{}", DIGEST.to_ascii_uppercase()))]
-    fn anything_else_is_no_reference(#[case] text: &str) {
+    fn invalid_reference_is_rejected(#[case] text: &str) {
         text.parse::<ImageRef>().unwrap_err();
     }
 
     proptest! {
         #[test]
-        fn no_text_makes_the_reader_panic(text in "\\PC{0,60}") {
+        fn parsing_never_panics_and_keeps_the_spelling(text in "\\PC{0,60}") {
             if let Ok(image) = text.parse::<ImageRef>() {
                 prop_assert_eq!(image.to_string(), text);
             }

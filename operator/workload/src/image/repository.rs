@@ -8,10 +8,10 @@ use std::{
 
 use super::InvalidImage;
 
-const WHAT: &str = "an image repository";
+const EXPECTED: &str = "an image repository";
 /// The length limit that registries and nodes enforce on a repository, including its host.
 const MAX_LENGTH: usize = 255;
-const MAX_TAG: usize = 128;
+const MAX_TAG_LENGTH: usize = 128;
 
 const HUB: &str = "docker.io";
 /// Other names of Docker Hub.
@@ -21,7 +21,7 @@ const HUB_LIBRARY: &str = "library/";
 
 /// An image repository: `ghcr.io/acme/web`, `nginx`, `localhost:5000/web`.
 ///
-/// Displays as it was spelled, but compares in normalized form: `nginx` equals
+/// It displays as it was spelled, but compares in normalized form: `nginx` equals
 /// `index.docker.io/library/nginx`.
 #[derive(Debug, Clone)]
 pub struct Repository {
@@ -54,20 +54,30 @@ impl Repository {
     /// Whether `other` has the same path, on any host. Docker Hub's `library/` is optional, since
     /// many mirrors omit it.
     pub fn is_mirror_of(&self, other: &Self) -> bool {
-        fn short(path: &str) -> &str {
-            path.strip_prefix(HUB_LIBRARY).unwrap_or(path)
+        if self.path == other.path {
+            return true;
         }
-        let hub = self.host == HUB || other.host == HUB;
-        self.path == other.path || (hub && short(&self.path) == short(&other.path))
+
+        let is_docker_hub = self.host == HUB || other.host == HUB;
+        is_docker_hub && self.path_without_library() == other.path_without_library()
     }
 
-    /// Whether either repository is a mirror of the other, allowing for a mirror that prefixes the
-    /// path.
+    fn path_without_library(&self) -> &str {
+        self.path.strip_prefix(HUB_LIBRARY).unwrap_or(&self.path)
+    }
+
+    /// Like [`Self::is_mirror_of`], but also accepts a mirror that puts a prefix before the path,
+    /// as `cache.example/ghcr/acme/web` does for `ghcr.io/acme/web`. Either one may be the mirror.
     pub fn is_copy_of(&self, other: &Self) -> bool {
-        let is_below =
-            |copy: &Self, origin: &Self| copy.path.ends_with(&format!("/{}", origin.path));
-        self.is_mirror_of(other)
-            || self.host != other.host && (is_below(self, other) || is_below(other, self))
+        if self.is_mirror_of(other) {
+            return true;
+        }
+
+        self.host != other.host && (self.ends_with_path_of(other) || other.ends_with_path_of(self))
+    }
+
+    fn ends_with_path_of(&self, origin: &Self) -> bool {
+        self.path.ends_with(&format!("/{}", origin.path))
     }
 
     /// Formats the reference to `tag` in this repository.
@@ -80,10 +90,11 @@ impl FromStr for Repository {
     type Err = InvalidImage;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let invalid = |problem| Err(InvalidImage::new(WHAT, text, problem));
+        let invalid = |problem| Err(InvalidImage::new(EXPECTED, text, problem));
         if text.len() > MAX_LENGTH {
             return invalid("it is longer than 255 characters");
         }
+
         let (host, path) = match text.split_once('/') {
             Some((first, rest)) if is_host_like(first) => {
                 if !is_host(first) {
@@ -93,6 +104,7 @@ impl FromStr for Repository {
             }
             _ => (HUB.to_owned(), text),
         };
+
         if path.contains('@') {
             return invalid("it must not have a digest");
         }
@@ -104,6 +116,7 @@ impl FromStr for Repository {
                 "its path must be lower-case letters and digits, joined by '.', '_', '-' or '/'",
             );
         }
+
         let host = if HUB_ALIASES.contains(&host.as_str()) { HUB.to_owned() } else { host };
         let is_official = host == HUB && !path.contains('/');
         let path = if is_official { format!("{HUB_LIBRARY}{path}") } else { path.to_owned() };
@@ -113,62 +126,68 @@ impl FromStr for Repository {
 
 /// Docker's rule for whether a name's first component is a host: it has a dot or a port, is
 /// `localhost`, or has upper-case letters, which a path cannot.
-fn is_host_like(first: &str) -> bool {
-    first == "localhost" || first.bytes().any(|b| matches!(b, b'.' | b':' | b'[' | b'A'..=b'Z'))
+fn is_host_like(component: &str) -> bool {
+    component == "localhost"
+        || component.bytes().any(|byte| matches!(byte, b'.' | b':' | b'[' | b'A'..=b'Z'))
 }
 
+/// Whether `text` is a host name or an IPv6 address in brackets, with an optional port.
 fn is_host(text: &str) -> bool {
-    let (name, port) = match text.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-        Some((address, rest)) => {
-            if address.parse::<core::net::Ipv6Addr>().is_err() {
-                return false;
-            }
-            if rest.is_empty() {
-                return true;
-            }
-            let Some(port) = rest.strip_prefix(':') else { return false };
-            (None, Some(port))
-        }
-        None => match text.split_once(':') {
-            Some((name, port)) => (Some(name), Some(port)),
-            None => (Some(text), None),
-        },
-    };
-    let is_label = |label: &str| {
+    if let Some((address, rest)) = text.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+        return address.parse::<core::net::Ipv6Addr>().is_ok()
+            && (rest.is_empty() || rest.strip_prefix(':').is_some_and(is_port));
+    }
+
+    match text.split_once(':') {
+        Some((name, port)) => is_host_name(name) && is_port(port),
+        None => is_host_name(text),
+    }
+}
+
+fn is_host_name(text: &str) -> bool {
+    text.split('.').all(|label| {
         !label.is_empty()
-            && label.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-')
+            && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
             && !label.starts_with('-')
             && !label.ends_with('-')
-    };
-    name.is_none_or(|name| name.split('.').all(is_label))
-        && port.is_none_or(|port| {
-            port.bytes().all(|b| b.is_ascii_digit()) && port.parse::<u16>().is_ok()
-        })
+    })
 }
 
-/// Letters and digits, joined by one `.`, one or two `_`, or any number of `-`.
+fn is_port(text: &str) -> bool {
+    // `parse` alone would accept a leading `+`.
+    text.bytes().all(|byte| byte.is_ascii_digit()) && text.parse::<u16>().is_ok()
+}
+
+/// Whether `text` consists of lower-case letters and digits, with separators only between them.
 fn is_path_component(text: &str) -> bool {
-    let is_word = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit();
-    let mut runs = text.as_bytes().chunk_by(|one, next| is_word(*one) == is_word(*next));
-    text.bytes().next().is_some_and(is_word)
-        && text.bytes().next_back().is_some_and(is_word)
-        && runs.all(|run| {
-            is_word(run[0]) || matches!(run, b"." | b"_" | b"__") || run.iter().all(|b| *b == b'-')
-        })
+    let is_alphanumeric = |byte: &u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
+    let bytes = text.as_bytes();
+    let mut runs = bytes.chunk_by(|left, right| is_alphanumeric(left) == is_alphanumeric(right));
+
+    bytes.first().is_some_and(is_alphanumeric)
+        && bytes.last().is_some_and(is_alphanumeric)
+        && runs.all(|run| is_alphanumeric(&run[0]) || is_separator(run))
+}
+
+/// A separator is one `.`, one or two `_`, or any number of `-`.
+fn is_separator(run: &[u8]) -> bool {
+    matches!(run, b"." | b"_" | b"__") || run.iter().all(|byte| *byte == b'-')
 }
 
 /// Whether `text` is a valid tag: at most 128 letters, digits, `_`, `.` and `-`, not starting with
 /// `.` or `-`.
 pub fn is_tag(text: &str) -> bool {
-    text.len() <= MAX_TAG
+    text.len() <= MAX_TAG_LENGTH
         && !text.is_empty()
-        && text.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'_' | b'.' | b'-'))
+        && text
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'.' | b'-'))
         && !text.starts_with(['.', '-'])
 }
 
 impl PartialEq for Repository {
     fn eq(&self, other: &Self) -> bool {
-        (&self.host, &self.path) == (&other.host, &other.path)
+        self.host == other.host && self.path == other.path
     }
 }
 
@@ -241,7 +260,7 @@ mod tests {
     #[case("nginx\n")]
     #[case("ghcr.io/acme/wéb")]
     #[case(&"a".repeat(256))]
-    fn anything_else_is_no_repository(#[case] text: &str) {
+    fn invalid_repository_is_rejected(#[case] text: &str) {
         text.parse::<Repository>().unwrap_err();
     }
 
@@ -253,13 +272,16 @@ mod tests {
     #[case("mirror.example/nginx", "other.example/library/nginx", false)]
     #[case("mirror.example/hub/acme/web", "acme/web", false)]
     #[case("ghcr.io/acme/api", "ghcr.io/acme/web", false)]
-    fn a_mirror_has_the_same_path(#[case] one: &str, #[case] other: &str, #[case] expected: bool) {
-        let (one, other): (Repository, Repository) = (one.parse().unwrap(), other.parse().unwrap());
-        assert_eq!(one.is_mirror_of(&other), expected);
+    fn a_mirror_has_the_same_path(
+        #[case] copy: Repository,
+        #[case] origin: Repository,
+        #[case] expected: bool,
+    ) {
+        assert_eq!(copy.is_mirror_of(&origin), expected);
     }
 
     #[test]
-    fn spelling_does_not_make_another_repository() {
+    fn spellings_of_one_repository_are_equal() {
         let parse = |text: &str| text.parse::<Repository>().unwrap();
         assert_eq!(parse("nginx"), parse("index.docker.io/library/nginx"));
         assert_ne!(parse("ghcr.io/acme/web"), parse("quay.io/acme/web"));

@@ -13,74 +13,84 @@ use crate::image::is_tag;
 pub const APPLICATION: &str = "application";
 
 const ALGORITHM: &str = "sha256:";
-/// As many digits of a digest as container tools show.
-const DIGITS: usize = 12;
+/// A digest is shortened to this many digits, as container tools do.
+const SHORT_DIGITS: usize = 12;
+/// A user must type at least this many digits to name a digest.
+const MIN_TYPED_DIGITS: usize = 7;
 
 /// Names a version: `v1.2.0`, or `main@sha256:4f1c9a2b3d5e` for one digest of a fixed tag.
 ///
-/// This text is stored in Releases, blocks, candidates and messages. The digest is shortened so that people
-/// can read and type it, so it does not prove what an image contains. Pinning and `min-age` compare the full
-/// digest instead.
+/// This text is stored in Releases, blocks, candidates and messages. The digest is shortened so
+/// that people can read and type it, so it does not prove what an image contains. Pinning and
+/// `min-age` compare the full digest instead.
 #[derive(Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct VersionId(String);
 
 impl VersionId {
-    /// One digest of a fixed tag. `None` unless `digest` is `sha256:` and at least twelve digits.
+    /// Names one digest of a fixed tag. Returns `None` unless `tag` is valid and `digest` is
+    /// `sha256:` with at least twelve digits.
     pub fn pinned(tag: &str, digest: &str) -> Option<Self> {
-        Some(Self(format!("{tag}@{ALGORITHM}{}", short_digits(tag, digest)?)))
+        let digits = short_digits(tag, digest)?;
+        Some(Self(format!("{tag}@{ALGORITHM}{digits}")))
     }
 
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// The fixed tag and the digits of its digest. Git tags and image tags cannot contain a colon, so an
-    /// ordinary tag is never mistaken for a digest.
-    fn digest(&self) -> Option<(&str, &str)> {
+    /// Returns the fixed tag and the digits of its digest. Git tags and image tags cannot contain a
+    /// colon, so an ordinary tag is never mistaken for a digest.
+    fn split_digest(&self) -> Option<(&str, &str)> {
         let (tag, digest) = self.0.split_once('@')?;
-        if digest.len() != ALGORITHM.len() + DIGITS {
+        if digest.len() != ALGORITHM.len() + SHORT_DIGITS {
             return None;
         }
         Some((tag, short_digits(tag, digest)?))
     }
 
     pub fn is_digest(&self) -> bool {
-        self.digest().is_some()
+        self.split_digest().is_some()
     }
 
-    /// Whether `text`, which a user typed, names this digest. It needs at least the first seven digits, and
-    /// may have `sha256:`, the tag or an image's name before them.
+    /// Whether `text`, which a user typed, names this digest. It needs at least the first seven
+    /// digits, and may have `sha256:`, the tag or an image's name before them.
     pub fn is_called(&self, text: &str) -> bool {
-        let Some((tag, digits)) = self.digest() else { return false };
-        // The text may be copied from a notification, which has a full-width `＠` so that chat services do
-        // not read it as a mention.
+        let Some((tag, digits)) = self.split_digest() else { return false };
+
+        // The text may be copied from a notification, which has a full-width `＠` so that chat
+        // services do not read it as a mention.
         let (name, digest) = text.rsplit_once(['@', '＠']).unwrap_or((tag, text));
-        let given = digest.strip_prefix(ALGORITHM).unwrap_or(digest);
-        (name.contains('/') || name.rsplit(':').next() == Some(tag))
-            && given.len() >= 7
-            && is_hex(given)
-            && (digits.starts_with(given) || given.starts_with(digits))
+        let typed = digest.strip_prefix(ALGORITHM).unwrap_or(digest);
+        let is_image_or_tag = name.contains('/') || name.rsplit(':').next() == Some(tag);
+
+        is_image_or_tag
+            && typed.len() >= MIN_TYPED_DIGITS
+            && is_hex(typed)
+            && (digits.starts_with(typed) || typed.starts_with(digits))
     }
 
-    /// Its place in the order of versions. Digests have none.
+    /// Returns its place in the order of releases. A digest is neither above nor below any other.
     pub fn rank(&self, pattern: &TagPattern, published: Option<Timestamp>) -> Rank {
         if self.is_digest() {
             return Rank { digest: Some(self.0.clone()), ..Rank::default() };
         }
+
         let version = pattern.version_of(&self.0).and_then(Version::find);
         Rank { version, published, digest: None }
     }
 
-    /// The name of its Release.
+    /// Returns the name of the Release that Belay creates for this version of a target.
     pub fn release_name(&self, target: &TargetName) -> String {
-        release_name(target, &Signature::of(target.as_str(), [(APPLICATION, self.as_str())]))
+        let signature = Signature::of(target.as_str(), [(APPLICATION, self.as_str())]);
+        release_name(target, &signature)
     }
 }
 
+/// Returns the shortened digits of `digest`, if both it and `tag` are valid.
 fn short_digits<'a>(tag: &str, digest: &'a str) -> Option<&'a str> {
     let digits = digest.strip_prefix(ALGORITHM)?;
-    if is_tag(tag) && is_hex(digits) { digits.get(..DIGITS) } else { None }
+    if is_tag(tag) && is_hex(digits) { digits.get(..SHORT_DIGITS) } else { None }
 }
 
 fn is_hex(text: &str) -> bool {
@@ -154,7 +164,8 @@ mod tests {
     #[case::an_image_without_a_tag(&format!("nginx@{DIGEST}"), false)]
     fn stored_text_keeps_its_spelling(#[case] text: &str, #[case] is_digest: bool) {
         let id = VersionId::from(text);
-        assert_eq!((&*id.to_string(), id.is_digest()), (text, is_digest));
+        assert_eq!(id.to_string(), text);
+        assert_eq!(id.is_digest(), is_digest);
         assert!(!is_digest || id.rank(&TagPattern::default(), None).version.is_none());
     }
 
@@ -169,7 +180,7 @@ mod tests {
     #[case("main", false)]
     #[case("dev@sha256:4f1c9a2b3d5e", false)]
     #[case("sha256:4f1c9a2b3d5f", false)]
-    fn people_name_a_digest_in_several_ways(#[case] text: &str, #[case] expected: bool) {
+    fn digest_is_recognized_in_what_people_type(#[case] text: &str, #[case] expected: bool) {
         assert_eq!(VersionId::pinned("main", DIGEST).unwrap().is_called(text), expected);
     }
 }

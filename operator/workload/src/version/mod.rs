@@ -21,16 +21,16 @@ pub use self::{
 
 /// An invalid pattern, template or range.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("read {text:?} as {what}: {problem}")]
+#[error("read {text:?} as {expected}: {problem}")]
 pub struct InvalidRule {
-    what: &'static str,
+    expected: &'static str,
     text: String,
     problem: String,
 }
 
 impl InvalidRule {
-    fn new(what: &'static str, text: &str, problem: impl Into<String>) -> Self {
-        Self { what, text: belay_api::limits::clip(text, 100), problem: problem.into() }
+    fn new(expected: &'static str, text: &str, problem: impl Into<String>) -> Self {
+        Self { expected, text: belay_api::limits::clip(text, 100), problem: problem.into() }
     }
 
     /// The problem, without the offending text.
@@ -39,11 +39,11 @@ impl InvalidRule {
     }
 }
 
-/// Length limit of a pattern, template or range.
-const MAX_RULE: usize = 200;
+/// The longest text of a pattern, template or range.
+const MAX_RULE_LENGTH: usize = 200;
 
 /// Implements `Display` with the text that a rule was parsed from.
-macro_rules! text_rule {
+macro_rules! display_as_text {
     ($name:ident) => {
         impl std::fmt::Display for $name {
             fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -53,4 +53,4 @@ macro_rules! text_rule {
     };
 }
 
-use text_rule;
+use display_as_text;

@@ -1,12 +1,22 @@
-//! Guesses whether a number in a tag is a counter, a date or a commit hash. Only numbers of the same kind
-//! can be compared: a date is higher than any release number, and an all-digit commit hash is higher than
-//! most dates.
+//! Guesses whether a number in a tag is a counter, a date or a commit hash.
+//!
+//! Only numbers of the same kind can be compared. A date is higher than any release number, and a
+//! commit hash without letters is higher than most dates. So a stray tag `20240105` would otherwise
+//! look like an update from `3.2.0`.
 
 use std::ops::RangeInclusive;
 
 /// A number with fewer digits is not a commit hash, and may look like a date by coincidence.
-const LONG: usize = 7;
+const LONG_DIGITS: usize = 7;
 
+/// The values that each pair of digits can have in a date: century, year, month, day and hour.
+const DATE: [RangeInclusive<u8>; 5] = [20..=20, 0..=99, 1..=12, 1..=31, 0..=23];
+/// The same for a date without a century.
+const SHORT_DATE: [RangeInclusive<u8>; 4] = [15..=39, 1..=12, 1..=31, 0..=23];
+/// The first two digits of a Unix time between 2001 and 2099, in seconds or milliseconds.
+const UNIX_TIME: [RangeInclusive<u8>; 1] = [10..=40];
+
+/// What a number probably means, and how long it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Kind {
     meaning: Meaning,
@@ -16,7 +26,7 @@ pub struct Kind {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Meaning {
-    Count,
+    Counter,
     /// It starts with a year of four digits.
     Date,
     /// It starts with a year of two digits.
@@ -28,41 +38,51 @@ enum Meaning {
 impl Kind {
     pub fn of(number: u128) -> Self {
         if number < 1_000 {
-            return Self { meaning: Meaning::Count, digits: 3 };
+            return Self { meaning: Meaning::Counter, digits: 3 };
         }
+
         let text = number.to_string();
-        let (digits, starts) = (text.len(), |with: &[RangeInclusive<u8>]| starts_with(&text, with));
+        let digits = text.len();
         let meaning = match digits {
-            4 | 6 | 8 | 10 | 12.. if starts(&[20..=20, 0..=99, 1..=12, 1..=31, 0..=23]) => {
-                Meaning::Date
-            }
-            4 | 6 | 8 | 10 | 12 if starts(&[15..=39, 1..=12, 1..=31, 0..=23]) => Meaning::ShortDate,
-            10 | 13 if starts(&[10..=40]) => Meaning::UnixTime,
+            4 | 6 | 8 | 10 | 12.. if pairs_match(&text, &DATE) => Meaning::Date,
+            4 | 6 | 8 | 10 | 12 if pairs_match(&text, &SHORT_DATE) => Meaning::ShortDate,
+            10 | 13 if pairs_match(&text, &UNIX_TIME) => Meaning::UnixTime,
             _ if has_commit_length(digits) => Meaning::Commit,
-            _ => Meaning::Count,
+            _ => Meaning::Counter,
         };
         Self { meaning, digits }
     }
 
     /// The kinds of a version's numbers, followed by those of the build numbers in its suffix.
     pub(super) fn of_all(numbers: &[u128], builds: &[u128]) -> Vec<Self> {
-        let mut has_date = false;
-        let places = numbers.iter().enumerate().chain(builds.iter().map(|build| (2, build)));
-        let kinds = places.map(|(place, number)| {
-            let kind = Self::of(*number);
-            // A short number late in the version is a counter, even if it looks like a date, as `2048` and
-            // `2310` do.
-            let is_count = match (kind.digits, kind.meaning) {
-                (..LONG, _) if has_date => true,
-                (4, Meaning::Date) => place > 2,
-                (4, Meaning::ShortDate) => place > 1,
-                _ => false,
-            };
-            let kind = if is_count { Self { meaning: Meaning::Count, ..kind } } else { kind };
-            has_date |= kind.is_date();
+        // A build number is judged as if it stood in the position of the patch number.
+        const PATCH_POSITION: usize = 2;
+        let builds = builds.iter().map(|build| (PATCH_POSITION, build));
+
+        let mut follows_date = false;
+        let kinds = numbers.iter().enumerate().chain(builds).map(|(position, number)| {
+            let mut kind = Self::of(*number);
+            if kind.is_counter_at(position, follows_date) {
+                kind.meaning = Meaning::Counter;
+            }
+            follows_date |= kind.is_date();
             kind
         });
         kinds.collect()
+    }
+
+    /// A short number late in the version is a counter, even if it looks like a date, as `2048` and
+    /// `2310` do.
+    fn is_counter_at(self, position: usize, follows_date: bool) -> bool {
+        if follows_date && !self.is_long() {
+            return true;
+        }
+
+        match (self.digits, self.meaning) {
+            (4, Meaning::Date) => position > 2,
+            (4, Meaning::ShortDate) => position > 1,
+            _ => false,
+        }
     }
 
     fn is_date(self) -> bool {
@@ -75,34 +95,36 @@ impl Kind {
 
     /// Whether it is too long to be anything but a date or a build number.
     pub(super) fn is_long(self) -> bool {
-        self.digits >= LONG
+        self.digits >= LONG_DIGITS
     }
 
-    /// Whether the two numbers can stand in the same position in versions of one numbering scheme. `leads`
-    /// says that this position is the first of several.
-    pub fn goes_with(self, other: Self, leads: bool) -> bool {
+    /// Whether the two numbers can stand in the same position in versions of one numbering scheme.
+    /// `is_leading` says that this position is the first of several.
+    pub fn goes_with(self, other: Self, is_leading: bool) -> bool {
         let are_short = !self.is_long() && !other.is_long();
         if self.is_date() || other.is_date() {
             // A counter can reach values that look like dates, such as 2026 and 260101.
-            self == other || (self.digits == other.digits && are_short && !leads)
+            self == other || (self.digits == other.digits && are_short && !is_leading)
         } else {
             are_short || self.digits == other.digits
         }
     }
 
     /// Whether one of the two is a date, and the other cannot belong to the same numbering scheme.
-    pub(super) fn differs_by_date(self, other: Self, leads: bool) -> bool {
-        (self.is_date() || other.is_date()) && !self.goes_with(other, leads)
+    pub(super) fn differs_by_date(self, other: Self, is_leading: bool) -> bool {
+        (self.is_date() || other.is_date()) && !self.goes_with(other, is_leading)
     }
 }
 
-/// The lengths that tools give a commit hash.
+/// Whether Git or a build tool commonly prints a commit hash with this many digits.
 pub(super) fn has_commit_length(digits: usize) -> bool {
     matches!(digits, 7..=10 | 12 | 40)
 }
 
 /// Whether each pair of digits is in its range, as far as the text goes.
-fn starts_with(text: &str, ranges: &[RangeInclusive<u8>]) -> bool {
-    let pair = |index: usize| text.get(2 * index..2 * index + 2)?.parse().ok();
-    ranges.iter().enumerate().all(|(index, range)| pair(index).is_none_or(|n| range.contains(&n)))
+fn pairs_match(text: &str, ranges: &[RangeInclusive<u8>]) -> bool {
+    ranges.iter().enumerate().all(|(index, range)| {
+        let pair = text.get(2 * index..2 * index + 2).and_then(|pair| pair.parse::<u8>().ok());
+        pair.is_none_or(|pair| range.contains(&pair))
+    })
 }

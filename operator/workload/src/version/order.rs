@@ -1,4 +1,7 @@
-//! Orders releases.
+//! Orders releases, so that Belay can tell an update from a downgrade.
+//!
+//! Versions decide where both tags have one for the same product. So a fix 1.4.1 that is published
+//! after 2.0.0 is still below it. Otherwise the publication times decide.
 
 use std::cmp::Ordering;
 
@@ -13,7 +16,7 @@ pub struct Rank {
     pub version: Option<Version>,
     /// The publication time, if known.
     pub published: Option<Timestamp>,
-    /// Set for a digest of a fixed tag, which is neither above nor below anything.
+    /// Set for a digest of a fixed tag. Such a release is neither above nor below any other.
     pub digest: Option<String>,
 }
 
@@ -24,8 +27,9 @@ impl Rank {
 
     /// Returns both versions, if they belong to the same product.
     pub fn versions<'a>(&'a self, other: &'a Self) -> Option<(&'a Version, &'a Version)> {
-        let both = self.version.as_ref().zip(other.version.as_ref());
-        both.filter(|(own, other)| own.product() == other.product())
+        let own = self.version.as_ref()?;
+        let other = other.version.as_ref()?;
+        if own.product() == other.product() { Some((own, other)) } else { None }
     }
 
     /// Compares by version, or else by publication time. Returns `None` if neither is possible.
@@ -39,12 +43,14 @@ impl Rank {
     /// Whether two tags with the same version numbers were published in the opposite order to how
     /// they sort.
     pub fn contradicts(&self, other: &Self) -> bool {
-        let times = self.published.zip(other.published);
-        self.versions(other).zip(times).is_some_and(|((own, other), (own_time, other_time))| {
-            own != other
-                && own.is_order_a_guess(other)
-                && own.cmp(other) == other_time.cmp(&own_time)
-        })
+        let Some((own, others)) = self.versions(other) else { return false };
+        let (Some(own_time), Some(other_time)) = (self.published, other.published) else {
+            return false;
+        };
+
+        own != others
+            && own.is_order_a_guess(others)
+            && own.cmp(others) == own_time.cmp(&other_time).reverse()
     }
 
     /// Whether this release is known to be above `other`.
@@ -58,14 +64,16 @@ impl Rank {
     }
 
     /// Whether moving from `from` to this release is a downgrade. Moving from a version to
-    /// `latest`, a branch or a digest always counts as one, and so does leaving a digest of a fixed tag.
+    /// `latest`, a branch or a digest always counts as one, and so does leaving a digest of a fixed
+    /// tag.
     pub fn is_back_from(&self, from: &Self) -> bool {
         if from.digest.is_some() {
             return self.digest != from.digest;
         }
-        self.is_below(from)
-            || from.version.is_some() && self.versions(from).is_none()
-            || self.compare(from).is_none() && from.published.is_some()
+
+        let leaves_versions = from.version.is_some() && self.versions(from).is_none();
+        let leaves_published = from.published.is_some() && self.compare(from).is_none();
+        self.is_below(from) || leaves_versions || leaves_published
     }
 
     /// A total order for listing candidates, unlike [`Self::compare`]. The best sorts last, and
@@ -124,12 +132,12 @@ mod tests {
     #[case::products(rank("pr-123", None), rank("1.0.0", None), None)]
     #[case::no_time(rank("1.0.0", Some(1)), rank("a", None), None)]
     #[case::nothing(rank("a", None), rank("a", None), None)]
-    fn releases_are_compared(
-        #[case] one: Rank,
-        #[case] other: Rank,
+    fn releases_compare_by_version_and_otherwise_by_time(
+        #[case] left: Rank,
+        #[case] right: Rank,
         #[case] expected: Option<Ordering>,
     ) {
-        assert_eq!(one.compare(&other), expected);
-        assert_eq!(other.compare(&one), expected.map(Ordering::reverse));
+        assert_eq!(left.compare(&right), expected);
+        assert_eq!(right.compare(&left), expected.map(Ordering::reverse));
     }
 }

@@ -1,4 +1,8 @@
 //! Parses the version in a tag.
+//!
+//! Many projects do not use semantic versions. Their tags have a product's name, two or four
+//! numbers, a date or a commit, as in `app@2.9.2`, `4.0.9.2-ls7` and `main-4f1c9a2-58`.
+//! [`TagParts`] finds the numbers in such a tag, and [`Version`] makes them comparable.
 
 use std::{borrow::Cow, fmt};
 
@@ -14,12 +18,14 @@ use super::{
 const AFTER_PRODUCT: [char; 5] = ['-', '_', '/', '@', '.'];
 /// Prefixes that mark a plain number as a build number, as in `b4600`.
 const BUILD_PREFIXES: [&str; 4] = ["b", "r", "build", "rev"];
+/// The length of a date such as `2026-01-02`.
+const DATE_LENGTH: usize = 10;
 
 /// A version as real projects write it, which is often not semver. Digits are compared numerically
 /// wherever they appear. A prerelease sorts below its version, and a build above it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Version {
-    /// Without trailing zeros, so that `1.4` equals `1.4.0`.
+    /// The numbers without trailing zeros, so that `1.4` equals `1.4.0`.
     numbers: Vec<u64>,
     stage: Stage,
     suffix: Vec<Token>,
@@ -49,58 +55,71 @@ impl<'t> TagParts<'t> {
     fn after_commit(tag: &'t str) -> Option<Self> {
         let commit = tag.split(SEPARATORS).find(|word| suffix::may_be_commit(word))?;
         let (before, after) = tag.split_once(commit)?;
-        let is_first = || Self::search(before.trim_end_matches(SEPARATORS)).is_none();
-        let rest = Self::search(after.get(1..)?).filter(|_| is_first())?;
-        let length = tag.len() - rest.numbers.len() - rest.suffix.len();
-        Some(Self { prefix: &tag[..length], ..rest })
+        let after_separator = after.get(1..)?;
+        let parts = Self::search(after_separator)?;
+
+        // In `1.6.0-4f1c9a2-58`, the version comes first and the commit is part of its suffix.
+        if Self::search(before.trim_end_matches(SEPARATORS)).is_some() {
+            return None;
+        }
+
+        let prefix_length = tag.len() - parts.numbers.len() - parts.suffix.len();
+        Some(Self { prefix: &tag[..prefix_length], ..parts })
     }
 
+    /// Tries each digit as the start of the version, and prefers the first that fits.
     fn search(tag: &'t str) -> Option<Self> {
-        let starts = tag.match_indices(|one: char| one.is_ascii_digit()).map(|(at, _)| at);
-        let mut found = starts
-            .map(|at| Self::at(tag, at))
+        let mut candidates = tag
+            .match_indices(|character: char| character.is_ascii_digit())
+            .map(|(start, _)| Self::split_at(tag, start))
             .filter(|parts| parts.can_start_here() && parts.version().is_some());
-        let first = found.next()?;
-        // In `log-2-v1.0.0` the `2` is part of the name.
-        let is_clear = |parts: &Self| parts.is_dotted() || parts.product().is_empty();
-        Some(if is_clear(&first) {
-            found.next().filter(|next| first.is_runtime_of(next)).unwrap_or(first)
+        let first = candidates.next()?;
+
+        let better = if first.may_be_part_of_name() {
+            candidates.find(|parts| !parts.may_be_part_of_name())
         } else {
-            found.find(is_clear).unwrap_or(first)
-        })
+            candidates.next().filter(|next| first.is_runtime_of(next))
+        };
+        Some(better.unwrap_or(first))
     }
 
-    /// Whether these numbers name a runtime, as the first ones in `py3.12-2.6.0` and `2.13-3.8.1` do.
+    /// Whether this is a single number after a name, like the `2` in `log-2-v1.0.0`.
+    fn may_be_part_of_name(&self) -> bool {
+        !self.is_dotted() && !self.product().is_empty()
+    }
+
+    /// Whether these numbers name a runtime, and `next` has the real version. That is so in
+    /// `py3.12-2.6.0` and `2.13-3.8.1`, but not in `1.6-2026.01.02`.
     fn is_runtime_of(&self, next: &Self) -> bool {
-        let dots = |parts: &Self| parts.numbers.matches('.').count();
-        dots(self) == 1
-            && dots(next) > 1
-            && next.numbers.find('.') < Some(4)
-            && self.suffix.trim_start_matches(['-', '_', 'v']).starts_with(next.numbers)
+        let has_two_numbers = self.numbers.matches('.').count() == 1;
+        let next_has_more = next.numbers.matches('.').count() > 1;
+        let next_may_be_date = next.numbers.find('.').is_some_and(|digits| digits >= 4);
+        let next_is_adjacent =
+            self.suffix.trim_start_matches(['-', '_', 'v']).starts_with(next.numbers);
+
+        has_two_numbers && next_has_more && !next_may_be_date && next_is_adjacent
     }
 
-    fn at(tag: &'t str, start: usize) -> Self {
+    /// Splits a tag whose numbers begin at the byte `start`.
+    fn split_at(tag: &'t str, start: usize) -> Self {
         let (prefix, rest) = tag.split_at(start);
-        let is_date = rest.get(..10).is_some_and(|day| {
-            day.as_bytes().get(4) == Some(&b'-') && day.parse::<jiff::civil::Date>().is_ok()
-        }) && !rest[10..].starts_with(|one: char| one.is_ascii_digit());
-        let end = rest.find(|one: char| !one.is_ascii_digit() && one != '.').unwrap_or(rest.len());
-        let end = if is_date { 10 } else { rest[..end].trim_end_matches('.').len() };
-        // The commit in `1.6.4f1c9a2` starts with a digit by chance.
-        let is_before_commit =
-            |dot: &usize| rest[dot + 1..].split(SEPARATORS).next().is_some_and(suffix::is_commit);
-        let end = rest[..end].rfind('.').filter(is_before_commit).unwrap_or(end);
-        let (numbers, suffix) = rest.split_at(end);
+        let (numbers, suffix) = rest.split_at(numbers_length(rest));
         Self { prefix, numbers, suffix }
     }
 
+    /// Whether a version can begin after this prefix. A single number that is attached to a word,
+    /// as in `pg16`, is no version unless the word marks a build.
     fn can_start_here(&self) -> bool {
-        let is_inside =
-            self.prefix.trim_end_matches('.').ends_with(|one: char| one.is_ascii_digit());
+        let is_inside_numbers =
+            self.prefix.trim_end_matches('.').ends_with(|last: char| last.is_ascii_digit());
+        if is_inside_numbers {
+            return false;
+        }
+
         let word = self.prefix.rsplit(AFTER_PRODUCT).next().unwrap_or_default();
         let is_build = BUILD_PREFIXES.contains(&word)
             && !suffix::is_commit(&format!("{word}{}", self.numbers));
-        !is_inside && (self.is_apart() || self.is_dotted() || is_build)
+        self.is_apart() || self.is_dotted() || is_build
     }
 
     /// Whether the version is a separate word, as in `web-v1.2` but not `python3.12`.
@@ -116,32 +135,55 @@ impl<'t> TagParts<'t> {
 
     /// The name before the version: `cli` in `cli-v3.0.0`, and empty in `v3.0.0`.
     pub fn product(&self) -> &'t str {
-        let name = self.prefix.strip_suffix(['v', 'V']).filter(|_| self.is_apart());
-        name.unwrap_or(self.prefix).trim_end_matches(AFTER_PRODUCT)
+        let name = match self.prefix.strip_suffix(['v', 'V']) {
+            Some(without_v) if self.is_apart() => without_v,
+            _ => self.prefix,
+        };
+        name.trim_end_matches(AFTER_PRODUCT)
     }
 
+    /// Parses the parts. Returns `None` if they are no version after all.
     pub fn version(&self) -> Option<Version> {
-        let numbers = self.numbers.split(['.', '-']).map(|number| number.parse().ok());
-        let mut numbers: Vec<u64> = numbers.collect::<Option<_>>()?;
-        let is_attached = !self.suffix.is_empty() && !self.suffix.starts_with(SEPARATORS);
-        // `0123456` and `1234abc` are commits.
-        let is_padded = self.numbers.len() > 1 && self.numbers.starts_with('0');
-        if !self.is_dotted() && (is_attached || is_padded) {
-            return None;
-        }
+        let mut numbers = self
+            .numbers
+            .split(['.', '-'])
+            .map(|number| number.parse().ok())
+            .collect::<Option<Vec<u64>>>()?;
         while numbers.last() == Some(&0) {
             numbers.pop();
         }
-        let (suffix, mut build) = match self.suffix.split_once('+') {
-            Some((suffix, build)) => (suffix, suffix::tokens(build)?),
+
+        // `0123456` and `1234abc` are commits.
+        let is_padded = self.numbers.len() > 1 && self.numbers.starts_with('0');
+        if !self.is_dotted() && (is_padded || self.has_attached_suffix()) {
+            return None;
+        }
+
+        let (suffix_text, mut build) = match self.suffix.split_once('+') {
+            Some((suffix_text, build_text)) => (suffix_text, suffix::tokenize(build_text)?),
             None => (self.suffix, Vec::new()),
         };
-        let mut suffix = match suffix {
+        let mut suffix = match suffix_text {
             "" => Vec::new(),
-            text => suffix::tokens(text.strip_prefix(SEPARATORS).unwrap_or(text))?,
+            text => suffix::tokenize(text.strip_prefix(SEPARATORS).unwrap_or(text))?,
         };
+        self.normalize_suffix(&mut suffix, &mut build);
+
+        let stage = suffix::stage(&suffix);
+        let product = replace_commit(self.product());
+        Some(Version { numbers, stage, suffix, build, product })
+    }
+
+    /// Whether the suffix follows the numbers without a separator, as in `2.0b1`.
+    fn has_attached_suffix(&self) -> bool {
+        !self.suffix.is_empty() && !self.suffix.starts_with(SEPARATORS)
+    }
+
+    /// Rewrites some ecosystems' own spellings, so that they sort as those ecosystems mean them.
+    fn normalize_suffix(&self, suffix: &mut Vec<Token>, build: &mut Vec<Token>) {
+        let is_attached = self.has_attached_suffix();
         match suffix.as_mut_slice() {
-            // Python's spelling, as in `2.0b1`.
+            // Python writes a prerelease as `2.0b1`.
             [Token::Word(word), Token::Number(_), ..] if is_attached && word.len() == 1 => {
                 match word.as_str() {
                     "a" => "alpha".clone_into(word),
@@ -149,25 +191,57 @@ impl<'t> TagParts<'t> {
                     _ => {}
                 }
             }
-            // A lettered patch, as in `3.3a`.
-            [Token::Word(word)] if is_attached && word.len() == 1 => build.append(&mut suffix),
+            // A single letter, as in `3.3a`, is a patch and sorts above `3.3`.
+            [Token::Word(word)] if is_attached && word.len() == 1 => build.append(suffix),
             // An image tag has `_` for the `+` of `21.0.4+7`.
             [Token::Number(_), ..] if self.suffix.starts_with('_') => {
                 suffix.insert(0, Token::Word("build".to_owned()));
             }
             _ => {}
         }
-        let (stage, name) = (suffix::stage(&suffix), self.product());
-        let commit = name.split(SEPARATORS).find(|word| suffix::is_commit_in_name(word));
-        let product = commit.map_or_else(|| name.to_owned(), |one| name.replacen(one, COMMIT, 1));
-        Some(Version { numbers, stage, suffix, build, product })
+    }
+}
+
+/// Returns the length of the dotted numbers or the date with which `text` starts.
+fn numbers_length(text: &str) -> usize {
+    if starts_with_date(text) {
+        return DATE_LENGTH;
+    }
+
+    let end = text.find(|character: char| !character.is_ascii_digit() && character != '.');
+    let numbers = text[..end.unwrap_or(text.len())].trim_end_matches('.');
+
+    // The commit in `1.6.4f1c9a2` starts with a digit by chance.
+    if let Some(last_dot) = numbers.rfind('.')
+        && text[last_dot + 1..].split(SEPARATORS).next().is_some_and(suffix::is_commit)
+    {
+        return last_dot;
+    }
+    numbers.len()
+}
+
+fn starts_with_date(text: &str) -> bool {
+    let Some((date, rest)) = text.split_at_checked(DATE_LENGTH) else { return false };
+
+    date.as_bytes().get(4) == Some(&b'-')
+        && date.parse::<jiff::civil::Date>().is_ok()
+        && !rest.starts_with(|next: char| next.is_ascii_digit())
+}
+
+/// Puts `{commit}` in place of a commit in a product's name, so that all builds of a branch have
+/// the same product.
+fn replace_commit(name: &str) -> String {
+    match name.split(SEPARATORS).find(|word| suffix::is_commit_in_name(word)) {
+        Some(commit) => name.replacen(commit, COMMIT, 1),
+        None => name.to_owned(),
     }
 }
 
 impl Version {
     /// Parses a version without a product name: `v1.2.3-rc.1`, `1.2`, `1.2.3.4-r2`, `2026-01-02`.
     pub fn parse(text: &str) -> Option<Self> {
-        TagParts::at(text.strip_prefix(['v', 'V']).unwrap_or(text), 0).version()
+        let without_v = text.strip_prefix(['v', 'V']).unwrap_or(text);
+        TagParts::split_at(without_v, 0).version()
     }
 
     /// Finds the version in a tag that may start with a product name: `app@2.9.2`, `b4600`.
@@ -199,8 +273,8 @@ impl Version {
         join(suffix::variant(&self.suffix))
     }
 
-    /// Returns the version without the number that the pattern's `{build}` matches, because that number is
-    /// not part of the variant.
+    /// Returns the version without the number that the pattern's `{build}` matches, because that
+    /// number is not part of the variant.
     pub fn without_build(&self, pattern: &TagPattern) -> Cow<'_, Self> {
         let mut version = Cow::Borrowed(self);
         if pattern.has_build() && self.build.is_empty() {
@@ -209,57 +283,68 @@ impl Version {
         version
     }
 
-    /// Returns the shape of its suffix, and the kinds of its first `count` numbers and its builds.
+    /// Describes the numbering scheme. Returns the suffix with `#` for each build number, and the
+    /// kinds of the first `count` numbers followed by those of the build numbers.
     pub fn shape(&self, count: usize) -> (String, Vec<Kind>) {
         let (shape, builds) = suffix::shape(&self.suffix);
         let numbers: Vec<_> = (0..count).map(|index| self.number(index).into()).collect();
         (shape, Kind::of_all(&numbers, &builds))
     }
 
-    /// Whether one has a date among its numbers where the other has none.
+    /// Whether one of the two versions has a date in a position where the other has none.
     pub fn differs_by_date(&self, other: &Self) -> bool {
         let count = self.numbers.len().max(other.numbers.len());
-        let pairs = self.shape(count).1.into_iter().zip(other.shape(count).1).take(count);
-        pairs.enumerate().any(|(at, (own, other))| own.differs_by_date(other, at == 0 && count > 1))
+        let (_, own_kinds) = self.shape(count);
+        let (_, other_kinds) = other.shape(count);
+
+        let pairs = own_kinds.into_iter().zip(other_kinds).take(count);
+        pairs.enumerate().any(|(position, (own, other))| {
+            let is_leading = position == 0 && count > 1;
+            own.differs_by_date(other, is_leading)
+        })
     }
 
-    /// Whether the two suffixes first differ in a number that may count builds, because it does not follow a
-    /// known platform such as `jdk`.
+    /// Whether the two suffixes first differ in a number that may count builds, because it does not
+    /// follow a known platform such as `jdk`.
     pub fn may_be_build_of(&self, other: &Self) -> bool {
         suffix::may_count_builds(&self.suffix, &other.suffix)
     }
 
     /// Whether the first number that differs may be a commit, as in `1.6.8123456`.
     pub fn differs_by_commit(&self, other: &Self, pattern: &TagPattern) -> bool {
-        let first = self.numbers.iter().zip(&other.numbers).find(|(own, other)| own != other);
-        first.is_some_and(|(own, _)| self.takes_for_commit(*own, pattern))
+        let difference = self.numbers.iter().zip(&other.numbers).find(|(own, other)| own != other);
+        difference.is_some_and(|(own, _)| self.looks_like_commit(*own, pattern))
     }
 
     /// Whether what looks like its version is a commit without letters, as in `main-8123456`.
     pub fn is_only_a_commit(&self, pattern: &TagPattern) -> bool {
-        matches!(self.numbers[..], [number] if self.takes_for_commit(number, pattern))
+        matches!(self.numbers[..], [number] if self.looks_like_commit(number, pattern))
     }
 
-    fn takes_for_commit(&self, number: u64, pattern: &TagPattern) -> bool {
-        let is_explained =
+    fn looks_like_commit(&self, number: u64, pattern: &TagPattern) -> bool {
+        // If the commit or the build has a known place in the tag, this number is something else.
+        let has_other_place =
             pattern.has_commit() || pattern.has_build() || self.product.contains(COMMIT);
-        !is_explained && Kind::of(number.into()).is_commit()
+        !has_other_place && Kind::of(number.into()).is_commit()
     }
 
-    /// Whether the first two numbers are the same.
+    /// Whether both have the same major and minor number.
     pub fn is_in_line_of(&self, other: &Self) -> bool {
-        (self.major(), self.number(1)) == (other.major(), other.number(1))
+        self.major() == other.major() && self.number(1) == other.number(1)
     }
 
-    /// Whether the first `count` numbers are higher.
+    /// Whether this version is above `other` if only their first `count` numbers are compared.
     pub fn leads(&self, other: &Self, count: usize) -> bool {
-        (0..count).map(|index| self.number(index)).gt((0..count).map(|index| other.number(index)))
+        let own_numbers = (0..count).map(|index| self.number(index));
+        let other_numbers = (0..count).map(|index| other.number(index));
+        own_numbers.gt(other_numbers)
     }
 
     pub fn major(&self) -> u64 {
         self.number(0)
     }
 
+    /// Returns the number at `index`, or 0 if the version has fewer numbers.
     pub fn number(&self, index: usize) -> u64 {
         self.numbers.get(index).copied().unwrap_or_default()
     }
@@ -275,10 +360,11 @@ impl Version {
         self.numbers == other.numbers || (self.may_be_commit() && other.may_be_commit())
     }
 
-    /// Whether the order of the two is a guess: they are siblings, and build numbers after `+` do not settle
-    /// it.
+    /// Whether the order of the two is a guess. That is so if [`Self::is_sibling_of`] holds, unless
+    /// they differ only in the build numbers after `+`.
     pub fn is_order_a_guess(&self, other: &Self) -> bool {
-        let are_builds = (&self.numbers, &self.suffix) == (&other.numbers, &other.suffix)
+        let are_builds = self.numbers == other.numbers
+            && self.suffix == other.suffix
             && !self.build.is_empty()
             && !other.build.is_empty()
             && suffix::is_alike(&join(&self.build), &join(&other.build));
@@ -303,7 +389,10 @@ fn join<'t>(tokens: impl IntoIterator<Item = &'t Token>) -> String {
 impl fmt::Display for Version {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.semantic().fmt(f)?;
-        self.numbers.iter().skip(3).try_for_each(|number| write!(f, ".{number}"))?;
+
+        for number in self.numbers.iter().skip(3) {
+            write!(f, ".{number}")?;
+        }
         for (separator, tokens) in [('-', &self.suffix), ('+', &self.build)] {
             if !tokens.is_empty() {
                 write!(f, "{separator}{}", join(tokens))?;
@@ -346,7 +435,10 @@ mod tests {
     #[case("18446744073709551615.0.0", Some("18446744073709551615.0.0"))]
     #[case("18446744073709551616.0.0", None)]
     #[case("٣.1.0", None)]
-    fn versions_are_read(#[case] text: &str, #[case] expected: Option<&str>) {
+    fn version_is_parsed_and_printed_in_normal_form(
+        #[case] text: &str,
+        #[case] expected: Option<&str>,
+    ) {
         assert_eq!(Version::parse(text).map(|version| version.to_string()).as_deref(), expected);
     }
 
@@ -371,12 +463,14 @@ mod tests {
     #[case("1.6.4abcdef1", Some(("", "1.6.0-commit")))]
     #[case("sha-12ab34c", None)]
     #[case("pg16", None)]
-    fn a_product_stands_before_the_version(
+    fn tag_is_split_into_product_and_version(
         #[case] tag: &str,
         #[case] expected: Option<(&str, &str)>,
     ) {
-        let found = Version::find(tag).map(|one| (one.product().to_owned(), one.to_string()));
-        assert_eq!(found.as_ref().map(|(product, one)| (&**product, &**one)), expected);
+        let version = Version::find(tag);
+        let printed = version.as_ref().map(ToString::to_string);
+
+        assert_eq!(version.as_ref().map(Version::product).zip(printed.as_deref()), expected);
     }
 
     #[rstest]
@@ -386,14 +480,14 @@ mod tests {
     #[case("2.0a1 2.0b1 2.0rc1 2.0 2.0a 2.0b")]
     #[case("1.0-rc1-alpine 1.0-alpine 1.0-alpine-r1")]
     #[case("2026-04-02T09-59-59Z 2026-04-02T10-00-00Z 2026-04-03T01-00-00Z")]
-    fn versions_rise(#[case] tags: &str) {
+    fn versions_sort_in_ascending_order(#[case] tags: &str) {
         let versions: Vec<_> = tags.split(' ').map(|tag| Version::parse(tag).unwrap()).collect();
-        assert!(versions.is_sorted_by(|one, next| one < next), "{versions:#?}");
+        assert!(versions.is_sorted_by(|lower, higher| lower < higher), "{versions:#?}");
     }
 
     proptest! {
         #[test]
-        fn no_text_makes_the_reader_panic(text in "[0-9v.+@é-]{0,14}\\PC{0,8}") {
+        fn parsing_never_panics(text in "[0-9v.+@é-]{0,14}\\PC{0,8}") {
             Version::parse(&text);
             Version::find(&text);
         }

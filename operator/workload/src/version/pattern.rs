@@ -1,21 +1,23 @@
-//! `tag-pattern` selects release tags and locates the version in them.
+//! The annotation `tag-pattern`, which selects release tags and locates the version in them.
+//!
+//! One repository may release several products, with tags such as `web/v1.2.3` and `api/v4.0.0`.
+//! The pattern `web/v{version}` ignores the second tag, and finds `1.2.3` in the first.
 
 use std::{ops::RangeInclusive, str::FromStr};
 
 use super::{
-    InvalidRule, MAX_RULE,
+    InvalidRule, MAX_RULE_LENGTH, display_as_text,
     suffix::{SEPARATORS, may_be_commit},
-    text_rule,
 };
 
-const WHAT: &str = "a tag pattern";
+const EXPECTED: &str = "a tag pattern";
 const VERSION: &str = "{version}";
 pub(super) const COMMIT: &str = "{commit}";
 const BUILD: &str = "{build}";
 const COMMIT_LENGTHS: RangeInclusive<usize> = 6..=64;
 /// When generating tags from a pattern, at most this many optional characters are tried
 /// individually.
-const MAX_ALONE: usize = 4;
+const MAX_TRIED_ALONE: usize = 4;
 
 /// A pattern for release tags, made of literal text, `x?` for an optional character, and exactly
 /// one `{version}`. `{commit}` stands for any commit hash. `{build}` at the end stands for a number
@@ -25,7 +27,9 @@ const MAX_ALONE: usize = 4;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TagPattern {
     text: String,
+    /// The pieces before `{version}`.
     before: Vec<Piece>,
+    /// The pieces after `{version}`.
     after: Vec<Piece>,
 }
 
@@ -43,14 +47,24 @@ impl TagPattern {
     /// An optional character is consumed only if a digit follows. So `v?{version}` finds `1.2.0` in
     /// `v1.2.0`, but `vega` in `vega`. With `{build}`, the version goes on to the end of the tag.
     pub fn version_of<'t>(&self, tag: &'t str) -> Option<&'t str> {
-        let version = |takes_optional: bool| {
-            let rest = strip(tag, self.before.iter(), Side::Start, takes_optional)?;
-            let version = strip(rest, self.after.iter().rev(), Side::End, takes_optional)?;
-            (!version.is_empty()).then_some(if self.has_build() { rest } else { version })
-        };
-        let (greedy, lazy) = (version(true), version(false));
-        let has_digit = |text: &&str| text.starts_with(|c: char| c.is_ascii_digit());
-        greedy.filter(has_digit).or(lazy).or(greedy)
+        let greedy = self.find_version(tag, true);
+        let starts_with_digit =
+            greedy.is_some_and(|version| version.starts_with(|first: char| first.is_ascii_digit()));
+        if starts_with_digit {
+            return greedy;
+        }
+
+        self.find_version(tag, false).or(greedy)
+    }
+
+    fn find_version<'t>(&self, tag: &'t str, strips_optional: bool) -> Option<&'t str> {
+        let rest = strip_pieces(tag, self.before.iter(), Side::Start, strips_optional)?;
+        let version = strip_pieces(rest, self.after.iter().rev(), Side::End, strips_optional)?;
+        if version.is_empty() {
+            return None;
+        }
+
+        Some(if self.has_build() { rest } else { version })
     }
 
     pub fn has_commit(&self) -> bool {
@@ -61,42 +75,59 @@ impl TagPattern {
         self.after.last() == Some(&Piece::Build)
     }
 
-    /// Whether two tags name different commits. An abbreviated hash names the same commit as the full hash.
-    pub fn are_other_commits(&self, one: &str, other: &str) -> bool {
-        fn commits(tag: &str) -> impl Iterator<Item = &str> {
-            tag.split(SEPARATORS).filter(|word| may_be_commit(word))
-        }
-        let mut pairs = commits(one).zip(commits(other)).peekable();
+    /// Whether two tags name different commits. An abbreviated hash names the same commit as the
+    /// full hash.
+    pub fn are_other_commits(&self, left_tag: &str, right_tag: &str) -> bool {
+        let mut pairs = commits_in(left_tag).zip(commits_in(right_tag)).peekable();
         if pairs.peek().is_none() {
-            return self.has_commit() && one != other;
+            // `{commit}` also matches hashes that cannot be recognized without the pattern.
+            return self.has_commit() && left_tag != right_tag;
         }
-        pairs.any(|(one, other)| !one.starts_with(other) && !other.starts_with(one))
+
+        pairs.any(|(left, right)| !left.starts_with(right) && !right.starts_with(left))
     }
 
     /// Generates tags in which this pattern finds `version`: with all optional characters, with
     /// none, and with each one alone.
     pub(super) fn tags_of(&self, version: &str) -> Vec<String> {
-        let all = || self.before.iter().chain(&self.after);
-        let optional = all().filter(|piece| matches!(piece, Piece::Optional(_))).count();
-        // Each choice says which optional characters are present.
-        let mut choices = vec![vec![true; optional], vec![false; optional]];
-        let alone = |one: usize| (0..optional).map(|other| other == one).collect();
-        choices.extend((0..optional.min(MAX_ALONE)).map(alone));
-        let tag = |choice: Vec<bool>| {
-            let mut choice = choice.into_iter();
-            let mut tag = String::new();
-            let mut push = |tag: &mut String, piece: &Piece| match *piece {
-                Piece::Required(character) => tag.push(character),
-                Piece::Optional(character) if choice.next() == Some(true) => tag.push(character),
-                _ => {}
-            };
-            self.before.iter().for_each(|piece| push(&mut tag, piece));
-            tag.push_str(version);
-            self.after.iter().for_each(|piece| push(&mut tag, piece));
-            tag
-        };
-        choices.into_iter().map(tag).filter(|tag| self.version_of(tag) == Some(version)).collect()
+        let pieces = self.before.iter().chain(&self.after);
+        let optional_count = pieces.filter(|piece| matches!(piece, Piece::Optional(_))).count();
+
+        let mut tags = vec![self.render(version, |_| true), self.render(version, |_| false)];
+        for alone in 0..optional_count.min(MAX_TRIED_ALONE) {
+            tags.push(self.render(version, |index| index == alone));
+        }
+
+        tags.retain(|tag| self.version_of(tag) == Some(version));
+        tags
     }
+
+    /// Writes the tag for `version`. `includes` says whether the optional character with a given
+    /// index is part of it. Commits and builds are unknown here, and are left out.
+    fn render(&self, version: &str, includes: impl Fn(usize) -> bool) -> String {
+        let mut tag = String::new();
+        let mut optional_index = 0;
+        for (pieces, following_text) in [(&self.before, version), (&self.after, "")] {
+            for piece in pieces {
+                match *piece {
+                    Piece::Required(character) => tag.push(character),
+                    Piece::Optional(character) => {
+                        if includes(optional_index) {
+                            tag.push(character);
+                        }
+                        optional_index += 1;
+                    }
+                    Piece::Commit | Piece::Build => {}
+                }
+            }
+            tag.push_str(following_text);
+        }
+        tag
+    }
+}
+
+fn commits_in(tag: &str) -> impl Iterator<Item = &str> {
+    tag.split(SEPARATORS).filter(|word| may_be_commit(word))
 }
 
 #[derive(Clone, Copy)]
@@ -113,7 +144,7 @@ impl Side {
         }
     }
 
-    /// Strips all characters of a kind, if their count is among `lengths`.
+    /// Strips the longest run of characters that satisfy `is_part`, if its length is in `lengths`.
     fn strip_run(
         self,
         text: &str,
@@ -124,25 +155,26 @@ impl Side {
             Self::Start => text.trim_start_matches(is_part),
             Self::End => text.trim_end_matches(is_part),
         };
-        lengths.contains(&(text.len() - rest.len())).then_some(rest)
+        let length = text.len() - rest.len();
+        if lengths.contains(&length) { Some(rest) } else { None }
     }
 }
 
-fn strip<'t, 'p>(
+/// Strips what the pieces match from one side of `tag`. Returns `None` if they do not match.
+fn strip_pieces<'t, 'p>(
     tag: &'t str,
     mut pieces: impl Iterator<Item = &'p Piece>,
     side: Side,
-    takes_optional: bool,
+    strips_optional: bool,
 ) -> Option<&'t str> {
     pieces.try_fold(tag, |rest, piece| match *piece {
         Piece::Required(character) => side.strip(rest, character),
-        Piece::Optional(character) => {
-            side.strip(rest, character).filter(|_| takes_optional).or(Some(rest))
-        }
+        Piece::Optional(character) if strips_optional => side.strip(rest, character).or(Some(rest)),
+        Piece::Optional(_) => Some(rest),
         Piece::Commit => {
-            side.strip_run(rest, |one| matches!(one, '0'..='9' | 'a'..='f'), COMMIT_LENGTHS)
+            side.strip_run(rest, |digit| matches!(digit, '0'..='9' | 'a'..='f'), COMMIT_LENGTHS)
         }
-        Piece::Build => side.strip_run(rest, |one| one.is_ascii_digit(), 1..=usize::MAX),
+        Piece::Build => side.strip_run(rest, |digit| digit.is_ascii_digit(), 1..=usize::MAX),
     })
 }
 
@@ -157,18 +189,22 @@ impl FromStr for TagPattern {
     type Err = InvalidRule;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let invalid = |problem| InvalidRule::new(WHAT, text, problem);
-        if text.len() > MAX_RULE {
+        let invalid = |problem| InvalidRule::new(EXPECTED, text, problem);
+        if text.len() > MAX_RULE_LENGTH {
             return Err(invalid("it is longer than 200 characters"));
         }
+
         let Some((before, after)) = text.split_once(VERSION) else {
             return Err(invalid("it must contain {version}"));
         };
         if after.contains(VERSION) {
             return Err(invalid("it must contain {version} only once"));
         }
-        let before = pieces(before).map_err(invalid)?;
-        let after = pieces(after).map_err(invalid)?;
+
+        let before = parse_pieces(before).map_err(invalid)?;
+        let after = parse_pieces(after).map_err(invalid)?;
+
+        // `Piece::Commit` stands in for `{version}` here, which is a placeholder too.
         let all: Vec<_> = before.iter().chain(&[Piece::Commit]).chain(&after).collect();
         let is_placeholder = |piece: &&Piece| matches!(piece, Piece::Commit | Piece::Build);
         if all.windows(2).any(|pair| pair.iter().all(is_placeholder)) {
@@ -177,21 +213,21 @@ impl FromStr for TagPattern {
         if text.strip_suffix(BUILD).unwrap_or(text).contains(BUILD) {
             return Err(invalid("{build} can only be at its end"));
         }
+
         Ok(Self { text: text.to_owned(), before, after })
     }
 }
 
-fn pieces(text: &str) -> Result<Vec<Piece>, &'static str> {
-    let (mut pieces, mut characters) = (Vec::new(), text.chars());
+fn parse_pieces(text: &str) -> Result<Vec<Piece>, &'static str> {
+    let mut pieces = Vec::new();
+    let mut characters = text.chars();
     loop {
-        let placeholder = [(COMMIT, Piece::Commit), (BUILD, Piece::Build)]
-            .into_iter()
-            .find_map(|(name, piece)| Some((characters.as_str().strip_prefix(name)?, piece)));
-        if let Some((rest, piece)) = placeholder {
+        if let Some((placeholder, rest)) = strip_placeholder(characters.as_str()) {
+            pieces.push(placeholder);
             characters = rest.chars();
-            pieces.push(piece);
             continue;
         }
+
         let piece = match characters.next() {
             None => return Ok(pieces),
             Some('?') => match pieces.pop() {
@@ -207,7 +243,7 @@ fn pieces(text: &str) -> Result<Vec<Piece>, &'static str> {
                             as {version} are special, and no tag has any of * [ ] \\ ^ ~ :",
                 );
             }
-            Some(c) if c.is_whitespace() || c.is_control() => {
+            Some(character) if character.is_whitespace() || character.is_control() => {
                 return Err("no tag has spaces or control characters");
             }
             Some(character) => Piece::Required(character),
@@ -216,7 +252,15 @@ fn pieces(text: &str) -> Result<Vec<Piece>, &'static str> {
     }
 }
 
-text_rule!(TagPattern);
+/// If `text` starts with `{commit}` or `{build}`, returns that piece and the rest of the text.
+fn strip_placeholder(text: &str) -> Option<(Piece, &str)> {
+    if let Some(rest) = text.strip_prefix(COMMIT) {
+        return Some((Piece::Commit, rest));
+    }
+    text.strip_prefix(BUILD).map(|rest| (Piece::Build, rest))
+}
+
+display_as_text!(TagPattern);
 
 #[cfg(test)]
 mod tests {
@@ -280,18 +324,21 @@ mod tests {
     #[case("v {version}")]
     #[case("v\u{0}{version}")]
     #[case(&format!("{}{{version}}", "a".repeat(192)))]
-    fn anything_else_is_no_pattern(#[case] text: &str) {
+    fn invalid_pattern_is_rejected(#[case] text: &str) {
         text.parse::<TagPattern>().unwrap_err();
     }
 
     #[test]
-    fn the_default_is_the_documented_one() {
+    fn default_pattern_has_an_optional_v() {
         assert_eq!(TagPattern::default(), "v?{version}".parse().unwrap());
     }
 
     proptest! {
         #[test]
-        fn nothing_panics(pattern in "[v?{}a-]{0,6}(\\{version\\})?\\PC{0,6}", tag in "\\PC{0,20}") {
+        fn parsing_and_matching_never_panic(
+            pattern in "[v?{}a-]{0,6}(\\{version\\})?\\PC{0,6}",
+            tag in "\\PC{0,20}",
+        ) {
             if let Ok(pattern) = pattern.parse::<TagPattern>() {
                 drop(pattern.version_of(&tag).map(ToOwned::to_owned));
             }

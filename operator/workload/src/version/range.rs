@@ -1,12 +1,13 @@
-//! `range` limits the versions that are followed.
+//! The annotation `range`, which limits the versions that Belay follows. With `^1.9`, for example,
+//! a target gets all updates before 2.0.0.
 
 use std::str::FromStr;
 
 use semver::{Comparator, Prerelease, VersionReq};
 
-use super::{InvalidRule, MAX_RULE, Version, text_rule};
+use super::{InvalidRule, MAX_RULE_LENGTH, Version, display_as_text};
 
-const WHAT: &str = "a range of versions";
+const EXPECTED: &str = "a range of versions";
 const OPERATORS: [char; 5] = ['=', '<', '>', '~', '^'];
 
 /// A range of semantic versions, with the comparators `=`, `<`, `<=`, `>`, `>=`, `~` and `^` and
@@ -23,16 +24,21 @@ impl Range {
     /// Whether `version` is in the range. Its suffix is ignored (`2.0.0-rc.1` is in `^2` and not in
     /// `^1.9`), unless a comparator names the same version with a suffix.
     pub fn contains(&self, version: &Version) -> bool {
-        let plain = version.semantic();
+        let without_suffix = version.semantic();
         let pre = Prerelease::new(&version.dotted_suffix()).unwrap_or_default();
-        let exact = semver::Version { pre, ..plain.clone() };
-        self.alternatives.iter().any(|all| {
-            let is_exact = all.comparators.iter().any(|one| names_suffix_of(one, &plain));
-            all.matches(if is_exact { &exact } else { &plain })
+        let with_suffix = semver::Version { pre, ..without_suffix.clone() };
+
+        self.alternatives.iter().any(|alternative| {
+            let compares_suffix = alternative
+                .comparators
+                .iter()
+                .any(|comparator| names_suffix_of(comparator, &without_suffix));
+            alternative.matches(if compares_suffix { &with_suffix } else { &without_suffix })
         })
     }
 }
 
+/// Whether the comparator names this version with some suffix, as `>=2.0.0-rc.2` does for 2.0.0.
 fn names_suffix_of(comparator: &Comparator, version: &semver::Version) -> bool {
     !comparator.pre.is_empty()
         && comparator.major == version.major
@@ -40,69 +46,118 @@ fn names_suffix_of(comparator: &Comparator, version: &semver::Version) -> bool {
         && comparator.patch == Some(version.patch)
 }
 
-/// Rewrites `>=2026.09.5-rc10` as `>=2026.9.5-rc.10`, which semver can parse and orders as Belay
-/// does.
-fn normalized(comparator: &str) -> String {
-    let (numbers, rest) =
-        comparator.split_at(comparator.find(['-', '+']).unwrap_or(comparator.len()));
-    let plain = |part: &str| {
-        part.parse::<u64>().map_or_else(|_| part.to_owned(), |number| number.to_string())
-    };
-    let version = Version::parse(&format!("0.0{rest}")).filter(|_| rest.starts_with('-'));
-    let rest = version.map_or_else(|| rest.to_owned(), |one| format!("-{}", one.dotted_suffix()));
-    numbers.split('.').map(plain).collect::<Vec<_>>().join(".") + &rest
+/// Why one of the alternatives between `||` is invalid.
+#[derive(Debug, thiserror::Error)]
+enum AlternativeError {
+    #[error("it must not be empty; * is any version")]
+    Empty,
+    #[error("'!' is not supported")]
+    Negation,
+    #[error("ranges with a hyphen are not supported; write >=1.2.0 <2.0.0")]
+    Hyphen,
+    #[error("a version must follow each comparison")]
+    MissingVersion,
+    #[error("expected versions, such as ^1 for 1.x or ~1.4 for 1.4.x")]
+    NotAVersion,
+    #[error("write ={0} for this version alone, or ^{0}")]
+    MissingOperator(String),
+    #[error(transparent)]
+    Semver(semver::Error),
 }
 
 impl FromStr for Range {
     type Err = InvalidRule;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let invalid = |problem: String| InvalidRule::new(WHAT, text, problem);
-        if text.len() > MAX_RULE {
-            return Err(invalid("it is longer than 200 characters".to_owned()));
+        if text.len() > MAX_RULE_LENGTH {
+            return Err(InvalidRule::new(EXPECTED, text, "it is longer than 200 characters"));
         }
-        let alternatives: Result<Vec<_>, _> = text.split("||").map(alternative).collect();
-        Ok(Self { text: text.to_owned(), alternatives: alternatives.map_err(invalid)? })
+
+        let alternatives = text
+            .split("||")
+            .map(parse_alternative)
+            .collect::<Result<_, _>>()
+            .map_err(|error| InvalidRule::new(EXPECTED, text, error.to_string()))?;
+        Ok(Self { text: text.to_owned(), alternatives })
     }
 }
 
-fn alternative(text: &str) -> Result<VersionReq, String> {
+fn parse_alternative(text: &str) -> Result<VersionReq, AlternativeError> {
     let text = text.trim();
     if text.is_empty() {
-        return Err("it must not be empty; * is any version".to_owned());
+        return Err(AlternativeError::Empty);
     }
     if text.contains('!') {
-        return Err("'!' is not supported".to_owned());
+        return Err(AlternativeError::Negation);
     }
     if text.contains(" - ") {
-        return Err("ranges with a hyphen are not supported; write >=1.2.0 <2.0.0".to_owned());
+        return Err(AlternativeError::Hyphen);
     }
-    let mut comparators: Vec<String> = Vec::new();
-    let mut operator = String::new();
-    for word in text.split([' ', '\t', ',']).filter(|word| !word.is_empty()) {
-        operator.push_str(word);
-        // `>= 1.2` is one comparator.
-        if !word.ends_with(OPERATORS) {
-            comparators.push(normalized(&std::mem::take(&mut operator)));
-        }
-    }
-    if !operator.is_empty() {
-        return Err("a version must follow each comparison".to_owned());
-    }
+
+    let comparators = split_comparators(text)?;
     for comparator in &comparators {
-        let is_wild = comparator.split(['.', '-', '+']).any(|part| matches!(part, "*" | "x" | "X"));
-        if !comparator.starts_with(OPERATORS) && !is_wild {
-            if !comparator.starts_with(|first: char| first.is_ascii_digit()) {
-                return Err("expected versions, such as ^1 for 1.x or ~1.4 for 1.4.x".to_owned());
-            }
-            return Err(format!("write ={comparator} for this version alone, or ^{comparator}"));
-        }
+        check_comparator(comparator)?;
     }
-    let joined = comparators.join(", ");
-    VersionReq::parse(&joined).map_err(|error| error.to_string())
+
+    VersionReq::parse(&comparators.join(", ")).map_err(AlternativeError::Semver)
 }
 
-text_rule!(Range);
+/// Splits at spaces and commas, but keeps `>= 1.2` together as one comparator.
+fn split_comparators(text: &str) -> Result<Vec<String>, AlternativeError> {
+    let mut comparators = Vec::new();
+    let mut pending = String::new();
+    for word in text.split([' ', '\t', ',']).filter(|word| !word.is_empty()) {
+        pending.push_str(word);
+        if !word.ends_with(OPERATORS) {
+            comparators.push(normalize(&pending));
+            pending.clear();
+        }
+    }
+
+    if !pending.is_empty() {
+        return Err(AlternativeError::MissingVersion);
+    }
+    Ok(comparators)
+}
+
+/// A comparator needs an operator or a wildcard.
+fn check_comparator(comparator: &str) -> Result<(), AlternativeError> {
+    let has_wildcard =
+        comparator.split(['.', '-', '+']).any(|part| matches!(part, "*" | "x" | "X"));
+
+    if comparator.starts_with(OPERATORS) || has_wildcard {
+        Ok(())
+    } else if comparator.starts_with(|first: char| first.is_ascii_digit()) {
+        Err(AlternativeError::MissingOperator(comparator.to_owned()))
+    } else {
+        Err(AlternativeError::NotAVersion)
+    }
+}
+
+/// Rewrites `>=2026.09.5-rc10` as `>=2026.9.5-rc.10`, which semver can parse and orders as Belay
+/// does.
+fn normalize(comparator: &str) -> String {
+    let suffix_start = comparator.find(['-', '+']).unwrap_or(comparator.len());
+    let (numbers, suffix) = comparator.split_at(suffix_start);
+    let numbers = numbers.split('.').map(without_leading_zeros).collect::<Vec<_>>().join(".");
+
+    // Only whole versions can be parsed, so the suffix gets arbitrary numbers.
+    if suffix.starts_with('-')
+        && let Some(version) = Version::parse(&format!("0.0{suffix}"))
+    {
+        return format!("{numbers}-{}", version.dotted_suffix());
+    }
+    format!("{numbers}{suffix}")
+}
+
+fn without_leading_zeros(part: &str) -> String {
+    match part.parse::<u64>() {
+        Ok(number) => number.to_string(),
+        Err(_) => part.to_owned(),
+    }
+}
+
+display_as_text!(Range);
 
 #[cfg(test)]
 mod tests {
@@ -144,7 +199,11 @@ mod tests {
     #[case("<1.6.0-r10", "1.6.0-r9", true)]
     #[case("=1.6.0-r10", "1.6.0-r9", false)]
     #[case("~1.6", "1.6.2.7-ls3", true)]
-    fn a_range_holds_versions(#[case] range: &str, #[case] version: &str, #[case] expected: bool) {
+    fn range_contains_the_expected_versions(
+        #[case] range: &str,
+        #[case] version: &str,
+        #[case] expected: bool,
+    ) {
         let range: Range = range.parse().unwrap();
         assert_eq!(range.contains(&Version::parse(version).unwrap()), expected);
     }
@@ -170,7 +229,7 @@ mod tests {
     #[case(">=1.0\u{0}")]
     #[case(&"^1 ".repeat(100))]
     #[case(&"^1,".repeat(40))]
-    fn anything_else_is_no_range(#[case] text: &str) {
+    fn invalid_range_is_rejected(#[case] text: &str) {
         text.parse::<Range>().unwrap_err();
     }
 
@@ -184,7 +243,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn nothing_panics(range in "[\\^~<>=|*x0-9., -]{0,20}") {
+        fn parsing_and_matching_never_panic(range in "[\\^~<>=|*x0-9., -]{0,20}") {
             if let Ok(range) = range.parse::<Range>() {
                 range.contains(&Version::parse("1.2.3").unwrap());
                 range.contains(&Version::parse("1.2.3-rc.1").unwrap());

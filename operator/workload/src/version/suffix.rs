@@ -1,6 +1,9 @@
 //! The suffix of a version: a prerelease (`-rc.1`), a build (`-r10`) or a variant (`-alpine`).
 //!
-//! A word that is in none of the lists below counts as part of the variant, which Belay never changes.
+//! Belay must tell them apart, because it follows new builds, skips prereleases by default, and
+//! never changes the variant. `1.6.0-debian-12-r4` may be updated to `1.6.0-debian-12-r5`, but not
+//! to `1.6.0-debian-13-r4`. A word that is in none of the lists below counts as part of the
+//! variant, so an unknown suffix never causes an update.
 
 use std::fmt;
 
@@ -23,8 +26,8 @@ const BUILDS: &[&str] = &[
 const EDITIONS: &[&str] = &["b", "ce", "ee", "ci", "run", "eksbuild", "gke"];
 /// Words that name no variant, and say nothing about a number. `t` and `z` occur in timestamps.
 const FILLERS: &[&str] = &["stable", "lts", "final", "ga", "release", "t", "z"];
-/// Words that are followed by a platform's version, as in `jdk21`, and never by a build number. So a tag
-/// with a higher number there is not reported as a possible update.
+/// Words that are followed by a platform's version, as in `jdk21`, and never by a build number. So
+/// a tag with a higher number there is not reported as a possible update.
 const PLATFORMS: &[&str] = &[
     "alpine", "debian", "ubuntu", "ubi", "el", "rhel", "ltsc", "arm", "armv", "amd", "x", "cpuv",
     "cu", "cuda", "rocm", "java", "jdk", "jre", "openjdk", "temurin", "corretto", "node", "php",
@@ -49,7 +52,7 @@ pub(super) enum Stage {
     Final,
 }
 
-/// What a token belongs to.
+/// The part of the suffix that a token belongs to.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Role {
     Prerelease,
@@ -58,8 +61,15 @@ enum Role {
 }
 
 impl Token {
+    fn word(&self) -> Option<&str> {
+        match self {
+            Self::Word(word) => Some(word),
+            Self::Number(_) | Self::Commit => None,
+        }
+    }
+
     fn is_in(&self, words: &[&str]) -> bool {
-        matches!(self, Self::Word(word) if words.contains(&word.as_str()))
+        self.word().is_some_and(|word| words.contains(&word))
     }
 }
 
@@ -76,26 +86,35 @@ impl fmt::Display for Token {
 /// Whether a word looks like a commit hash, with or without the `g` of `git describe`.
 pub fn is_commit(word: &str) -> bool {
     let hash = word.strip_prefix('g').unwrap_or(word);
-    hash.len() >= 7 && hash.bytes().all(is_hex) && word.bytes().any(|byte| !byte.is_ascii_digit())
+    let is_all_digits = word.bytes().all(|byte| byte.is_ascii_digit());
+    hash.len() >= 7 && hash.bytes().all(is_hex) && !is_all_digits
 }
 
 /// Like `is_commit`, but also accepts a hash that has only digits, as one short hash in 27 does.
 pub fn may_be_commit(word: &str) -> bool {
-    let is_hash =
-        || word.starts_with('0') || word.parse().map_or(true, |n| Kind::of(n).is_commit());
-    is_commit(word)
-        || has_commit_length(word.len()) && word.bytes().all(|b| b.is_ascii_digit()) && is_hash()
+    if is_commit(word) {
+        return true;
+    }
+    if !has_commit_length(word.len()) || !word.bytes().all(|byte| byte.is_ascii_digit()) {
+        return false;
+    }
+
+    match word.parse() {
+        // Counters and dates have no leading zero.
+        Ok(number) => word.starts_with('0') || Kind::of(number).is_commit(),
+        // Only a full hash is too long to parse.
+        Err(_) => true,
+    }
 }
 
-/// Whether a word before the version is a commit. Six characters are enough there, because it cannot be a
-/// build number.
+/// Whether a word before the version is a commit. Six characters are enough there, because it
+/// cannot be a build number.
 pub(super) fn is_commit_in_name(word: &str) -> bool {
-    let has_digit = word.contains(|one: char| one.is_ascii_digit());
-    may_be_commit(word)
-        || word.len() == 6
-            && has_digit
-            && word.contains(char::is_alphabetic)
-            && word.bytes().all(is_hex)
+    let is_short_hash = word.len() == 6
+        && word.bytes().all(is_hex)
+        && word.bytes().any(|byte| byte.is_ascii_digit())
+        && word.bytes().any(|byte| byte.is_ascii_alphabetic());
+    is_short_hash || may_be_commit(word)
 }
 
 fn is_hex(byte: u8) -> bool {
@@ -104,7 +123,7 @@ fn is_hex(byte: u8) -> bool {
 
 /// Splits a suffix such as `rc.1` or `ls255`. Returns `None` if it has an empty part or an invalid
 /// character.
-pub(super) fn tokens(text: &str) -> Option<Vec<Token>> {
+pub(super) fn tokenize(text: &str) -> Option<Vec<Token>> {
     let mut tokens = Vec::new();
     for part in text.split(SEPARATORS) {
         if part.is_empty() || !part.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
@@ -114,57 +133,80 @@ pub(super) fn tokens(text: &str) -> Option<Vec<Token>> {
             tokens.push(Token::Commit);
             continue;
         }
+
         let runs =
-            part.as_bytes().chunk_by(|one, next| one.is_ascii_digit() == next.is_ascii_digit());
-        tokens.extend(runs.map(|run| {
+            part.as_bytes().chunk_by(|left, right| left.is_ascii_digit() == right.is_ascii_digit());
+        for run in runs {
             let run = String::from_utf8_lossy(run);
-            run.parse().map_or_else(|_| Token::Word(run.to_ascii_lowercase()), Token::Number)
-        }));
+            tokens.push(match run.parse() {
+                Ok(number) => Token::Number(number),
+                Err(_) => Token::Word(run.to_ascii_lowercase()),
+            });
+        }
     }
     Some(tokens)
 }
 
-fn is_prerelease_at(tokens: &[Token], index: usize) -> bool {
-    let is_numbered = matches!(tokens.get(index + 1), Some(Token::Number(_) | Token::Commit));
-    tokens
-        .get(index)
-        .is_some_and(|token| token.is_in(PRERELEASES) || (is_numbered && token.is_in(CHANNELS)))
-}
-
+/// Pairs each token with its role.
 fn roles(tokens: &[Token]) -> impl Iterator<Item = (&Token, Role)> {
-    // The role that the last word gives to the numbers after it.
-    let mut numbers = None;
+    // The role that the tokens so far give to a number or a commit that comes next.
+    let mut inherited = None;
+
     tokens.iter().enumerate().map(move |(index, token)| {
         let (before, rest) = tokens.split_at(index);
-        let role;
-        (role, numbers) = match token {
-            Token::Word(_) if is_prerelease_at(tokens, index) => {
-                (Role::Prerelease, Some(Role::Prerelease))
-            }
-            Token::Word(_) if token.is_in(BUILDS) => (Role::Build, Some(Role::Build)),
-            Token::Word(_) if token.is_in(FILLERS) => (Role::Build, None),
-            Token::Word(_) if token.is_in(EDITIONS) || ends_k3s(before, token) => {
-                (Role::Variant, Some(Role::Build))
-            }
-            Token::Word(_) => (Role::Variant, Some(Role::Variant)),
-            _ if numbers == Some(Role::Prerelease) => (Role::Prerelease, numbers),
-            _ if is_stamp(rest) || (numbers.is_none() && is_revision(before, rest)) => {
-                (Role::Build, Some(Role::Build))
-            }
-            _ => (numbers.unwrap_or(Role::Variant), numbers.or(Some(Role::Variant))),
-        };
-        (token, role)
+        if !matches!(token, Token::Word(_)) {
+            let role = number_role(before, rest, inherited);
+            inherited = Some(role);
+            return (token, role);
+        }
+
+        let roles = word_roles(before, token, rest.get(1));
+        inherited = roles.following_numbers;
+        (token, roles.word)
     })
 }
 
-/// Distributions of Kubernetes count their builds as in `k3s1`.
-fn ends_k3s(before: &[Token], token: &Token) -> bool {
-    token.is_in(&["s"]) && matches!(before, [.., k, Token::Number(_)] if k.is_in(&["k"]))
+/// What a word says about itself and about the numbers after it.
+struct WordRoles {
+    word: Role,
+    following_numbers: Option<Role>,
 }
 
-/// Whether the tokens start with a commit or a date. Those are never part of a variant, whichever word comes
-/// before them.
-fn is_stamp(tokens: &[Token]) -> bool {
+fn word_roles(before: &[Token], word: &Token, next: Option<&Token>) -> WordRoles {
+    let is_numbered = matches!(next, Some(Token::Number(_) | Token::Commit));
+
+    if word.is_in(PRERELEASES) || (is_numbered && word.is_in(CHANNELS)) {
+        WordRoles { word: Role::Prerelease, following_numbers: Some(Role::Prerelease) }
+    } else if word.is_in(BUILDS) {
+        WordRoles { word: Role::Build, following_numbers: Some(Role::Build) }
+    } else if word.is_in(FILLERS) {
+        WordRoles { word: Role::Build, following_numbers: None }
+    } else if word.is_in(EDITIONS) || ends_k3s(before, word) {
+        WordRoles { word: Role::Variant, following_numbers: Some(Role::Build) }
+    } else {
+        WordRoles { word: Role::Variant, following_numbers: Some(Role::Variant) }
+    }
+}
+
+/// Returns the role of the number or commit with which `rest` starts.
+fn number_role(before: &[Token], rest: &[Token], inherited: Option<Role>) -> Role {
+    match inherited {
+        Some(Role::Prerelease) => Role::Prerelease,
+        _ if starts_with_commit_or_date(rest) => Role::Build,
+        Some(role) => role,
+        None if starts_with_revision(before, rest) => Role::Build,
+        None => Role::Variant,
+    }
+}
+
+/// Whether `word` is the `s` of a name such as `k3s` or `k0s`. These distributions of Kubernetes
+/// count their builds after it, as in `k3s1`.
+fn ends_k3s(before: &[Token], word: &Token) -> bool {
+    word.is_in(&["s"]) && matches!(before, [.., letter, Token::Number(_)] if letter.is_in(&["k"]))
+}
+
+/// Commits and dates are never part of a variant, whichever word comes before them.
+fn starts_with_commit_or_date(tokens: &[Token]) -> bool {
     match tokens {
         [Token::Commit, ..]
         | [Token::Number(2000..=2099), Token::Number(1..=12), Token::Number(1..=31), ..] => true,
@@ -175,22 +217,29 @@ fn is_stamp(tokens: &[Token]) -> bool {
 
 /// Whether a number without a word is a package's revision or a build number, as in `1.6.0-2` and
 /// `8.7-1031`. `1.6.0-17`, `1.6.0-3.12` and `1.6.0-8-jre` may name a runtime.
-fn is_revision(before: &[Token], tokens: &[Token]) -> bool {
+fn starts_with_revision(before: &[Token], tokens: &[Token]) -> bool {
+    let is_time_of_day = before.last().is_some_and(|word| word.is_in(&["t"]));
+    if is_time_of_day {
+        return true;
+    }
+
     match tokens {
-        _ if before.last().is_some_and(|word| word.is_in(&["t"])) => true,
         [Token::Number(..=10 | 100..)] => true,
-        [_, rest @ ..] => is_stamp(rest),
+        [_, rest @ ..] => starts_with_commit_or_date(rest),
         [] => false,
     }
 }
 
+/// A suffix has the lowest stage of any of its tokens, so `rc.1-alpine` is a prerelease.
 pub(super) fn stage(tokens: &[Token]) -> Stage {
-    let stage = |(_, role)| match role {
-        Role::Prerelease => Stage::Prerelease,
-        Role::Variant => Stage::Variant,
-        Role::Build => Stage::Final,
-    };
-    roles(tokens).map(stage).min().unwrap_or(Stage::Final)
+    roles(tokens)
+        .map(|(_, role)| match role {
+            Role::Prerelease => Stage::Prerelease,
+            Role::Variant => Stage::Variant,
+            Role::Build => Stage::Final,
+        })
+        .min()
+        .unwrap_or(Stage::Final)
 }
 
 /// Returns the tokens that name a variant, such as `debian` and `12` in `debian-12-r4`.
@@ -198,36 +247,45 @@ pub(super) fn variant(tokens: &[Token]) -> impl Iterator<Item = &Token> {
     roles(tokens).filter(|(_, role)| *role == Role::Variant).map(|(token, _)| token)
 }
 
-/// Returns `debian-12-r-#` and the build number 4 for `rc.1-debian-12-r4`. A commit becomes `@`.
+/// Separates what stays the same between builds from the build numbers.
+///
+/// `rc.1-debian-12-r4` gives `debian-12-r-#` and the build number 4. The prerelease is dropped, and
+/// a commit becomes `@`.
 pub(super) fn shape(tokens: &[Token]) -> (String, Vec<u128>) {
-    let (mut parts, mut builds) = (Vec::new(), Vec::new());
-    for (token, role) in roles(tokens).filter(|(_, role)| *role != Role::Prerelease) {
-        parts.push(match (token, role) {
-            (Token::Commit, _) => "@".to_owned(),
+    let mut parts = Vec::new();
+    let mut builds = Vec::new();
+    for (token, role) in roles(tokens) {
+        match (token, role) {
+            (_, Role::Prerelease) => {}
+            (Token::Commit, _) => parts.push("@".to_owned()),
             (Token::Number(number), Role::Build) => {
+                parts.push("#".to_owned());
                 builds.push(*number);
-                "#".to_owned()
             }
-            _ => token.to_string(),
-        });
+            _ => parts.push(token.to_string()),
+        }
     }
     (parts.join("-"), builds)
 }
 
-/// Whether two suffixes first differ in a number that may count builds, although Belay takes it for a
-/// part of the variant.
-pub(super) fn may_count_builds(one: &[Token], other: &[Token]) -> bool {
-    let same = one.iter().zip(other).take_while(|(one, other)| one == other).count();
-    let word = one.iter().take(same).rfind(|token| matches!(token, Token::Word(_)));
-    matches!((one.get(same), other.get(same)), (Some(Token::Number(_)), Some(Token::Number(_))))
-        && !word.is_some_and(|word| word.is_in(PLATFORMS))
+/// Whether two suffixes first differ in a number that may count builds, although Belay takes it for
+/// a part of the variant.
+pub(super) fn may_count_builds(left: &[Token], right: &[Token]) -> bool {
+    let common = left.iter().zip(right).take_while(|(left, right)| left == right).count();
+    let first_difference = (left.get(common), right.get(common));
+    let differs_in_number =
+        matches!(first_difference, (Some(Token::Number(_)), Some(Token::Number(_))));
+
+    let last_word = left.iter().take(common).rfind(|token| matches!(token, Token::Word(_)));
+    let follows_platform = last_word.is_some_and(|word| word.is_in(PLATFORMS));
+
+    differs_in_number && !follows_platform
 }
 
 /// Whether two suffixes differ only in their numbers and commits.
-pub fn is_alike(one: &str, other: &str) -> bool {
-    let words = |text| {
-        let word = |token| if let Token::Word(word) = token { Some(word) } else { None };
-        Some(tokens(text)?.into_iter().map(word).collect::<Vec<_>>())
-    };
-    words(one).is_some_and(|one| Some(one) == words(other))
+pub fn is_alike(left: &str, right: &str) -> bool {
+    let Some(left) = tokenize(left) else { return false };
+    let Some(right) = tokenize(right) else { return false };
+
+    left.iter().map(Token::word).eq(right.iter().map(Token::word))
 }

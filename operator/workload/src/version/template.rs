@@ -1,15 +1,19 @@
-//! `tag-template` derives the image tag from a release.
+//! The annotation `tag-template`, which derives the image tag from a release.
+//!
+//! An image's tag often differs from the release's: `v1.2.3` may be pushed as `1.2.3-alpine`, which
+//! the template `{version}-alpine` describes. Belay also reads a template backwards, to find out
+//! which release a running image belongs to.
 
 use std::{collections::BTreeSet, str::FromStr};
 
-use super::{InvalidRule, MAX_RULE, TagParts, TagPattern, text_rule};
+use super::{InvalidRule, MAX_RULE_LENGTH, TagParts, TagPattern, display_as_text};
 use crate::image::is_tag;
 
-const WHAT: &str = "a tag template";
-/// Limit on the release tags that one image tag is traced back to.
-const MAX_POSSIBLE: usize = 4;
+const EXPECTED: &str = "a tag template";
+/// The most release tags that one image tag is traced back to.
+const MAX_POSSIBLE_TAGS: usize = 4;
 /// The length of an abbreviated commit in Git and most build pipelines.
-const SHORT_COMMIT: usize = 7;
+const SHORT_COMMIT_LENGTH: usize = 7;
 
 /// A template for image tags, such as `{version}` or `{tag}-alpine`. `+` is not valid in an image
 /// tag and becomes `_`.
@@ -29,6 +33,7 @@ enum Piece {
 pub enum Placeholder {
     /// The version that the pattern found in the release's tag.
     Version,
+    /// The release's whole tag.
     Tag,
     /// The version up to its `+`.
     Release,
@@ -65,26 +70,26 @@ impl Placeholder {
 
     /// Returns the replacement text, or `None` if it needs an unknown commit.
     pub fn value(self, tag: &str, version: &str, commit: Option<&str>) -> Option<String> {
-        let release = version.split_once('+').map_or(version, |(release, _)| release);
+        let (release, _build) = version.split_once('+').unwrap_or((version, ""));
         let value = match self {
             Self::Version => version,
             Self::Tag => tag,
             Self::Release => release,
             Self::Dashed => return Some(version.replace('+', "-")),
-            Self::Base => TagParts::of(release)
-                .filter(|parts| parts.version().is_some_and(|version| version.is_final()))
-                .and_then(|parts| release.strip_suffix(parts.suffix))
-                .unwrap_or(release),
+            Self::Base => without_build_suffix(release),
             Self::Commit => commit?,
-            Self::ShortCommit => commit?.get(..SHORT_COMMIT)?,
+            Self::ShortCommit => commit?.get(..SHORT_COMMIT_LENGTH)?,
         };
         Some(value.replace('+', "_"))
     }
 
     /// Restores the `+` that this placeholder may have replaced in `text`.
-    fn with_plus(self, text: &str) -> String {
+    fn restore_plus(self, text: &str) -> String {
         let parts = if self == Self::Dashed { text.rsplit_once('-') } else { text.split_once('_') };
-        parts.map_or_else(|| text.to_owned(), |(release, build)| format!("{release}+{build}"))
+        match parts {
+            Some((release, build)) => format!("{release}+{build}"),
+            None => text.to_owned(),
+        }
     }
 
     fn is_commit(self) -> bool {
@@ -92,54 +97,72 @@ impl Placeholder {
     }
 }
 
+/// Removes a suffix such as `-r10`. The suffix of a prerelease or a variant stays.
+fn without_build_suffix(version: &str) -> &str {
+    let Some(parts) = TagParts::of(version) else { return version };
+
+    let is_final = parts.version().is_some_and(|parsed| parsed.is_final());
+    if is_final { version.strip_suffix(parts.suffix).unwrap_or(version) } else { version }
+}
+
 impl TagTemplate {
     /// Renders a release's image tag. Returns `None` if the tag is invalid or needs an unknown
     /// commit.
     pub fn render(&self, tag: &str, version: &str, commit: Option<&str>) -> Option<String> {
-        let mut out = String::new();
+        let mut image_tag = String::new();
         for piece in &self.pieces {
             match piece {
-                Piece::Text(text) => out.push_str(&text.replace('+', "_")),
-                Piece::Placeholder(one) => out.push_str(&one.value(tag, version, commit)?),
+                Piece::Text(text) => image_tag.push_str(&text.replace('+', "_")),
+                Piece::Placeholder(placeholder) => {
+                    image_tag.push_str(&placeholder.value(tag, version, commit)?);
+                }
             }
-            if out.len() > MAX_RULE {
+            if image_tag.len() > MAX_RULE_LENGTH {
                 return None;
             }
         }
-        is_tag(&out).then_some(out)
+
+        if is_tag(&image_tag) { Some(image_tag) } else { None }
     }
 
     /// Whether the template uses `{commit}` or `{short-commit}`.
     pub fn needs_commit(&self) -> bool {
-        self.pieces.iter().any(|piece| matches!(piece, Piece::Placeholder(one) if one.is_commit()))
+        self.pieces.iter().any(
+            |piece| matches!(piece, Piece::Placeholder(placeholder) if placeholder.is_commit()),
+        )
     }
 
     /// Recovers the version from an image tag. This works only for a template with one placeholder.
     pub fn version_in(&self, image_tag: &str, pattern: &TagPattern) -> Option<String> {
-        let (piece, middle) = self.middle(image_tag)?;
-        let middle = piece.with_plus(middle);
-        let version = match piece {
-            Placeholder::Tag => pattern.version_of(&middle)?.to_owned(),
-            _ => middle,
+        let (placeholder, value) = self.match_placeholder(image_tag)?;
+        let value = placeholder.restore_plus(value);
+        let version = match placeholder {
+            Placeholder::Tag => pattern.version_of(&value)?.to_owned(),
+            _ => value,
         };
-        (!version.is_empty()).then_some(version)
+
+        if version.is_empty() { None } else { Some(version) }
     }
 
     /// Returns the template's only placeholder, and the part of `image_tag` that it matches.
-    fn middle<'t>(&self, image_tag: &'t str) -> Option<(Placeholder, &'t str)> {
-        let mut texts = (String::new(), String::new());
-        let mut found = None;
+    /// Returns `None` for a template with several placeholders, or with one for the commit.
+    fn match_placeholder<'t>(&self, image_tag: &'t str) -> Option<(Placeholder, &'t str)> {
+        let mut before = String::new();
+        let mut after = String::new();
+        let mut only_placeholder = None;
         for piece in &self.pieces {
-            match (piece, found) {
-                (Piece::Text(text), None) => texts.0.push_str(text),
-                (Piece::Text(text), Some(_)) => texts.1.push_str(text),
-                (Piece::Placeholder(one), None) if !one.is_commit() => found = Some(*one),
+            match (piece, only_placeholder) {
+                (Piece::Text(text), None) => before.push_str(&text.replace('+', "_")),
+                (Piece::Text(text), Some(_)) => after.push_str(&text.replace('+', "_")),
+                (Piece::Placeholder(placeholder), None) if !placeholder.is_commit() => {
+                    only_placeholder = Some(*placeholder);
+                }
                 (Piece::Placeholder(_), _) => return None,
             }
         }
-        let (before, after) = (texts.0.replace('+', "_"), texts.1.replace('+', "_"));
-        let middle = image_tag.strip_prefix(before.as_str())?.strip_suffix(after.as_str())?;
-        Some((found?, middle))
+
+        let value = image_tag.strip_prefix(before.as_str())?.strip_suffix(after.as_str())?;
+        Some((only_placeholder?, value))
     }
 }
 
@@ -150,20 +173,21 @@ pub fn possible_tags(
     pattern: &TagPattern,
     template: &TagTemplate,
 ) -> BTreeSet<String> {
-    let Some((piece, middle)) = template.middle(image_tag) else { return BTreeSet::new() };
-    let spellings = [middle.to_owned(), piece.with_plus(middle)];
-    let made_it = |tag: &String| {
-        let version = pattern.version_of(tag);
-        version.and_then(|version| template.render(tag, version, None)).as_deref()
-            == Some(image_tag)
+    let Some((placeholder, value)) = template.match_placeholder(image_tag) else {
+        return BTreeSet::new();
     };
-    let tags = spellings.into_iter().flat_map(|text| match piece {
+
+    let spellings = [value.to_owned(), placeholder.restore_plus(value)];
+    let guesses = spellings.into_iter().flat_map(|text| match placeholder {
         Placeholder::Tag => vec![text],
         _ => pattern.tags_of(&text),
     });
+
     let mut possible = BTreeSet::new();
-    for tag in tags.filter(made_it) {
-        if possible.len() < MAX_POSSIBLE {
+    for tag in guesses {
+        let Some(version) = pattern.version_of(&tag) else { continue };
+        let rendered = template.render(&tag, version, None);
+        if rendered.as_deref() == Some(image_tag) && possible.len() < MAX_POSSIBLE_TAGS {
             possible.insert(tag);
         }
     }
@@ -183,16 +207,19 @@ impl FromStr for TagTemplate {
     type Err = InvalidRule;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let invalid = |problem: &str| InvalidRule::new(WHAT, text, problem);
-        if text.len() > MAX_RULE {
+        let invalid = |problem: &str| InvalidRule::new(EXPECTED, text, problem);
+        if text.len() > MAX_RULE_LENGTH {
             return Err(invalid("it is longer than 200 characters"));
         }
+
         let mut pieces = Vec::new();
         let mut rest = text;
         while !rest.is_empty() {
-            let placeholder = Placeholder::ALL.into_iter().find(|one| rest.starts_with(one.name()));
-            let (piece, tail) = if let Some(one) = placeholder {
-                (Piece::Placeholder(one), &rest[one.name().len()..])
+            let placeholder = Placeholder::ALL
+                .into_iter()
+                .find(|placeholder| rest.starts_with(placeholder.name()));
+            let (piece, tail) = if let Some(placeholder) = placeholder {
+                (Piece::Placeholder(placeholder), &rest[placeholder.name().len()..])
             } else {
                 let end = rest.find('{').unwrap_or(rest.len());
                 let (literal, tail) = rest.split_at(end);
@@ -205,10 +232,12 @@ impl FromStr for TagTemplate {
             pieces.push(piece);
             rest = tail;
         }
-        let is_made_of_the_release = pieces.iter().any(|piece| !matches!(piece, Piece::Text(_)));
-        if !is_made_of_the_release {
+
+        let has_placeholder = pieces.iter().any(|piece| !matches!(piece, Piece::Text(_)));
+        if !has_placeholder {
             return Err(invalid("it must contain a placeholder such as {version} or {tag}"));
         }
+
         let template = Self { text: text.to_owned(), pieces };
         // If even the simplest release gives an invalid tag, the literal text is wrong.
         if template.render("1", "1", Some(&"0".repeat(40))).is_none() {
@@ -221,7 +250,7 @@ impl FromStr for TagTemplate {
     }
 }
 
-text_rule!(TagTemplate);
+display_as_text!(TagTemplate);
 
 #[cfg(test)]
 mod tests {
@@ -270,7 +299,7 @@ mod tests {
     #[case("{{version}}")]
     #[case("é{version}")]
     #[case(&format!("{}{{version}}", "a".repeat(128)))]
-    fn anything_else_is_no_template(#[case] text: &str) {
+    fn invalid_template_is_rejected(#[case] text: &str) {
         text.parse::<TagTemplate>().unwrap_err();
     }
 
@@ -285,7 +314,7 @@ mod tests {
     #[case("{version}-{tag}", "1.2.3-v1.2.3", None)]
     #[case("sha-{short-commit}", "sha-1234567", None)]
     #[case("{version}", "", None)]
-    fn a_template_is_read_backwards(
+    fn version_is_recovered_from_an_image_tag(
         #[case] template: &str,
         #[case] image_tag: &str,
         #[case] expected: Option<&str>,
@@ -296,13 +325,16 @@ mod tests {
     }
 
     #[test]
-    fn the_default_is_the_documented_one() {
+    fn default_template_is_the_plain_version() {
         assert_eq!(TagTemplate::default(), "{version}".parse().unwrap());
     }
 
     proptest! {
         #[test]
-        fn nothing_panics(template in "\\PC{0,6}(\\{version\\}|\\{tag\\})?\\PC{0,6}", tag in "\\PC{0,20}") {
+        fn parsing_and_rendering_never_panic(
+            template in "\\PC{0,6}(\\{version\\}|\\{tag\\})?\\PC{0,6}",
+            tag in "\\PC{0,20}",
+        ) {
             if let Ok(template) = template.parse::<TagTemplate>() {
                 let rendered = template.render(&tag, &tag, Some(&tag));
                 prop_assert!(rendered.is_none_or(|rendered| is_tag(&rendered)));
