@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 
 use crate::{
     Element, FieldPath, Literal, Schema, Structure, decode::MAX_DEPTH, resolve::key_of, schema,
-    schema::Type,
+    schema::FieldType,
 };
 
 /// A field that an apply sets.
@@ -41,76 +41,98 @@ pub enum BodyError {
 ///
 /// Returns a [`BodyError`] if the body is invalid.
 pub fn fields_of(body: &Value, schema: Schema) -> Result<Vec<Wanted<'_>>, BodyError> {
-    let mut walk = Walk { wanted: Vec::new(), path: Vec::new() };
+    let mut collector = FieldCollector { wanted: Vec::new(), path: Vec::new() };
     if let Some(fields) = body.as_object() {
-        walk.map(fields, Some(schema.root()))?;
+        collector.visit_map(fields, Some(schema.root()))?;
     }
-    walk.wanted.sort_by(|one, other| one.path.cmp(&other.path));
+
+    let mut wanted = collector.wanted;
+    wanted.sort_by(|left, right| left.path.cmp(&right.path));
     // Drop duplicate items. The API server would reject such a body.
-    walk.wanted.dedup_by(|later, first| later.path == first.path);
-    Ok(walk.wanted)
+    wanted.dedup_by(|later, first| later.path == first.path);
+    Ok(wanted)
 }
 
-struct Walk<'b> {
+/// Walks through the body of an apply.
+struct FieldCollector<'b> {
     wanted: Vec<Wanted<'b>>,
+    /// The path of the value that is being visited.
     path: Vec<Element>,
 }
 
-impl<'b> Walk<'b> {
-    fn map(
+impl<'b> FieldCollector<'b> {
+    fn visit_map(
         &mut self,
         fields: &'b Map<String, Value>,
-        known: Option<&'static Type>,
+        map_type: Option<&'static FieldType>,
     ) -> Result<(), BodyError> {
         for (name, value) in fields {
             self.path.push(Element::field(name));
             if !schema::is_untracked(&self.path) {
-                self.value(value, known.and_then(|known| known.field(name)))?;
+                self.visit_value(value, map_type.and_then(|map_type| map_type.field(name)))?;
             }
             self.path.pop();
         }
         Ok(())
     }
 
-    fn value(&mut self, value: &'b Value, known: Option<&'static Type>) -> Result<(), BodyError> {
+    fn visit_value(
+        &mut self,
+        value: &'b Value,
+        field_type: Option<&'static FieldType>,
+    ) -> Result<(), BodyError> {
         if self.path.len() > MAX_DEPTH {
             return Err(BodyError::TooDeep);
         }
-        let structure = known.map(|known| known.structure);
+
+        let structure = field_type.map(|field_type| field_type.structure);
         match (value, structure) {
-            (_, Some(Structure::Atomic)) => self.want(Some(value)),
-            (Value::Object(fields), _) if fields.is_empty() => self.want(None),
-            (Value::Object(fields), _) => self.map(fields, known)?,
-            (Value::Array(items), Some(Structure::Associative(names))) => {
-                let item_type = known.and_then(Type::item);
+            (_, Some(Structure::Atomic)) => self.add(Some(value)),
+            (Value::Object(fields), _) if fields.is_empty() => self.add(None),
+            (Value::Object(fields), _) => self.visit_map(fields, field_type)?,
+            (Value::Array(items), Some(Structure::Associative(key_names))) => {
+                let item_type = field_type.and_then(FieldType::item);
                 for item in items {
-                    let Some(key) = key_of(item, names.iter().copied()) else {
-                        return Err(BodyError::NoKey { list: FieldPath::new(self.path.clone()) });
-                    };
-                    self.path.push(Element::Key(key));
-                    let is_whole =
-                        item_type.is_some_and(|known| known.structure == Structure::Atomic);
-                    self.want(is_whole.then_some(item));
-                    if let (Value::Object(fields), false) = (item, is_whole) {
-                        self.map(fields, item_type)?;
-                    }
-                    self.path.pop();
+                    self.visit_item(item, key_names, item_type)?;
                 }
             }
             (Value::Array(items), Some(Structure::Set)) => {
-                for item in items {
-                    let Some(literal) = Literal::scalar(item) else { continue };
-                    self.path.push(Element::Value(literal));
-                    self.want(None);
+                for member in items.iter().filter_map(Literal::scalar) {
+                    self.path.push(Element::Value(member));
+                    self.add(None);
                     self.path.pop();
                 }
             }
-            _ => self.want(Some(value)),
+            _ => self.add(Some(value)),
         }
         Ok(())
     }
 
-    fn want(&mut self, value: Option<&'b Value>) {
+    /// Visits one item of an associative list.
+    fn visit_item(
+        &mut self,
+        item: &'b Value,
+        key_names: &[&str],
+        item_type: Option<&'static FieldType>,
+    ) -> Result<(), BodyError> {
+        let Some(key) = key_of(item, key_names.iter().copied()) else {
+            return Err(BodyError::NoKey { list: FieldPath::new(self.path.clone()) });
+        };
+
+        self.path.push(Element::Key(key));
+        if item_type.is_some_and(|item_type| item_type.structure == Structure::Atomic) {
+            self.add(Some(item));
+        } else {
+            self.add(None);
+            if let Value::Object(fields) = item {
+                self.visit_map(fields, item_type)?;
+            }
+        }
+        self.path.pop();
+        Ok(())
+    }
+
+    fn add(&mut self, value: Option<&'b Value>) {
         self.wanted.push(Wanted { path: FieldPath::new(self.path.clone()), value });
     }
 }

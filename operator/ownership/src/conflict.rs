@@ -41,11 +41,13 @@ impl Ownership {
                 conflicts.push(conflict);
             }
         };
-        let version = live.get("apiVersion").and_then(Value::as_str).unwrap_or_default();
-        let before = Identity::new(BEFORE_FIRST_APPLY, Operation::Update, "", version);
+
+        let api_version = live.get("apiVersion").and_then(Value::as_str).unwrap_or_default();
+        let before_first_apply =
+            Identity::new(BEFORE_FIRST_APPLY, Operation::Update, "", api_version);
         for field in wanted.iter().filter(|field| would_change(field, live)) {
             if !self.has_entries() && field.path.value_in(live).is_some() {
-                add(field.path.clone(), &before);
+                add(field.path.clone(), &before_first_apply);
             }
             for owner in self.at(&field.path).owners {
                 let path = match owner.via {
@@ -87,50 +89,50 @@ pub struct ReportedConflict {
 }
 
 impl ReportedConflict {
-    /// Parses one item of `details.causes`.
+    /// Parses one item of `details.causes`. Its message reads like this:
+    /// `conflict with "helm" with subresource "scale" using apps/v1 at 2026-01-02T03:04:05Z`.
     ///
     /// Returns `None` for another cause type or an unrecognized message.
     pub fn of_cause(reason: &str, message: &str, field: &str) -> Option<Self> {
         if reason != FIELD_MANAGER_CONFLICT {
             return None;
         }
-        let (manager, rest) = unquoted(message.strip_prefix("conflict with ")?)?;
+
+        let (manager, rest) = unquote(message.strip_prefix("conflict with ")?)?;
         let (subresource, rest) = match rest.strip_prefix(" with subresource ") {
-            Some(rest) => unquoted(rest)?,
+            Some(rest) => unquote(rest)?,
             None => (String::new(), rest),
         };
-        let using = match rest.strip_prefix(" using ") {
-            Some(using) => Some(using),
-            None if rest.is_empty() => None,
-            None => return None,
+
+        // Only for an updater does the message go on, with its API version and perhaps its time.
+        let (operation, api_version) = if rest.is_empty() {
+            (Operation::Apply, "")
+        } else {
+            let using = rest.strip_prefix(" using ")?;
+            let (api_version, _time) = using.split_once(" at ").unwrap_or((using, ""));
+            (Operation::Update, api_version)
         };
-        // The message gives an updater's API version and, if known, its time.
-        let version =
-            using.map(|using| using.split_once(" at ").map_or(using, |(version, _)| version));
+
         Some(Self {
             manager,
-            operation: if version.is_some() { Operation::Update } else { Operation::Apply },
+            operation,
             subresource,
-            api_version: version.unwrap_or_default().to_owned(),
+            api_version: api_version.to_owned(),
             field: field.to_owned(),
         })
     }
 
     /// Parses all conflicts in a `Status`. Returns none for other objects.
     pub fn of_status(status: &Value) -> Vec<Self> {
-        let causes = status.pointer("/details/causes").and_then(Value::as_array);
-        let text = |cause: &Value, field: &str| {
-            cause.get(field).and_then(Value::as_str).unwrap_or_default().to_owned()
+        let Some(causes) = status.pointer("/details/causes").and_then(Value::as_array) else {
+            return Vec::new();
         };
+
         causes
-            .into_iter()
-            .flatten()
+            .iter()
             .filter_map(|cause| {
-                Self::of_cause(
-                    &text(cause, "reason"),
-                    &text(cause, "message"),
-                    &text(cause, "field"),
-                )
+                let text = |name: &str| cause.get(name).and_then(Value::as_str).unwrap_or_default();
+                Self::of_cause(text("reason"), text("message"), text("field"))
             })
             .collect()
     }
@@ -147,13 +149,13 @@ impl ReportedConflict {
 }
 
 /// Parses a string quoted by Go's `%q`. Returns it and the remaining text.
-fn unquoted(text: &str) -> Option<(String, &str)> {
+fn unquote(text: &str) -> Option<(String, &str)> {
     let inner = text.strip_prefix('"')?;
-    let mut out = String::new();
+    let mut unquoted = String::new();
     let mut chars = inner.char_indices();
-    while let Some((index, char)) = chars.next() {
-        let char = match char {
-            '"' => return Some((out, &inner[index + 1..])),
+    while let Some((index, character)) = chars.next() {
+        let character = match character {
+            '"' => return Some((unquoted, &inner[index + 1..])),
             '\\' => match chars.next()?.1 {
                 'a' => '\u{7}',
                 'b' => '\u{8}',
@@ -167,13 +169,14 @@ fn unquoted(text: &str) -> Option<(String, &str)> {
                 'U' => code_point(&mut chars, 8)?,
                 escaped => escaped,
             },
-            char => char,
+            character => character,
         };
-        out.push(char);
+        unquoted.push(character);
     }
     None
 }
 
+/// Reads the hex digits of an escape such as `\u200b`.
 fn code_point(chars: &mut std::str::CharIndices<'_>, digits: usize) -> Option<char> {
     let mut code = 0;
     for _ in 0..digits {
@@ -222,16 +225,16 @@ mod tests {
         "",
         ""
     )]
-    fn a_cause_is_read(
+    fn cause_gives_the_owner_and_the_field(
         #[case] message: &str,
         #[case] manager: &str,
         #[case] operation: Operation,
         #[case] subresource: &str,
         #[case] version: &str,
     ) {
-        let read = ReportedConflict::of_cause(FIELD_MANAGER_CONFLICT, message, IMAGE).unwrap();
+        let conflict = ReportedConflict::of_cause(FIELD_MANAGER_CONFLICT, message, IMAGE).unwrap();
         let identity = Identity::new(manager, operation, subresource, version);
-        assert_eq!((read.identity(), read.field.as_str()), (identity, IMAGE));
+        assert_eq!((conflict.identity(), conflict.field.as_str()), (identity, IMAGE));
     }
 
     #[rstest]
@@ -240,7 +243,7 @@ mod tests {
     #[case::an_open_quote(FIELD_MANAGER_CONFLICT, r#"conflict with "helm"#)]
     #[case::more_behind_it(FIELD_MANAGER_CONFLICT, r#"conflict with "helm" and more"#)]
     #[case::a_bad_escape(FIELD_MANAGER_CONFLICT, r#"conflict with "\xzz""#)]
-    fn other_causes_are_none(#[case] reason: &str, #[case] message: &str) {
+    fn unrecognized_cause_gives_no_conflict(#[case] reason: &str, #[case] message: &str) {
         assert_eq!(ReportedConflict::of_cause(reason, message, IMAGE), None);
     }
 
@@ -259,8 +262,8 @@ mod tests {
         let status = json!({ "details": { "causes": [
             cause(IMAGE), { "reason": "Other" }, cause(".metadata.annotations.belay.dev/release"),
         ] } });
-        let read = ReportedConflict::of_status(&status);
-        let fields: Vec<_> = read.iter().map(|conflict| conflict.field.as_str()).collect();
+        let conflicts = ReportedConflict::of_status(&status);
+        let fields: Vec<_> = conflicts.iter().map(|conflict| conflict.field.as_str()).collect();
         assert_eq!(fields, [IMAGE, ".metadata.annotations.belay.dev/release"]);
     }
 
@@ -289,7 +292,10 @@ mod tests {
     #[case::a_field_nobody_owns(json!({ "name": "app", "imagePullPolicy": "Always" }), &[])]
     #[case::its_own_field(json!({ "name": "app", "workingDir": "/b" }), &[])]
     #[case::a_new_container(json!({ "name": "new", "image": "b:1" }), &[])]
-    fn a_conflict_is_predicted(#[case] wanted: Value, #[case] expected: &[(&str, &str)]) {
+    fn only_changing_a_field_of_another_owner_conflicts(
+        #[case] wanted: Value,
+        #[case] expected: &[(&str, &str)],
+    ) {
         let entries = json!([
             entry("helm", "Update", &container(&json!({ ".": {}, "f:name": {}, "f:image": {} }))),
             entry("other", "Apply", &container(&json!({ ".": {}, "f:name": {}, "f:args": {} }))),
@@ -299,56 +305,62 @@ mod tests {
             "name": "app", "image": "a:1", "args": ["--a"], "workingDir": "/a",
             "imagePullPolicy": "IfNotPresent",
         }));
+
         let ownership = Ownership::from_value(&entries).unwrap();
         let apply = body(&wanted);
         let wanted = fields_of(&apply, Schema::Deployment).unwrap();
         let conflicts = ownership.predict(&Identity::applier("me"), &wanted, &live);
-        let found: Vec<_> = conflicts
+
+        let predicted: Vec<_> = conflicts
             .iter()
             .map(|conflict| (conflict.owner.to_string(), conflict.path.to_string()))
             .collect();
         let expected: Vec<_> = expected
             .iter()
-            .map(|(who, field)| {
+            .map(|(owner, field)| {
                 let container = ".spec.template.spec.containers[name=\"app\"]";
-                ((*who).to_owned(), format!("{container}{field}"))
+                ((*owner).to_owned(), format!("{container}{field}"))
             })
             .collect();
-        assert_eq!(found, expected);
+        assert_eq!(predicted, expected);
     }
 
     #[rstest]
     #[case::another_value("a:2", &["before-first-apply (Update) apps/v1"])]
     #[case::the_same_value("a:1", &[])]
-    fn without_entries_all_there_is_has_one_owner(#[case] image: &str, #[case] owners: &[&str]) {
+    fn untracked_object_conflicts_with_before_first_apply(
+        #[case] image: &str,
+        #[case] owners: &[&str],
+    ) {
         let live = body(&json!({ "name": "app", "image": "a:1" }));
         let apply = body(&json!({ "name": "app", "image": image, "workingDir": "/new" }));
         let wanted = fields_of(&apply, Schema::Deployment).unwrap();
         let ownership = Ownership::decode(&[]);
         let conflicts = ownership.predict(&Identity::applier("me"), &wanted, &live);
-        let found: Vec<_> = conflicts
+        let predicted: Vec<_> = conflicts
             .iter()
             .map(|conflict| {
                 let version = conflict.owner.api_version().unwrap_or_default();
                 format!("{} {version}", conflict.owner)
             })
             .collect();
-        assert_eq!(found, owners);
+        assert_eq!(predicted, owners);
     }
 
     #[test]
-    fn two_fields_of_one_whole_are_one_conflict() {
+    fn two_fields_of_one_atomic_value_are_one_conflict() {
         let fields = json!({ "f:spec": { "f:selector": {} } });
         let entries = json!([entry("helm", "Update", &fields)]);
         let ownership = Ownership::from_value(&entries).unwrap();
-        let (one, two) = (json!("1"), json!("2"));
+        let value = json!("1");
+        let other_value = json!("2");
         let label = |name: &str| {
             FieldPath::of_fields(["spec", "selector", "matchLabels"])
                 .join(crate::Element::field(name))
         };
         let wanted = [
-            Wanted { path: label("a"), value: Some(&one) },
-            Wanted { path: label("b"), value: Some(&two) },
+            Wanted { path: label("a"), value: Some(&value) },
+            Wanted { path: label("b"), value: Some(&other_value) },
         ];
         let conflicts = ownership.predict(&Identity::applier("me"), &wanted, &json!({}));
         let paths: Vec<_> = conflicts.iter().map(|conflict| conflict.path.to_string()).collect();

@@ -13,7 +13,7 @@ use serde::{
 };
 use serde_json::Value;
 
-use crate::{Element, Identity, Operation, Problem, ReadError, Undecodable, element::Step};
+use crate::{Element, Identity, Operation, Problem, ReadError, Undecodable, element::ParsedKey};
 
 /// Size limit of the JSON text, in bytes. The API server rejects requests over 3 MiB, and etcd by
 /// default over 1.5 MiB.
@@ -31,117 +31,113 @@ pub const MAX_ENTRIES: usize = 1_000;
 
 /// A node of an entry's tree. Nodes are stored in source order, so parents precede their children.
 #[derive(Debug)]
-pub(crate) struct Flat {
+pub(crate) struct FlatNode {
     pub(crate) element: Element,
     /// The parent's index, or `None` for a top-level field.
     pub(crate) parent: Option<usize>,
-    pub(crate) member: bool,
+    /// Whether the entry owns the node itself, and not only some of its descendants.
+    pub(crate) is_member: bool,
 }
 
 #[derive(Debug)]
-pub(crate) struct Decoded {
+pub(crate) struct DecodedEntry {
     pub(crate) identity: Identity,
     pub(crate) api_version: String,
     pub(crate) time: Option<Timestamp>,
-    pub(crate) nodes: Vec<Flat>,
+    pub(crate) nodes: Vec<FlatNode>,
 }
 
 /// The result of decoding. Each entry is either decoded or undecodable.
 #[derive(Debug, Default)]
 pub(crate) struct Entries {
-    pub(crate) decoded: Vec<Decoded>,
+    pub(crate) decoded: Vec<DecodedEntry>,
     pub(crate) undecodable: Vec<Undecodable>,
-    pub(crate) seen: usize,
+    /// The length of the list, including the entries beyond [`MAX_ENTRIES`].
+    pub(crate) total: usize,
 }
 
 impl Entries {
-    pub(crate) fn of_typed(entries: &[ManagedFieldsEntry]) -> Self {
-        let mut all = Self::default();
-        for entry in entries.iter().take(MAX_ENTRIES) {
-            let mut raw = RawEntry {
-                manager: text(entry.manager.as_ref()),
-                operation: text(entry.operation.as_ref()),
-                subresource: text(entry.subresource.as_ref()),
-                api_version: text(entry.api_version.as_ref()),
-                fields_type: text(entry.fields_type.as_ref()),
-                time: entry.time.as_ref().map(|time| time.0),
-                ..RawEntry::default()
-            };
-            if let Some(fields) = &entry.fields_v1 {
-                raw.read_fields(&fields.0);
-            }
-            all.add(raw);
+    pub(crate) fn from_typed(typed: &[ManagedFieldsEntry]) -> Self {
+        let mut entries = Self { total: typed.len(), ..Self::default() };
+        for entry in typed.iter().take(MAX_ENTRIES) {
+            entries.add(RawEntry::from_typed(entry));
         }
-        all.seen = entries.len();
-        all.close();
-        all
+
+        entries.report_ignored();
+        entries
     }
 
-    pub(crate) fn of_value(entries: &Value) -> Result<Self, ReadError> {
-        Self::read(entries)
+    pub(crate) fn from_value(value: &Value) -> Result<Self, ReadError> {
+        Self::from_deserializer(value).map_err(read_error)
     }
 
-    pub(crate) fn of_json(json: &[u8]) -> Result<Self, ReadError> {
+    pub(crate) fn from_json(json: &[u8]) -> Result<Self, ReadError> {
         if json.len() > MAX_JSON_BYTES {
             return Err(ReadError::TooLarge { bytes: json.len(), limit: MAX_JSON_BYTES });
         }
+
         let mut deserializer = serde_json::Deserializer::from_slice(json);
-        let entries = Self::read(&mut deserializer)?;
+        let entries = Self::from_deserializer(&mut deserializer).map_err(read_error)?;
         deserializer.end().map_err(ReadError::Json)?;
         Ok(entries)
     }
 
-    /// Decodes the entries while deserializing an enclosing object.
-    pub(crate) fn within<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let mut all = Self::default();
-        deserializer.deserialize_any(ListVisitor(&mut all))?;
-        all.close();
-        Ok(all)
-    }
-
-    fn read<'de, D: Deserializer<'de, Error = serde_json::Error>>(
+    pub(crate) fn from_deserializer<'de, D: Deserializer<'de>>(
         deserializer: D,
-    ) -> Result<Self, ReadError> {
-        Self::within(deserializer).map_err(|error| {
-            if error.is_data() { ReadError::NotAList } else { ReadError::Json(error) }
-        })
+    ) -> Result<Self, D::Error> {
+        let mut entries = Self::default();
+        deserializer.deserialize_any(ListVisitor { entries: &mut entries })?;
+
+        entries.report_ignored();
+        Ok(entries)
     }
 
     fn add(&mut self, raw: RawEntry) {
-        match raw.finish() {
+        match raw.validate() {
             Ok(entry) => self.decoded.push(entry),
-            Err(bad) => self.undecodable.push(bad),
+            Err(undecodable) => self.undecodable.push(undecodable),
         }
     }
 
-    fn close(&mut self) {
-        if let Some(ignored) = self.seen.checked_sub(MAX_ENTRIES).filter(|ignored| *ignored > 0) {
+    fn report_ignored(&mut self) {
+        if self.total > MAX_ENTRIES {
+            let ignored = self.total - MAX_ENTRIES;
             self.undecodable.push(Undecodable::new(Problem::TooManyEntries { ignored }));
         }
     }
 }
 
-fn text(text: Option<&String>) -> Text {
-    text.map_or(Text::Missing, |text| Text::Is(text.clone()))
+fn read_error(error: serde_json::Error) -> ReadError {
+    // The visitors accept any value inside the list, so only the outermost type can be wrong.
+    if error.is_data() { ReadError::NotAList } else { ReadError::Json(error) }
 }
 
+/// A field of an entry that should be a string.
 #[derive(Debug, Default)]
 enum Text {
     #[default]
     Missing,
-    Is(String),
-    Other,
+    Present(String),
+    WrongType,
 }
 
 impl Text {
+    fn from_typed(text: Option<&str>) -> Self {
+        match text {
+            Some(text) => Self::Present(text.to_owned()),
+            None => Self::Missing,
+        }
+    }
+
     fn into_string(self) -> String {
         match self {
-            Self::Is(text) => text,
-            Self::Missing | Self::Other => String::new(),
+            Self::Present(text) => text,
+            Self::Missing | Self::WrongType => String::new(),
         }
     }
 }
 
+/// An entry as it was read, before it is validated.
 #[derive(Debug, Default)]
 struct RawEntry {
     manager: Text,
@@ -150,27 +146,39 @@ struct RawEntry {
     api_version: Text,
     fields_type: Text,
     time: Option<Timestamp>,
-    fields: Tree,
+    fields: FlatTree,
     not_an_object: bool,
 }
 
 impl RawEntry {
-    fn read_fields(&mut self, fields: &Value) {
-        // A repeated `fieldsV1` replaces the first, as in other JSON parsers.
-        self.fields = Tree::default();
-        // This cannot fail: a `Value` is well-formed, and the visitor returns no errors.
-        let _: Result<bool, _> =
-            NodeSeed { tree: &mut self.fields, parent: None, depth: 0 }.deserialize(fields);
+    fn from_typed(entry: &ManagedFieldsEntry) -> Self {
+        let mut fields = FlatTree::default();
+        if let Some(fields_v1) = &entry.fields_v1 {
+            // This cannot fail: a `Value` is well-formed, and the visitor returns no errors.
+            let _: Result<bool, _> = NodeSeed::root(&mut fields).deserialize(&fields_v1.0);
+        }
+
+        Self {
+            manager: Text::from_typed(entry.manager.as_deref()),
+            operation: Text::from_typed(entry.operation.as_deref()),
+            subresource: Text::from_typed(entry.subresource.as_deref()),
+            api_version: Text::from_typed(entry.api_version.as_deref()),
+            fields_type: Text::from_typed(entry.fields_type.as_deref()),
+            time: entry.time.as_ref().map(|time| time.0),
+            fields,
+            not_an_object: false,
+        }
     }
 
-    fn finish(self) -> Result<Decoded, Undecodable> {
+    fn validate(self) -> Result<DecodedEntry, Undecodable> {
         let problem = self.problem();
         let operation_text = self.operation.into_string();
         let manager = self.manager.into_string();
         let subresource = self.subresource.into_string();
         let api_version = self.api_version.into_string();
+
         match (problem, operation_text.parse::<Operation>()) {
-            (None, Ok(operation)) => Ok(Decoded {
+            (None, Ok(operation)) => Ok(DecodedEntry {
                 identity: Identity::new(&manager, operation, &subresource, &api_version),
                 api_version,
                 time: self.time,
@@ -189,6 +197,7 @@ impl RawEntry {
         if self.not_an_object {
             return Some(Problem::NotAnObject { what: "the entry" });
         }
+
         let texts = [
             ("manager", &self.manager),
             ("operation", &self.operation),
@@ -196,31 +205,33 @@ impl RawEntry {
             ("apiVersion", &self.api_version),
             ("fieldsType", &self.fields_type),
         ];
-        if let Some((field, _)) = texts.iter().find(|(_, text)| matches!(text, Text::Other)) {
+        if let Some((field, _)) = texts.iter().find(|(_, text)| matches!(text, Text::WrongType)) {
             return Some(Problem::NotText { field });
         }
-        if let Text::Is(operation) = &self.operation
+
+        if let Text::Present(operation) = &self.operation
             && operation.parse::<Operation>().is_err()
         {
             return Some(Problem::operation(operation));
         }
         match &self.fields_type {
-            Text::Is(fields_type) if fields_type == "FieldsV1" => {}
-            Text::Is(other) => return Some(Problem::fields_type(other)),
-            Text::Missing | Text::Other => return Some(Problem::NoFieldsType),
+            Text::Present(fields_type) if fields_type == "FieldsV1" => {}
+            Text::Present(other) => return Some(Problem::fields_type(other)),
+            Text::Missing | Text::WrongType => return Some(Problem::NoFieldsType),
         }
+
         self.fields.problem.clone()
     }
 }
 
 /// The flattened tree of one entry.
 #[derive(Debug, Default)]
-struct Tree {
-    nodes: Vec<Flat>,
+struct FlatTree {
+    nodes: Vec<FlatNode>,
     problem: Option<Problem>,
 }
 
-impl Tree {
+impl FlatTree {
     /// Records the first problem and discards the nodes, since a partial tree would give wrong
     /// answers.
     fn fail(&mut self, problem: Problem) {
@@ -229,8 +240,8 @@ impl Tree {
     }
 }
 
-/// Implements the visitor methods for all scalars except strings.
-macro_rules! scalars {
+/// Implements the visitor methods for booleans and numbers, which all return `$answer`.
+macro_rules! visit_booleans_and_numbers {
     ($self:ident => $answer:expr) => {
         fn visit_bool<E>($self, _: bool) -> Result<Self::Value, E> {
             Ok($answer)
@@ -250,7 +261,10 @@ macro_rules! scalars {
     };
 }
 
-struct ListVisitor<'a>(&'a mut Entries);
+/// Reads the list of entries. Null counts as an empty list.
+struct ListVisitor<'a> {
+    entries: &'a mut Entries,
+}
 
 impl<'de> Visitor<'de> for ListVisitor<'_> {
     type Value = ();
@@ -264,13 +278,15 @@ impl<'de> Visitor<'de> for ListVisitor<'_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<(), A::Error> {
-        while self.0.seen < MAX_ENTRIES {
+        while self.entries.total < MAX_ENTRIES {
             let Some(entry) = list.next_element_seed(EntrySeed)? else { return Ok(()) };
-            self.0.seen += 1;
-            self.0.add(entry);
+            self.entries.total += 1;
+            self.entries.add(entry);
         }
+
+        // Entries beyond the limit are only counted.
         while list.next_element::<IgnoredAny>()?.is_some() {
-            self.0.seen += 1;
+            self.entries.total += 1;
         }
         Ok(())
     }
@@ -315,9 +331,9 @@ impl<'de> Visitor<'de> for EntrySeed {
                     entry.time = time.parse().ok();
                 }
                 "fieldsV1" => {
-                    entry.fields = Tree::default();
-                    let seed = NodeSeed { tree: &mut entry.fields, parent: None, depth: 0 };
-                    map.next_value_seed(seed)?;
+                    // A repeated `fieldsV1` replaces the first, as in other JSON parsers.
+                    entry.fields = FlatTree::default();
+                    map.next_value_seed(NodeSeed::root(&mut entry.fields))?;
                 }
                 _ => {
                     map.next_value::<IgnoredAny>()?;
@@ -331,7 +347,7 @@ impl<'de> Visitor<'de> for EntrySeed {
         Ok(Self::not_an_object())
     }
 
-    scalars!(self => Self::not_an_object());
+    visit_booleans_and_numbers!(self => Self::not_an_object());
 
     fn visit_str<E>(self, _: &str) -> Result<RawEntry, E> {
         Ok(Self::not_an_object())
@@ -353,7 +369,7 @@ fn skip_map<'de, A: MapAccess<'de>>(mut map: A) -> Result<(), A::Error> {
     Ok(())
 }
 
-/// Reads a string, and records any other type as `Text::Other`.
+/// Reads a string, and records any other type as `Text::WrongType`.
 struct TextSeed;
 
 impl<'de> DeserializeSeed<'de> for TextSeed {
@@ -372,29 +388,29 @@ impl<'de> Visitor<'de> for TextSeed {
     }
 
     fn visit_str<E>(self, text: &str) -> Result<Text, E> {
-        Ok(Text::Is(text.to_owned()))
+        Ok(Text::Present(text.to_owned()))
     }
 
     fn visit_unit<E>(self) -> Result<Text, E> {
         Ok(Text::Missing)
     }
 
-    scalars!(self => Text::Other);
+    visit_booleans_and_numbers!(self => Text::WrongType);
 
     fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<Text, A::Error> {
         skip_list(list)?;
-        Ok(Text::Other)
+        Ok(Text::WrongType)
     }
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Text, A::Error> {
         skip_map(map)?;
-        Ok(Text::Other)
+        Ok(Text::WrongType)
     }
 }
 
 /// Reads a node and its descendants. Returns whether the node itself is in the field set.
 struct NodeSeed<'a> {
-    tree: &'a mut Tree,
+    tree: &'a mut FlatTree,
     parent: Option<usize>,
     depth: usize,
 }
@@ -409,11 +425,35 @@ impl<'de> DeserializeSeed<'de> for NodeSeed<'_> {
         if self.tree.problem.is_some() {
             return deserializer.deserialize_ignored_any(IgnoredAny).map(|_| false);
         }
+
         deserializer.deserialize_any(self)
     }
 }
 
-impl NodeSeed<'_> {
+impl<'a> NodeSeed<'a> {
+    fn root(tree: &'a mut FlatTree) -> Self {
+        Self { tree, parent: None, depth: 0 }
+    }
+
+    /// Adds a child for `element`, and reads the map's next value into it.
+    fn read_child<'de, A: MapAccess<'de>>(
+        &mut self,
+        element: Element,
+        map: &mut A,
+    ) -> Result<(), A::Error> {
+        let index = self.tree.nodes.len();
+        self.tree.nodes.push(FlatNode { element, parent: self.parent, is_member: false });
+
+        let seed = NodeSeed { tree: &mut *self.tree, parent: Some(index), depth: self.depth + 1 };
+        let is_member = map.next_value_seed(seed)?;
+
+        // The node was discarded if a descendant had a problem.
+        if let Some(node) = self.tree.nodes.get_mut(index) {
+            node.is_member = is_member;
+        }
+        Ok(())
+    }
+
     fn not_an_object(self) -> bool {
         let what = if self.depth == 0 { "fieldsV1" } else { "a value in fieldsV1" };
         self.tree.fail(Problem::NotAnObject { what });
@@ -428,50 +468,36 @@ impl<'de> Visitor<'de> for NodeSeed<'_> {
         f.write_str("an object of fieldsV1")
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<bool, A::Error> {
-        let (mut member, mut has_children) = (false, false);
-        while let Some(step) = map.next_key_seed(StepSeed)? {
-            match step {
-                _ if self.tree.problem.is_some() => {
-                    map.next_value::<IgnoredAny>()?;
-                }
-                Ok(Step::Child(_)) if self.tree.nodes.len() >= MAX_ELEMENTS => {
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<bool, A::Error> {
+        let mut has_dot = false;
+        let mut has_children = false;
+        while let Some(key) = map.next_key_seed(KeySeed)? {
+            match key {
+                _ if self.tree.problem.is_some() => {}
+                Ok(ParsedKey::Child(_)) if self.tree.nodes.len() >= MAX_ELEMENTS => {
                     self.tree.fail(Problem::TooManyElements);
-                    map.next_value::<IgnoredAny>()?;
                 }
-                Ok(Step::Child(element)) => {
+                Ok(ParsedKey::Child(element)) => {
                     has_children = true;
-                    let index = self.tree.nodes.len();
-                    self.tree.nodes.push(Flat { element, parent: self.parent, member: false });
-                    let seed = NodeSeed {
-                        tree: &mut *self.tree,
-                        parent: Some(index),
-                        depth: self.depth + 1,
-                    };
-                    let child = map.next_value_seed(seed)?;
-                    // The node was discarded if a descendant had a problem.
-                    if let Some(node) = self.tree.nodes.get_mut(index) {
-                        node.member = child;
-                    }
+                    self.read_child(element, &mut map)?;
+                    continue;
                 }
-                Ok(kind @ (Step::Member | Step::Unknown)) => {
-                    member |= kind == Step::Member;
-                    map.next_value::<IgnoredAny>()?;
-                }
-                Err(problem) => {
-                    self.tree.fail(problem);
-                    map.next_value::<IgnoredAny>()?;
-                }
+                Ok(ParsedKey::Member) => has_dot = true,
+                Ok(ParsedKey::Unknown) => {}
+                Err(problem) => self.tree.fail(problem),
             }
+            map.next_value::<IgnoredAny>()?;
         }
-        Ok(member || !has_children)
+
+        // The format omits the `.` of a leaf.
+        Ok(has_dot || !has_children)
     }
 
     fn visit_unit<E>(self) -> Result<bool, E> {
         Ok(true)
     }
 
-    scalars!(self => self.not_an_object());
+    visit_booleans_and_numbers!(self => self.not_an_object());
 
     fn visit_str<E>(self, _: &str) -> Result<bool, E> {
         Ok(self.not_an_object())
@@ -483,24 +509,25 @@ impl<'de> Visitor<'de> for NodeSeed<'_> {
     }
 }
 
-struct StepSeed;
+/// Reads a key of `fieldsV1`.
+struct KeySeed;
 
-impl<'de> DeserializeSeed<'de> for StepSeed {
-    type Value = Result<Step, Problem>;
+impl<'de> DeserializeSeed<'de> for KeySeed {
+    type Value = Result<ParsedKey, Problem>;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
         deserializer.deserialize_str(self)
     }
 }
 
-impl Visitor<'_> for StepSeed {
-    type Value = Result<Step, Problem>;
+impl Visitor<'_> for KeySeed {
+    type Value = Result<ParsedKey, Problem>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a path element")
     }
 
     fn visit_str<E>(self, key: &str) -> Result<Self::Value, E> {
-        Ok(Step::read(key))
+        Ok(ParsedKey::parse(key))
     }
 }

@@ -40,7 +40,7 @@ impl Key {
     /// Creates a key. If a field name is repeated, the first wins.
     pub fn new(fields: impl IntoIterator<Item = (Box<str>, Literal)>) -> Self {
         let mut fields: Vec<_> = fields.into_iter().collect();
-        fields.sort_by(|(one, _), (other, _)| one.cmp(other));
+        fields.sort_by(|(left, _), (right, _)| left.cmp(right));
         fields.dedup_by(|(later, _), (first, _)| later == first);
         Self(fields.into())
     }
@@ -52,7 +52,11 @@ impl Key {
 
     /// The value of one field.
     pub fn get(&self, name: &str) -> Option<&Literal> {
-        self.fields().find_map(|(own, value)| (own == name).then_some(value))
+        self.fields().find(|(field, _)| *field == name).map(|(_, value)| value)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     /// Whether `other` has all of these fields with the same values.
@@ -63,50 +67,47 @@ impl Key {
 
 /// A parsed key of `fieldsV1`.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Step {
+pub(crate) enum ParsedKey {
     /// `.`: the enclosing node is itself in the field set.
     Member,
+    /// A key with the prefix `f:`, `k:`, `v:` or `i:`.
     Child(Element),
     /// An unknown prefix, perhaps from a later version of the format. Its subtree is skipped.
     Unknown,
 }
 
-impl Step {
-    pub(crate) fn read(key: &str) -> Result<Self, Problem> {
+impl ParsedKey {
+    pub(crate) fn parse(key: &str) -> Result<Self, Problem> {
         if key == "." {
             return Ok(Self::Member);
         }
         if key.len() > MAX_KEY_BYTES {
             return Err(Problem::LongKey { bytes: key.len() });
         }
-        let bytes = key.as_bytes();
-        if bytes.len() < 2 {
-            return Err(Problem::ShortKey { key: key.to_owned() });
-        }
-        let Some((kind, rest)) = (bytes[1] == b':').then(|| (bytes[0], &key[2..])) else {
-            return Err(Problem::missing_colon(key));
+        let prefix = match key.as_bytes() {
+            [prefix, b':', ..] => *prefix,
+            [] | [_] => return Err(Problem::ShortKey { key: key.to_owned() }),
+            _ => return Err(Problem::missing_colon(key)),
         };
-        Ok(match kind {
-            b'f' => Self::Child(Element::field(rest)),
-            b'k' => Self::Child(Element::Key(key_fields(rest).ok_or(Problem::bad_json(key))?)),
-            b'v' => {
-                Self::Child(Element::Value(Literal::from_json(rest).ok_or(Problem::bad_json(key))?))
-            }
-            b'i' => {
-                let index = rest.parse().map_err(|_| Problem::bad_index(key))?;
-                Self::Child(Element::Index(index))
-            }
-            _ => Self::Unknown,
-        })
+
+        let rest = &key[2..];
+        let element = match prefix {
+            b'f' => Element::field(rest),
+            b'k' => Element::Key(parse_key_fields(rest).ok_or_else(|| Problem::bad_json(key))?),
+            b'v' => Element::Value(Literal::from_json(rest).ok_or_else(|| Problem::bad_json(key))?),
+            b'i' => Element::Index(rest.parse().map_err(|_| Problem::bad_index(key))?),
+            _ => return Ok(Self::Unknown),
+        };
+        Ok(Self::Child(element))
     }
 }
 
-fn key_fields(json: &str) -> Option<Key> {
+fn parse_key_fields(json: &str) -> Option<Key> {
     match serde_json::from_str(json).ok()? {
         Value::Object(fields) => {
             let fields = fields
                 .iter()
-                .map(|(name, value)| (name.as_str().into(), Literal::of_parsed(value)));
+                .map(|(name, value)| (name.as_str().into(), Literal::from_value(value)));
             Some(Key::new(fields))
         }
         // The API server's decoder reads `null` as a key without fields.
@@ -129,13 +130,13 @@ mod tests {
     #[case::a_number_as_key(r#"k:{"port": 80.0}"#, Element::item("port", 80))]
     #[case::a_member_of_a_set("v: \"x\"", Element::Value("x".into()))]
     #[case::a_position("i:7", Element::Index(7))]
-    fn it_is_read(#[case] key: &str, #[case] element: Element) {
-        assert_eq!(Step::read(key), Ok(Step::Child(element)));
+    fn key_with_a_known_prefix_gives_an_element(#[case] key: &str, #[case] element: Element) {
+        assert_eq!(ParsedKey::parse(key), Ok(ParsedKey::Child(element)));
     }
 
     #[rstest]
-    #[case::dot(".", Ok(Step::Member))]
-    #[case::later_version("r:future", Ok(Step::Unknown))]
+    #[case::dot(".", Ok(ParsedKey::Member))]
+    #[case::later_version("r:future", Ok(ParsedKey::Unknown))]
     #[case::empty("", Err(Problem::ShortKey { key: String::new() }))]
     #[case::one_byte("f", Err(Problem::ShortKey { key: "f".into() }))]
     #[case::no_colon("spec", Err(Problem::missing_colon("spec")))]
@@ -144,8 +145,11 @@ mod tests {
     #[case::key_not_an_object("k:3", Err(Problem::bad_json("k:3")))]
     #[case::bad_value("v:x", Err(Problem::bad_json("v:x")))]
     #[case::no_number("i:x", Err(Problem::bad_index("i:x")))]
-    fn it_is_told_apart(#[case] key: &str, #[case] step: Result<Step, Problem>) {
-        assert_eq!(Step::read(key), step);
+    fn other_key_gives_a_marker_or_a_problem(
+        #[case] key: &str,
+        #[case] expected: Result<ParsedKey, Problem>,
+    ) {
+        assert_eq!(ParsedKey::parse(key), expected);
     }
 
     #[test]

@@ -4,17 +4,18 @@ use std::{collections::BTreeSet, fmt};
 
 use k8s_openapi::jiff::Timestamp;
 
-use crate::{FieldPath, Identity, Operation, Ownership, decode::Decoded};
+use crate::{FieldPath, Identity, Operation, Ownership, decode::DecodedEntry, tree::ROOT};
 
+/// What an entry says besides its fields, which are in the tree.
 #[derive(Debug)]
-pub(crate) struct Record {
+pub(crate) struct OwnerRecord {
     pub(crate) identity: Identity,
     api_version: String,
     time: Option<Timestamp>,
 }
 
-impl Record {
-    pub(crate) fn of(entry: &Decoded) -> Self {
+impl OwnerRecord {
+    pub(crate) fn new(entry: &DecodedEntry) -> Self {
         Self {
             identity: entry.identity.clone(),
             api_version: entry.api_version.clone(),
@@ -22,8 +23,8 @@ impl Record {
         }
     }
 
-    pub(crate) fn merge(&mut self, entry: &Decoded) {
-        // Keep the latest API version, regardless of the order in the list.
+    pub(crate) fn merge(&mut self, entry: &DecodedEntry) {
+        // The later entry wins, wherever it stands in the list.
         if (entry.time, &entry.api_version) > (self.time, &self.api_version) {
             self.time = entry.time;
             self.api_version.clone_from(&entry.api_version);
@@ -43,7 +44,7 @@ impl<'a> Entry<'a> {
         Self { ownership, index }
     }
 
-    fn record(self) -> &'a Record {
+    fn record(self) -> &'a OwnerRecord {
         &self.ownership.records[self.index]
     }
 
@@ -98,19 +99,21 @@ impl<'a> Entry<'a> {
         let tree = &self.ownership.tree;
         path.elements()
             .iter()
-            .try_fold(0, |node, element| tree.child(node, element))
+            .try_fold(ROOT, |node, element| tree.child(node, element))
             .and_then(|node| tree.mark_of(node, self.index))
-            .is_some_and(|mark| mark.member)
+            .is_some_and(|mark| mark.is_member)
     }
 
     /// Compares the owned fields with the expected ones, for example after a write.
     pub fn compare<'p>(self, wanted: impl IntoIterator<Item = &'p FieldPath>) -> Difference {
         let wanted: BTreeSet<&FieldPath> = wanted.into_iter().collect();
-        let own = self.paths();
-        let missing = wanted.iter().filter(|path| own.binary_search(path).is_err());
+        let owned = self.paths();
+
+        let missing = wanted.iter().filter(|path| owned.binary_search(path).is_err());
+        let extra = owned.iter().filter(|path| !wanted.contains(path));
         Difference {
             missing: missing.map(|path| (*path).clone()).collect(),
-            extra: own.iter().filter(|path| !wanted.contains(path)).cloned().collect(),
+            extra: extra.cloned().collect(),
         }
     }
 }
@@ -131,9 +134,9 @@ impl PartialEq for Entry<'_> {
 /// How an entry's fields differ from the expected ones. Both lists are sorted.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Difference {
-    /// Expected but not owned.
+    /// The fields that were expected, but are not owned.
     pub missing: Vec<FieldPath>,
-    /// Owned but not expected.
+    /// The fields that are owned, but were not expected.
     pub extra: Vec<FieldPath>,
 }
 

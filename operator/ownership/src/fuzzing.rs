@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use crate::{
-    Answer, Element, Entry, FieldPath, Lookup, MAX_ANSWERS, Ownership, Query, Segment, State, Via,
+    Answer, Entry, FieldPath, Lookup, MAX_ANSWERS, Ownership, Query, Segment, State, Via,
     conflict::ReportedConflict,
 };
 
@@ -23,21 +23,20 @@ const SEPARATOR: &[u8] = b"\n---\n";
 /// Panics if a printed path does not parse back, an owner appears in two classes, the order of
 /// entries changes an answer, or a lookup misses an entry's own field.
 pub fn fuzz(data: &[u8]) {
-    let newline = data.iter().position(|byte| *byte == b'\n').unwrap_or(data.len());
-    let (line, rest) = data.split_at(newline);
-    let rest = rest.get(1..).unwrap_or_default();
-    let separator = rest.windows(SEPARATOR.len()).position(|window| window == SEPARATOR);
-    let (entries, live) =
-        separator.map_or((rest, &[][..]), |at| (&rest[..at], &rest[at + SEPARATOR.len()..]));
+    let (line, rest) = split_once(data, b"\n");
+    let (entries, live) = split_once(rest, SEPARATOR);
     let line = String::from_utf8_lossy(line);
-    let query = check_query(&line);
-    let _ = ReportedConflict::of_cause("FieldManagerConflict", &line, "");
     let live: Option<Value> = serde_json::from_slice(live).ok();
+
+    let query = check_query(&line);
+    // The line also serves as a message of the API server, whose parser must not panic either.
+    let _ = ReportedConflict::of_cause("FieldManagerConflict", &line, "");
 
     let from_bytes = Ownership::from_json(entries);
     if let (Ok(ownership), Some(query)) = (&from_bytes, &query) {
         check_lookup(ownership, &ownership.lookup(query, live.as_ref()));
     }
+
     let Ok(value) = serde_json::from_slice::<Value>(entries) else { return };
     let Ok(ownership) = Ownership::from_value(&value) else {
         assert!(from_bytes.is_err(), "bytes are read where the value is not");
@@ -45,16 +44,26 @@ pub fn fuzz(data: &[u8]) {
     };
     assert!(from_bytes.is_ok(), "the value is read where bytes are not");
     check_entries(&ownership);
+
     if let Value::Array(mut entries) = value {
         entries.reverse();
         let reversed = Ownership::from_value(&Value::Array(entries)).ok();
-        check_same(&ownership, reversed.as_ref(), query.as_ref(), live.as_ref());
+        check_order_is_irrelevant(&ownership, reversed.as_ref(), query.as_ref(), live.as_ref());
+    }
+}
+
+/// The second part is empty if `data` lacks the separator.
+fn split_once<'d>(data: &'d [u8], separator: &[u8]) -> (&'d [u8], &'d [u8]) {
+    match data.windows(separator.len()).position(|window| window == separator) {
+        Some(start) => (&data[..start], &data[start + separator.len()..]),
+        None => (data, &[]),
     }
 }
 
 fn check_query(line: &str) -> Option<Query> {
     let query: Query = line.parse().ok()?;
     assert!(!query.segments().is_empty(), "an empty query");
+
     let printed = query.to_string();
     // The printed query may exceed the parser's size limit.
     if printed.len() <= crate::MAX_PATH_BYTES {
@@ -67,10 +76,12 @@ fn check_lookup(ownership: &Ownership, lookup: &Lookup<'_>) {
     assert!(!lookup.answers.is_empty(), "no answer");
     assert!(lookup.answers.len() <= MAX_ANSWERS, "too many answers");
     let sets: Vec<_> = ownership.entries().map(|entry| (entry, entry.paths())).collect();
+
     let mut paths = BTreeSet::new();
     for answer in &lookup.answers {
         assert!(paths.insert(&answer.path), "two answers for {}", answer.path);
     }
+
     for answer in lookup.answers.iter().take(MAX_PATHS) {
         check_answer(answer);
         for (entry, set) in &sets {
@@ -82,16 +93,17 @@ fn check_lookup(ownership: &Ownership, lookup: &Lookup<'_>) {
 /// Checks an answer against one owner's list of paths.
 fn check_claim(answer: &Answer<'_>, entry: Entry<'_>, set: &[FieldPath]) {
     let asked = answer.path.elements();
-    let has = |prefix: &[Element]| set.iter().any(|path| path.elements() == prefix);
-    let reaches = |prefix: &[Element]| set.iter().any(|path| path.elements().starts_with(prefix));
     let mut depth = asked.len();
-    while !reaches(&asked[..depth]) && depth > 0 {
+    while depth > 0 && !set.iter().any(|path| path.elements().starts_with(&asked[..depth])) {
         depth -= 1;
     }
+    let is_member = depth > 0 && set.iter().any(|path| path.elements() == &asked[..depth]);
+
     let owner = answer.owners.iter().find(|owner| owner.entry == entry);
     let via = owner.map(|owner| &owner.via);
-    let (parent, below) = (answer.parents.contains(&entry), answer.below.contains(&entry));
-    let is_member = depth > 0 && has(&asked[..depth]);
+    let parent = answer.parents.contains(&entry);
+    let below = answer.below.contains(&entry);
+
     match (depth == asked.len(), is_member) {
         (true, true) => {
             assert_eq!(via, Some(&Via::Field), "{} is exactly {entry:?}'s", answer.path);
@@ -116,6 +128,7 @@ fn check_answer(answer: &Answer<'_>) {
     all.sort_unstable();
     all.dedup();
     assert_eq!(all.len(), count, "one identity in two classes");
+
     let owned = !answer.owners.is_empty();
     match answer.state {
         State::Owned => assert!(owned, "owned by nobody"),
@@ -133,8 +146,8 @@ fn check_entries(ownership: &Ownership) {
             assert!(entry.has(path), "{path} is not in its entry");
             let answer = ownership.at(path);
             check_answer(&answer);
-            let found = answer.owners.iter().any(|owner| owner.entry == entry);
-            assert!(found, "{path} is not its entry's");
+            let is_owner = answer.owners.iter().any(|owner| owner.entry == entry);
+            assert!(is_owner, "{path} is not its entry's");
             check_printed(path);
         }
     }
@@ -145,33 +158,38 @@ fn check_printed(path: &FieldPath) {
     if printed.len() > crate::MAX_PATH_BYTES {
         return;
     }
+
     let query = Query::from(path);
-    let read: Result<Query, _> = printed.parse();
-    assert_eq!(read.as_ref(), Ok(&query), "{printed}");
-    let same = query.segments().iter().zip(path.elements());
-    assert!(same.clone().all(|(one, other)| matches!(one, Segment::One(one) if one == other)));
+    let parsed: Result<Query, _> = printed.parse();
+    assert_eq!(parsed.as_ref(), Ok(&query), "{printed}");
+    for (segment, element) in query.segments().iter().zip(path.elements()) {
+        assert!(matches!(segment, Segment::One(converted) if converted == element));
+    }
 }
 
-fn check_same(
+fn check_order_is_irrelevant(
     ownership: &Ownership,
     reversed: Option<&Ownership>,
     query: Option<&Query>,
     live: Option<&Value>,
 ) {
     let Some(reversed) = reversed else { panic!("reversed entries are not read") };
-    if ownership.undecodable().iter().any(|bad| bad.problem.depends_on_order()) {
+    if ownership.undecodable().iter().any(|entry| entry.problem.depends_on_order()) {
         return;
     }
     assert_eq!(ownership.undecodable(), reversed.undecodable(), "the order changes the problems");
+
     let Some(query) = query else { return };
-    let lookup = ownership.lookup(query, live);
-    let other = reversed.lookup(query, live);
+    let answers = ownership.lookup(query, live).answers;
+    let reversed_answers = reversed.lookup(query, live).answers;
+
     // Entries of different objects compare by identity.
-    for (one, other) in lookup.answers.iter().zip(&other.answers) {
-        assert_eq!(one.path, other.path, "the order changes the paths");
-        assert_eq!(one.owners, other.owners, "the order changes the owners of {}", one.path);
-        assert_eq!(one.parents, other.parents, "the order changes the claims on {}", one.path);
-        assert_eq!(one.below, other.below, "the order changes what is below {}", one.path);
+    for (answer, reversed) in answers.iter().zip(&reversed_answers) {
+        let path = &answer.path;
+        assert_eq!(*path, reversed.path, "the order changes the paths");
+        assert_eq!(answer.owners, reversed.owners, "the order changes the owners of {path}");
+        assert_eq!(answer.parents, reversed.parents, "the order changes the claims on {path}");
+        assert_eq!(answer.below, reversed.below, "the order changes what is below {path}");
     }
-    assert_eq!(lookup.answers.len(), other.answers.len(), "the order changes the answers");
+    assert_eq!(answers.len(), reversed_answers.len(), "the order changes the answers");
 }

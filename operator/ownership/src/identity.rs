@@ -128,10 +128,11 @@ pub enum Note {
 
 impl Note {
     /// `co_owned_by_apply` means that an applier also owns the field.
-    pub(crate) fn on(owner: &Identity, co_owned_by_apply: bool) -> Option<Self> {
+    pub(crate) fn for_owner(owner: &Identity, co_owned_by_apply: bool) -> Option<Self> {
         if owner.operation != Operation::Update {
             return None;
         }
+
         match owner.manager() {
             BEFORE_FIRST_APPLY => Some(Self::BeforeFirstApply),
             "ancient-changes" => Some(Self::AncientChanges),
@@ -191,6 +192,7 @@ impl FromStr for ExpectedOwner {
             },
             None => (text, None),
         };
+
         if manager.is_empty() {
             return Err(NoManager);
         }
@@ -215,14 +217,14 @@ mod tests {
     #[case::a_slash_of_the_name("a/b", "a/b", None)]
     #[case::both("a/b/Update", "a/b", Some(Operation::Update))]
     #[case::other_case_is_a_name("helm/apply", "helm/apply", None)]
-    fn an_expected_owner_is_read(
+    fn expected_owner_is_parsed_and_printed_back(
         #[case] text: &str,
         #[case] manager: &str,
         #[case] operation: Option<Operation>,
     ) {
-        let read: ExpectedOwner = text.parse().unwrap();
-        assert_eq!(read, ExpectedOwner { manager: manager.to_owned(), operation });
-        assert_eq!(read.to_string(), text);
+        let parsed: ExpectedOwner = text.parse().unwrap();
+        assert_eq!(parsed, ExpectedOwner { manager: manager.to_owned(), operation });
+        assert_eq!(parsed.to_string(), text);
     }
 
     #[rstest]
@@ -233,10 +235,16 @@ mod tests {
     }
 
     #[test]
-    fn the_version_counts_for_updates_only() {
-        let of = |operation, version| Identity::new("helm", operation, "", version);
-        assert_eq!(of(Operation::Apply, "apps/v1"), of(Operation::Apply, "apps/v1beta2"));
-        assert_ne!(of(Operation::Update, "apps/v1"), of(Operation::Update, "apps/v1beta2"));
+    fn api_version_distinguishes_only_updaters() {
+        let identity = |operation, version| Identity::new("helm", operation, "", version);
+        assert_eq!(
+            identity(Operation::Apply, "apps/v1"),
+            identity(Operation::Apply, "apps/v1beta2")
+        );
+        assert_ne!(
+            identity(Operation::Update, "apps/v1"),
+            identity(Operation::Update, "apps/v1beta2")
+        );
     }
 
     #[test]

@@ -46,7 +46,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-use crate::{decode::Entries, entry::Record, problem::shortened, tree::Tree};
+use crate::{decode::Entries, entry::OwnerRecord, tree::Tree};
 pub use crate::{
     decode::{MAX_DEPTH, MAX_ELEMENTS, MAX_ENTRIES, MAX_JSON_BYTES},
     element::{Element, Key, MAX_KEY_BYTES},
@@ -63,10 +63,24 @@ pub use crate::{
     schema::{Schema, Structure},
 };
 
+/// The decoded `managedFields` of one object, ready for lookups.
+///
+/// No result depends on the order of the entries, which the API server sorts in its own way.
+#[derive(Debug)]
+pub struct Ownership {
+    /// One record for each owner, sorted by identity. The tree refers to owners by their index
+    /// here.
+    records: Vec<OwnerRecord>,
+    tree: Tree,
+    undecodable: Vec<Undecodable>,
+    has_entries: bool,
+    schema: Schema,
+}
+
 impl Default for Ownership {
     /// The ownership of an object without entries.
     fn default() -> Self {
-        Self::of(Entries::default())
+        Self::from_entries(Entries::default())
     }
 }
 
@@ -77,26 +91,14 @@ impl Default for Ownership {
 /// Fails if the value is not a list. Other problems are in [`Ownership::undecodable`].
 impl<'de> Deserialize<'de> for Ownership {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Entries::within(deserializer).map(Self::of)
+        Entries::from_deserializer(deserializer).map(Self::from_entries)
     }
-}
-
-/// The decoded `managedFields` of one object, ready for lookups.
-///
-/// No result depends on the order of the entries, which the API server sorts in its own way.
-#[derive(Debug)]
-pub struct Ownership {
-    records: Vec<Record>,
-    tree: Tree,
-    undecodable: Vec<Undecodable>,
-    has_entries: bool,
-    schema: Schema,
 }
 
 impl Ownership {
     /// Decodes an object's entries. Invalid ones are listed in [`Self::undecodable`].
     pub fn decode(entries: &[ManagedFieldsEntry]) -> Self {
-        Self::of(Entries::of_typed(entries))
+        Self::from_entries(Entries::from_typed(entries))
     }
 
     /// Decodes the value of `metadata.managedFields`. Null means no entries.
@@ -105,7 +107,7 @@ impl Ownership {
     ///
     /// Returns [`ReadError::NotAList`] for any other value than a list or null.
     pub fn from_value(managed_fields: &Value) -> Result<Self, ReadError> {
-        Entries::of_value(managed_fields).map(Self::of)
+        Entries::from_value(managed_fields).map(Self::from_entries)
     }
 
     /// Decodes the JSON text of `metadata.managedFields`. Unlike parsing into a [`Value`], this
@@ -115,7 +117,7 @@ impl Ownership {
     ///
     /// Fails if the text is too large, is not JSON, or is not a list.
     pub fn from_json(managed_fields: &[u8]) -> Result<Self, ReadError> {
-        Entries::of_json(managed_fields).map(Self::of)
+        Entries::from_json(managed_fields).map(Self::from_entries)
     }
 
     /// Selects a schema. The default is [`Schema::Deployment`].
@@ -124,17 +126,16 @@ impl Ownership {
         Self { schema, ..self }
     }
 
-    fn of(entries: Entries) -> Self {
-        let Entries { mut decoded, mut undecodable, seen } = entries;
+    fn from_entries(entries: Entries) -> Self {
+        let Entries { mut decoded, mut undecodable, total } = entries;
         // Sort by identity, so that answers do not depend on order or time.
-        decoded.sort_by(|one, other| one.identity.cmp(&other.identity));
-        let mut records: Vec<Record> = Vec::new();
+        decoded.sort_by(|left, right| left.identity.cmp(&right.identity));
+
+        let mut records: Vec<OwnerRecord> = Vec::new();
         let mut tree = Tree::new();
-        let mut elements = 0;
+        let mut element_count = 0;
         for entry in decoded {
-            elements += entry.nodes.len();
-            if elements > MAX_ELEMENTS {
-                elements -= entry.nodes.len();
+            if element_count + entry.nodes.len() > MAX_ELEMENTS {
                 undecodable.push(Undecodable {
                     manager: entry.identity.manager().to_owned(),
                     operation: entry.identity.operation().to_string(),
@@ -143,16 +144,19 @@ impl Ownership {
                 });
                 continue;
             }
+            element_count += entry.nodes.len();
+
             match records.last_mut() {
                 // The API server never writes two entries for one identity. If there are two, the
                 // identity owns the fields of both.
                 Some(last) if last.identity == entry.identity => last.merge(&entry),
-                _ => records.push(Record::of(&entry)),
+                _ => records.push(OwnerRecord::new(&entry)),
             }
             tree.add(records.len() - 1, entry);
         }
+
         undecodable.sort();
-        Self { records, tree, undecodable, has_entries: seen > 0, schema: Schema::default() }
+        Self { records, tree, undecodable, has_entries: total > 0, schema: Schema::default() }
     }
 
     /// The owners, one per identity, sorted by manager, operation and subresource.

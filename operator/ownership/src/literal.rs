@@ -67,7 +67,7 @@ impl Literal {
     pub fn scalar(value: &Value) -> Option<Self> {
         Some(match value {
             Value::Null => Self::Null,
-            Value::Bool(bool) => Self::Bool(*bool),
+            Value::Bool(flag) => Self::Bool(*flag),
             Value::Number(number) => Self::number(number),
             Value::String(text) => Self::Text(text.as_str().into()),
             Value::Array(_) | Value::Object(_) => return None,
@@ -76,26 +76,30 @@ impl Literal {
 
     /// Parses JSON text. Trailing bytes are an error.
     pub(crate) fn from_json(text: &str) -> Option<Self> {
-        serde_json::from_str(text).ok().map(|value| Self::of_parsed(&value))
+        serde_json::from_str(text).ok().map(|value| Self::from_value(&value))
     }
 
     /// Converts a value from a JSON parser. This recurses, and relies on the parser's depth limit.
-    pub(crate) fn of_parsed(value: &Value) -> Self {
-        Self::scalar(value).unwrap_or_else(|| {
-            let mut text = String::new();
-            write_sorted(value, &mut text);
-            Self::Json(text.into())
-        })
+    pub(crate) fn from_value(value: &Value) -> Self {
+        if let Some(scalar) = Self::scalar(value) {
+            return scalar;
+        }
+
+        let mut json = String::new();
+        write_sorted(value, &mut json);
+        Self::Json(json.into())
     }
 
     fn number(number: &serde_json::Number) -> Self {
         // 2^63, the first integer that does not fit in an i64.
-        const END: f64 = 9_223_372_036_854_775_808.0;
+        const I64_END: f64 = 9_223_372_036_854_775_808.0;
+
         if let Some(integer) = number.as_i64() {
             return Self::Integer(integer);
         }
+
         let float = number.as_f64().unwrap_or_default();
-        if float.fract() == 0.0 && (-END..END).contains(&float) {
+        if float.fract() == 0.0 && (-I64_END..I64_END).contains(&float) {
             #[expect(clippy::cast_possible_truncation, reason = "whole and within the range")]
             return Self::Integer(float as i64);
         }
@@ -120,20 +124,21 @@ impl fmt::Display for Literal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Null => f.write_str("null"),
-            Self::Bool(bool) => write!(f, "{bool}"),
+            Self::Bool(flag) => write!(f, "{flag}"),
             Self::Integer(integer) => write!(f, "{integer}"),
             Self::Float(float) => write!(f, "{}", Value::from(float.0)),
-            Self::Text(text) => f.write_str(&quoted(text)),
+            Self::Text(text) => f.write_str(&quote(text)),
             Self::Json(json) => f.write_str(json),
         }
     }
 }
 
 /// Quotes text as a JSON string.
-pub(crate) fn quoted(text: &str) -> String {
+pub(crate) fn quote(text: &str) -> String {
     Value::from(text).to_string()
 }
 
+/// Writes compact JSON with sorted keys, so that equal values give equal text.
 fn write_sorted(value: &Value, out: &mut String) {
     match value {
         Value::Array(items) => {
@@ -154,34 +159,32 @@ fn write_sorted(value: &Value, out: &mut String) {
                 if index > 0 {
                     out.push(',');
                 }
-                out.push_str(&quoted(name));
+                out.push_str(&quote(name));
                 out.push(':');
                 write_sorted(value, out);
             }
             out.push('}');
         }
-        scalar => out.push_str(&Literal::of_parsed(scalar).to_string()),
+        scalar => out.push_str(&Literal::from_value(scalar).to_string()),
     }
 }
 
 /// Compares two values without recursion. Numbers are compared by value.
-pub(crate) fn same_value(one: &Value, other: &Value) -> bool {
-    let mut left = vec![(one, other)];
-    while let Some((one, other)) = left.pop() {
-        match (one, other) {
-            (Value::Array(a), Value::Array(b)) if a.len() == b.len() => {
-                left.extend(a.iter().zip(b));
+pub(crate) fn same_value(left: &Value, right: &Value) -> bool {
+    let mut pending = vec![(left, right)];
+    while let Some(pair) = pending.pop() {
+        match pair {
+            (Value::Array(left), Value::Array(right)) if left.len() == right.len() => {
+                pending.extend(left.iter().zip(right));
             }
-            (Value::Object(a), Value::Object(b)) if a.len() == b.len() => {
-                for (name, value) in a {
-                    match b.get(name) {
-                        Some(other) => left.push((value, other)),
-                        None => return false,
-                    }
+            (Value::Object(left), Value::Object(right)) if left.len() == right.len() => {
+                for (name, left_value) in left {
+                    let Some(right_value) = right.get(name) else { return false };
+                    pending.push((left_value, right_value));
                 }
             }
-            _ => match (Literal::scalar(one), Literal::scalar(other)) {
-                (Some(one), Some(other)) if one == other => {}
+            (left, right) => match (Literal::scalar(left), Literal::scalar(right)) {
+                (Some(left), Some(right)) if left == right => {}
                 _ => return false,
             },
         }
@@ -203,8 +206,8 @@ mod tests {
     #[case::a_large_whole_float("1e18", "1000000000000000000")]
     #[case::key_order(r#"{"a":1,"b":[1.0]}"#, r#"{ "b":[1], "a":1.0 }"#)]
     #[case::escapes(r#""\u0041""#, r#""A""#)]
-    fn these_are_equal(#[case] one: &str, #[case] other: &str) {
-        assert_eq!(Literal::from_json(one).unwrap(), Literal::from_json(other).unwrap());
+    fn spellings_of_one_value_are_equal(#[case] left: &str, #[case] right: &str) {
+        assert_eq!(Literal::from_json(left).unwrap(), Literal::from_json(right).unwrap());
     }
 
     #[rstest]
@@ -212,8 +215,8 @@ mod tests {
     #[case::near_floats("0.1", "0.10000000000000002")]
     #[case::null_and_text("null", "\"null\"")]
     #[case::beyond_an_integer("9223372036854775807", "9223372036854775808")]
-    fn these_differ(#[case] one: &str, #[case] other: &str) {
-        assert_ne!(Literal::from_json(one).unwrap(), Literal::from_json(other).unwrap());
+    fn similar_values_differ(#[case] left: &str, #[case] right: &str) {
+        assert_ne!(Literal::from_json(left).unwrap(), Literal::from_json(right).unwrap());
     }
 
     #[rstest]
@@ -221,16 +224,16 @@ mod tests {
     #[case::trailing_bytes("3 4")]
     #[case::not_json("app")]
     #[case::beyond_any_number("1e999")]
-    fn these_are_no_literals(#[case] text: &str) {
+    fn invalid_json_gives_no_literal(#[case] text: &str) {
         assert_eq!(Literal::from_json(text), None);
     }
 
     #[test]
     fn values_are_compared_whatever_their_key_order() {
-        let one = json!({ "a": [1, { "b": 2 }], "c": 3.0 });
-        assert!(same_value(&one, &json!({ "c": 3, "a": [1.0, { "b": 2 }] })));
-        assert!(!same_value(&one, &json!({ "c": 3, "a": [{ "b": 2 }, 1] })));
-        assert!(!same_value(&one, &json!({ "c": 3, "d": [1, { "b": 2 }] })));
+        let value = json!({ "a": [1, { "b": 2 }], "c": 3.0 });
+        assert!(same_value(&value, &json!({ "c": 3, "a": [1.0, { "b": 2 }] })));
+        assert!(!same_value(&value, &json!({ "c": 3, "a": [{ "b": 2 }, 1] })));
+        assert!(!same_value(&value, &json!({ "c": 3, "d": [1, { "b": 2 }] })));
         assert!(!same_value(&json!([1]), &json!({ "0": 1 })));
     }
 }

@@ -1,4 +1,9 @@
 //! Looks up the owners of one field.
+//!
+//! An entry does not list every field that it owns. Whoever owns an atomic value, such as
+//! `spec.selector`, also owns everything inside it. Whoever owns a container, however, does not own
+//! its image. So a lookup follows the path as far as each entry goes, and asks the schema what that
+//! last node means.
 
 use std::fmt;
 
@@ -6,7 +11,8 @@ use serde_json::Value;
 
 use crate::{
     Element, Entry, ExpectedOwner, FieldPath, Hint, Identity, Note, Operation, Ownership,
-    Structure, schema, tree::NodeId,
+    Structure, schema,
+    tree::{NodeId, ROOT},
 };
 
 /// The ownership state of a field.
@@ -96,18 +102,19 @@ impl Answer<'_> {
     /// Checks that the field is owned by `expected` and nobody else.
     pub fn expect(&self, ownership: &Ownership, expected: &ExpectedOwner) -> Expectation {
         let owners = self.owners.iter().map(|owner| owner.entry.identity());
-        let (met, unexpected): (Vec<&Identity>, Vec<_>) =
+        let (matching, unexpected): (Vec<&Identity>, Vec<_>) =
             owners.partition(|owner| expected.is(owner));
         let undecodable = ownership.undecodable().len();
-        match (met.is_empty(), unexpected.is_empty()) {
-            // An undecodable entry could hide an owner, but cannot excuse an unexpected one.
-            (_, true) if undecodable > 0 => Expectation::Undecided { undecodable },
-            (false, true) => Expectation::Met,
-            (missing, _) => Expectation::Differs {
-                unexpected: unexpected.into_iter().cloned().collect(),
-                missing,
-            },
+        let missing = matching.is_empty();
+
+        // An undecodable entry could hide an owner, but cannot excuse an unexpected one.
+        if unexpected.is_empty() && undecodable > 0 {
+            return Expectation::Undecided { undecodable };
         }
+        if unexpected.is_empty() && !missing {
+            return Expectation::Met;
+        }
+        Expectation::Differs { unexpected: unexpected.into_iter().cloned().collect(), missing }
     }
 }
 
@@ -133,12 +140,21 @@ impl Ownership {
             below: Vec::new(),
             hints,
         };
-        self.find_owners(&mut answer);
-        let applied = |owner: &Owner<'_>| owner.entry.operation() == Operation::Apply;
-        let co_owned_by_apply = answer.owners.iter().any(applied);
-        for owner in &mut answer.owners {
-            owner.note = Note::on(owner.entry.identity(), co_owned_by_apply);
+        for (owner, relation) in self.relations_to(answer.path.elements()) {
+            let entry = Entry::new(self, owner);
+            match relation {
+                Relation::Owns(via) => answer.owners.push(Owner { entry, via, note: None }),
+                Relation::OwnsAncestor => answer.parents.push(entry),
+                Relation::OwnsDescendant => answer.below.push(entry),
+            }
         }
+
+        let co_owned_by_apply =
+            answer.owners.iter().any(|owner| owner.entry.operation() == Operation::Apply);
+        for owner in &mut answer.owners {
+            owner.note = Note::for_owner(owner.entry.identity(), co_owned_by_apply);
+        }
+
         answer.state = if schema::is_untracked(answer.path.elements()) {
             State::Untracked
         } else if !self.has_entries {
@@ -151,66 +167,60 @@ impl Ownership {
         answer
     }
 
-    fn find_owners<'a>(&'a self, answer: &mut Answer<'a>) {
-        let elements = answer.path.elements();
-        let mut nodes: Vec<NodeId> = Vec::with_capacity(elements.len() + 1);
-        let mut node = Some(0);
-        for element in elements {
-            let Some(parent) = node else { break };
-            nodes.push(parent);
-            node = self.tree.child(parent, element);
-        }
-        nodes.extend(node);
+    /// Returns the index of each owner that has anything to do with the path, in ascending order.
+    fn relations_to(&self, path: &[Element]) -> Vec<(usize, Relation)> {
+        let mut is_seen = vec![false; self.records.len()];
+        let mut unseen_count = self.records.len();
+        let mut relations = Vec::new();
 
-        // Walk up from the deepest node. An owner's first mark is where its own tree ends.
-        let mut seen = vec![false; self.records.len()];
-        let mut unseen = self.records.len();
-        let mut claims: Vec<(usize, Claim)> = Vec::new();
-        for (depth, node) in nodes.iter().enumerate().rev() {
-            if unseen == 0 {
+        // Walk up from the deepest node. The first mark of an owner is then at the point where its
+        // entry leaves the path, and only that mark counts.
+        for (depth, node) in self.nodes_along(path).into_iter().enumerate().rev() {
+            if unseen_count == 0 {
                 break;
             }
-            for mark in &self.tree.node(*node).marks {
-                if std::mem::replace(&mut seen[mark.owner], true) {
+
+            let is_at_field = depth == path.len();
+            for mark in &self.tree.node(node).marks {
+                if is_seen[mark.owner] {
                     continue;
                 }
-                unseen -= 1;
-                let claim = match (depth == elements.len(), mark.member) {
-                    (true, true) => Claim::Exact,
-                    (true, false) => Claim::Below,
-                    (false, true) if self.is_whole(&elements[..depth], *node) => {
-                        Claim::Inherited(depth)
+                is_seen[mark.owner] = true;
+                unseen_count -= 1;
+
+                let relation = match (is_at_field, mark.is_member) {
+                    (true, true) => Relation::Owns(Via::Field),
+                    (true, false) => Relation::OwnsDescendant,
+                    (false, true) if self.is_atomic(&path[..depth], node) => {
+                        Relation::Owns(Via::Atomic(FieldPath::new(path[..depth].to_vec())))
                     }
-                    (false, true) => Claim::Parent,
+                    (false, true) => Relation::OwnsAncestor,
                     (false, false) => continue,
                 };
-                claims.push((mark.owner, claim));
+                relations.push((mark.owner, relation));
             }
         }
-        claims.sort_unstable_by_key(|(owner, _)| *owner);
-        for (owner, claim) in claims {
-            let entry = Entry::new(self, owner);
-            let via = match claim {
-                Claim::Exact => Via::Field,
-                Claim::Inherited(depth) => {
-                    Via::Atomic(FieldPath::new(answer.path.elements()[..depth].to_vec()))
-                }
-                Claim::Parent => {
-                    answer.parents.push(entry);
-                    continue;
-                }
-                Claim::Below => {
-                    answer.below.push(entry);
-                    continue;
-                }
-            };
-            answer.owners.push(Owner { entry, via, note: None });
+
+        relations.sort_unstable_by_key(|(owner, _)| *owner);
+        relations
+    }
+
+    /// Returns the root and the node of each element, as far as the tree has them.
+    fn nodes_along(&self, path: &[Element]) -> Vec<NodeId> {
+        let mut nodes = Vec::with_capacity(path.len() + 1);
+        let mut node = ROOT;
+        nodes.push(node);
+        for element in path {
+            let Some(child) = self.tree.child(node, element) else { break };
+            nodes.push(child);
+            node = child;
         }
+        nodes
     }
 
     /// Whether owning this node means owning everything below it. If the schema does not say,
     /// assume so when nobody owns a descendant: granular values usually have owned parts.
-    fn is_whole(&self, path: &[Element], node: NodeId) -> bool {
+    fn is_atomic(&self, path: &[Element], node: NodeId) -> bool {
         match self.schema.structure_at(path) {
             Some(Structure::Atomic) => true,
             Some(Structure::Granular | Structure::Associative(_) | Structure::Set) => false,
@@ -219,10 +229,11 @@ impl Ownership {
     }
 }
 
-enum Claim {
-    Exact,
-    Below,
-    /// Through the atomic node at this depth.
-    Inherited(usize),
-    Parent,
+/// What an entry has to do with a field.
+enum Relation {
+    Owns(Via),
+    /// The entry owns something that contains the field, but that is not atomic.
+    OwnsAncestor,
+    /// The entry owns only something inside the field.
+    OwnsDescendant,
 }

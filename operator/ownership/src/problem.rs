@@ -84,23 +84,23 @@ impl Problem {
     }
 
     pub(crate) fn missing_colon(key: &str) -> Self {
-        Self::MissingColon { key: shortened(key) }
+        Self::MissingColon { key: truncate(key) }
     }
 
     pub(crate) fn bad_json(key: &str) -> Self {
-        Self::BadJson { key: shortened(key) }
+        Self::BadJson { key: truncate(key) }
     }
 
     pub(crate) fn bad_index(key: &str) -> Self {
-        Self::BadIndex { key: shortened(key) }
+        Self::BadIndex { key: truncate(key) }
     }
 
     pub(crate) fn operation(operation: &str) -> Self {
-        Self::Operation { operation: shortened(operation) }
+        Self::Operation { operation: truncate(operation) }
     }
 
     pub(crate) fn fields_type(fields_type: &str) -> Self {
-        Self::FieldsType { fields_type: shortened(fields_type) }
+        Self::FieldsType { fields_type: truncate(fields_type) }
     }
 }
 
@@ -132,7 +132,7 @@ impl Undecodable {
 impl fmt::Display for Undecodable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let manager = if self.manager.is_empty() { "(no manager)" } else { &self.manager };
-        write!(f, "{}: {}", shortened(manager), self.problem)
+        write!(f, "{}: {}", truncate(manager), self.problem)
     }
 }
 
@@ -156,7 +156,7 @@ pub enum ReadError {
 }
 
 /// Truncates text to 80 characters for an error message.
-pub(crate) fn shortened(text: &str) -> String {
+pub(crate) fn truncate(text: &str) -> String {
     const MAX_CHARS: usize = 80;
     match text.char_indices().nth(MAX_CHARS) {
         Some((end, _)) => format!("{}…", &text[..end]),

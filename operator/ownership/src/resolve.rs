@@ -1,5 +1,9 @@
-//! Resolves a query to paths. Handles indices, partial keys, wildcards, and unquoted names with
-//! dots.
+//! Resolves a query to paths.
+//!
+//! `managedFields` names a list item by its whole key, as in
+//! `ports[containerPort=80,protocol="TCP"]`. People type `ports[0]`, `ports[containerPort=80]` or
+//! `ports[*]`, and they forget to quote names with dots. This module finds the paths that they
+//! mean, with the help of the entries, the schema and the live object.
 
 use std::{collections::BTreeSet, fmt};
 
@@ -8,13 +12,16 @@ use serde_json::Value;
 use crate::{
     Answer, Element, FieldPath, Literal, Ownership, Query, Segment, Structure,
     element::Key,
-    path::{has_key, is_plain, step},
-    schema::{self, Type},
-    tree::NodeId,
+    path::{child_value, has_key, is_plain},
+    schema::{self, FieldType},
+    tree::{NodeId, ROOT},
 };
 
-/// Limit on the answers to one query.
+/// The most answers that one query gives.
 pub const MAX_ANSWERS: usize = 5_000;
+
+/// The most parts that are joined to an unquoted name with dots.
+const MAX_JOINED: usize = 16;
 
 /// The result of a query, with one answer per matching path.
 #[derive(Debug, Clone)]
@@ -71,13 +78,31 @@ impl fmt::Display for Hint {
 
 /// A partly resolved path.
 struct Cursor<'a> {
+    /// The path so far.
     elements: Vec<Element>,
     /// The index of the query's next segment.
-    at: usize,
+    next_segment: usize,
+    /// The node at this path, if any entry has it.
     node: Option<NodeId>,
+    /// The value at this path, if the live object has it.
     live: Option<&'a Value>,
-    known: Option<&'static Type>,
+    /// The type at this path, if the schema has it.
+    field_type: Option<&'static FieldType>,
     hints: Vec<Hint>,
+}
+
+impl<'a> Cursor<'a> {
+    fn structure(&self) -> Option<Structure> {
+        self.field_type.map(|field_type| field_type.structure)
+    }
+
+    fn live_items(&self) -> impl Iterator<Item = &'a Value> + use<'a> {
+        self.live.and_then(Value::as_array).into_iter().flatten()
+    }
+
+    fn live_child(&self, element: &Element) -> Option<&'a Value> {
+        child_value(self.live?, element)
+    }
 }
 
 impl Ownership {
@@ -89,56 +114,60 @@ impl Ownership {
         let segments = query.segments();
         let mut answers = Vec::new();
         let mut truncated = false;
-        let mut open = vec![Cursor {
+        let mut stack = vec![Cursor {
             elements: Vec::with_capacity(segments.len()),
-            at: 0,
-            node: Some(0),
+            next_segment: 0,
+            node: Some(ROOT),
             live,
-            known: Some(self.schema.root()),
+            field_type: Some(self.schema.root()),
             hints: Vec::new(),
         }];
-        while let Some(cursor) = open.pop() {
+
+        while let Some(cursor) = stack.pop() {
             if answers.len() == MAX_ANSWERS {
                 truncated = true;
                 break;
             }
-            let Some(segment) = segments.get(cursor.at) else {
+            let Some(segment) = segments.get(cursor.next_segment) else {
                 let path = FieldPath::new(cursor.elements);
                 answers.push(self.answer(path, cursor.live, cursor.hints));
                 continue;
             };
-            let start = open.len();
+
+            let first_new = stack.len();
             match segment {
                 Segment::One(Element::Field(name)) => {
-                    open.push(self.descend_field(cursor, name, segments));
+                    stack.push(self.descend_field(cursor, name, segments));
                 }
-                Segment::One(Element::Key(key)) => self.descend_items(&cursor, key, &mut open),
+                Segment::One(Element::Key(key)) => self.descend_items(&cursor, key, &mut stack),
                 Segment::One(element @ Element::Value(_)) => {
-                    open.push(self.descend(cursor, element.clone(), 1));
+                    stack.push(self.descend(cursor, element.clone(), 1));
                 }
                 Segment::One(Element::Index(index)) => {
-                    open.push(self.descend_index(cursor, *index));
+                    stack.push(self.descend_index(cursor, *index));
                 }
-                Segment::All => self.descend_all(cursor, segments.len(), &mut open),
+                Segment::All => self.descend_all(cursor, segments.len(), &mut stack),
             }
+
             // Limit the cursors too, so that they cannot outgrow the answers.
-            if open.len() - start > MAX_ANSWERS {
-                open.truncate(start + MAX_ANSWERS);
+            if stack.len() - first_new > MAX_ANSWERS {
+                stack.truncate(first_new + MAX_ANSWERS);
                 truncated = true;
             }
-            // `open` is a stack, so reverse the new cursors to keep their order.
-            open[start..].reverse();
+            // Reverse the new cursors, so that they are popped in their original order.
+            stack[first_new..].reverse();
         }
+
         Lookup { answers, truncated }
     }
 
-    /// Descends by one element, consuming `segments` segments of the query.
-    fn descend<'a>(&self, mut cursor: Cursor<'a>, element: Element, segments: usize) -> Cursor<'a> {
-        cursor.node = cursor.node.and_then(|node| self.tree.child(node, &element));
-        cursor.live = cursor.live.and_then(|live| step(live, &element));
-        cursor.known = cursor.known.and_then(|known| known.step(&element));
+    /// Descends by one element, which stands for `consumed` segments of the query.
+    fn descend<'a>(&self, mut cursor: Cursor<'a>, element: Element, consumed: usize) -> Cursor<'a> {
+        cursor.node = self.child_node(&cursor, &element);
+        cursor.live = cursor.live_child(&element);
+        cursor.field_type = cursor.field_type.and_then(|parent| parent.child(&element));
         cursor.elements.push(element);
-        cursor.at += segments;
+        cursor.next_segment += consumed;
         cursor
     }
 
@@ -154,160 +183,200 @@ impl Ownership {
         segments: &[Segment],
     ) -> Cursor<'a> {
         let element = Element::field(name);
+        let following = &segments[cursor.next_segment + 1..];
         let mut parts = vec![name];
-        parts.extend(segments[cursor.at + 1..].iter().map_while(|segment| match segment {
+        parts.extend(following.iter().map_while(|segment| match segment {
             Segment::One(Element::Field(next)) if is_plain(next) => Some(next.as_ref()),
             _ => None,
         }));
+
         if parts.len() > 1 && is_plain(name) && !self.has_grandchild(&cursor, &element, parts[1]) {
-            let longest = (2..=parts.len().min(MAX_JOINED)).rev();
-            let mut joined = longest.map(|count| (count, parts[..count].join(".")));
-            let found = joined.find(|(_, name)| self.has_field(&cursor, &Element::field(name)));
-            if let Some((count, name)) = found {
-                let mut cursor = self.descend(cursor, Element::field(&name), count);
-                cursor.hints.push(Hint::QuoteName { name });
-                return cursor;
+            // The longest name that exists wins.
+            for count in (2..=parts.len().min(MAX_JOINED)).rev() {
+                let name = parts[..count].join(".");
+                let joined = Element::field(&name);
+                if self.has_child(&cursor, &joined) {
+                    let mut cursor = self.descend(cursor, joined, count);
+                    cursor.hints.push(Hint::QuoteName { name });
+                    return cursor;
+                }
             }
         }
+
         self.descend(cursor, element, 1)
     }
 
-    fn has_field(&self, cursor: &Cursor<'_>, element: &Element) -> bool {
-        cursor.node.is_some_and(|node| self.tree.child(node, element).is_some())
-            || cursor.live.is_some_and(|live| step(live, element).is_some())
+    fn has_child(&self, cursor: &Cursor<'_>, element: &Element) -> bool {
+        self.child_node(cursor, element).is_some() || cursor.live_child(element).is_some()
     }
 
-    fn has_grandchild(&self, cursor: &Cursor<'_>, element: &Element, next: &str) -> bool {
-        let next = Element::field(next);
-        let node = cursor.node.and_then(|node| self.tree.child(node, element));
-        node.is_some_and(|node| self.tree.child(node, &next).is_some())
-            || cursor
-                .live
-                .and_then(|live| step(live, element))
-                .is_some_and(|live| step(live, &next).is_some())
+    fn has_grandchild(&self, cursor: &Cursor<'_>, child: &Element, grandchild: &str) -> bool {
+        let grandchild = Element::field(grandchild);
+        let child_node = self.child_node(cursor, child);
+        if child_node.is_some_and(|node| self.tree.child(node, &grandchild).is_some()) {
+            return true;
+        }
+
+        cursor.live_child(child).is_some_and(|live| child_value(live, &grandchild).is_some())
     }
 
     /// Descends into every item that matches the key. A complete key matches at most one.
-    fn descend_items<'a>(&self, cursor: &Cursor<'a>, key: &Key, open: &mut Vec<Cursor<'a>>) {
-        let names = self.key_names(cursor);
-        let is_whole = match cursor.known.map(|known| known.structure) {
+    fn descend_items<'a>(&self, cursor: &Cursor<'a>, key: &Key, stack: &mut Vec<Cursor<'a>>) {
+        let is_complete = match cursor.structure() {
             Some(Structure::Associative(names)) => names.iter().all(|name| key.get(name).is_some()),
             _ => false,
         };
-        let mut items: BTreeSet<Key> = BTreeSet::new();
-        if !is_whole {
-            for element in self.children(cursor) {
-                if let Element::Key(child) = element
-                    && key.is_part_of(child)
-                {
-                    items.insert(child.clone());
-                }
-            }
-            for item in live_items(cursor).filter(|item| has_key(item, key)) {
-                let own = key_of(item, names.iter().map(AsRef::as_ref));
-                items.insert(own.filter(|own| key.is_part_of(own)).unwrap_or_else(|| key.clone()));
-            }
+
+        let mut keys = if is_complete { BTreeSet::new() } else { self.complete_key(cursor, key) };
+        if keys.is_empty() {
+            keys.insert(key.clone());
         }
-        if items.is_empty() {
-            items.insert(key.clone());
-        }
-        let found: Vec<_> = items.into_iter().map(|key| (Element::Key(key), None)).collect();
-        self.descend_each(cursor, found, open);
+
+        let children = keys.into_iter().map(|key| (Element::Key(key), None)).collect();
+        self.descend_each(cursor, children, stack);
     }
 
+    /// Returns the keys of all items that match a partial key, in the entries or the live object.
+    fn complete_key(&self, cursor: &Cursor<'_>, partial: &Key) -> BTreeSet<Key> {
+        let mut keys = BTreeSet::new();
+        for element in self.children(cursor) {
+            if let Element::Key(key) = element
+                && partial.is_part_of(key)
+            {
+                keys.insert(key.clone());
+            }
+        }
+
+        let names = self.key_names(cursor);
+        for item in cursor.live_items().filter(|item| has_key(item, partial)) {
+            match key_of(item, names.iter().map(AsRef::as_ref)) {
+                Some(key) if partial.is_part_of(&key) => keys.insert(key),
+                // The query selects the item by a field that is not part of its key.
+                _ => keys.insert(partial.clone()),
+            };
+        }
+        keys
+    }
+
+    /// Descends into the item at an index. If the list identifies its items by key or by value, the
+    /// live object must say which item that is.
     fn descend_index<'a>(&self, mut cursor: Cursor<'a>, index: i64) -> Cursor<'a> {
         let kind = self.list_kind(&cursor);
         let mut element = Element::Index(index);
         if kind != ListKind::Positions {
-            let item = cursor.live.and_then(|live| step(live, &element));
-            match item.and_then(|item| self.name_item(&cursor, kind, item)) {
-                Some(named) => element = named,
+            let item = cursor.live_child(&element);
+            match item.and_then(|item| self.identify_item(&cursor, kind, item)) {
+                Some(identified) => element = identified,
                 None if cursor.live.is_some_and(Value::is_array) => {
                     cursor.hints.push(Hint::NoSuchPosition { index });
                 }
                 None => cursor.hints.push(Hint::PositionNeedsObject { index }),
             }
         }
+
         self.descend(cursor, element, 1)
     }
 
-    fn descend_all<'a>(&self, mut cursor: Cursor<'a>, end: usize, open: &mut Vec<Cursor<'a>>) {
-        let mut seen: BTreeSet<Element> = BTreeSet::new();
-        let mut found: Vec<(Element, Option<&Value>)> = Vec::new();
-        let kind = self.list_kind(&cursor);
-        let mut add = |element: Element, live| {
-            if seen.insert(element.clone()) {
-                found.push((element, live));
-            }
-        };
+    /// Descends into all children: first those of the live object, then those that only the entries
+    /// have. If there are none, the query ends here.
+    fn descend_all<'a>(
+        &self,
+        mut cursor: Cursor<'a>,
+        segment_count: usize,
+        stack: &mut Vec<Cursor<'a>>,
+    ) {
+        let mut children: Vec<(Element, Option<&Value>)> = Vec::new();
         if let Some(fields) = cursor.live.and_then(Value::as_object) {
-            fields.iter().for_each(|(name, value)| add(Element::field(name), Some(value)));
+            children.extend(fields.iter().map(|(name, value)| (Element::field(name), Some(value))));
         }
-        for (index, item) in (0_i64..).zip(live_items(&cursor)) {
-            let named = self.name_item(&cursor, kind, item);
-            add(named.unwrap_or(Element::Index(index)), Some(item));
+        let kind = self.list_kind(&cursor);
+        for (index, item) in (0_i64..).zip(cursor.live_items()) {
+            let element = self.identify_item(&cursor, kind, item).unwrap_or(Element::Index(index));
+            children.push((element, Some(item)));
         }
-        self.children(&cursor).for_each(|element| add(element.clone(), None));
-        if found.is_empty() {
-            cursor.at = end;
+        children.extend(self.children(&cursor).map(|element| (element.clone(), None)));
+
+        let mut seen = BTreeSet::new();
+        children.retain(|(element, _)| seen.insert(element.clone()));
+
+        if children.is_empty() {
+            cursor.next_segment = segment_count;
             cursor.hints.push(Hint::NothingBelow);
-            open.push(cursor);
+            stack.push(cursor);
         } else {
-            self.descend_each(&cursor, found, open);
+            self.descend_each(&cursor, children, stack);
         }
     }
 
-    /// Adds one cursor per element, reusing live values that the caller has already found.
+    /// Adds one cursor for each child. A child comes with its live value if the caller has already
+    /// found that, which saves searching the list again.
     fn descend_each<'a>(
         &self,
         cursor: &Cursor<'a>,
-        found: Vec<(Element, Option<&'a Value>)>,
-        open: &mut Vec<Cursor<'a>>,
+        children: Vec<(Element, Option<&'a Value>)>,
+        stack: &mut Vec<Cursor<'a>>,
     ) {
         // Take one more than the limit, so that the caller notices the truncation.
-        for (element, live) in found.into_iter().take(MAX_ANSWERS + 1) {
+        for (element, live) in children.into_iter().take(MAX_ANSWERS + 1) {
+            let node = self.child_node(cursor, &element);
+            let live = live.or_else(|| cursor.live_child(&element));
+            let field_type = cursor.field_type.and_then(|parent| parent.child(&element));
+
             let mut elements = Vec::with_capacity(cursor.elements.capacity());
             elements.extend_from_slice(&cursor.elements);
-            let known = cursor.known.and_then(|known| known.step(&element));
-            let node = cursor.node.and_then(|node| self.tree.child(node, &element));
-            let live = live.or_else(|| cursor.live.and_then(|live| step(live, &element)));
             elements.push(element);
-            let (at, hints) = (cursor.at + 1, cursor.hints.clone());
-            open.push(Cursor { elements, at, node, live, known, hints });
+
+            stack.push(Cursor {
+                elements,
+                next_segment: cursor.next_segment + 1,
+                node,
+                live,
+                field_type,
+                hints: cursor.hints.clone(),
+            });
         }
     }
 
+    fn child_node(&self, cursor: &Cursor<'_>, element: &Element) -> Option<NodeId> {
+        self.tree.child(cursor.node?, element)
+    }
+
+    /// The children that the entries have at the cursor.
     fn children(&self, cursor: &Cursor<'_>) -> impl Iterator<Item = &Element> {
         cursor.node.into_iter().flat_map(|node| self.tree.node(node).children.keys())
     }
 
     /// Finds out how a list's items are identified, from the schema or else from the entries.
     fn list_kind(&self, cursor: &Cursor<'_>) -> ListKind {
-        match cursor.known.map(|known| known.structure) {
+        match cursor.structure() {
             Some(Structure::Associative(_)) => return ListKind::Keys,
             Some(Structure::Set) => return ListKind::Values,
             Some(Structure::Atomic | Structure::Granular) | None => {}
         }
-        let named = self.children(cursor).find_map(|element| match element {
+
+        let in_entries = self.children(cursor).find_map(|element| match element {
             Element::Key(_) => Some(ListKind::Keys),
             Element::Value(_) => Some(ListKind::Values),
             Element::Field(_) | Element::Index(_) => None,
         });
-        named.unwrap_or(ListKind::Positions)
+        in_entries.unwrap_or(ListKind::Positions)
     }
 
+    /// Returns the names of a list's key fields, from the schema or else from the entries.
     fn key_names(&self, cursor: &Cursor<'_>) -> Vec<Box<str>> {
-        if let Some(Structure::Associative(names)) = cursor.known.map(|known| known.structure) {
+        if let Some(Structure::Associative(names)) = cursor.structure() {
             return names.iter().map(|name| (*name).into()).collect();
         }
-        let keys = self.children(cursor).find_map(|element| match element {
+
+        let in_entries = self.children(cursor).find_map(|element| match element {
             Element::Key(key) => Some(key.fields().map(|(name, _)| name.into()).collect()),
             Element::Field(_) | Element::Value(_) | Element::Index(_) => None,
         });
-        keys.unwrap_or_default()
+        in_entries.unwrap_or_default()
     }
 
-    fn name_item(&self, cursor: &Cursor<'_>, kind: ListKind, item: &Value) -> Option<Element> {
+    /// Returns the element by which `managedFields` refers to a live item.
+    fn identify_item(&self, cursor: &Cursor<'_>, kind: ListKind, item: &Value) -> Option<Element> {
         match kind {
             ListKind::Keys => {
                 let names = self.key_names(cursor);
@@ -319,18 +388,12 @@ impl Ownership {
     }
 }
 
-/// Limit on the parts of an unquoted dotted name.
-const MAX_JOINED: usize = 16;
-
+/// What identifies the items of a list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ListKind {
     Keys,
     Values,
     Positions,
-}
-
-fn live_items<'a>(cursor: &Cursor<'a>) -> impl Iterator<Item = &'a Value> + use<'a> {
-    cursor.live.and_then(Value::as_array).into_iter().flatten()
 }
 
 /// Returns the key of a live item. A missing key field gets its default, or is omitted.
@@ -343,7 +406,7 @@ pub(crate) fn key_of<'n>(item: &Value, names: impl Iterator<Item = &'n str>) -> 
         };
         Some((name.into(), value))
     });
+
     let key = Key::new(fields);
-    let is_named = key.fields().len() > 0;
-    is_named.then_some(key)
+    if key.is_empty() { None } else { Some(key) }
 }

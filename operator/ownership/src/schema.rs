@@ -2,7 +2,7 @@
 //! `x-kubernetes-map-type`, as of Kubernetes 1.37.
 //!
 //! In `managedFields`, an atomic list looks the same as a map that was empty when it was written.
-//! For fields missing from this table, the other entries decide.
+//! This table tells them apart. For a field that it lacks, a lookup guesses from the other entries.
 
 use crate::Element;
 
@@ -29,16 +29,19 @@ pub enum Structure {
     Set,
 }
 
+/// A node of the schema.
 #[derive(Debug)]
-pub(crate) struct Type {
+pub(crate) struct FieldType {
     pub(crate) structure: Structure,
+    /// The types of a struct's fields.
     fields: &'static [(&'static str, &'static Self)],
+    /// The type of a list's items.
     item: Option<&'static Self>,
 }
 
-impl Type {
+impl FieldType {
     /// Returns a child's type, if the table has it.
-    pub(crate) fn step(&self, element: &Element) -> Option<&'static Self> {
+    pub(crate) fn child(&self, element: &Element) -> Option<&'static Self> {
         match element {
             Element::Field(name) => self.field(name),
             Element::Key(_) | Element::Value(_) | Element::Index(_) => self.item,
@@ -46,7 +49,7 @@ impl Type {
     }
 
     pub(crate) fn field(&self, name: &str) -> Option<&'static Self> {
-        self.fields.iter().find_map(|(own, field)| (*own == name).then_some(*field))
+        self.fields.iter().find(|(field, _)| *field == name).map(|(_, field_type)| *field_type)
     }
 
     pub(crate) fn item(&self) -> Option<&'static Self> {
@@ -55,20 +58,20 @@ impl Type {
 }
 
 impl Schema {
-    pub(crate) fn root(self) -> &'static Type {
+    pub(crate) fn root(self) -> &'static FieldType {
         match self {
             Self::Deployment => &DEPLOYMENT,
             Self::Metadata => &OBJECT,
         }
     }
 
-    pub(crate) fn type_at(self, path: &[Element]) -> Option<&'static Type> {
-        path.iter().try_fold(self.root(), Type::step)
+    pub(crate) fn type_at(self, path: &[Element]) -> Option<&'static FieldType> {
+        path.iter().try_fold(self.root(), FieldType::child)
     }
 
     /// Returns the structure of the field at a path, if the schema describes it.
     pub fn structure_at(self, path: &[Element]) -> Option<Structure> {
-        self.type_at(path).map(|found| found.structure)
+        self.type_at(path).map(|field_type| field_type.structure)
     }
 }
 
@@ -96,44 +99,44 @@ const UNTRACKED_METADATA: [&str; 9] = [
 
 /// Returns the API server's default for an omitted key field.
 pub(crate) fn default_of_key(name: &str) -> Option<&'static str> {
-    (name == "protocol").then_some("TCP")
+    if name == "protocol" { Some("TCP") } else { None }
 }
 
-type Fields = &'static [(&'static str, &'static Type)];
+type Fields = &'static [(&'static str, &'static FieldType)];
 
-const fn granular(fields: Fields) -> Type {
-    Type { structure: Structure::Granular, fields, item: None }
+const fn granular(fields: Fields) -> FieldType {
+    FieldType { structure: Structure::Granular, fields, item: None }
 }
 
-const fn list(keys: &'static [&'static str], item: &'static Type) -> Type {
-    Type { structure: Structure::Associative(keys), fields: &[], item: Some(item) }
+const fn list(keys: &'static [&'static str], item: &'static FieldType) -> FieldType {
+    FieldType { structure: Structure::Associative(keys), fields: &[], item: Some(item) }
 }
 
 /// A granular map, or a struct whose fields the table does not describe.
-static MAP: Type = granular(&[]);
-static ATOMIC: Type = Type { structure: Structure::Atomic, fields: &[], item: None };
-static SET: Type = Type { structure: Structure::Set, fields: &[], item: None };
-static OWNERS: Type = list(&["uid"], &ATOMIC);
-static NAMED: Type = list(&["name"], &MAP);
+static MAP: FieldType = granular(&[]);
+static ATOMIC: FieldType = FieldType { structure: Structure::Atomic, fields: &[], item: None };
+static SET: FieldType = FieldType { structure: Structure::Set, fields: &[], item: None };
+static OWNERS: FieldType = list(&["uid"], &ATOMIC);
+static NAMED: FieldType = list(&["name"], &MAP);
 
-static METADATA: Type = granular(&[
+static METADATA: FieldType = granular(&[
     ("annotations", &MAP),
     ("finalizers", &SET),
     ("labels", &MAP),
     ("ownerReferences", &OWNERS),
 ]);
-static OBJECT: Type = granular(&[("metadata", &METADATA)]);
+static OBJECT: FieldType = granular(&[("metadata", &METADATA)]);
 
-static DEPLOYMENT: Type =
+static DEPLOYMENT: FieldType =
     granular(&[("metadata", &METADATA), ("spec", &SPEC), ("status", &STATUS)]);
-static SPEC: Type =
+static SPEC: FieldType =
     granular(&[("selector", &ATOMIC), ("strategy", &STRATEGY), ("template", &TEMPLATE)]);
-static STRATEGY: Type = granular(&[("rollingUpdate", &MAP)]);
-static STATUS: Type = granular(&[("conditions", &CONDITIONS)]);
-static CONDITIONS: Type = list(&["type"], &MAP);
-static TEMPLATE: Type = granular(&[("metadata", &METADATA), ("spec", &POD)]);
+static STRATEGY: FieldType = granular(&[("rollingUpdate", &MAP)]);
+static STATUS: FieldType = granular(&[("conditions", &CONDITIONS)]);
+static CONDITIONS: FieldType = list(&["type"], &MAP);
+static TEMPLATE: FieldType = granular(&[("metadata", &METADATA), ("spec", &POD)]);
 
-static POD: Type = granular(&[
+static POD: FieldType = granular(&[
     ("affinity", &AFFINITY),
     ("containers", &CONTAINERS),
     ("dnsConfig", &DNS),
@@ -152,30 +155,30 @@ static POD: Type = granular(&[
     ("topologySpreadConstraints", &SPREAD),
     ("volumes", &VOLUMES),
 ]);
-static AFFINITY: Type = granular(&[
+static AFFINITY: FieldType = granular(&[
     ("nodeAffinity", &NODE_AFFINITY),
     ("podAffinity", &POD_AFFINITY),
     ("podAntiAffinity", &POD_AFFINITY),
 ]);
-static NODE_AFFINITY: Type = granular(&[
+static NODE_AFFINITY: FieldType = granular(&[
     ("preferredDuringSchedulingIgnoredDuringExecution", &ATOMIC),
     ("requiredDuringSchedulingIgnoredDuringExecution", &ATOMIC),
 ]);
-static POD_AFFINITY: Type = granular(&[
+static POD_AFFINITY: FieldType = granular(&[
     ("preferredDuringSchedulingIgnoredDuringExecution", &ATOMIC),
     ("requiredDuringSchedulingIgnoredDuringExecution", &ATOMIC),
 ]);
-static DNS: Type =
+static DNS: FieldType =
     granular(&[("nameservers", &ATOMIC), ("options", &ATOMIC), ("searches", &ATOMIC)]);
-static HOST_ALIASES: Type = list(&["ip"], &HOST_ALIAS);
-static HOST_ALIAS: Type = granular(&[("hostnames", &ATOMIC)]);
-static PULL_SECRETS: Type = list(&["name"], &ATOMIC);
-static POD_SECURITY: Type = granular(&[("supplementalGroups", &ATOMIC), ("sysctls", &ATOMIC)]);
-static SPREAD: Type = list(&["topologyKey", "whenUnsatisfiable"], &SPREAD_CONSTRAINT);
-static SPREAD_CONSTRAINT: Type =
+static HOST_ALIASES: FieldType = list(&["ip"], &HOST_ALIAS);
+static HOST_ALIAS: FieldType = granular(&[("hostnames", &ATOMIC)]);
+static PULL_SECRETS: FieldType = list(&["name"], &ATOMIC);
+static POD_SECURITY: FieldType = granular(&[("supplementalGroups", &ATOMIC), ("sysctls", &ATOMIC)]);
+static SPREAD: FieldType = list(&["topologyKey", "whenUnsatisfiable"], &SPREAD_CONSTRAINT);
+static SPREAD_CONSTRAINT: FieldType =
     granular(&[("labelSelector", &ATOMIC), ("matchLabelKeys", &ATOMIC)]);
-static VOLUMES: Type = list(&["name"], &VOLUME);
-static VOLUME: Type = granular(&[
+static VOLUMES: FieldType = list(&["name"], &VOLUME);
+static VOLUME: FieldType = granular(&[
     ("configMap", &VOLUME_FILES),
     ("csi", &VOLUME_CSI),
     ("downwardAPI", &VOLUME_FILES),
@@ -183,13 +186,13 @@ static VOLUME: Type = granular(&[
     ("projected", &VOLUME_PROJECTED),
     ("secret", &VOLUME_FILES),
 ]);
-static VOLUME_FILES: Type = granular(&[("items", &ATOMIC)]);
-static VOLUME_CSI: Type =
+static VOLUME_FILES: FieldType = granular(&[("items", &ATOMIC)]);
+static VOLUME_CSI: FieldType =
     granular(&[("nodePublishSecretRef", &ATOMIC), ("volumeAttributes", &MAP)]);
-static VOLUME_PROJECTED: Type = granular(&[("sources", &ATOMIC)]);
+static VOLUME_PROJECTED: FieldType = granular(&[("sources", &ATOMIC)]);
 
-static CONTAINERS: Type = list(&["name"], &CONTAINER);
-static CONTAINER: Type = granular(&[
+static CONTAINERS: FieldType = list(&["name"], &CONTAINER);
+static CONTAINER: FieldType = granular(&[
     ("args", &ATOMIC),
     ("command", &ATOMIC),
     ("env", &ENV),
@@ -206,25 +209,25 @@ static CONTAINER: Type = granular(&[
     ("volumeDevices", &DEVICES),
     ("volumeMounts", &MOUNTS),
 ]);
-static ENV: Type = list(&["name"], &ENV_VAR);
-static ENV_VAR: Type = granular(&[("valueFrom", &VALUE_FROM)]);
-static VALUE_FROM: Type = granular(&[
+static ENV: FieldType = list(&["name"], &ENV_VAR);
+static ENV_VAR: FieldType = granular(&[("valueFrom", &VALUE_FROM)]);
+static VALUE_FROM: FieldType = granular(&[
     ("configMapKeyRef", &ATOMIC),
     ("fieldRef", &ATOMIC),
     ("fileKeyRef", &ATOMIC),
     ("resourceFieldRef", &ATOMIC),
     ("secretKeyRef", &ATOMIC),
 ]);
-static LIFECYCLE: Type = granular(&[("postStart", &PROBE), ("preStop", &PROBE)]);
-static PROBE: Type = granular(&[("exec", &EXEC), ("httpGet", &HTTP_GET)]);
-static EXEC: Type = granular(&[("command", &ATOMIC)]);
-static HTTP_GET: Type = granular(&[("httpHeaders", &ATOMIC)]);
-static PORTS: Type = list(&["containerPort", "protocol"], &MAP);
-static RESOURCES: Type = granular(&[("claims", &NAMED), ("limits", &MAP), ("requests", &MAP)]);
-static SECURITY: Type = granular(&[("capabilities", &CAPABILITIES)]);
-static CAPABILITIES: Type = granular(&[("add", &ATOMIC), ("drop", &ATOMIC)]);
-static DEVICES: Type = list(&["devicePath"], &MAP);
-static MOUNTS: Type = list(&["mountPath"], &MAP);
+static LIFECYCLE: FieldType = granular(&[("postStart", &PROBE), ("preStop", &PROBE)]);
+static PROBE: FieldType = granular(&[("exec", &EXEC), ("httpGet", &HTTP_GET)]);
+static EXEC: FieldType = granular(&[("command", &ATOMIC)]);
+static HTTP_GET: FieldType = granular(&[("httpHeaders", &ATOMIC)]);
+static PORTS: FieldType = list(&["containerPort", "protocol"], &MAP);
+static RESOURCES: FieldType = granular(&[("claims", &NAMED), ("limits", &MAP), ("requests", &MAP)]);
+static SECURITY: FieldType = granular(&[("capabilities", &CAPABILITIES)]);
+static CAPABILITIES: FieldType = granular(&[("add", &ATOMIC), ("drop", &ATOMIC)]);
+static DEVICES: FieldType = list(&["devicePath"], &MAP);
+static MOUNTS: FieldType = list(&["mountPath"], &MAP);
 
 #[cfg(test)]
 mod tests {
@@ -235,11 +238,11 @@ mod tests {
 
     fn elements(path: &str) -> Vec<Element> {
         let query: Query = path.parse().unwrap();
-        let one = |segment: &Segment| match segment {
+        let to_element = |segment: &Segment| match segment {
             Segment::One(element) => element.clone(),
             Segment::All => Element::Index(0),
         };
-        query.segments().iter().map(one).collect()
+        query.segments().iter().map(to_element).collect()
     }
 
     const NAME: Structure = Structure::Associative(&["name"]);
@@ -291,7 +294,10 @@ mod tests {
         "spec.template.spec.containers[name=a].ports",
         Structure::Associative(&["containerPort", "protocol"])
     )]
-    #[case("spec.template.spec.containers[name=a].volumeMounts", Structure::Associative(&["mountPath"]))]
+    #[case(
+        "spec.template.spec.containers[name=a].volumeMounts",
+        Structure::Associative(&["mountPath"])
+    )]
     #[case(
         "spec.template.spec.containers[name=a].volumeDevices",
         Structure::Associative(&["devicePath"])
@@ -299,7 +305,7 @@ mod tests {
     #[case("spec.template.spec.containers[name=a].resources.claims", NAME)]
     #[case("spec.template.spec.containers[name=a].resources.limits", Structure::Granular)]
     #[case("spec.template.spec.containers[name=a].resources.requests", Structure::Granular)]
-    fn the_table_says(#[case] path: &str, #[case] structure: Structure) {
+    fn described_field_has_its_structure(#[case] path: &str, #[case] structure: Structure) {
         assert_eq!(Schema::Deployment.structure_at(&elements(path)), Some(structure));
     }
 
@@ -307,7 +313,7 @@ mod tests {
     #[case("spec.replicas")]
     #[case("spec.template.spec.containers[name=a].image")]
     #[case("metadata.labels.app")]
-    fn the_table_is_silent(#[case] path: &str) {
+    fn scalar_field_has_no_structure(#[case] path: &str) {
         assert_eq!(Schema::Deployment.structure_at(&elements(path)), None);
     }
 

@@ -3,10 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Element, FieldPath, decode::Decoded};
+use crate::{Element, FieldPath, decode::DecodedEntry};
 
-/// A node's index. The root is 0.
+/// The index of a node in [`Tree`].
 pub(crate) type NodeId = usize;
+
+/// The node of the whole object.
+pub(crate) const ROOT: NodeId = 0;
 
 #[derive(Debug, Default)]
 pub(crate) struct Node {
@@ -15,11 +18,13 @@ pub(crate) struct Node {
     pub(crate) marks: Vec<Mark>,
 }
 
+/// Says that an owner's entry contains a node.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Mark {
+    /// The index of the owner's record.
     pub(crate) owner: usize,
-    /// Whether the node itself is in the owner's set.
-    pub(crate) member: bool,
+    /// Whether the owner owns the node itself, and not only some of its descendants.
+    pub(crate) is_member: bool,
 }
 
 /// Nodes are stored in one vector, so that building and dropping the tree need no recursion.
@@ -42,56 +47,71 @@ impl Tree {
     }
 
     /// Adds an owner's fields. Owners must be added in ascending order, and may repeat.
-    pub(crate) fn add(&mut self, owner: usize, entry: Decoded) {
+    pub(crate) fn add(&mut self, owner: usize, entry: DecodedEntry) {
         // Nobody owns the whole object, even if an entry has `.` at its root.
-        self.mark(0, owner, false);
-        let mut places: Vec<NodeId> = Vec::with_capacity(entry.nodes.len());
-        for flat in entry.nodes {
-            let parent = flat.parent.map_or(0, |parent| places[parent]);
-            let next = self.nodes.len();
-            let id = *self.nodes[parent].children.entry(flat.element).or_insert(next);
-            if id == next {
-                self.nodes.push(Node::default());
-            }
-            self.mark(id, owner, flat.member);
-            places.push(id);
+        self.mark(ROOT, owner, false);
+
+        // The node in this tree for each of the entry's nodes so far.
+        let mut ids: Vec<NodeId> = Vec::with_capacity(entry.nodes.len());
+        for node in entry.nodes {
+            let parent = match node.parent {
+                Some(index) => ids[index],
+                None => ROOT,
+            };
+            let id = self.find_or_add_child(parent, node.element);
+            self.mark(id, owner, node.is_member);
+            ids.push(id);
         }
     }
 
-    fn mark(&mut self, id: NodeId, owner: usize, member: bool) {
+    fn find_or_add_child(&mut self, parent: NodeId, element: Element) -> NodeId {
+        let unused_id = self.nodes.len();
+        let id = *self.nodes[parent].children.entry(element).or_insert(unused_id);
+        if id == unused_id {
+            self.nodes.push(Node::default());
+        }
+        id
+    }
+
+    fn mark(&mut self, id: NodeId, owner: usize, is_member: bool) {
         let marks = &mut self.nodes[id].marks;
         match marks.last_mut() {
-            Some(last) if last.owner == owner => last.member |= member,
-            _ => marks.push(Mark { owner, member }),
+            Some(last) if last.owner == owner => last.is_member |= is_member,
+            _ => marks.push(Mark { owner, is_member }),
         }
     }
 
     pub(crate) fn mark_of(&self, id: NodeId, owner: usize) -> Option<Mark> {
         let marks = &self.nodes[id].marks;
-        marks.binary_search_by_key(&owner, |mark| mark.owner).ok().map(|index| marks[index])
+        let index = marks.binary_search_by_key(&owner, |mark| mark.owner).ok()?;
+        Some(marks[index])
     }
 
     /// Returns an owner's paths, sorted.
     pub(crate) fn paths_of(&self, owner: usize) -> Vec<FieldPath> {
         let mut paths = Vec::new();
-        let mut open = vec![(self.nodes[0].children.iter(), FieldPath::root())];
-        while let Some((children, path)) = open.last_mut() {
+        let mut stack = vec![(self.nodes[ROOT].children.iter(), FieldPath::root())];
+        while let Some((children, path)) = stack.last_mut() {
             let Some((element, id)) = children.next() else {
-                open.pop();
+                stack.pop();
                 continue;
             };
             let Some(mark) = self.mark_of(*id, owner) else { continue };
+
             let path = path.clone().join(element.clone());
-            if mark.member {
+            if mark.is_member {
                 paths.push(path.clone());
             }
-            open.push((self.nodes[*id].children.iter(), path));
+            stack.push((self.nodes[*id].children.iter(), path));
         }
         paths
     }
 
+    /// Counts an owner's paths.
     pub(crate) fn count_of(&self, owner: usize) -> usize {
-        let is_member = |id| self.mark_of(id, owner).is_some_and(|mark| mark.member);
-        (1..self.nodes.len()).filter(|id| is_member(*id)).count()
+        (0..self.nodes.len())
+            .filter_map(|id| self.mark_of(id, owner))
+            .filter(|mark| mark.is_member)
+            .count()
     }
 }

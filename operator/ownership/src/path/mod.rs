@@ -9,7 +9,7 @@ use serde_json::Value;
 
 pub use self::parse::{MAX_PATH_BYTES, MAX_SEGMENTS, PathError, PathProblem};
 pub(crate) use self::print::is_plain;
-use crate::{Element, Literal, element::Key};
+use crate::{Element, Literal, element::Key, schema};
 
 /// The path of one field.
 ///
@@ -60,20 +60,21 @@ impl FieldPath {
     /// Formats the path exactly as the API server does in a conflict, without quoting names. Use it
     /// only for comparison: `.a.b` could be two fields, or one with a dot in its name.
     pub fn api_spelling(&self) -> String {
-        let mut out = String::new();
+        let mut spelling = String::new();
         // Writing to a String cannot fail.
-        let _ = self.0.iter().try_for_each(|element| print::api_element(&mut out, element));
-        out
+        let _ =
+            self.0.iter().try_for_each(|element| print::write_api_element(&mut spelling, element));
+        spelling
     }
 
     /// The value at this path in a live object.
     pub fn value_in<'v>(&self, object: &'v Value) -> Option<&'v Value> {
-        self.0.iter().try_fold(object, |value, element| step(value, element))
+        self.0.iter().try_fold(object, child_value)
     }
 }
 
-/// Follows one path element.
-pub(crate) fn step<'v>(value: &'v Value, element: &Element) -> Option<&'v Value> {
+/// Returns the field or item of `value` that `element` names.
+pub(crate) fn child_value<'v>(value: &'v Value, element: &Element) -> Option<&'v Value> {
     match element {
         Element::Field(name) => value.as_object()?.get(name.as_ref()),
         Element::Key(key) => value.as_array()?.iter().find(|item| has_key(item, key)),
@@ -88,21 +89,28 @@ pub(crate) fn step<'v>(value: &'v Value, element: &Element) -> Option<&'v Value>
 /// may omit it (`protocol: TCP`).
 pub(crate) fn has_key(item: &Value, key: &Key) -> bool {
     let Some(item) = item.as_object() else { return false };
-    let mut named = false;
-    key.fields().all(|(name, wanted)| match item.get(name) {
-        Some(value) => {
-            named = true;
-            Literal::scalar(value).as_ref() == Some(wanted)
+
+    let mut has_any_field = false;
+    for (name, wanted) in key.fields() {
+        let actual = match item.get(name) {
+            Some(value) => {
+                has_any_field = true;
+                Literal::scalar(value)
+            }
+            None => schema::default_of_key(name).map(Literal::from),
+        };
+        if actual.as_ref() != Some(wanted) {
+            return false;
         }
-        None => {
-            crate::schema::default_of_key(name).is_some_and(|default| *wanted == default.into())
-        }
-    }) && (named || key.fields().len() == 0)
+    }
+
+    // Defaults alone do not identify an item.
+    has_any_field || key.is_empty()
 }
 
 impl fmt::Display for FieldPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|element| print::element(f, element))
+        self.0.iter().try_for_each(|element| print::write_element(f, element))
     }
 }
 
@@ -149,7 +157,7 @@ impl FromStr for Query {
 impl fmt::Display for Query {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.iter().try_for_each(|segment| match segment {
-            Segment::One(element) => print::element(f, element),
+            Segment::One(element) => print::write_element(f, element),
             Segment::All => f.write_str("[*]"),
         })
     }

@@ -4,7 +4,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::{Segment, print::ends_name};
-use crate::{Element, Literal, element::Key};
+use crate::{Element, Literal, element::Key, problem::truncate};
 
 /// Size limit of a query, in bytes.
 pub const MAX_PATH_BYTES: usize = 64 * 1024;
@@ -74,75 +74,66 @@ pub enum PathProblem {
 
 /// Parses a query. The result has at least one segment.
 pub(super) fn query(text: &str) -> Result<Vec<Segment>, PathError> {
-    let error = |at, problem| PathError { path: crate::shortened(text), at, problem };
+    let error = |at, problem| PathError { path: truncate(text), at, problem };
     if text.len() > MAX_PATH_BYTES {
         return Err(error(MAX_PATH_BYTES, PathProblem::TooLong));
     }
-    let mut parser = Parser { text, at: 0 };
-    parser.path().map_err(|problem| error(parser.at, problem))
+
+    let mut parser = Parser { text, position: 0 };
+    parser.path().map_err(|problem| error(parser.position, problem))
 }
 
 struct Parser<'a> {
     text: &'a str,
-    at: usize,
+    /// The byte offset of the next character. After an error, it is the offset of that error.
+    position: usize,
 }
 
 impl<'a> Parser<'a> {
     fn rest(&self) -> &'a str {
-        &self.text[self.at..]
+        &self.text[self.position..]
     }
 
     fn peek(&self) -> Option<char> {
         self.rest().chars().next()
     }
 
-    fn eat(&mut self, char: char) -> bool {
-        let found = self.rest().starts_with(char);
-        if found {
-            self.at += char.len_utf8();
+    /// Consumes the next character if it is the expected one.
+    fn eat(&mut self, expected: char) -> bool {
+        let is_next = self.rest().starts_with(expected);
+        if is_next {
+            self.position += expected.len_utf8();
         }
-        found
+        is_next
     }
 
-    fn expect(&mut self, char: char, problem: PathProblem) -> Result<(), PathProblem> {
-        if self.eat(char) { Ok(()) } else { Err(problem) }
+    fn expect(&mut self, expected: char, problem: PathProblem) -> Result<(), PathProblem> {
+        if self.eat(expected) { Ok(()) } else { Err(problem) }
     }
 
     fn skip_spaces(&mut self) {
-        self.at += self.rest().len() - self.rest().trim_start().len();
+        self.position += self.rest().len() - self.rest().trim_start().len();
     }
 
     fn path(&mut self) -> Result<Vec<Segment>, PathProblem> {
         self.skip_spaces();
-        let braces = self.eat('{');
+        let has_braces = self.eat('{');
         self.skip_spaces();
+
         let mut segments = Vec::new();
-        let mut first = true;
-        loop {
-            let start = std::mem::take(&mut first);
-            match self.peek() {
-                Some('.') => {
-                    self.eat('.');
-                    match self.peek() {
-                        Some('.') => return Err(PathProblem::RecursiveDescent),
-                        Some('[') => segments.push(self.bracket()?),
-                        _ => segments.push(self.name()?),
-                    }
-                }
-                Some('[') => segments.push(self.bracket()?),
-                Some(char) if start && !ends_name(char) => segments.push(self.name()?),
-                Some('\\') if start => segments.push(self.name()?),
-                _ => break,
-            }
+        while let Some(segment) = self.segment(segments.is_empty())? {
+            segments.push(segment);
             if segments.len() > MAX_SEGMENTS {
                 return Err(PathProblem::TooManySegments);
             }
         }
+
         self.skip_spaces();
-        if braces {
+        if has_braces {
             self.expect('}', PathProblem::Braces)?;
             self.skip_spaces();
         }
+
         match self.peek() {
             None if segments.is_empty() => Err(PathProblem::Empty),
             None => Ok(segments),
@@ -151,31 +142,49 @@ impl<'a> Parser<'a> {
         }
     }
 
+    /// Parses the next segment, if one follows. Only the first name may lack its dot.
+    fn segment(&mut self, is_first: bool) -> Result<Option<Segment>, PathProblem> {
+        let has_dot = self.eat('.');
+        let segment = match self.peek() {
+            Some('.') => return Err(PathProblem::RecursiveDescent),
+            Some('[') => self.bracket()?,
+            _ if has_dot => self.name()?,
+            Some(next) if is_first && (next == '\\' || !ends_name(next)) => self.name()?,
+            _ => return Ok(None),
+        };
+        Ok(Some(segment))
+    }
+
     /// Parses an unquoted name. A backslash escapes the next character, as in kubectl's JSONPath:
     /// `annotations.example\.com/x`.
     fn name(&mut self) -> Result<Segment, PathProblem> {
-        let start = self.at;
+        let start = self.position;
         let mut name = String::new();
-        while let Some(char) = self.peek() {
-            if char == '\\' {
-                self.at += 1;
+        while let Some(character) = self.peek() {
+            if character == '\\' {
+                self.position += 1;
                 let Some(escaped) = self.peek() else { return Err(PathProblem::NoName) };
                 name.push(escaped);
-                self.at += escaped.len_utf8();
-            } else if ends_name(char) {
+                self.position += escaped.len_utf8();
+            } else if ends_name(character) {
                 break;
             } else {
-                name.push(char);
-                self.at += char.len_utf8();
+                name.push(character);
+                self.position += character.len_utf8();
             }
         }
-        match (name.as_str(), &self.text[start..self.at]) {
-            ("", _) => Err(PathProblem::NoName),
-            (_, "*") => Ok(Segment::All),
-            (name, _) => Ok(Segment::One(Element::field(name))),
+
+        if name.is_empty() {
+            return Err(PathProblem::NoName);
         }
+        // An escaped `\*` is a field's name.
+        if &self.text[start..self.position] == "*" {
+            return Ok(Segment::All);
+        }
+        Ok(Segment::One(Element::field(&name)))
     }
 
+    /// Parses `[]`, `[=value]`, `[a=1,b=2]`, `['name']`, `[*]` or `[0]`.
     fn bracket(&mut self) -> Result<Segment, PathProblem> {
         self.expect('[', PathProblem::Unexpected)?;
         self.skip_spaces();
@@ -187,40 +196,39 @@ impl<'a> Parser<'a> {
             self.expect(']', PathProblem::Unclosed)?;
             return Ok(Segment::One(Element::Value(value)));
         }
+
         let mut fields: Vec<(Box<str>, Literal)> = Vec::new();
         loop {
             self.skip_spaces();
-            let start = self.at;
+            let start = self.position;
             let is_quoted = matches!(self.peek(), Some('\'' | '"'));
             let name = if is_quoted { self.quoted()? } else { self.key_name()? };
             self.skip_spaces();
-            if self.eat('=') {
-                if fields.iter().any(|(own, _)| **own == *name) {
-                    self.at = start;
-                    return Err(PathProblem::DuplicateKey);
+
+            if !self.eat('=') {
+                if self.peek().is_none() {
+                    return Err(PathProblem::Unclosed);
                 }
-                fields.push((name.into(), self.value()?));
-                if self.eat(',') {
-                    continue;
+                if fields.is_empty()
+                    && self.eat(']')
+                    && let Some(segment) = segment_of_word(&name, is_quoted)
+                {
+                    return Ok(segment);
                 }
+                self.position = start;
+                return Err(PathProblem::NoItem);
+            }
+
+            if fields.iter().any(|(earlier, _)| **earlier == *name) {
+                self.position = start;
+                return Err(PathProblem::DuplicateKey);
+            }
+            fields.push((name.into(), self.value()?));
+
+            if !self.eat(',') {
                 self.expect(']', PathProblem::Unclosed)?;
                 return Ok(Segment::One(Element::Key(Key::new(fields))));
             }
-            if self.peek().is_none() {
-                return Err(PathProblem::Unclosed);
-            }
-            let alone = fields.is_empty() && self.eat(']');
-            return match (alone, is_quoted, name.as_str()) {
-                (true, true, name) => Ok(Segment::One(Element::field(name))),
-                (true, false, "*") => Ok(Segment::All),
-                (true, false, number) if number.parse::<i64>().is_ok() => {
-                    Ok(Segment::One(Element::Index(number.parse().unwrap_or_default())))
-                }
-                _ => {
-                    self.at = start;
-                    Err(PathProblem::NoItem)
-                }
-            };
         }
     }
 
@@ -229,18 +237,17 @@ impl<'a> Parser<'a> {
         if self.peek() == Some('?') {
             return Err(PathProblem::Filter);
         }
+
         let rest = self.rest();
         let end = rest.find(['=', ',', ']', '[', '\'', '"']).unwrap_or(rest.len());
         let name = rest[..end].trim_end();
-        self.at += name.len();
-        if name.is_empty() {
-            return Err(if self.peek().is_none() {
-                PathProblem::Unclosed
-            } else {
-                PathProblem::NoItem
-            });
+        self.position += name.len();
+
+        match (name, self.peek()) {
+            ("", None) => Err(PathProblem::Unclosed),
+            ("", Some(_)) => Err(PathProblem::NoItem),
+            _ => Ok(name.to_owned()),
         }
-        Ok(name.to_owned())
     }
 
     /// Parses the value after `=`: JSON, a single-quoted string, or a bare word. A bare word is a
@@ -250,7 +257,7 @@ impl<'a> Parser<'a> {
         let value = match self.peek() {
             None => return Err(PathProblem::Unclosed),
             Some('\'') => Literal::Text(self.quoted()?.into()),
-            Some('"' | '{' | '[') => Literal::of_parsed(&self.json::<Value>()?),
+            Some('"' | '{' | '[') => Literal::from_value(&self.json::<Value>()?),
             Some(_) => {
                 let rest = self.rest();
                 let end = rest.find([',', ']']).ok_or(PathProblem::Unclosed)?;
@@ -258,7 +265,7 @@ impl<'a> Parser<'a> {
                 if word.is_empty() {
                     return Err(PathProblem::NoValue);
                 }
-                self.at += word.len();
+                self.position += word.len();
                 Literal::from_json(word).unwrap_or_else(|| word.into())
             }
         };
@@ -266,23 +273,26 @@ impl<'a> Parser<'a> {
         Ok(value)
     }
 
+    /// Parses a JSON string, or a string in single quotes in which a backslash escapes the next
+    /// character.
     fn quoted(&mut self) -> Result<String, PathProblem> {
         if self.peek() == Some('"') {
             return self.json();
         }
+
         let mut text = String::new();
         let mut chars = self.rest().char_indices().skip(1);
-        while let Some((index, char)) = chars.next() {
-            match char {
+        while let Some((index, character)) = chars.next() {
+            match character {
                 '\'' => {
-                    self.at += index + 1;
+                    self.position += index + 1;
                     return Ok(text);
                 }
                 '\\' => match chars.next() {
                     Some((_, escaped)) => text.push(escaped),
                     None => break,
                 },
-                _ => text.push(char),
+                _ => text.push(character),
             }
         }
         Err(PathProblem::Unclosed)
@@ -293,11 +303,22 @@ impl<'a> Parser<'a> {
         let mut values = serde_json::Deserializer::from_str(self.rest()).into_iter::<T>();
         match values.next() {
             Some(Ok(value)) => {
-                self.at += values.byte_offset();
+                self.position += values.byte_offset();
                 Ok(value)
             }
             Some(Err(error)) if error.is_eof() => Err(PathProblem::Unclosed),
             _ => Err(PathProblem::BadValue),
         }
     }
+}
+
+/// Interprets a word that stands alone in brackets: a quoted name, `*` or an index.
+fn segment_of_word(word: &str, is_quoted: bool) -> Option<Segment> {
+    if is_quoted {
+        return Some(Segment::One(Element::field(word)));
+    }
+    if word == "*" {
+        return Some(Segment::All);
+    }
+    word.parse().ok().map(|index| Segment::One(Element::Index(index)))
 }

@@ -5,12 +5,12 @@ use std::fmt::{self, Write};
 use crate::{Element, Literal};
 
 /// Prints an element so that [`super::parse`] reads it back unchanged.
-pub(super) fn element(f: &mut impl Write, element: &Element) -> fmt::Result {
+pub(super) fn write_element(f: &mut impl Write, element: &Element) -> fmt::Result {
     match element {
         Element::Field(name) if is_plain(name) => write!(f, ".{name}"),
         Element::Field(name) => {
             f.write_char('[')?;
-            quoted_name(f, name)?;
+            write_quoted_name(f, name)?;
             f.write_char(']')
         }
         Element::Key(key) => {
@@ -22,7 +22,7 @@ pub(super) fn element(f: &mut impl Write, element: &Element) -> fmt::Result {
                 if is_plain_key(name) {
                     f.write_str(name)?;
                 } else {
-                    quoted_name(f, name)?;
+                    write_quoted_name(f, name)?;
                 }
                 write!(f, "={value}")?;
             }
@@ -34,10 +34,10 @@ pub(super) fn element(f: &mut impl Write, element: &Element) -> fmt::Result {
 }
 
 /// Whether a character ends an unquoted name.
-pub(super) fn ends_name(char: char) -> bool {
-    matches!(char, '.' | '[' | ']' | '{' | '}' | '\'' | '"' | '\\')
-        || char.is_whitespace()
-        || char.is_control()
+pub(super) fn ends_name(character: char) -> bool {
+    matches!(character, '.' | '[' | ']' | '{' | '}' | '\'' | '"' | '\\')
+        || character.is_whitespace()
+        || character.is_control()
 }
 
 /// Whether a name needs no quotes.
@@ -49,19 +49,19 @@ fn is_plain_key(name: &str) -> bool {
     is_plain(name) && !name.contains(['=', ',', '?'])
 }
 
-fn quoted_name(f: &mut impl Write, name: &str) -> fmt::Result {
+fn write_quoted_name(f: &mut impl Write, name: &str) -> fmt::Result {
     f.write_char('\'')?;
-    for char in name.chars() {
-        if matches!(char, '\'' | '\\') {
+    for character in name.chars() {
+        if matches!(character, '\'' | '\\') {
             f.write_char('\\')?;
         }
-        f.write_char(char)?;
+        f.write_char(character)?;
     }
     f.write_char('\'')
 }
 
 /// Prints an element as in `details.causes[].field` of a conflict.
-pub(super) fn api_element(f: &mut impl Write, element: &Element) -> fmt::Result {
+pub(super) fn write_api_element(f: &mut impl Write, element: &Element) -> fmt::Result {
     match element {
         Element::Field(name) => write!(f, ".{name}"),
         Element::Key(key) => {
@@ -69,13 +69,13 @@ pub(super) fn api_element(f: &mut impl Write, element: &Element) -> fmt::Result 
             for (index, (name, value)) in key.fields().enumerate() {
                 let comma = if index > 0 { "," } else { "" };
                 write!(f, "{comma}{name}=")?;
-                api_literal(f, value)?;
+                write_api_literal(f, value)?;
             }
             f.write_char(']')
         }
         Element::Value(value) => {
             f.write_str("[=")?;
-            api_literal(f, value)?;
+            write_api_literal(f, value)?;
             f.write_char(']')
         }
         Element::Index(index) => write!(f, "[{index}]"),
@@ -83,12 +83,13 @@ pub(super) fn api_element(f: &mut impl Write, element: &Element) -> fmt::Result 
 }
 
 /// Prints strings like Go's `%q`, which differs from JSON in its escapes for control characters.
-fn api_literal(f: &mut impl Write, literal: &Literal) -> fmt::Result {
+fn write_api_literal(f: &mut impl Write, literal: &Literal) -> fmt::Result {
     let Literal::Text(text) = literal else { return write!(f, "{literal}") };
+
     f.write_char('"')?;
-    for char in text.chars() {
-        match char {
-            '"' | '\\' => write!(f, "\\{char}")?,
+    for character in text.chars() {
+        match character {
+            '"' | '\\' => write!(f, "\\{character}")?,
             '\n' => f.write_str("\\n")?,
             '\r' => f.write_str("\\r")?,
             '\t' => f.write_str("\\t")?,
@@ -96,8 +97,10 @@ fn api_literal(f: &mut impl Write, literal: &Literal) -> fmt::Result {
             '\u{8}' => f.write_str("\\b")?,
             '\u{b}' => f.write_str("\\v")?,
             '\u{c}' => f.write_str("\\f")?,
-            char if char.is_ascii_control() => write!(f, "\\x{:02x}", u32::from(char))?,
-            char => f.write_char(char)?,
+            character if character.is_ascii_control() => {
+                write!(f, "\\x{:02x}", u32::from(character))?;
+            }
+            character => f.write_char(character)?,
         }
     }
     f.write_char('"')
