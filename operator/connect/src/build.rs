@@ -1,4 +1,4 @@
-//! Which build of Belay this process is.
+//! Tells which build of Belay this process is: its version and its commit.
 
 use std::sync::OnceLock;
 
@@ -6,7 +6,8 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 static COMMIT: OnceLock<Option<&str>> = OnceLock::new();
 
-/// Each `main` calls this first. No library knows the commit, so none is compiled again for it.
+/// Records the commit. Each `main` calls this first. If a library had the commit compiled in, it
+/// would have to be compiled again after every commit.
 pub fn set_commit(commit: Option<&'static str>) {
     COMMIT.get_or_init(|| commit);
 }
@@ -17,7 +18,10 @@ pub fn commit() -> Option<&'static str> {
 
 /// The version, with the commit as SemVer's build metadata: `1.2.3+0b3e8d1c55aa`.
 pub fn name() -> String {
-    commit().map_or_else(|| VERSION.to_owned(), |commit| format!("{VERSION}+{commit}"))
+    match commit() {
+        Some(commit) => format!("{VERSION}+{commit}"),
+        None => VERSION.to_owned(),
+    }
 }
 
 /// The text of `--version`. The commit has its own line, because scripts read the first.

@@ -1,4 +1,7 @@
-//! Tokens, client certificates and credential plugins.
+//! Chooses among a user's tokens, client certificate and credential plugin.
+//!
+//! A kubeconfig may give one user several credentials, and kube prefers other ones than client-go.
+//! Belay must log in as the same user as Helm and kubectl, so it follows client-go.
 
 use std::{fs, time::UNIX_EPOCH};
 
@@ -9,58 +12,85 @@ use secrecy::ExposeSecret as _;
 use serde_json::Value;
 use tower::BoxError;
 
-use crate::plugin::Plugin;
+use crate::plugin::CredentialPlugin;
 
 /// Rewrites `login` so that kube authenticates as client-go would. Runs the credential plugin, if
 /// it is needed.
-pub(crate) fn prepare(login: &mut AuthInfo) -> Result<Option<Plugin>, BoxError> {
+pub(crate) fn prepare(login: &mut AuthInfo) -> Result<Option<CredentialPlugin>, BoxError> {
     prepare_token(login)?;
-    let exec = login.exec.take().filter(|_| !has_credential(login));
-    exec.map(|exec| Plugin::start(exec, login)).transpose()
+
+    match login.exec.take() {
+        // client-go skips the plugin if the user has another credential. The plugin might
+        // authenticate as somebody else.
+        Some(exec) if !has_credential(login) => CredentialPlugin::start(exec, login).map(Some),
+        _ => Ok(None),
+    }
 }
 
-/// client-go skips the plugin if the user has another credential. The plugin might authenticate as
-/// somebody else.
 fn has_credential(login: &AuthInfo) -> bool {
-    let has_certificate = (login.client_certificate.is_some()
-        || login.client_certificate_data.is_some())
-        && (login.client_key.is_some() || login.client_key_data.is_some());
-    has_certificate
+    let has_certificate =
+        login.client_certificate.is_some() || login.client_certificate_data.is_some();
+    let has_key = login.client_key.is_some() || login.client_key_data.is_some();
+
+    (has_certificate && has_key)
         || login.token.is_some()
         || login.token_file.is_some()
         || login.password.is_some()
 }
 
-fn prepare_token(login: &mut AuthInfo) -> Result<(), BoxError> {
-    // client-go prefers the token file to the token, and trims it. kube does neither, but reloads a
-    // rotated file.
-    if let Some(text) = login.token_file.as_ref().and_then(|path| fs::read_to_string(path).ok()) {
-        login.token = (text.trim() != text).then(|| text.trim().into());
+/// Why a token cannot be used.
+#[derive(Debug, thiserror::Error)]
+enum TokenError {
+    #[error(
+        "the kubeconfig's OIDC id-token is missing or has expired, and Belay does not renew it: \
+         run any kubectl command against this cluster, or use a credential plugin"
+    )]
+    NoValidOidcToken,
+    #[error("its token holds a line end or another character that no header may")]
+    InvalidCharacter,
+}
+
+fn prepare_token(login: &mut AuthInfo) -> Result<(), TokenError> {
+    // client-go prefers the token file to the token, and trims it. kube does neither, but it
+    // reloads a rotated file. So the file is left to kube, unless its content needs trimming.
+    if let Some(path) = &login.token_file
+        && let Ok(text) = fs::read_to_string(path)
+    {
+        let trimmed = text.trim();
+        login.token = if trimmed == text { None } else { Some(trimmed.into()) };
     }
+
     // Do not refresh the token: that would consume the refresh token, and only kubectl saves the
     // new one.
     if let Some(provider) = login.auth_provider.take_if(|provider| provider.name == "oidc") {
-        let token = provider.config.get("id-token").filter(|token| has_expired(token) != Some(true)).ok_or(
-            "the kubeconfig's OIDC id-token is missing or has expired, and Belay does not renew it: run any kubectl \
-             command against this cluster, or use a credential plugin",
-        )?;
-        login.token = Some(token.as_str().into());
+        match provider.config.get("id-token") {
+            Some(token) if !has_expired(token) => login.token = Some(token.as_str().into()),
+            _ => return Err(TokenError::NoValidOidcToken),
+        }
     }
+
     // kube panics on a token that is not a valid header value.
-    if login
-        .token
-        .as_ref()
-        .is_some_and(|token| HeaderValue::from_str(token.expose_secret()).is_err())
+    if let Some(token) = &login.token
+        && HeaderValue::from_str(token.expose_secret()).is_err()
     {
-        return Err("its token holds a line end or another character that no header may".into());
+        return Err(TokenError::InvalidCharacter);
     }
     Ok(())
 }
 
-fn has_expired(jwt: &str) -> Option<bool> {
-    let claims = BASE64_URL_SAFE_NO_PAD.decode(jwt.split('.').nth(1)?).ok()?;
-    let expiry = serde_json::from_slice::<Value>(&claims).ok()?["exp"].as_u64()?;
-    Some(expiry <= UNIX_EPOCH.elapsed().ok()?.as_secs())
+/// A token whose expiry cannot be read counts as valid, and the API server decides.
+fn has_expired(jwt: &str) -> bool {
+    match (expiry_of(jwt), UNIX_EPOCH.elapsed()) {
+        (Some(expiry), Ok(now)) => expiry <= now.as_secs(),
+        _ => false,
+    }
+}
+
+/// Returns the claim `exp`, which is a Unix time in seconds.
+fn expiry_of(jwt: &str) -> Option<u64> {
+    let payload = BASE64_URL_SAFE_NO_PAD.decode(jwt.split('.').nth(1)?).ok()?;
+    let claims: Value = serde_json::from_slice(&payload).ok()?;
+    claims["exp"].as_u64()
 }
 
 #[cfg(test)]
@@ -69,7 +99,7 @@ mod tests {
 
     use super::*;
 
-    fn token(user: Value) -> Result<String, BoxError> {
+    fn token(user: Value) -> Result<String, TokenError> {
         let mut login = serde_json::from_value(user).unwrap();
         prepare_token(&mut login).map(|()| login.token.unwrap().expose_secret().to_owned())
     }
@@ -80,6 +110,7 @@ mod tests {
             format!("a.{}.b", BASE64_URL_SAFE_NO_PAD.encode(json!({ "exp": expiry }).to_string()))
         };
         let oidc = |config| token(json!({ "auth-provider": { "name": "oidc", "config": config } }));
+
         assert_eq!(oidc(json!({ "id-token": jwt(1 << 40) })).unwrap(), jwt(1 << 40));
         for config in [json!({ "id-token": jwt(1000) }), json!({})] {
             assert!(oidc(config).unwrap_err().to_string().contains("run any kubectl command"));

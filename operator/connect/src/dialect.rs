@@ -1,4 +1,8 @@
 //! Handles YAML that the specification forbids but Go's parser, used by Helm and kubectl, accepts.
+//!
+//! A chart with `args: [-f, -]` works with plain Helm, so it must work with Belay too, although our
+//! parser rejects the lone dash. This module rewrites such places as standard YAML, one at a time,
+//! until the parser accepts the text or reports an error that is not known here.
 
 use std::{borrow::Cow, ops::Range};
 
@@ -9,6 +13,7 @@ use granit_parser::{ErrorKind, Parser, ScalarStyle, ScanError, Scanner, StrInput
 const MAX_REWRITES: usize = 256;
 const MAX_PARSED_BYTES: usize = 16 << 20;
 
+/// The characters that can follow an item of a flow collection.
 const AFTER_AN_ITEM: [char; 3] = [',', ']', '}'];
 
 /// What a rewrite must preserve.
@@ -21,53 +26,95 @@ pub enum Keep {
     Spans,
 }
 
+/// Replaces one range of the text.
+struct Rewrite {
+    range: Range<usize>,
+    replacement: String,
+}
+
+impl Rewrite {
+    /// Makes a plain scalar valid, by quoting it or by changing its last character.
+    fn plain_scalar(text: &str, range: Range<usize>, keep: Keep) -> Self {
+        let replacement = match keep {
+            Keep::Values => format!("'{}'", text[range.clone()].replace('\'', "''")),
+            Keep::Spans => format!("{}_", &text[range.start..range.end - 1]),
+        };
+        Self { range, replacement }
+    }
+
+    /// Overwrites a range with spaces.
+    fn blank(range: Range<usize>) -> Self {
+        Self { replacement: " ".repeat(range.len()), range }
+    }
+
+    /// Replaces each `\'` in the double-quoted scalar that begins at `start`. It becomes `\x27`,
+    /// which has the same value, or `\/`, which has the same length.
+    fn escaped_apostrophes(text: &str, start: usize, keep: Keep) -> Self {
+        let escape = match keep {
+            Keep::Values => "x27",
+            Keep::Spans => "/",
+        };
+
+        let mut replacement = String::new();
+        let mut is_escaped = false;
+        for (offset, character) in text[start..].char_indices() {
+            match character {
+                '"' if !is_escaped && offset > 0 => {
+                    return Self { range: start..start + offset, replacement };
+                }
+                '\'' if is_escaped => replacement.push_str(escape),
+                _ => replacement.push(character),
+            }
+            is_escaped = !is_escaped && character == '\\';
+        }
+        Self { range: start..text.len(), replacement }
+    }
+}
+
 /// Rewrites the text as standard YAML.
 pub fn to_standard_yaml(text: &str, keep: Keep) -> Cow<'_, str> {
+    let max_rewrites = MAX_REWRITES.min(MAX_PARSED_BYTES / text.len().max(1));
+
     let mut text = Cow::Borrowed(text);
-    for _ in 0..MAX_REWRITES.min(MAX_PARSED_BYTES / text.len().max(1)) {
-        let Some((old, new)) = next_rewrite(&text, keep) else { break };
-        text.to_mut().replace_range(old, &new);
+    for _ in 0..max_rewrites {
+        let Some(rewrite) = next_rewrite(&text, keep) else { break };
+        text.to_mut().replace_range(rewrite.range, &rewrite.replacement);
     }
     text
 }
 
-/// Finds the next range to replace, and its replacement.
-fn next_rewrite(text: &str, keep: Keep) -> Option<(Range<usize>, String)> {
-    let plain = |old: Range<usize>| {
-        let new = match keep {
-            Keep::Values => format!("'{}'", text[old.clone()].replace('\'', "''")),
-            Keep::Spans => format!("{}_", &text[old.start..old.end - 1]),
-        };
-        (old, new)
-    };
-    if let Some(scalar) = ending_in_a_colon(text) {
-        return Some(plain(scalar));
+fn next_rewrite(text: &str, keep: Keep) -> Option<Rewrite> {
+    if let Some(scalar) = find_scalar_ending_in_colon(text) {
+        return Some(Rewrite::plain_scalar(text, scalar, keep));
     }
+
     let error = first_error(text)?;
-    let at = error.marker().byte_offset()?;
-    let (before, rest) = text.split_at_checked(at)?;
-    let blanked = |old: Range<usize>| (old.clone(), " ".repeat(old.len()));
-    let (old, new) = match error.kind() {
+    let offset = error.marker().byte_offset()?;
+    let (before, rest) = text.split_at_checked(offset)?;
+    let rewrite = match error.kind() {
+        // A lone dash in a flow collection, as in `[-f, -]`.
         ErrorKind::PlainScalarStartsWithDashFlowIndicator if rest.starts_with('-') => {
-            plain(at..at + 1)
+            Rewrite::plain_scalar(text, offset..offset + 1, keep)
         }
+        // A comment without a space before it, as in `'7'#was 6`.
         ErrorKind::CommentNotSeparated
         | ErrorKind::InvalidTrailingDoubleQuotedScalar
         | ErrorKind::InvalidTrailingSingleQuotedScalar
             if rest.starts_with('#') =>
         {
-            blanked(at..at + rest.find(['\r', '\n']).unwrap_or(rest.len()))
+            let length = rest.find(['\r', '\n']).unwrap_or(rest.len());
+            Rewrite::blank(offset..offset + length)
         }
-        ErrorKind::UnknownQuotedScalarEscape => {
-            let (length, new) = without_escaped_apostrophes(rest, keep);
-            (at..at + length, new)
-        }
-        ErrorKind::TabInBlockIndentation if in_flow(before) => {
-            blanked(before.trim_end_matches([' ', '\t']).len()..at)
+        ErrorKind::UnknownQuotedScalarEscape => Rewrite::escaped_apostrophes(text, offset, keep),
+        ErrorKind::TabInBlockIndentation if ends_in_flow_collection(before) => {
+            let indentation_start = before.trim_end_matches([' ', '\t']).len();
+            Rewrite::blank(indentation_start..offset)
         }
         _ => return None,
     };
-    (text[old.clone()] != new).then_some((old, new))
+
+    // If nothing changes, the error has another cause, such as an escape that Go rejects too.
+    if text[rewrite.range.clone()] == rewrite.replacement { None } else { Some(rewrite) }
 }
 
 fn first_error(text: &str) -> Option<ScanError> {
@@ -80,35 +127,24 @@ pub(crate) fn may_be_misread(text: &str) -> bool {
     text.split(':').skip(1).any(|after| after.starts_with(AFTER_AN_ITEM))
 }
 
-fn ending_in_a_colon(text: &str) -> Option<Range<usize>> {
-    may_be_misread(text).then_some(())?;
+/// Finds the first plain scalar such as `Status:` in `[echo, Status:]`, including its colon.
+fn find_scalar_ending_in_colon(text: &str) -> Option<Range<usize>> {
+    if !may_be_misread(text) {
+        return None;
+    }
+
     Scanner::new(StrInput::new(text)).map_while(Result::ok).find_map(|token| {
         let (span, TokenType::Scalar(ScalarStyle::Plain, _)) = token.into_parts() else {
             return None;
         };
         let Range { start, end } = span.byte_range()?;
-        let after = text.get(end..)?.strip_prefix(':')?;
-        after.starts_with(AFTER_AN_ITEM).then_some(start..end + 1)
+        let after_colon = text.get(end..)?.strip_prefix(':')?;
+        if after_colon.starts_with(AFTER_AN_ITEM) { Some(start..end + 1) } else { None }
     })
 }
 
 /// Whether the text ends inside a flow collection, where indentation does not matter.
-fn in_flow(text: &str) -> bool {
+fn ends_in_flow_collection(text: &str) -> bool {
     first_error(text.trim_end())
         .is_some_and(|error| matches!(error.kind(), ErrorKind::UnclosedFlowCollection { .. }))
-}
-
-/// Returns the length of the double-quoted scalar at the start of `text`, and the scalar with each
-/// `\'` replaced.
-fn without_escaped_apostrophes(text: &str, keep: Keep) -> (usize, String) {
-    let (mut scalar, mut is_escaped) = (String::new(), false);
-    for (at, character) in text.char_indices() {
-        match character {
-            '"' if !is_escaped && at > 0 => return (at, scalar),
-            '\'' if is_escaped => scalar.push_str(if keep == Keep::Values { "x27" } else { "/" }),
-            _ => scalar.push(character),
-        }
-        is_escaped = !is_escaped && character == '\\';
-    }
-    (text.len(), scalar)
 }

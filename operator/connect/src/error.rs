@@ -11,7 +11,8 @@ pub enum ConfigError {
     #[error("read the certificate authority {path}: {1}", path = .0.display())]
     Authority(PathBuf, String),
     #[error(
-        "no cluster is configured: there is no kubeconfig in KUBECONFIG or the home folder, and this is no pod"
+        "no cluster is configured: there is no kubeconfig in KUBECONFIG or the home folder, and \
+         this is no pod"
     )]
     NoCluster,
     #[error("the kubeconfig has no current context")]
@@ -34,8 +35,12 @@ pub enum ConfigError {
 
 /// Formats an error and its causes as one line. Skips causes that the message already includes.
 pub fn error_chain(error: &dyn Error) -> String {
-    let causes = iter::successors(error.source(), |&cause| cause.source()).map(ToString::to_string);
-    causes.fold(error.to_string(), |text, cause| {
-        if text.contains(&cause) { text } else { format!("{text}: {cause}") }
-    })
+    let mut text = error.to_string();
+    for cause in iter::successors(error.source(), |&cause| cause.source()) {
+        let cause = cause.to_string();
+        if !text.contains(&cause) {
+            text = format!("{text}: {cause}");
+        }
+    }
+    text
 }

@@ -15,7 +15,7 @@ use crate::dialect::{self, Keep};
 /// Size limit of a file, in bytes.
 pub const MAX_BYTES: u64 = 64 << 20;
 const MAX_DEPTH: usize = 64;
-/// Limit on the nodes that aliases may add to a document.
+/// The most nodes that aliases may add to a document.
 const MAX_ALIASED: usize = 100_000;
 
 /// Why a file cannot be read. No variant quotes the content, which may be a Secret.
@@ -57,45 +57,63 @@ pub fn read(path: &Path) -> Result<Vec<u8>, FileError> {
 ///
 /// Fails if the file is malformed, exceeds a limit, or has no document. An empty List is valid.
 pub fn objects(bytes: &[u8]) -> Result<Vec<Value>, FileError> {
-    let mut documents = documents(&text(bytes)?)?;
+    let mut documents = documents(&decode_text(bytes)?)?;
     documents.retain(|document| !document.is_null());
     if documents.is_empty() {
         return Err(FileError::Empty);
     }
-    let mut found = Vec::new();
+
+    let mut objects = Vec::new();
     for (number, document) in (1..).zip(documents) {
-        flatten(document, &mut found).ok_or(FileError::NotAnObject(number))?;
+        collect_objects(document, number, &mut objects)?;
     }
-    Ok(found)
+    Ok(objects)
 }
 
-fn flatten(mut value: Value, into: &mut Vec<Value>) -> Option<()> {
-    if value["kind"].as_str().is_some_and(|kind| kind.ends_with("List"))
-        && value["items"].is_array()
-    {
+/// Adds `value` to `objects`, or its items if it is a List or an array.
+fn collect_objects(
+    mut value: Value,
+    document_number: usize,
+    objects: &mut Vec<Value>,
+) -> Result<(), FileError> {
+    let has_list_kind = value["kind"].as_str().is_some_and(|kind| kind.ends_with("List"));
+    if has_list_kind && value["items"].is_array() {
         value = value["items"].take();
     }
+
     match value {
-        Value::Array(items) => return items.into_iter().try_for_each(|item| flatten(item, into)),
-        Value::Object(_) => into.push(value),
+        Value::Array(items) => {
+            for item in items {
+                collect_objects(item, document_number, objects)?;
+            }
+        }
+        Value::Object(_) => objects.push(value),
         Value::Null => {}
-        _ => return None,
+        _ => return Err(FileError::NotAnObject(document_number)),
     }
-    Some(())
+    Ok(())
 }
 
 /// Decodes UTF-8 or UTF-16. PowerShell's `>` writes UTF-16, and Notepad adds a byte order mark.
-fn text(bytes: &[u8]) -> Result<Cow<'_, str>, FileError> {
-    let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let (pairs, []) = bytes.as_chunks() else { return None };
-        char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<_, _>>().ok()
-    };
-    let text: Option<Cow<'_, str>> = match bytes {
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
+fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, FileError> {
+    let text = match bytes {
+        [0xff, 0xfe, rest @ ..] => decode_utf16(rest, u16::from_le_bytes).map(Cow::Owned),
+        [0xfe, 0xff, rest @ ..] => decode_utf16(rest, u16::from_be_bytes).map(Cow::Owned),
         [0xef, 0xbb, 0xbf, rest @ ..] | rest => str::from_utf8(rest).ok().map(Cow::Borrowed),
     };
+
+    // UTF-16 without a byte order mark can be valid UTF-8, but is then full of NUL characters.
     text.filter(|text| !text.contains('\0')).ok_or(FileError::Encoding)
+}
+
+fn decode_utf16(bytes: &[u8], to_unit: fn([u8; 2]) -> u16) -> Option<String> {
+    let (pairs, remainder) = bytes.as_chunks();
+    if !remainder.is_empty() {
+        return None;
+    }
+
+    let units = pairs.iter().copied().map(to_unit);
+    char::decode_utf16(units).collect::<Result<_, _>>().ok()
 }
 
 /// Parses YAML or JSON documents, without flattening Lists.
@@ -108,19 +126,20 @@ pub fn documents(text: &str) -> Result<Vec<Value>, FileError> {
     if let Ok(values) = serde_json::Deserializer::from_str(text).into_iter().collect() {
         return Ok(values);
     }
-    match standard(text) {
+
+    match parse_standard_yaml(text) {
         Ok(values) if !dialect::may_be_misread(text) => Ok(values),
         Ok(_) | Err(FileError::Syntax { .. }) => {
             // Concatenated files keep their byte order marks. kubectl accepts that, since it parses
             // each document separately.
             let text = text.replace("---\n\u{feff}", "---\n").replace("---\r\n\u{feff}", "---\r\n");
-            standard(&dialect::to_standard_yaml(&text, Keep::Values))
+            parse_standard_yaml(&dialect::to_standard_yaml(&text, Keep::Values))
         }
-        refused => refused,
+        Err(error) => Err(error),
     }
 }
 
-fn standard(text: &str) -> Result<Vec<Value>, FileError> {
+fn parse_standard_yaml(text: &str) -> Result<Vec<Value>, FileError> {
     // The file's size already limits everything but depth and alias expansion.
     let options = serde_saphyr::options! {
         duplicate_keys: DuplicateKeyPolicy::LastWins,
@@ -136,18 +155,24 @@ fn standard(text: &str) -> Result<Vec<Value>, FileError> {
             enforce_alias_anchor_ratio: false,
         },
     };
-    serde_saphyr::from_multiple_with_options(text, options).map_err(|error| {
-        // The parser wraps errors that occur inside an alias, so only the message identifies them.
-        let cause = error.to_string().to_lowercase();
-        if cause.contains("depth") || cause.contains("recursion limit") {
-            FileError::TooDeep
-        } else if cause.contains("replay") || cause.contains("budget") {
-            FileError::Aliases
-        } else {
-            let (line, column) = error.location().map_or((1, 1), |at| (at.line(), at.column()));
-            FileError::Syntax { line, column }
-        }
-    })
+
+    serde_saphyr::from_multiple_with_options(text, options).map_err(|error| classify(&error))
+}
+
+fn classify(error: &serde_saphyr::Error) -> FileError {
+    // The parser wraps errors that occur inside an alias, so only the message identifies them.
+    let message = error.to_string().to_lowercase();
+    if message.contains("depth") || message.contains("recursion limit") {
+        return FileError::TooDeep;
+    }
+    if message.contains("replay") || message.contains("budget") {
+        return FileError::Aliases;
+    }
+
+    match error.location() {
+        Some(location) => FileError::Syntax { line: location.line(), column: location.column() },
+        None => FileError::Syntax { line: 1, column: 1 },
+    }
 }
 
 #[cfg(test)]
@@ -171,14 +196,16 @@ mod tests {
         let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
         let utf16 =
             |bytes: fn(u16) -> [u8; 2]| windows.encode_utf16().flat_map(bytes).collect::<Vec<_>>();
+
         for bytes in [
             text.as_bytes(),
             windows.as_bytes(),
             &utf16(u16::to_le_bytes),
             &utf16(u16::to_be_bytes),
         ] {
-            let found = objects(bytes).unwrap();
-            let kinds: Vec<_> = found.iter().map(|one| one["kind"].as_str().unwrap()).collect();
+            let parsed = objects(bytes).unwrap();
+            let kinds: Vec<_> =
+                parsed.iter().map(|object| object["kind"].as_str().unwrap()).collect();
             assert_eq!(kinds, expected);
         }
     }
@@ -191,9 +218,9 @@ mod tests {
     #[case::apostrophes(r#""\'a\' \\' \"b\"""#, json!(r#"'a' \' "b""#))]
     #[case::comment("'7'#was 6", json!("7"))]
     #[case::tabs("[\n\ta,\n\tb]", json!(["a", "b"]))]
-    fn what_only_go_reads_has_the_same_value(#[case] value: &str, #[case] expected: Value) {
-        let found = documents(&format!("a: 1\n---\nargs: {value}\n")).unwrap();
-        assert_eq!(found[1]["args"], expected);
+    fn yaml_that_only_go_accepts_has_the_same_value(#[case] value: &str, #[case] expected: Value) {
+        let parsed = documents(&format!("a: 1\n---\nargs: {value}\n")).unwrap();
+        assert_eq!(parsed[1]["args"], expected);
     }
 
     #[rstest]
@@ -203,10 +230,16 @@ mod tests {
     #[case::broken("a: 1\n---\nb: *hunter2\n", "line 3")]
     #[case::half_a_character(b"\xff\xfea", "UTF-16")]
     #[case::no_byte_order_mark(b"a\0:\0", "byte order mark")]
-    #[case::aliases(format!("x: &a [{}]\nz: [{}]", "a, ".repeat(3000), "*a, ".repeat(3000)), "aliases expand")]
+    #[case::aliases(
+        format!("x: &a [{}]\nz: [{}]", "a, ".repeat(3000), "*a, ".repeat(3000)),
+        "aliases expand"
+    )]
     #[case::flow_nesting(format!("x: {}", "[".repeat(100_000)), "64 levels")]
     #[case::block_nesting("- ".repeat(100_000), "64 levels")]
-    fn a_refusal_names_the_cause(#[case] bytes: impl AsRef<[u8]>, #[case] words: &str) {
+    fn error_names_the_cause_without_quoting_the_file(
+        #[case] bytes: impl AsRef<[u8]>,
+        #[case] words: &str,
+    ) {
         let error = objects(bytes.as_ref()).unwrap_err().to_string();
         assert!(error.contains(words) && !error.contains("hunter2"), "{error}");
     }

@@ -15,12 +15,14 @@ pub const MAX_STORED_BYTES: usize = 1 << 20;
 /// Size limit of a decompressed record. A Secret holds at most 1 MiB of compressed data.
 const MAX_BYTES: u64 = 64 << 20;
 
+const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
+
 /// The kind of object that stores records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Driver {
-    /// Helm's default.
+    /// Helm stores records in Secrets by default.
     Secret,
-    /// `HELM_DRIVER=configmap`
+    /// It uses ConfigMaps with `HELM_DRIVER=configmap`.
     ConfigMap,
 }
 
@@ -47,18 +49,23 @@ impl Driver {
     }
 }
 
-/// Picks the newest record, followed by the deployed one if that is different. Helm takes the apply
-/// method from the first, and diffs the next manifest against the last.
+/// Picks the newest record, followed by the deployed one if that is different. Each record comes
+/// with its labels.
+///
+/// Helm takes the apply method from the first result, and diffs the next manifest against the last.
 pub fn newest_and_deployed<'l, T>(
     records: impl IntoIterator<Item = (T, &'l BTreeMap<String, String>)>,
 ) -> Vec<T> {
-    let mut records = by_revision(records);
-    let Some((status, newest)) = records.pop() else { return Vec::new() };
-    if status == "deployed" {
-        return vec![newest];
+    let mut revisions = sorted_revisions(records);
+    let Some(newest) = revisions.pop() else { return Vec::new() };
+    if newest.status == "deployed" {
+        return vec![newest.record];
     }
-    let deployed = records.into_iter().rfind(|(status, _)| *status == "deployed");
-    [Some(newest), deployed.map(|(_, record)| record)].into_iter().flatten().collect()
+
+    match revisions.into_iter().rfind(|revision| revision.status == "deployed") {
+        Some(deployed) => vec![newest.record, deployed.record],
+        None => vec![newest.record],
+    }
 }
 
 /// Picks the record to which Helm returns by itself if the next upgrade fails. That need not be the
@@ -66,23 +73,34 @@ pub fn newest_and_deployed<'l, T>(
 pub fn restored_on_failure<'l, T>(
     records: impl IntoIterator<Item = (T, &'l BTreeMap<String, String>)>,
 ) -> Option<T> {
-    let mut records = by_revision(records).into_iter();
-    let (_, record) = records.rfind(|(status, _)| matches!(*status, "deployed" | "superseded"))?;
-    Some(record)
+    sorted_revisions(records)
+        .into_iter()
+        .rfind(|revision| matches!(revision.status, "deployed" | "superseded"))
+        .map(|revision| revision.record)
 }
 
-/// Each record with its status, oldest first.
-fn by_revision<'l, T>(
+/// A record, with what its labels say.
+struct Revision<'l, T> {
+    number: u64,
+    status: &'l str,
+    record: T,
+}
+
+/// Sorts the records with the oldest first, and drops those without a valid revision number.
+fn sorted_revisions<'l, T>(
     records: impl IntoIterator<Item = (T, &'l BTreeMap<String, String>)>,
-) -> Vec<(&'l str, T)> {
-    let mut numbered = Vec::new();
+) -> Vec<Revision<'l, T>> {
+    let mut revisions = Vec::new();
     for (record, labels) in records {
-        if let Some(Ok(revision)) = labels.get("version").map(|version| version.parse::<u64>()) {
-            numbered.push((revision, labels.get("status").map_or("", String::as_str), record));
-        }
+        let Some(Ok(number)) = labels.get("version").map(|version| version.parse()) else {
+            continue;
+        };
+        let status = labels.get("status").map(String::as_str).unwrap_or_default();
+        revisions.push(Revision { number, status, record });
     }
-    numbered.sort_by_key(|(revision, ..)| *revision);
-    numbered.into_iter().map(|(_, status, record)| (status, record)).collect()
+
+    revisions.sort_by_key(|revision| revision.number);
+    revisions
 }
 
 /// Decodes a record's `release` key, which is JSON, gzipped and then base64-encoded.
@@ -93,20 +111,25 @@ fn by_revision<'l, T>(
 pub fn decode<T: DeserializeOwned>(release: &[u8]) -> Result<T, &'static str> {
     let packed = BASE64_STANDARD.decode(release).map_err(|_| "it is not base64")?;
     // Early versions of Helm 3 did not compress.
-    let json = if packed.starts_with(&[0x1f, 0x8b]) { unpack(&packed, MAX_BYTES)? } else { packed };
+    let json = if packed.starts_with(&GZIP_MAGIC) { unpack(&packed, MAX_BYTES)? } else { packed };
     serde_json::from_slice(&json).map_err(|_| "it is not a record of Helm")
 }
 
 /// Estimates how many bytes a manifest takes in a stored record.
 pub fn stored_size(manifest: &str) -> usize {
-    let (json, mut packed) = (serde_json::Value::from(manifest).to_string(), Vec::new());
-    let size = GzEncoder::new(json.as_bytes(), Compression::default()).read_to_end(&mut packed);
-    size.unwrap_or(json.len()) / 3 * 4
+    let json = serde_json::Value::from(manifest).to_string();
+    let mut encoder = GzEncoder::new(json.as_bytes(), Compression::default());
+    let packed_size = encoder.read_to_end(&mut Vec::new()).unwrap_or(json.len());
+
+    // Base64 turns every three bytes into four.
+    packed_size / 3 * 4
 }
 
 fn unpack(packed: &[u8], limit: u64) -> Result<Vec<u8>, &'static str> {
-    let (mut json, mut reader) = (Vec::new(), GzDecoder::new(packed).take(limit));
+    let mut json = Vec::new();
+    let mut reader = GzDecoder::new(packed).take(limit);
     reader.read_to_end(&mut json).map_err(|_| "it cannot be unpacked")?;
+
     if reader.limit() == 0 { Err("it is too large") } else { Ok(json) }
 }
 
@@ -120,16 +143,18 @@ mod tests {
     #[case("4=failed 2=deployed 3=failed 1=deployed", &["4", "2"], Some("2"))]
     #[case("1=superseded 2=failed", &["2"], Some("1"))]
     #[case("1=deployed 2=superseded 3=failed", &["3", "1"], Some("2"))]
-    fn the_records_that_count_are_helms(
+    fn records_are_picked_by_revision_and_status(
         #[case] history: &str,
         #[case] expected: &[&str],
         #[case] restored: Option<&str>,
     ) {
-        let records = history.split(' ').filter_map(|one| one.split_once('='));
-        let labelled: Vec<(_, BTreeMap<_, _>)> = records
-            .map(|(n, is)| (n, [("version".into(), n.into()), ("status".into(), is.into())].into()))
-            .collect();
-        let listed = labelled.iter().map(|(n, labels)| (*n, labels));
+        let mut records = Vec::new();
+        for (revision, status) in history.split(' ').filter_map(|word| word.split_once('=')) {
+            let labels = [("version".into(), revision.into()), ("status".into(), status.into())];
+            records.push((revision, BTreeMap::from(labels)));
+        }
+        let listed = records.iter().map(|(revision, labels)| (*revision, labels));
+
         assert_eq!(newest_and_deployed(listed.clone()), expected);
         assert_eq!(restored_on_failure(listed), restored);
     }
@@ -139,6 +164,7 @@ mod tests {
         let mut packed = Vec::new();
         GzEncoder::new(&b"12345"[..], Compression::fast()).read_to_end(&mut packed).unwrap();
         assert_eq!(unpack(&packed, 4), Err("it is too large"));
+
         for (release, expected) in [
             (&*BASE64_STANDARD.encode(packed), Ok(12345)),
             ("Nw==", Ok(7)),

@@ -14,6 +14,23 @@ use crate::{
     nonempty,
 };
 
+/// The fields of a cluster or user that hold a path, as JSON pointers.
+const PATH_FIELDS: [&str; 4] =
+    ["/certificate-authority", "/client-certificate", "/client-key", "/tokenFile"];
+
+/// Why one kubeconfig cannot be used. No variant quotes a value, which may be secret.
+#[derive(Debug, thiserror::Error)]
+enum LoadError {
+    #[error(transparent)]
+    File(FileError),
+    #[error("it is wrong at line {line}, column {column}")]
+    WrongTypeAt { line: u64, column: u64 },
+    #[error("a value has the wrong type; `kubectl config view` says which")]
+    WrongType,
+    #[error("{}", error_chain(.0))]
+    Merge(Box<KubeconfigError>),
+}
+
 /// Loads the file that `flag` names, or else merges the files in `KUBECONFIG`, or else loads the
 /// one in the home folder. The first file to set a value wins. If there is no file, the result is
 /// empty.
@@ -26,89 +43,113 @@ pub fn load(flag: Option<&Path>, environment: &Environment) -> Result<Kubeconfig
     let paths = match (flag, nonempty(environment.get("KUBECONFIG"))) {
         (Some(path), _) => vec![path.to_owned()],
         (None, Some(list)) => env::split_paths(list).collect(),
-        (None, None) => vec![in_home(environment, cfg!(windows))],
+        (None, None) => vec![default_path(environment, cfg!(windows))],
     };
-    let mut paths =
-        paths.into_iter().filter(|path| flag.is_some() || !matches!(path.try_exists(), Ok(false)));
-    paths.try_fold(Kubeconfig::default(), |merged, path| {
-        merge(merged, &path).map_err(|why| ConfigError::Kubeconfig(path, why))
-    })
+
+    let mut merged = Kubeconfig::default();
+    for path in paths {
+        let is_optional = flag.is_none();
+        if is_optional && matches!(path.try_exists(), Ok(false)) {
+            continue;
+        }
+        merged = merge(merged, &path)
+            .map_err(|error| ConfigError::Kubeconfig(path, error.to_string()))?;
+    }
+    Ok(merged)
 }
 
 /// Finds `.kube/config` in the home folder. On Windows, client-go tries three home folders in turn.
-fn in_home(environment: &Environment, is_windows: bool) -> PathBuf {
-    let variable = |name: &str| nonempty(environment.get(name)).map(str::to_owned);
-    let mut homes = vec![variable("HOME")];
+fn default_path(environment: &Environment, is_windows: bool) -> PathBuf {
+    let variable = |name: &str| nonempty(environment.get(name));
+
+    let mut files = Vec::new();
+    files.extend(variable("HOME").map(config_in));
     if is_windows {
-        let drive = variable("HOMEDRIVE").zip(variable("HOMEPATH"));
-        homes.extend([drive.map(|(drive, path)| drive + &path), variable("USERPROFILE")]);
+        if let (Some(drive), Some(path)) = (variable("HOMEDRIVE"), variable("HOMEPATH")) {
+            files.push(config_in(&format!("{drive}{path}")));
+        }
+        files.extend(variable("USERPROFILE").map(config_in));
     }
-    let config = |home: &str| Path::new(home).join(".kube").join("config");
-    let files: Vec<_> = homes.iter().flatten().map(|home| config(home)).collect();
-    // Without a home folder, client-go looks in the working directory, not in the user database.
-    files.iter().find(|file| file.exists()).or(files.first()).cloned().unwrap_or_else(|| config(""))
+
+    match files.iter().find(|file| file.exists()).or(files.first()) {
+        Some(file) => file.clone(),
+        // Without a home folder, client-go looks in the working directory. It does not ask the
+        // user database.
+        None => config_in(""),
+    }
 }
 
-/// Avoids kube's parser, which rejects duplicate keys and contexts without a cluster. client-go
-/// accepts both.
-fn merge(merged: Kubeconfig, path: &Path) -> Result<Kubeconfig, String> {
-    let bytes = file::read(path).map_err(|error| error.to_string())?;
+fn config_in(home: &str) -> PathBuf {
+    Path::new(home).join(".kube").join("config")
+}
+
+/// Merges the file at `path` into `merged`.
+///
+/// This avoids kube's parser, which rejects duplicate keys and contexts without a cluster.
+/// client-go accepts both.
+fn merge(merged: Kubeconfig, path: &Path) -> Result<Kubeconfig, LoadError> {
+    let bytes = file::read(path).map_err(LoadError::File)?;
     let documents = match file::objects(&bytes) {
+        Ok(documents) => documents,
         Err(FileError::Empty) => return Ok(merged),
-        read => read.map_err(|error| error.to_string())?,
+        Err(error) => return Err(LoadError::File(error)),
     };
     // client-go reads only the first document.
     let Some(mut document) = documents.into_iter().next() else { return Ok(merged) };
+
     normalize(&mut document, path.parent().unwrap_or(path));
     let mut next: Kubeconfig =
-        serde_json::from_value(document).map_err(|_| describe_type_error(&bytes))?;
+        serde_json::from_value(document).map_err(|_| locate_type_error(&bytes))?;
     next.current_context.take_if(|name| name.is_empty());
-    merged.merge(next).map_err(|error| error_chain(&error))
+
+    merged.merge(next).map_err(|error| LoadError::Merge(Box::new(error)))
 }
 
 /// Drops empty strings, gives each context a cluster name, and resolves paths against the file's
 /// folder.
 fn normalize(document: &mut Value, folder: &Path) {
     for kind in ["cluster", "user", "context"] {
-        let entries = document
-            .get_mut(format!("{kind}s"))
-            .and_then(Value::as_array_mut)
-            .into_iter()
-            .flatten();
-        for entry in entries.filter_map(|named| named.get_mut(kind)) {
+        let Some(Value::Array(list)) = document.get_mut(format!("{kind}s")) else { continue };
+
+        for entry in list.iter_mut().filter_map(|named| named.get_mut(kind)) {
             if let Some(fields) = entry.as_object_mut() {
                 fields.retain(|_, value| value != "");
                 if kind == "context" {
                     fields.entry("cluster").or_insert_with(|| "".into());
                 }
             }
-            for field in [
-                "/certificate-authority",
-                "/client-certificate",
-                "/client-key",
-                "/tokenFile",
-                "/exec/command",
-            ] {
-                if let Some(Value::String(path)) = entry.pointer_mut(field)
-                    && (field != "/exec/command" || path.contains(MAIN_SEPARATOR))
-                {
-                    *path = folder.join(&*path).to_string_lossy().into_owned();
-                }
-            }
+            resolve_paths(entry, folder);
         }
     }
 }
 
-/// Says where a value has the wrong type. The parser's own message would quote the value, which may
-/// be secret.
-fn describe_type_error(bytes: &[u8]) -> String {
+fn resolve_paths(entry: &mut Value, folder: &Path) {
+    let resolve = |path: &str| folder.join(path).to_string_lossy().into_owned();
+
+    for field in PATH_FIELDS {
+        if let Some(Value::String(path)) = entry.pointer_mut(field) {
+            *path = resolve(path);
+        }
+    }
+
+    // A command without a folder is looked up in `PATH` instead.
+    if let Some(Value::String(command)) = entry.pointer_mut("/exec/command")
+        && command.contains(MAIN_SEPARATOR)
+    {
+        *command = resolve(command);
+    }
+}
+
+/// Finds out where a value has the wrong type. The parser's own message would quote the value,
+/// which may be secret.
+fn locate_type_error(bytes: &[u8]) -> LoadError {
     if let Err(KubeconfigError::Parse(error)) =
         Kubeconfig::from_yaml(&String::from_utf8_lossy(bytes))
-        && let Some(at) = error.location()
+        && let Some(location) = error.location()
     {
-        return format!("it is wrong at line {}, column {}", at.line(), at.column());
+        return LoadError::WrongTypeAt { line: location.line(), column: location.column() };
     }
-    "a value has the wrong type; `kubectl config view` says which".to_owned()
+    LoadError::WrongType
 }
 
 #[cfg(test)]
@@ -122,7 +163,7 @@ mod tests {
     #[case(true, &["drive", "profile"], "drive")]
     #[case(true, &["profile"], "profile")]
     #[case(false, &["drive", "profile"], "home")]
-    fn the_home_is_the_one_that_client_go_takes(
+    fn default_path_is_in_the_home_that_client_go_prefers(
         #[case] is_windows: bool,
         #[case] with_file: &[&str],
         #[case] expected: &str,
@@ -132,6 +173,7 @@ mod tests {
             fs::create_dir_all(top.path().join(home).join(".kube")).unwrap();
             fs::write(top.path().join(home).join(".kube/config"), "").unwrap();
         }
+
         let top = top.path().display();
         let variables = [
             ("HOME", format!("{top}/home")),
@@ -140,7 +182,8 @@ mod tests {
             ("USERPROFILE", format!("{top}/profile")),
         ];
         let environment = variables.map(|(name, value)| (name.to_owned(), value)).into();
+
         let expected = format!("{top}/{expected}/.kube/config");
-        assert_eq!(in_home(&environment, is_windows), Path::new(&expected));
+        assert_eq!(default_path(&environment, is_windows), Path::new(&expected));
     }
 }

@@ -38,12 +38,18 @@ pub type Environment = std::collections::BTreeMap<String, String>;
 
 /// Returns this process's environment. Names are upper-cased on Windows, which ignores their case.
 pub fn environment() -> Environment {
-    let text = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
-    let name = |name| if cfg!(windows) { text(name).to_ascii_uppercase() } else { text(name) };
-    std::env::vars_os().map(|(key, value)| (name(key), text(value))).collect()
+    let mut environment = Environment::new();
+    for (name, value) in std::env::vars_os() {
+        let mut name = name.to_string_lossy().into_owned();
+        if cfg!(windows) {
+            name.make_ascii_uppercase();
+        }
+        environment.insert(name, value.to_string_lossy().into_owned());
+    }
+    environment
 }
 
-/// client-go treats an empty value as unset.
+/// Treats an empty value as unset, as client-go does.
 fn nonempty(value: Option<&String>) -> Option<&str> {
     value.map(String::as_str).filter(|text| !text.is_empty())
 }

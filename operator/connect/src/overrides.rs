@@ -34,7 +34,7 @@ impl Overrides {
     pub(crate) fn server_url(&self) -> Result<Option<Uri>, ConfigError> {
         let Some(text) = nonempty(self.server.as_ref()).map(str::trim) else { return Ok(None) };
         let scheme = if text.contains("://") { "" } else { "https://" };
-        url("the API server", &format!("{scheme}{text}")).map(Some)
+        parse_url("the API server", &format!("{scheme}{text}")).map(Some)
     }
 
     /// Whether the flags override the kubeconfig's certificate authority.
@@ -44,73 +44,95 @@ impl Overrides {
 
     pub(crate) fn apply(&self, config: &mut Config) -> Result<(), ConfigError> {
         if let Some(proxy) = nonempty(self.proxy_url.as_ref()) {
-            config.proxy_url = Some(url("the proxy", proxy)?);
+            config.proxy_url = Some(parse_url("the proxy", proxy)?);
         }
         if let Some(name) = nonempty(self.tls_server_name.as_ref()) {
             config.tls_server_name = Some(name.to_owned());
         }
+
         if self.replaces_trust() {
             config.root_cert =
-                self.certificate_authority.as_deref().map(certificates).transpose()?;
+                self.certificate_authority.as_deref().map(read_certificates).transpose()?;
             config.root_cert_file = None;
             config.accept_invalid_certs = false;
         }
-        config.accept_invalid_certs =
-            self.insecure_skip_tls_verify.unwrap_or(config.accept_invalid_certs);
-        config.auth_info = login(self.login.clone(), std::mem::take(&mut config.auth_info))?;
-        Ok(())
+        if let Some(skips_verification) = self.insecure_skip_tls_verify {
+            config.accept_invalid_certs = skips_verification;
+        }
+
+        config.auth_info = merge_logins(self.login.clone(), std::mem::take(&mut config.auth_info));
+        check_impersonation(&config.auth_info)
     }
 }
 
-fn login(flags: AuthInfo, mut file: AuthInfo) -> Result<AuthInfo, ConfigError> {
+/// Combines the credentials from the flags with those from the kubeconfig. The flags win.
+fn merge_logins(mut flags: AuthInfo, mut file: AuthInfo) -> AuthInfo {
+    // A credential in the flags also replaces those that kube would prefer to it.
     if flags.token.is_some() || flags.username.is_some() || flags.password.is_some() {
-        (file.token, file.token_file, file.exec, file.auth_provider) = (None, None, None, None);
+        file.token = None;
+        file.token_file = None;
+        file.exec = None;
+        file.auth_provider = None;
     }
-    let login = AuthInfo {
-        username: flags.username.or(file.username).filter(|_| flags.token.is_none()),
-        password: flags.password.or(file.password).filter(|_| flags.token.is_none()),
+    if flags.token.is_some() {
+        for login in [&mut flags, &mut file] {
+            login.username = None;
+            login.password = None;
+        }
+    }
+    if flags.client_certificate.is_some() {
+        file.client_certificate_data = None;
+    }
+    if flags.client_key.is_some() {
+        file.client_key_data = None;
+    }
+
+    let groups = flags.impersonate_groups.or(file.impersonate_groups);
+    let extra = flags.impersonate_user_extra.or(file.impersonate_user_extra);
+    AuthInfo {
+        username: flags.username.or(file.username),
+        password: flags.password.or(file.password),
         token: flags.token.or(file.token),
-        client_certificate_data: file
-            .client_certificate_data
-            .filter(|_| flags.client_certificate.is_none()),
         client_certificate: flags.client_certificate.or(file.client_certificate),
-        client_key_data: file.client_key_data.filter(|_| flags.client_key.is_none()),
         client_key: flags.client_key.or(file.client_key),
         impersonate: flags.impersonate.or(file.impersonate),
         impersonate_uid: flags.impersonate_uid.or(file.impersonate_uid),
-        impersonate_groups: flags
-            .impersonate_groups
-            .or(file.impersonate_groups)
-            .filter(|all| !all.is_empty()),
-        impersonate_user_extra: flags
-            .impersonate_user_extra
-            .or(file.impersonate_user_extra)
-            .filter(|all| !all.is_empty()),
+        impersonate_groups: groups.filter(|groups| !groups.is_empty()),
+        impersonate_user_extra: extra.filter(|extra| !extra.is_empty()),
         ..file
-    };
-    let has_more = login.impersonate_uid.is_some()
+    }
+}
+
+fn check_impersonation(login: &AuthInfo) -> Result<(), ConfigError> {
+    let needs_user = login.impersonate_uid.is_some()
         || login.impersonate_groups.is_some()
         || login.impersonate_user_extra.is_some();
-    if has_more && login.impersonate.is_none() {
+    if needs_user && login.impersonate.is_none() {
         let why =
             "a UID, groups or extra values can only be impersonated together with a user: name one";
         return Err(ConfigError::Usage(why.to_owned()));
     }
-    Ok(login)
+    Ok(())
 }
 
-fn url(what: &str, text: &str) -> Result<Uri, ConfigError> {
+/// `what` names the URL in the error.
+fn parse_url(what: &str, text: &str) -> Result<Uri, ConfigError> {
     text.parse().map_err(|error| {
         ConfigError::Usage(format!("{what} {:?} is no URL: {error}", redact::without_user(text)))
     })
 }
 
-fn certificates(path: &Path) -> Result<Vec<Vec<u8>>, ConfigError> {
+/// Reads a PEM file, and returns its certificates as DER.
+fn read_certificates(path: &Path) -> Result<Vec<Vec<u8>>, ConfigError> {
     let failed = |why: String| ConfigError::Authority(path.to_owned(), why);
+
     let pem = fs::read(path).map_err(|error| failed(error.to_string()))?;
-    match CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>() {
-        Ok(all) if all.is_empty() => Err(failed("it holds no certificate".to_owned())),
-        Ok(all) => Ok(all.iter().map(|one| one.to_vec()).collect()),
-        Err(error) => Err(failed(error.to_string())),
+    let certificates = CertificateDer::pem_slice_iter(&pem)
+        .collect::<Result<Vec<_>, _>>()
+        .map_err(|error| failed(error.to_string()))?;
+    if certificates.is_empty() {
+        return Err(failed("it holds no certificate".to_owned()));
     }
+
+    Ok(certificates.iter().map(|certificate| certificate.to_vec()).collect())
 }

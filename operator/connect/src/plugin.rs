@@ -1,10 +1,12 @@
-//! Runs exec credential plugins. kube's implementation runs a plugin once for a token and again for
-//! a certificate, so the user logs in twice. Its errors also quote the plugin's output.
+//! Runs exec credential plugins.
+//!
+//! kube can do that too, but it runs a plugin once for a token and again for a certificate, so the
+//! user logs in twice. Its errors also quote the plugin's output, which may be secret.
 
 use std::{
-    env,
+    env, io,
     path::{Path, PathBuf},
-    process::{Command, Stdio},
+    process::{Command, ExitStatus, Stdio},
     sync::Arc,
 };
 
@@ -24,7 +26,7 @@ use crate::{Environment, environment, nonempty, redact::one_line};
 
 /// A credential plugin and its latest credential.
 #[derive(Clone)]
-pub(crate) struct Plugin {
+pub(crate) struct CredentialPlugin {
     exec: Arc<ExecConfig>,
     credential: Arc<Mutex<Credential>>,
 }
@@ -39,7 +41,30 @@ struct Credential {
     expiration_timestamp: Option<Timestamp>,
 }
 
-impl Plugin {
+impl Credential {
+    fn has_expired_token(&self) -> bool {
+        self.token.is_some()
+            && self.expiration_timestamp.is_some_and(|expiry| expiry <= Timestamp::now())
+    }
+}
+
+/// Why a plugin gave no credential. A variant may quote the plugin's standard error, but not its
+/// output or arguments, which may be secret.
+#[derive(Debug, thiserror::Error)]
+enum PluginError {
+    #[error("the credential plugin has no command")]
+    NoCommand,
+    #[error("the credential plugin cannot be started: {0}")]
+    Start(io::Error),
+    #[error("the credential plugin failed ({status}): {stderr}")]
+    Failed { status: ExitStatus, stderr: String },
+    #[error("the credential plugin printed no ExecCredential with a status")]
+    NoCredential,
+    #[error("the credential plugin printed a token that no header can hold")]
+    InvalidToken,
+}
+
+impl CredentialPlugin {
     /// Runs the plugin, and stores its client certificate in `login` if it returns one.
     pub(crate) fn start(exec: ExecConfig, login: &mut AuthInfo) -> Result<Self, BoxError> {
         let credential = run(&exec)?;
@@ -50,6 +75,7 @@ impl Plugin {
             login.client_certificate_data = Some(BASE64_STANDARD.encode(certificate));
             login.client_key_data = Some(BASE64_STANDARD.encode(key).into());
         }
+
         Ok(Self { exec: Arc::new(exec), credential: Arc::new(Mutex::new(credential)) })
     }
 
@@ -59,14 +85,13 @@ impl Plugin {
         mut request: Request<Body>,
     ) -> Result<Request<Body>, BoxError> {
         let mut credential = self.credential.lock().await;
-        if credential.token.is_some()
-            && credential.expiration_timestamp.is_some_and(|end| end <= Timestamp::now())
-        {
+        if credential.has_expired_token() {
             *credential = tokio::task::spawn_blocking(move || run(&self.exec)).await??;
         }
-        if let Some(token) = credential.token.as_ref().filter(|token| !token.is_empty()) {
+
+        if let Some(token) = nonempty(credential.token.as_ref()) {
             let mut value = HeaderValue::try_from(format!("Bearer {token}"))
-                .map_err(|_| "the credential plugin printed a token that no header can hold")?;
+                .map_err(|_| PluginError::InvalidToken)?;
             value.set_sensitive(true);
             request.headers_mut().insert(AUTHORIZATION, value);
         }
@@ -74,48 +99,66 @@ impl Plugin {
     }
 }
 
-/// Errors may quote the plugin's standard error, but not its output or arguments, which may be
-/// secret.
-fn run(exec: &ExecConfig) -> Result<Credential, BoxError> {
+fn run(exec: &ExecConfig) -> Result<Credential, PluginError> {
+    let output = command(exec)?.output().map_err(PluginError::Start)?;
+    if !output.status.success() {
+        let stderr = one_line(String::from_utf8_lossy(&output.stderr).trim());
+        return Err(PluginError::Failed { status: output.status, stderr });
+    }
+
+    let printed: Value = serde_saphyr::from_slice(&output.stdout).unwrap_or_default();
+    match Credential::deserialize(&printed["status"]) {
+        Ok(credential) if credential.token.is_some() || credential.client_key_data.is_some() => {
+            Ok(credential)
+        }
+        _ => Err(PluginError::NoCredential),
+    }
+}
+
+fn command(exec: &ExecConfig) -> Result<Command, PluginError> {
+    let program = exec.command.as_ref().ok_or(PluginError::NoCommand)?;
+    let path = if cfg!(windows) { find_by_pathext(program, &environment()) } else { None };
+    let mut command = Command::new(path.unwrap_or_else(|| program.into()));
+    command.args(exec.args.iter().flatten());
+
     let interactive = exec.interactive_mode != Some(ExecInteractiveMode::Never);
     let spec = json!({ "interactive": interactive, "cluster": exec.cluster });
     let info = json!({ "apiVersion": exec.api_version, "kind": "ExecCredential", "spec": spec });
-    let program = exec.command.as_ref().ok_or("the credential plugin has no command")?;
-    let found = cfg!(windows).then(|| find_by_pathext(program, &environment())).flatten();
-    let mut command = Command::new(found.unwrap_or_else(|| program.into()));
-    command.args(exec.args.iter().flatten()).env("KUBERNETES_EXEC_INFO", info.to_string());
-    command.envs(exec.env.iter().flatten().filter_map(|one| one.get("name").zip(one.get("value"))));
+    command.env("KUBERNETES_EXEC_INFO", info.to_string());
+    for variable in exec.env.iter().flatten() {
+        if let (Some(name), Some(value)) = (variable.get("name"), variable.get("value")) {
+            command.env(name, value);
+        }
+    }
+
     if interactive {
         command.stdin(Stdio::inherit()).stderr(Stdio::inherit());
     }
-    let output = command
-        .output()
-        .map_err(|error| format!("the credential plugin cannot be started: {error}"))?;
-    if !output.status.success() {
-        let stderr = one_line(String::from_utf8_lossy(&output.stderr).trim());
-        return Err(format!("the credential plugin failed ({}): {stderr}", output.status).into());
-    }
-    let printed: Value = serde_saphyr::from_slice(&output.stdout).unwrap_or_default();
-    let credential = Credential::deserialize(&printed["status"]).ok();
-    credential
-        .filter(|one| one.token.is_some() || one.client_key_data.is_some())
-        .ok_or_else(|| "the credential plugin printed no ExecCredential with a status".into())
+    Ok(command)
 }
 
 /// Finds a program as Go does on Windows. Rust only tries `.exe`, and would miss `aws.cmd`.
 fn find_by_pathext(program: &str, environment: &Environment) -> Option<PathBuf> {
-    let listed = nonempty(environment.get("PATHEXT")).unwrap_or(".com;.exe;.bat;.cmd");
-    let listed = listed.to_ascii_lowercase();
-    let as_it_is = Path::new(program).extension().map(|_| "");
-    let endings = as_it_is.into_iter().chain(listed.split(';').filter(|one| !one.is_empty()));
-    let names: Vec<_> = endings.map(|ending| format!("{program}{ending}")).collect();
-    let folders: Vec<_> = if program.contains(['/', '\\', ':']) {
+    let mut names = Vec::new();
+    if Path::new(program).extension().is_some() {
+        names.push(program.to_owned());
+    }
+    let extensions = nonempty(environment.get("PATHEXT")).unwrap_or(".com;.exe;.bat;.cmd");
+    for extension in extensions.split(';').filter(|extension| !extension.is_empty()) {
+        names.push(format!("{program}{}", extension.to_ascii_lowercase()));
+    }
+
+    let has_folder = program.contains(['/', '\\', ':']);
+    let folders: Vec<_> = if has_folder {
         vec![PathBuf::new()]
     } else {
         env::split_paths(environment.get("PATH")?).filter(|folder| folder.is_absolute()).collect()
     };
-    let mut files = folders.iter().flat_map(|folder| names.iter().map(|name| folder.join(name)));
-    files.find(|file| file.is_file())
+
+    folders
+        .iter()
+        .flat_map(|folder| names.iter().map(|name| folder.join(name)))
+        .find(|file| file.is_file())
 }
 
 #[cfg(test)]
@@ -141,8 +184,9 @@ mod tests {
         }
         let path = env::join_paths([top.join("a"), top.join("b")]).unwrap().into_string().unwrap();
         let environment = [("PATH".into(), path), ("PATHEXT".into(), pathext.into())].into();
-        let found = find_by_pathext(&program.replace("TOP", top.to_str().unwrap()), &environment);
-        assert_eq!(found, expected.map(|file| top.join(file)));
+
+        let file = find_by_pathext(&program.replace("TOP", top.to_str().unwrap()), &environment);
+        assert_eq!(file, expected.map(|file| top.join(file)));
     }
 
     #[rstest::rstest]
@@ -150,7 +194,7 @@ mod tests {
     #[case::expired(json!({ "token": "t", "expirationTimestamp": "2001-01-01T00:00:00Z" }), 2)]
     #[case::certificate(json!({ "clientCertificateData": "c", "clientKeyData": "k" }), 1)]
     #[tokio::test]
-    async fn a_plugin_runs_once_while_its_credential_holds(
+    async fn plugin_runs_again_only_after_its_token_expires(
         #[case] status: Value,
         #[case] runs: usize,
     ) {
@@ -163,14 +207,15 @@ mod tests {
         ]);
         let mut login =
             AuthInfo::deserialize(json!({ "exec": { "command": "sh", "args": args } })).unwrap();
+
         let plugin = crate::credentials::prepare(&mut login).unwrap().unwrap();
         let request = plugin.authorize(Request::new(Body::empty())).await.unwrap();
+
         let has_token = status["token"].is_string();
-        assert_eq!(
-            request.headers().get(AUTHORIZATION).is_some_and(|one| one == "Bearer t"),
-            has_token
-        );
-        assert_eq!((login.client_key_data.is_none(), login.exec.is_none()), (has_token, true));
+        let header = request.headers().get(AUTHORIZATION);
+        assert_eq!(header.is_some_and(|value| value == "Bearer t"), has_token);
+        assert_eq!(login.client_key_data.is_none(), has_token);
+        assert!(login.exec.is_none());
         assert_eq!(std::fs::read(&log).unwrap().len(), runs);
     }
 }

@@ -4,15 +4,26 @@ use std::{fs, path::Path};
 
 use crate::{Environment, nonempty};
 
-const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+const SERVICE_ACCOUNT_FOLDER: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /// Returns the pod's namespace, or `None` outside a pod or without a mounted token.
 pub(crate) fn namespace(environment: &Environment) -> Option<String> {
-    let (account, variable) = (Path::new(ACCOUNT), |name: &str| nonempty(environment.get(name)));
-    variable("KUBERNETES_SERVICE_HOST").and(variable("KUBERNETES_SERVICE_PORT"))?;
-    account.join("token").is_file().then(|| {
-        let mounted =
-            fs::read_to_string(account.join("namespace")).ok().map(|text| text.trim().to_owned());
-        variable("POD_NAMESPACE").or(nonempty(mounted.as_ref())).unwrap_or("default").to_owned()
-    })
+    let variable = |name: &str| nonempty(environment.get(name));
+    let folder = Path::new(SERVICE_ACCOUNT_FOLDER);
+
+    let is_in_pod = variable("KUBERNETES_SERVICE_HOST").is_some()
+        && variable("KUBERNETES_SERVICE_PORT").is_some()
+        && folder.join("token").is_file();
+    if !is_in_pod {
+        return None;
+    }
+
+    if let Some(namespace) = variable("POD_NAMESPACE") {
+        return Some(namespace.to_owned());
+    }
+    let mounted = fs::read_to_string(folder.join("namespace")).unwrap_or_default();
+    match mounted.trim() {
+        "" => Some("default".to_owned()),
+        namespace => Some(namespace.to_owned()),
+    }
 }

@@ -26,6 +26,8 @@ use tower::{BoxError, Service, ServiceExt as _, service_fn};
 
 use crate::{Environment, Overrides, error_chain, nonempty, redact};
 
+const SOCKS_PORT: u16 = 1080;
+
 /// A connection to the API server or its proxy.
 pub(crate) type Stream = MaybeHttpsStream<TokioIo<TcpStream>>;
 
@@ -35,6 +37,7 @@ pub struct Proxy {
     uri: Uri,
     /// Holds the user and password from the proxy's URL.
     login: Intercept,
+    /// The flag, variable or field that named the proxy, for messages.
     origin: String,
 }
 
@@ -68,42 +71,42 @@ impl Proxy {
     ) -> Result<Option<Self>, ProxyError> {
         let server = &config.cluster_url;
         if let Some(proxy) = &config.proxy_url {
-            let text = proxy.to_string();
-            let origin = nonempty(overrides.proxy_url.as_ref())
-                .map_or("proxy-url of the kubeconfig", |_| "--proxy-url");
-            return Self::read(&text, origin, server).map(Some);
+            let is_from_flag = nonempty(overrides.proxy_url.as_ref()).is_some();
+            let origin = if is_from_flag { "--proxy-url" } else { "proxy-url of the kubeconfig" };
+            return Self::parse(&proxy.to_string(), origin, server).map(Some);
         }
+
         let variables = match server.scheme_str() {
             Some("http") => ["HTTP_PROXY", "http_proxy"],
             _ => ["HTTPS_PROXY", "https_proxy"],
         };
-        let first = |names: [&'static str; 2]| {
-            let read_variable = |name: &'static str| Some((name, environment.get(name)?.as_str()));
-            names.into_iter().filter_map(read_variable).find(|(_, text)| !text.is_empty())
-        };
-        let Some((variable, text)) = first(variables) else { return Ok(None) };
-        let exceptions = first(["NO_PROXY", "no_proxy"]).map_or("", |(_, list)| list);
+        let Some((variable, url)) = first_set(environment, variables) else { return Ok(None) };
+
+        let (_, exceptions) = first_set(environment, ["NO_PROXY", "no_proxy"]).unwrap_or_default();
         if is_loopback(server) || matches_no_proxy(server, exceptions) {
             return Ok(None);
         }
-        Self::read(text, variable, server).map(Some)
+        Self::parse(url, variable, server).map(Some)
     }
 
-    fn read(text: &str, origin: &str, server: &Uri) -> Result<Self, ProxyError> {
-        let refused = |why: &str| ProxyError {
-            why: format!("the proxy {} {why}", redact::without_user(text)),
+    fn parse(url: &str, origin: &str, server: &Uri) -> Result<Self, ProxyError> {
+        let invalid = |why: &str| ProxyError {
+            why: format!("the proxy {} {why}", redact::without_user(url)),
             hint: format!("it stands in {origin}; write http://, https:// or socks5://HOST:PORT"),
         };
-        let matcher = Matcher::builder().all(text.trim()).build();
-        let has_host = |found: &Intercept| found.uri().host().is_some_and(|host| !host.is_empty());
-        let intercept = matcher.intercept(server).filter(has_host);
-        let intercept = intercept.ok_or_else(|| refused("is no proxy's URL"))?;
+
+        // hyper parses a proxy's URL only as part of a matcher, so this one matches every server.
+        let matcher = Matcher::builder().all(url.trim()).build();
+        let intercept = matcher
+            .intercept(server)
+            .filter(|intercept| intercept.uri().host().is_some_and(|host| !host.is_empty()))
+            .ok_or_else(|| invalid("is no proxy's URL"))?;
+
         let uri = match intercept.uri().scheme_str() {
             Some("http" | "https") => intercept.uri().clone(),
-            Some("socks5" | "socks5h") => {
-                with_port(intercept.uri(), 1080).ok_or_else(|| refused("is no proxy's URL"))?
-            }
-            _ => return Err(refused("is of a kind that kubectl does not use either")),
+            Some("socks5" | "socks5h") => with_port(intercept.uri(), SOCKS_PORT)
+                .ok_or_else(|| invalid("is no proxy's URL"))?,
+            _ => return Err(invalid("is of a kind that kubectl does not use either")),
         };
         Ok(Self { uri, login: intercept, origin: origin.to_owned() })
     }
@@ -114,21 +117,27 @@ impl Proxy {
     }
 
     fn error(&self, why: &str) -> BoxError {
-        let is_of_the_environment = self.origin.to_ascii_lowercase().ends_with("_proxy");
-        let way_round = if is_of_the_environment {
+        let is_from_environment = self.origin.to_ascii_lowercase().ends_with("_proxy");
+        let advice = if is_from_environment {
             "; name the API server in NO_PROXY if it can be reached without"
         } else {
             ""
         };
-        let hint = format!("the proxy stands in {}{way_round}", self.origin);
+
+        let hint = format!("the proxy stands in {}{advice}", self.origin);
         Box::new(ProxyError { why: format!("the proxy {} {why}", self.shown()), hint })
     }
 
-    /// Describes a failed handshake with the proxy, without blaming the API server.
-    fn refused(&self, server: &Uri, error: &dyn std::error::Error) -> BoxError {
-        let said = error.to_string();
-        let login = ["authorization", "authentication", "credentials"];
-        if login.iter().any(|word| said.contains(word)) {
+    fn connect_error(&self, error: &dyn std::error::Error) -> BoxError {
+        self.error(&format!("cannot be connected to: {}", error_chain(error)))
+    }
+
+    /// Describes a failed handshake with the proxy, without blaming the API server. hyper does not
+    /// export the types of these errors, so only their messages tell them apart.
+    fn handshake_error(&self, server: &Uri, error: &dyn std::error::Error) -> BoxError {
+        let message = error.to_string();
+        let login_words = ["authorization", "authentication", "credentials"];
+        if login_words.iter().any(|word| message.contains(word)) {
             let has_login = self.login.raw_auth().is_some() || self.login.basic_auth().is_some();
             return self.error(if has_login {
                 "does not accept the user and the password of its URL"
@@ -136,34 +145,47 @@ impl Proxy {
                 "asks for a user and a password, and its URL has none"
             });
         }
-        let target = server.authority().map_or("the API server", |authority| authority.as_str());
-        let why = match said.rsplit_once(" error: ").map_or(said.as_str(), |(_, why)| why) {
-            "unsuccessful" => "it refused",
-            why if why.starts_with("unexpected") || why.starts_with("io error") => {
-                "the connection broke off"
-            }
-            why => why,
+
+        let (_, cause) = message.rsplit_once(" error: ").unwrap_or(("", &message));
+        let why = if cause == "unsuccessful" {
+            "it refused"
+        } else if cause.starts_with("unexpected") || cause.starts_with("io error") {
+            "the connection broke off"
+        } else {
+            cause
+        };
+        let target = match server.authority() {
+            Some(authority) => authority.as_str(),
+            None => "the API server",
         };
         self.error(&format!("opened no way to {target}: {why}"))
     }
+}
+
+/// Returns the name and value of the first of these variables that is not empty.
+fn first_set<'e>(
+    environment: &'e Environment,
+    names: [&'static str; 2],
+) -> Option<(&'static str, &'e str)> {
+    names.into_iter().find_map(|name| Some((name, nonempty(environment.get(name))?)))
 }
 
 /// Opens connections to the API server, through the proxy if there is one.
 #[derive(Clone)]
 pub(crate) struct Route {
     tcp: HttpConnector,
+    /// The proxy, and the connector for reaching it if it speaks HTTP or HTTPS.
     through: Option<(Proxy, HttpsConnector<HttpConnector>)>,
 }
 
 impl Route {
     /// Like kubectl, verifies an `https` proxy with the API server's TLS settings.
-    pub(crate) fn new(tcp: HttpConnector, proxy: Option<Proxy>, trust: &ClientConfig) -> Self {
+    pub(crate) fn new(tcp: HttpConnector, proxy: Option<Proxy>, tls: &ClientConfig) -> Self {
         let through = proxy.map(|proxy| {
-            let mut trust = trust.clone();
+            let mut tls = tls.clone();
             // The application protocol is negotiated inside the tunnel.
-            trust.alpn_protocols = Vec::new();
-            let proxy_connector =
-                HttpsConnectorBuilder::new().with_tls_config(trust).https_or_http();
+            tls.alpn_protocols = Vec::new();
+            let proxy_connector = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http();
             (proxy, proxy_connector.enable_http1().wrap_connector(tcp.clone()))
         });
         Self { tcp, through }
@@ -184,52 +206,55 @@ impl Service<Uri> for Route {
         match self.through.clone() {
             None => Box::pin(async move { Ok(tcp.oneshot(server).await?.into()) }),
             Some((proxy, proxy_connector)) => {
-                Box::pin(through(proxy, tcp, proxy_connector, server))
+                Box::pin(connect_through(proxy, tcp, proxy_connector, server))
             }
         }
     }
 }
 
-async fn through(
+async fn connect_through(
     proxy: Proxy,
     tcp: HttpConnector,
     proxy_connector: HttpsConnector<HttpConnector>,
     server: Uri,
 ) -> Result<Stream, BoxError> {
-    let unreachable = |error: &(dyn std::error::Error + 'static)| {
-        proxy.error(&format!("cannot be connected to: {}", error_chain(error)))
-    };
     let is_socks = proxy.uri.scheme_str().is_some_and(|scheme| scheme.starts_with("socks"));
     let stream: Stream = if is_socks {
-        tcp.oneshot(proxy.uri.clone()).await.map_err(|error| unreachable(&error))?.into()
+        let connection = tcp.oneshot(proxy.uri.clone()).await;
+        connection.map_err(|error| proxy.connect_error(&error))?.into()
     } else {
-        proxy_connector
-            .oneshot(proxy.uri.clone())
-            .await
-            .map_err(|error| unreachable(error.as_ref()))?
+        let connection = proxy_connector.oneshot(proxy.uri.clone()).await;
+        connection.map_err(|error| proxy.connect_error(error.as_ref()))?
     };
-    let server = with_port(&server, if server.scheme_str() == Some("http") { 80 } else { 443 })
-        .unwrap_or(server);
+
     // Both handshakes expect to open the connection themselves, so hand them the open one.
     let mut stream = Some(stream);
-    let open = service_fn(move |_: Uri| {
+    let open_connection = service_fn(move |_: Uri| {
         let stream =
             stream.take().ok_or_else(|| std::io::Error::other("the connection is used up"));
         std::future::ready(stream)
     });
-    let refused = |error: &dyn std::error::Error| proxy.refused(&server, error);
+
+    let server = with_port(&server, default_port(&server)).unwrap_or(server);
     if is_socks {
-        let mut handshake = SocksV5::new(proxy.uri.clone(), open);
+        let mut handshake = SocksV5::new(proxy.uri.clone(), open_connection);
         if let Some((user, password)) = proxy.login.raw_auth() {
             handshake = handshake.with_auth(user.to_owned(), password.to_owned());
         }
-        return handshake.call(server.clone()).await.map_err(|error| refused(&error));
+        let result = handshake.call(server.clone()).await;
+        return result.map_err(|error| proxy.handshake_error(&server, &error));
     }
-    let mut tunnel = Tunnel::new(proxy.uri.clone(), open);
+
+    let mut tunnel = Tunnel::new(proxy.uri.clone(), open_connection);
     if let Some(header) = proxy.login.basic_auth() {
         tunnel = tunnel.with_auth(header.clone());
     }
-    tunnel.call(server.clone()).await.map_err(|error| refused(&error))
+    let result = tunnel.call(server.clone()).await;
+    result.map_err(|error| proxy.handshake_error(&server, &error))
+}
+
+fn default_port(server: &Uri) -> u16 {
+    if server.scheme_str() == Some("http") { 80 } else { 443 }
 }
 
 /// Adds the default port if the URL has none.
@@ -253,27 +278,39 @@ fn is_loopback(uri: &Uri) -> bool {
 pub fn matches_no_proxy(server: &Uri, list: &str) -> bool {
     let list = list.to_ascii_lowercase();
     let host = server.host().unwrap_or_default().to_ascii_lowercase();
-    let port = server
-        .port_u16()
-        .unwrap_or(if server.scheme_str() == Some("http") { 80 } else { 443 })
-        .to_string();
-    let entries = list.split(',').map(str::trim).filter_map(|entry| {
-        let entry = if entry.starts_with("*.") { entry.trim_start_matches('*') } else { entry };
-        match entry.rsplit_once(':') {
-            Some((host, end)) if !host.contains(':') || host.ends_with(']') => {
-                (end == port).then(|| host.trim_matches(['[', ']']))
-            }
-            _ => Some(entry.trim_matches(['[', ']'])),
-        }
-    });
+    let port = server.port_u16().unwrap_or(default_port(server)).to_string();
+
     // In Go, a leading dot matches only subdomains, and `*` also matches IP addresses.
-    let entries: Vec<_> = entries.filter(|entry| entry.strip_prefix('.') != Some(&host)).collect();
+    let entries: Vec<_> = list
+        .split(',')
+        .filter_map(|entry| host_of_entry(entry.trim(), &port))
+        .filter(|entry| entry.strip_prefix('.') != Some(&host))
+        .collect();
     if entries.contains(&"*") {
         return true;
     }
-    let list = entries.join(",");
-    let matcher = Matcher::builder().all("http://unset.invalid").no(list).build();
+
+    // hyper's matcher handles domains and address ranges. The proxy is only a placeholder.
+    let matcher = Matcher::builder().all("http://unset.invalid").no(entries.join(",")).build();
     format!("https://{host}").parse().is_ok_and(|server| matcher.intercept(&server).is_none())
+}
+
+/// Rewrites an entry of `NO_PROXY` for hyper, which knows neither ports nor `*.DOMAIN`. Returns
+/// `None` if the entry is for another port.
+fn host_of_entry<'e>(entry: &'e str, server_port: &str) -> Option<&'e str> {
+    let entry = if entry.starts_with("*.") { entry.trim_start_matches('*') } else { entry };
+
+    let host = match entry.rsplit_once(':') {
+        // An IPv6 address has colons of its own, and stands in brackets if a port follows.
+        Some((host, port)) if !host.contains(':') || host.ends_with(']') => {
+            if port != server_port {
+                return None;
+            }
+            host
+        }
+        _ => entry,
+    };
+    Some(host.trim_matches(['[', ']']))
 }
 
 #[cfg(test)]
@@ -283,8 +320,10 @@ mod tests {
     use super::*;
 
     fn chosen(server: &str, variables: &[(&str, &str)]) -> Result<Option<String>, ProxyError> {
-        let own = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
-        let environment = variables.iter().map(own).collect();
+        let environment = variables
+            .iter()
+            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
+            .collect();
         let proxy =
             Proxy::of(&Config::new(server.parse().unwrap()), &Overrides::default(), &environment)?;
         Ok(proxy.map(|proxy| proxy.shown()))
@@ -302,8 +341,10 @@ mod tests {
     #[case::plain("http://a.example", &[("HTTP_PROXY", "http://p")], Some("http://p"))]
     #[case::not_gos("https://a.example", &[("ALL_PROXY", "http://p")], None)]
     #[case::no_scheme("https://a.example", &[("HTTPS_PROXY", "p:3128")], Some("http://p:3128"))]
-    #[case::socks("https://a.example", &[("HTTPS_PROXY", "socks5://u:x@p")], Some("socks5://p:1080"))]
-    #[case::socks_names("https://a.example", &[("HTTPS_PROXY", "socks5h://p:9")], Some("socks5h://p:9"))]
+    #[case::socks("https://a.example",
+        &[("HTTPS_PROXY", "socks5://u:x@p")], Some("socks5://p:1080"))]
+    #[case::socks_names("https://a.example",
+        &[("HTTPS_PROXY", "socks5h://p:9")], Some("socks5h://p:9"))]
     #[case::loopback("https://127.0.0.1:6443", &[("HTTPS_PROXY", "http://p")], None)]
     #[case::loopback_6("https://[::1]:6443", &[("HTTPS_PROXY", "http://p")], None)]
     #[case::localhost("https://localhost", &[("HTTPS_PROXY", "http://p")], None)]

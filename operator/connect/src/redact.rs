@@ -1,26 +1,41 @@
 //! Removes secrets from external text. URLs may contain passwords, and some servers echo the
 //! request.
 
-use http::Uri;
+use http::{Uri, uri::Authority};
+
+/// The most characters of external text that a message quotes.
+const MAX_LINE_LENGTH: usize = 500;
 
 /// Formats a URL without user, password and query.
 pub(crate) fn url(uri: &Uri) -> String {
-    let host = without_user(uri.authority().map_or("", |authority| authority.as_str()));
-    format!("{}://{host}{}", uri.scheme_str().unwrap_or("https"), uri.path().trim_end_matches('/'))
+    let scheme = uri.scheme_str().unwrap_or("https");
+    let host = without_user(uri.authority().map(Authority::as_str).unwrap_or_default());
+    let path = uri.path().trim_end_matches('/');
+    format!("{scheme}://{host}{path}")
 }
 
-/// Truncates text to one line of 500 characters, and redacts HTTP credentials.
+/// Truncates text to one line, and redacts the word after each `Bearer` or `Basic`.
 pub fn one_line(text: &str) -> String {
-    let line: String =
-        text.chars().take(500).map(|c| if c.is_control() { ' ' } else { c }).collect();
-    let mut hide = false;
-    let words = line.split(' ').map(|word| {
-        let shown = if hide && !word.is_empty() { "[redacted]" } else { word };
-        let lower = word.to_ascii_lowercase();
-        hide = hide && word.is_empty() || lower.ends_with("bearer") || lower.ends_with("basic");
-        shown
-    });
-    words.collect::<Vec<_>>().join(" ")
+    let line: String = text
+        .chars()
+        .take(MAX_LINE_LENGTH)
+        .map(|character| if character.is_control() { ' ' } else { character })
+        .collect();
+
+    let mut words = Vec::new();
+    let mut follows_scheme = false;
+    for word in line.split(' ') {
+        // Several spaces in a row give empty words.
+        if word.is_empty() {
+            words.push(word);
+            continue;
+        }
+
+        words.push(if follows_scheme { "[redacted]" } else { word });
+        let word = word.to_ascii_lowercase();
+        follows_scheme = word.ends_with("bearer") || word.ends_with("basic");
+    }
+    words.join(" ")
 }
 
 /// Removes the user and password from a URL, even a malformed one.

@@ -12,52 +12,56 @@ use http::{Method, Request, Response, StatusCode, header::RETRY_AFTER};
 use kube::client::Body;
 use tower::{BoxError, retry::Policy};
 
-/// Limit on retries when the server sends `Retry-After`. client-go has the same limit.
-const MAX_RETRIES_AFTER: usize = 10;
-/// Delays between retries when there is no `Retry-After`, in milliseconds.
-const BACKOFF: [u64; 3] = [100, 200, 400];
+/// The most retries if the server sends `Retry-After`. client-go has the same limit.
+const MAX_REQUESTED_RETRIES: usize = 10;
+/// The delay before each retry if there is no `Retry-After`.
+const BACKOFF_MILLISECONDS: [u64; 3] = [100, 200, 400];
 
 /// The retry state of one request.
 #[derive(Debug, Clone)]
 pub(crate) struct Retries {
     retry_for: Duration,
     first_sent: Option<Instant>,
-    made: usize,
+    count: usize,
 }
 
 impl Retries {
     /// No retry starts later than `retry_for` after the first attempt.
     pub(crate) fn within(retry_for: Duration) -> Self {
-        Self { retry_for, first_sent: None, made: 0 }
+        Self { retry_for, first_sent: None, count: 0 }
     }
 
+    /// Returns how long to wait before the next attempt, or `None` to give up.
     fn delay<B>(&self, result: &Result<Response<B>, BoxError>) -> Option<Duration> {
-        let retry_after = match result {
-            Ok(answer)
-                if answer.status() == StatusCode::TOO_MANY_REQUESTS
-                    || answer.status().is_server_error() =>
-            {
-                answer
-                    .headers()
-                    .get(RETRY_AFTER)
-                    .and_then(|value| value.to_str().ok()?.parse().ok())
-            }
-            Err(error) if is_reset(error.as_ref()) => None,
+        let requested = match result {
+            Ok(response) if is_transient(response.status()) => retry_after(response),
+            Err(error) if is_connection_reset(error.as_ref()) => None,
             _ => return None,
         };
-        let delay = match retry_after {
-            Some(seconds) => {
-                (self.made < MAX_RETRIES_AFTER).then(|| Duration::from_secs(seconds))?
-            }
-            None => Duration::from_millis(*BACKOFF.get(self.made)?),
+
+        let delay = match requested {
+            Some(_) if self.count >= MAX_REQUESTED_RETRIES => return None,
+            Some(delay) => delay,
+            None => Duration::from_millis(*BACKOFF_MILLISECONDS.get(self.count)?),
         };
-        (self.first_sent?.elapsed().saturating_add(delay) < self.retry_for).then_some(delay)
+
+        let elapsed = self.first_sent?.elapsed();
+        if elapsed.saturating_add(delay) < self.retry_for { Some(delay) } else { None }
     }
 }
 
-fn is_reset(error: &(dyn Error + 'static)) -> bool {
-    let causes = iter::successors(Some(error), |&error| error.source());
-    causes
+fn is_transient(status: StatusCode) -> bool {
+    status == StatusCode::TOO_MANY_REQUESTS || status.is_server_error()
+}
+
+fn retry_after<B>(response: &Response<B>) -> Option<Duration> {
+    let header = response.headers().get(RETRY_AFTER)?;
+    let seconds = header.to_str().ok()?.parse().ok()?;
+    Some(Duration::from_secs(seconds))
+}
+
+fn is_connection_reset(error: &(dyn Error + 'static)) -> bool {
+    iter::successors(Some(error), |&error| error.source())
         .filter_map(|cause| cause.downcast_ref::<io::Error>())
         .any(|cause| cause.kind() == io::ErrorKind::ConnectionReset)
 }
@@ -72,18 +76,23 @@ impl<B> Policy<Request<Body>, Response<B>, BoxError> for Retries {
         result: &mut Result<Response<B>, BoxError>,
     ) -> Option<Self::Future> {
         let delay = self.delay(result)?;
-        self.made += 1;
+        self.count += 1;
         Some(tokio::time::sleep(delay))
     }
 
     fn clone_request(&mut self, request: &Request<Body>) -> Option<Request<Body>> {
         // tower calls this on the shared policy for each new request, and then on that request's
         // own copy.
-        if self.made == 0 {
+        if self.count == 0 {
             self.first_sent = Some(Instant::now());
+        }
+
+        // tower does not retry a request of which it has no copy.
+        if request.method() != Method::GET {
+            return None;
         }
         let mut copy = Request::get(request.uri()).body(Body::empty()).ok()?;
         copy.headers_mut().clone_from(request.headers());
-        (request.method() == Method::GET).then_some(copy)
+        Some(copy)
     }
 }

@@ -1,6 +1,8 @@
-//! Combines kube's credentials and TLS with a custom connector. kube's own connector does not set
-//! TCP_NODELAY (44 ms per connection), speaks only HTTP/1.1 (one handshake per concurrent request),
-//! and uses the environment's proxy for every host.
+//! Sends requests to an API server, with kube's credentials and TLS but a connector of our own.
+//!
+//! kube's connector does not set TCP_NODELAY, which costs 44 ms for each connection. It speaks only
+//! HTTP/1.1, so each concurrent request needs a handshake. And it uses the environment's proxy for
+//! every host.
 
 use std::{sync::Arc, time::Duration};
 
@@ -28,8 +30,10 @@ use crate::{
 /// Keep-alive interval for detecting dead connections.
 const KEEP_ALIVE: Duration = Duration::from_secs(30);
 
-/// How long an unused HTTP/1 connection is kept. It has no pings, and a load balancer that has lost
-/// its server still answers TCP's keep-alives, so each dead one would cost a request its timeout.
+/// How long an unused HTTP/1 connection is kept.
+///
+/// HTTP/1 has no pings, and a load balancer that has lost its server still answers TCP's
+/// keep-alives. So a dead connection is only noticed when a request on it times out.
 const MAX_IDLE: Duration = Duration::from_secs(10);
 
 /// Sends requests whose URI is only a path. Does not follow redirects.
@@ -56,10 +60,40 @@ pub fn transport(config: &Config, options: TransportOptions<'_>) -> Result<Trans
     let TransportOptions { agent, proxy, retry_for, multiplex } = options;
     let mut config = config.clone();
     let plugin = credentials::prepare(&mut config.auth_info)?;
+    let connector = connector(&config, proxy, multiplex)?;
+
+    let mut builder = HyperClient::builder(TokioExecutor::new());
+    builder.timer(TokioTimer::new()).http2_keep_alive_interval(KEEP_ALIVE);
+    if !multiplex {
+        builder.pool_timer(TokioTimer::new()).pool_idle_timeout(MAX_IDLE);
+    }
+    let client: HyperClient<_, Body> = builder.build(connector);
+
+    config.headers.push((header::USER_AGENT, HeaderValue::from_str(agent)?));
+    let plugin_layer = plugin
+        .map(|plugin| AsyncFilterLayer::new(move |request| plugin.clone().authorize(request)));
+    let service = ServiceBuilder::new()
+        .layer(config.base_uri_layer())
+        .option_layer(config.auth_layer()?)
+        .option_layer(plugin_layer)
+        .layer(config.extra_headers_layer()?)
+        .retry(Retries::within(retry_for))
+        .map_err(BoxError::from)
+        .service(client);
+    Ok(BoxCloneService::new(service))
+}
+
+/// Stacks the layers of a connection: TCP, the proxy, TLS and the timeouts.
+fn connector(
+    config: &Config,
+    proxy: Option<Proxy>,
+    multiplex: bool,
+) -> Result<TimeoutConnector<HttpsConnector<Route>>, BoxError> {
     let mut tls = config.rustls_client_config()?;
-    if let Some(trust) = Trust::of(&config)? {
+    if let Some(trust) = Trust::from_config(config)? {
         tls.dangerous().set_certificate_verifier(Arc::new(trust));
     }
+
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);
     tcp.set_nodelay(true);
@@ -67,34 +101,17 @@ pub fn transport(config: &Config, options: TransportOptions<'_>) -> Result<Trans
     tcp.set_keepalive(Some(KEEP_ALIVE));
     tcp.set_keepalive_interval(Some(KEEP_ALIVE / 6));
     let route = Route::new(tcp, proxy, &tls);
-    let mut connector = TimeoutConnector::new(https(&config, tls, route, multiplex)?);
+
+    let mut connector = TimeoutConnector::new(https_connector(config, tls, route, multiplex)?);
     connector.set_connect_timeout(config.connect_timeout);
     connector.set_read_timeout(config.read_timeout);
     connector.set_write_timeout(config.write_timeout);
     // Otherwise a connection's idle time would count towards the next response's timeout.
     connector.set_reset_reader_on_write(true);
-    let mut builder = HyperClient::builder(TokioExecutor::new());
-    builder.timer(TokioTimer::new()).http2_keep_alive_interval(KEEP_ALIVE);
-    if !multiplex {
-        builder.pool_timer(TokioTimer::new()).pool_idle_timeout(MAX_IDLE);
-    }
-    let hyper: HyperClient<_, Body> = builder.build(connector);
-    config.headers.push((header::USER_AGENT, HeaderValue::from_str(agent)?));
-    let service =
-        ServiceBuilder::new()
-            .layer(config.base_uri_layer())
-            .option_layer(config.auth_layer()?)
-            .option_layer(plugin.map(|plugin| {
-                AsyncFilterLayer::new(move |request| plugin.clone().authorize(request))
-            }))
-            .layer(config.extra_headers_layer()?)
-            .retry(Retries::within(retry_for))
-            .map_err(BoxError::from)
-            .service(hyper);
-    Ok(BoxCloneService::new(service))
+    Ok(connector)
 }
 
-fn https(
+fn https_connector(
     config: &Config,
     tls: ClientConfig,
     route: Route,
@@ -105,6 +122,7 @@ fn https(
         let name = ServerName::try_from(name.clone())?;
         builder = builder.with_server_name_resolver(FixedServerNameResolver::new(name));
     }
+
     let builder = builder.enable_http1();
     Ok(if multiplex {
         builder.enable_http2().wrap_connector(route)

@@ -18,61 +18,72 @@ use rustls::{
 use tower::BoxError;
 
 /// Accepts a server that presents one of the configured certificates, if the name and dates are
-/// valid. Any other certificate is verified by `chains`.
+/// valid. Any other certificate must have a valid chain to a root.
 #[derive(Debug)]
 pub struct Trust {
     certificates: Vec<CertificateDer<'static>>,
-    chains: Arc<dyn ServerCertVerifier>,
+    chain_verifier: Arc<dyn ServerCertVerifier>,
     /// The CA file. It is read on each handshake, because the kubelet replaces it when the CA
     /// rotates.
     file: Option<PathBuf>,
 }
 
 impl Trust {
-    /// `chains` should include `certificates` among its roots.
+    /// `chain_verifier` should include `certificates` among its roots.
     pub fn new(
         certificates: Vec<CertificateDer<'static>>,
-        chains: Arc<dyn ServerCertVerifier>,
+        chain_verifier: Arc<dyn ServerCertVerifier>,
     ) -> Self {
-        Self { certificates, chains, file: None }
+        Self { certificates, chain_verifier, file: None }
     }
 
     /// Returns `None` if the configuration has no CA or skips verification.
-    pub(crate) fn of(config: &kube::Config) -> Result<Option<Self>, BoxError> {
-        let Some(ca) = config.root_cert.as_ref().filter(|_| !config.accept_invalid_certs) else {
+    pub(crate) fn from_config(config: &kube::Config) -> Result<Option<Self>, BoxError> {
+        if config.accept_invalid_certs {
             return Ok(None);
-        };
-        let trust = Self::only(ca.iter().cloned().map(CertificateDer::from).collect())?;
+        }
+        let Some(roots) = &config.root_cert else { return Ok(None) };
+
+        let certificates = roots.iter().cloned().map(CertificateDer::from).collect();
+        let trust = Self::from_certificates(certificates)?;
         Ok(Some(Self { file: config.root_cert_file.clone(), ..trust }))
     }
 
-    fn only(certificates: Vec<CertificateDer<'static>>) -> Result<Self, BoxError> {
+    /// Trusts these certificates, and no other roots.
+    fn from_certificates(certificates: Vec<CertificateDer<'static>>) -> Result<Self, BoxError> {
         let mut roots = RootCertStore::empty();
-        certificates.iter().try_for_each(|one| roots.add(one.clone()))?;
-        Ok(Self::new(certificates, WebPkiServerVerifier::builder(roots.into()).build()?))
+        for certificate in &certificates {
+            roots.add(certificate.clone())?;
+        }
+
+        let chain_verifier = WebPkiServerVerifier::builder(roots.into()).build()?;
+        Ok(Self::new(certificates, chain_verifier))
     }
 
-    fn reloaded(&self) -> Option<Self> {
-        let certificates = CertificateDer::pem_file_iter(self.file.as_ref()?).ok()?;
-        Self::only(certificates.collect::<Result<_, _>>().ok()?).ok()
+    /// Reads the CA file again. Returns `None` if there is none, or if it is unusable right now.
+    fn reload(&self) -> Option<Self> {
+        let sections = CertificateDer::pem_file_iter(self.file.as_ref()?).ok()?;
+        let certificates = sections.collect::<Result<_, _>>().ok()?;
+        Self::from_certificates(certificates).ok()
     }
 }
 
 /// Checks everything but the issuer. webpki checks the dates before it raises either of the errors
 /// that are ignored here.
-fn verify_configured(
+fn verify_name_and_dates(
     certificate: &CertificateDer<'_>,
     name: &ServerName<'_>,
     now: UnixTime,
 ) -> Result<(), Error> {
     let certificate = ParsedCertificate::try_from(certificate)?;
-    let nobody = RootCertStore::empty();
-    match verify_server_cert_signed_by_trust_anchor(&certificate, &nobody, &[], now, &[]) {
+    let no_roots = RootCertStore::empty();
+    match verify_server_cert_signed_by_trust_anchor(&certificate, &no_roots, &[], now, &[]) {
         Err(Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {}
         Err(Error::InvalidCertificate(CertificateError::Other(OtherError(cause))))
             if matches!(cause.downcast_ref(), Some(webpki::Error::CaUsedAsEndEntity)) => {}
         other => other?,
     }
+
     verify_server_name(&certificate, name)
 }
 
@@ -85,12 +96,13 @@ impl ServerCertVerifier for Trust {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let reloaded = self.reloaded();
-        let Self { certificates, chains, .. } = reloaded.as_ref().unwrap_or(self);
-        if certificates.iter().any(|one| one == presented) {
-            verify_configured(presented, name, now).map(|()| ServerCertVerified::assertion())
+        let reloaded = self.reload();
+        let Self { certificates, chain_verifier, .. } = reloaded.as_ref().unwrap_or(self);
+
+        if certificates.iter().any(|certificate| certificate == presented) {
+            verify_name_and_dates(presented, name, now).map(|()| ServerCertVerified::assertion())
         } else {
-            chains.verify_server_cert(presented, intermediates, name, ocsp, now)
+            chain_verifier.verify_server_cert(presented, intermediates, name, ocsp, now)
         }
     }
 
@@ -100,7 +112,7 @@ impl ServerCertVerifier for Trust {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.chains.verify_tls12_signature(message, certificate, signature)
+        self.chain_verifier.verify_tls12_signature(message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -109,11 +121,11 @@ impl ServerCertVerifier for Trust {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.chains.verify_tls13_signature(message, certificate, signature)
+        self.chain_verifier.verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.chains.supported_verify_schemes()
+        self.chain_verifier.supported_verify_schemes()
     }
 }
 
@@ -154,20 +166,27 @@ mod tests {
         #[case] expected: &str,
         #[values(true, false)] is_ca: bool,
     ) {
-        let (configured, stranger) = (self_signed(is_ca), self_signed(is_ca));
-        let trust = Trust::only(vec![configured.der().clone()]).unwrap();
-        let found = verdict(&trust, &configured, name, year);
-        assert!(found.contains(expected), "{found}");
+        let configured = self_signed(is_ca);
+        let stranger = self_signed(is_ca);
+        let trust = Trust::from_certificates(vec![configured.der().clone()]).unwrap();
+
+        let result = verdict(&trust, &configured, name, year);
+        assert!(result.contains(expected), "{result}");
         assert!(verdict(&trust, &stranger, name, year).starts_with("Err("));
     }
 
     #[test]
-    fn a_pod_follows_its_ca_file() {
-        let (old, new) = (self_signed(true), self_signed(true));
+    fn rotated_ca_file_replaces_the_trusted_certificates() {
+        let old = self_signed(true);
+        let new = self_signed(true);
         let file = tempfile::NamedTempFile::new().unwrap();
-        let trust = Trust::only(vec![old.der().clone()]).unwrap();
+        let trust = Trust::from_certificates(vec![old.der().clone()]).unwrap();
         let trust = Trust { file: Some(file.path().to_owned()), ..trust };
-        let trusted = || [&old, &new].map(|one| verdict(&trust, one, NAME, 2025).starts_with("Ok"));
+        let trusted = || {
+            [&old, &new]
+                .map(|certificate| verdict(&trust, certificate, NAME, 2025).starts_with("Ok"))
+        };
+
         assert_eq!(trusted(), [true, false], "an empty file changes nothing");
         fs::write(&file, new.pem()).unwrap();
         assert_eq!(trusted(), [false, true]);
