@@ -1,5 +1,7 @@
-//! Commands that several reasons suggest as a next step. `{t}` stands for the target, and a word in
-//! capitals for another name. A program leaves out a command for which it lacks a name.
+//! Commands that several reasons suggest as a next step.
+//!
+//! `{t}` stands for the target, and a word in capitals, such as `TAG`, for another name. A program
+//! that cannot fill in a name does not show that command.
 
 pub(crate) const WHY: &str = "kubectl release why {t}";
 pub(crate) const STATUS: &str = "kubectl release status {t}";

@@ -2,7 +2,7 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
-#[expect(deprecated, reason = "released paths")]
+#[expect(deprecated, reason = "earlier versions export these names here")]
 pub use crate::deprecated::TargetState;
 use crate::{
     limits,
@@ -29,8 +29,8 @@ named_values! {
 }
 
 impl From<bool> for ConditionStatus {
-    fn from(holds: bool) -> Self {
-        if holds { Self::True } else { Self::False }
+    fn from(is_true: bool) -> Self {
+        if is_true { Self::True } else { Self::False }
     }
 }
 
@@ -62,9 +62,10 @@ pub const ANALYSIS_PASSED: &str = "AnalysisPassed";
 pub const CONTAINERS_STARTED: &str = "ContainersStarted";
 /// The Release condition that tracks the workload's availability after the bake.
 pub const AVAILABLE: &str = "Available";
-/// The Release condition that says whether it is to blame for the failure of its last run.
+/// The Release condition that says whether it is to blame for the failure of its last activation.
 pub const AT_FAULT: &str = "AtFault";
-/// The Release condition that is present from the request for its approval until the update goes on.
+/// The Release condition that is present from the request for its approval until the update
+/// continues.
 pub const APPROVAL_REQUESTED: &str = "ApprovalRequested";
 
 named_values! {
@@ -163,8 +164,13 @@ pub trait State: Copy + 'static {
     }
 }
 
+/// Declares an enum with one variant for each condition type of a kind, which holds that
+/// condition's reason, and implements [`State`] for it.
 macro_rules! states {
-    ($(#[$meta:meta])* pub enum $name:ident of $types:ident { $($variant:ident($reason:ident),)+ }) => {
+    (
+        $(#[$meta:meta])*
+        pub enum $name:ident of $types:ident { $($variant:ident($reason:ident),)+ }
+    ) => {
         $(#[$meta])*
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
         pub enum $name {
@@ -246,8 +252,9 @@ states! {
     }
 }
 
-/// Implements [`State`] for the reasons of a condition that is not in its object's enum.
-macro_rules! reasons_of {
+/// Implements [`State`] for the reasons of one condition. This is for conditions that were added
+/// after their kind's enum was released, because that enum cannot get new variants.
+macro_rules! single_condition_state {
     ($type:ident, $reason:ident) => {
         impl State for $reason {
             fn all() -> Vec<Self> {
@@ -284,10 +291,10 @@ macro_rules! reasons_of {
     };
 }
 
-reasons_of!(CONTAINERS_STARTED, ContainersStartedReason);
-reasons_of!(AVAILABLE, AvailableReason);
-reasons_of!(AT_FAULT, AtFaultReason);
-reasons_of!(APPROVAL_REQUESTED, ApprovalRequestedReason);
+single_condition_state!(CONTAINERS_STARTED, ContainersStartedReason);
+single_condition_state!(AVAILABLE, AvailableReason);
+single_condition_state!(AT_FAULT, AtFaultReason);
+single_condition_state!(APPROVAL_REQUESTED, ApprovalRequestedReason);
 
 /// Implements [`State`] for notes, whose type and reason are the same word.
 macro_rules! note_state {
@@ -363,7 +370,16 @@ mod tests {
         Time(Timestamp::from_second(second).unwrap())
     }
 
-    fn every_state_survives_the_condition_that_holds_it<S: State + PartialEq + std::fmt::Debug>() {
+    fn condition(
+        reason: impl Into<ReleaseState>,
+        status: ConditionStatus,
+        message: &str,
+        second: i64,
+    ) -> Condition {
+        reason.into().condition(status, message, None, at(second))
+    }
+
+    fn assert_states_round_trip<S: State + PartialEq + std::fmt::Debug>() {
         for state in S::all() {
             let condition = state.condition(ConditionStatus::True, "m", Some(3), at(7));
             assert_eq!(S::of(&condition).unwrap(), state);
@@ -373,12 +389,12 @@ mod tests {
     }
 
     #[test]
-    fn every_pair_of_type_and_reason_survives_the_condition_that_holds_it() {
-        every_state_survives_the_condition_that_holds_it::<ReleaseState>();
-        every_state_survives_the_condition_that_holds_it::<RollbackState>();
-        every_state_survives_the_condition_that_holds_it::<PolicyState>();
-        every_state_survives_the_condition_that_holds_it::<TargetState>();
-        every_state_survives_the_condition_that_holds_it::<Note>();
+    fn every_type_and_reason_round_trips_through_a_condition() {
+        assert_states_round_trip::<ReleaseState>();
+        assert_states_round_trip::<RollbackState>();
+        assert_states_round_trip::<PolicyState>();
+        assert_states_round_trip::<TargetState>();
+        assert_states_round_trip::<Note>();
     }
 
     #[test]
@@ -398,8 +414,11 @@ mod tests {
             Note::all().into_iter().map(State::reason).collect(),
         ];
         for reason in states.iter().flatten() {
-            assert!(reason.starts_with(|c: char| c.is_ascii_uppercase()), "{reason}");
-            assert!(reason.chars().all(|c| c.is_ascii_alphanumeric()), "{reason}");
+            assert!(
+                reason.starts_with(|character: char| character.is_ascii_uppercase()),
+                "{reason}"
+            );
+            assert!(reason.chars().all(|character| character.is_ascii_alphanumeric()), "{reason}");
         }
     }
 
@@ -407,41 +426,23 @@ mod tests {
     #[case("Healthy", "Pausing")]
     #[case("Sick", "Rolling")]
     #[case("healthy", "Rolling")]
-    fn a_reason_of_another_condition_is_not_understood(#[case] kind: &str, #[case] reason: &str) {
+    fn unknown_pair_of_type_and_reason_is_rejected(#[case] kind: &str, #[case] reason: &str) {
         ReleaseState::parse(kind, reason).unwrap_err();
     }
 
     #[test]
     fn a_transition_time_changes_with_the_status_only() {
-        let old = vec![
-            ReleaseState::from(ActiveReason::Applied).condition(
-                ConditionStatus::True,
-                "",
-                None,
-                at(1),
-            ),
-            ReleaseState::from(HealthyReason::Rolling).condition(
-                ConditionStatus::Unknown,
-                "",
-                None,
-                at(1),
-            ),
+        let old = [
+            condition(ActiveReason::Applied, ConditionStatus::True, "", 1),
+            condition(HealthyReason::Rolling, ConditionStatus::Unknown, "", 1),
         ];
-        let mut new = vec![
-            ReleaseState::from(ActiveReason::Restored).condition(
-                ConditionStatus::True,
-                "other words",
-                None,
-                at(9),
-            ),
-            ReleaseState::from(HealthyReason::Baked).condition(
-                ConditionStatus::True,
-                "",
-                None,
-                at(9),
-            ),
+        let mut new = [
+            condition(ActiveReason::Restored, ConditionStatus::True, "other words", 9),
+            condition(HealthyReason::Baked, ConditionStatus::True, "", 9),
         ];
+
         carry_transition_times(&mut new, &old);
+
         assert_eq!(new[0].last_transition_time, at(1));
         assert_eq!(new[1].last_transition_time, at(9));
         assert_eq!(status(&new, "Healthy"), ConditionStatus::True);
@@ -451,12 +452,7 @@ mod tests {
     #[test]
     fn a_message_is_clipped_to_what_the_api_server_takes() {
         let long = "x".repeat(limits::CONDITION_MESSAGE + 1);
-        let condition = ReleaseState::from(ActiveReason::Applied).condition(
-            ConditionStatus::True,
-            &long,
-            None,
-            at(0),
-        );
+        let condition = condition(ActiveReason::Applied, ConditionStatus::True, &long, 0);
         assert_eq!(condition.message.chars().count(), limits::CONDITION_MESSAGE);
     }
 }

@@ -1,7 +1,5 @@
 //! The four CustomResourceDefinitions.
 
-use std::collections::BTreeMap;
-
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::{CustomResourceExt, core::ObjectMeta};
 
@@ -25,8 +23,8 @@ pub fn all(prefix: &AnnotationPrefix) -> Vec<CustomResourceDefinition> {
     let mut crds =
         vec![Release::crd(), Rollback::crd(), AutomatedRollbackPolicy::crd(), ReleaseTarget::crd()];
     for crd in &mut crds {
-        let schema = (prefix.key(AnnotationKey::Schema), SCHEMA_VERSION.to_string());
-        crd.metadata.annotations.get_or_insert_default().extend(BTreeMap::from([schema]));
+        let annotations = crd.metadata.annotations.get_or_insert_default();
+        annotations.insert(prefix.key(AnnotationKey::Schema), SCHEMA_VERSION.to_string());
     }
     crds
 }
@@ -41,8 +39,8 @@ pub fn names() -> [&'static str; 4] {
     ]
 }
 
-/// Returns the schema version of a CRD from the API server. `None` means missing or invalid, and
-/// counts as older.
+/// Returns the schema version of a CRD from the API server. It is `None` if the annotation is
+/// missing or invalid, and the CRD then counts as outdated.
 pub fn schema_version(crd: &CustomResourceDefinition, prefix: &AnnotationPrefix) -> Option<u32> {
     schema_version_in(&crd.metadata, prefix)
 }
@@ -102,8 +100,9 @@ mod tests {
         let crd = crds().into_iter().find(|crd| crd["metadata"]["name"] == name).unwrap();
         let version = &crd["spec"]["versions"][0];
         let schema = &version["schema"]["openAPIV3Schema"];
-        let found: Vec<_> = schema["properties"].as_object().unwrap().keys().collect();
-        assert_eq!(found, roots);
+
+        let fields: Vec<_> = schema["properties"].as_object().unwrap().keys().collect();
+        assert_eq!(fields, roots);
         assert_eq!(schema["required"], required);
         assert_eq!(crd["spec"]["names"]["shortNames"], json!([short]));
         assert_eq!(crd["spec"]["names"]["categories"], json!(["belay"]));
@@ -161,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn the_trigger_of_a_policy_defaults_whole_and_inside() {
+    fn policy_trigger_and_each_of_its_fields_have_a_default() {
         let mut seen = Vec::new();
         each_field(|path, schema| {
             if path.starts_with("AutomatedRollbackPolicy.spec.trigger") {
@@ -186,6 +185,7 @@ mod tests {
         let prefix: AnnotationPrefix = "example.com".parse().unwrap();
         let mut crd = all(&prefix).remove(0);
         assert_eq!(schema_version(&crd, &prefix), Some(SCHEMA_VERSION));
+
         match text {
             Some(text) => {
                 crd.annotations_mut().insert("example.com/schema".to_owned(), text.to_owned());
@@ -196,14 +196,14 @@ mod tests {
         assert_eq!(schema_version(&crd, &AnnotationPrefix::default()), None);
     }
 
-    fn without_descriptions(value: &mut Value) {
+    fn remove_descriptions(value: &mut Value) {
         match value {
             Value::Object(object) => {
                 object.retain(|key, value| key != "description" || !value.is_string());
-                object.values_mut().for_each(without_descriptions);
+                object.values_mut().for_each(remove_descriptions);
                 object.sort_keys();
             }
-            Value::Array(items) => items.iter_mut().for_each(without_descriptions),
+            Value::Array(items) => items.iter_mut().for_each(remove_descriptions),
             _ => {}
         }
     }
@@ -211,9 +211,9 @@ mod tests {
     /// Fails whenever a CRD changes in more than its descriptions. If the current
     /// [`SCHEMA_VERSION`] has been released, increase it. Then update the digest here.
     #[test]
-    fn a_changed_schema_needs_a_look_at_its_version() {
+    fn schema_is_unchanged_within_a_schema_version() {
         let mut specs: Value = crds().into_iter().map(|crd| crd["spec"].clone()).collect();
-        without_descriptions(&mut specs);
+        remove_descriptions(&mut specs);
         let digest = Sha256::digest(specs.to_string());
         assert_eq!((SCHEMA_VERSION, &digest[..4]), (3, &[118, 156, 137, 135][..]));
     }

@@ -1,5 +1,8 @@
-//! The enums of earlier releases. Programs may match them exhaustively, so they cannot grow. Each is
-//! a fixed subset of a complete enum, which gives its spellings and descriptions.
+//! The enums of Belay's earlier versions, which other programs may still use.
+//!
+//! Those programs may match them exhaustively, so a new variant would break their builds. Each enum
+//! here is therefore a fixed subset of a complete enum, from which it takes its spellings and
+//! descriptions. Add nothing to them.
 
 #![expect(deprecated, reason = "this file defines them")]
 
@@ -13,9 +16,10 @@ use crate::{
     limits,
     reasons::{HeldReason, TargetReadyReason},
     target,
-    values::{NamedValue, Open, UnknownValue, parse, spelled},
+    values::{NamedValue, Open, UnknownValue, impl_string_traits, parse},
 };
 
+/// Declares enums that each have some of the variants of a complete enum.
 macro_rules! subsets {
     ($(
         $(#[$attribute:meta])? $name:ident($noun:literal) of $module:ident::$whole:ident {
@@ -54,7 +58,7 @@ macro_rules! subsets {
             }
         }
 
-        spelled!($name);
+        impl_string_traits!($name);
     )+};
 }
 
@@ -132,7 +136,8 @@ subsets! {
     ProgressAnnotation("annotation about work in progress") of annotations::AnnotationKey {
         Checks, Journal,
     };
-    #[non_exhaustive] MigrationAnnotation("annotation about migrations") of annotations::AnnotationKey {
+    #[non_exhaustive]
+    MigrationAnnotation("annotation about migrations") of annotations::AnnotationKey {
         Migration,
     };
     #[non_exhaustive] ExtraProgressingReason("reason of Progressing") of target::ProgressingReason {
@@ -185,7 +190,8 @@ states! {
 
 note_state!(Note);
 
-macro_rules! any {
+/// Declares an enum that holds a value of either of two subsets.
+macro_rules! either {
     ($name:ident = $base:ident + $extra:ident) => {
         #[doc = concat!("Either [`", stringify!($base), "`] or [`", stringify!($extra), "`].")]
         #[deprecated = "use the complete enum in `target`"]
@@ -269,13 +275,13 @@ macro_rules! any {
     };
 }
 
-any!(AnyGate = Gate + ExtraGate);
-any!(AnyStalledReason = StalledReason + ExtraStalledReason);
-any!(AnyNote = Note + ExtraNote);
-any!(AnyEventReason = EventReason + ExtraEventReason);
+either!(AnyGate = Gate + ExtraGate);
+either!(AnyStalledReason = StalledReason + ExtraStalledReason);
+either!(AnyNote = Note + ExtraNote);
+either!(AnyEventReason = EventReason + ExtraEventReason);
 
 impl AnyGate {
-    /// The gate in a candidate's status; `None` if it is from a newer operator.
+    /// Reads the gate in a candidate's status. Returns `None` if neither subset has it.
     pub fn of(gate: &Open<Gate>) -> Option<Self> {
         gate.as_str().parse().ok()
     }
@@ -336,15 +342,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_gate_survives_the_released_type_of_its_field() {
+    fn every_gate_round_trips_through_the_deprecated_type_of_its_field() {
         for &gate in target::Gate::ALL {
             let stored = serde_json::to_value(target::CandidateStatus::new("v1", Some(gate)));
-            let read: target::CandidateStatus = serde_json::from_value(stored.unwrap()).unwrap();
-            assert_eq!(read, target::CandidateStatus::new("v1", Some(gate)));
-            assert_eq!(read.gate(), Some(gate.into()));
+            let loaded: target::CandidateStatus = serde_json::from_value(stored.unwrap()).unwrap();
+            assert_eq!(loaded, target::CandidateStatus::new("v1", Some(gate)));
+            assert_eq!(loaded.gate(), Some(gate.into()));
+
             let old = gate.as_str().parse::<AnyGate>().ok();
-            assert_eq!(read.gate.as_ref().and_then(AnyGate::of), old);
-            assert!(old.is_none_or(|old| Some(old.to_status()) == read.gate));
+            assert_eq!(loaded.gate.as_ref().and_then(AnyGate::of), old);
+            assert!(old.is_none_or(|old| Some(old.to_status()) == loaded.gate));
         }
     }
 }

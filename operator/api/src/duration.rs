@@ -50,8 +50,13 @@ impl fmt::Display for Duration {
         if self.0 == 0 {
             return f.pad("0s");
         }
+
+        let hours = self.0 / 3600;
+        let minutes = self.0 / 60 % 60;
+        let seconds = self.0 % 60;
+
         let mut text = String::new();
-        for (count, unit) in [(self.0 / 3600, 'h'), (self.0 / 60 % 60, 'm'), (self.0 % 60, 's')] {
+        for (count, unit) in [(hours, 'h'), (minutes, 'm'), (seconds, 's')] {
             if count > 0 {
                 write!(text, "{count}{unit}")?;
             }
@@ -68,6 +73,7 @@ impl FromStr for Duration {
         if text.is_empty() {
             return Err(invalid());
         }
+
         let mut units = [('h', 3600_u64), ('m', 60), ('s', 1)].into_iter();
         let mut rest = text;
         let mut seconds = 0_u64;
@@ -76,11 +82,13 @@ impl FromStr for Duration {
             if !(1..=7).contains(&digits) {
                 return Err(invalid());
             }
+
             let (count, tail) = rest.split_at(digits);
             let mut tail = tail.chars();
             let unit = tail.next().ok_or_else(invalid)?;
             // All iterations share `units`, so a unit cannot repeat or come out of order.
             let (_, factor) = units.find(|(name, _)| *name == unit).ok_or_else(invalid)?;
+
             let count: u64 = count.parse().map_err(|_| invalid())?;
             seconds = seconds.saturating_add(count.saturating_mul(factor));
             rest = tail.as_str();
@@ -164,19 +172,19 @@ mod tests {
     #[case("99999999999999999999999999h")]
     #[case("1e400h")]
     #[case("１m")]
-    fn what_is_no_duration_is_refused(#[case] text: &str) {
+    fn invalid_duration_is_rejected(#[case] text: &str) {
         text.parse::<Duration>().unwrap_err();
     }
 
     proptest! {
         #[test]
-        fn every_duration_survives_printing(seconds in 0_u64..36_000_000_000) {
+        fn printed_duration_parses_back(seconds in 0_u64..36_000_000_000) {
             let duration = Duration::from_secs(seconds);
             prop_assert_eq!(duration.to_string().parse::<Duration>().unwrap(), duration);
         }
 
         #[test]
-        fn no_text_makes_the_reader_panic(text in ".{0,40}") {
+        fn parsing_never_panics(text in ".{0,40}") {
             drop(text.parse::<Duration>());
         }
     }

@@ -1,6 +1,6 @@
 //! What a target waits for, and how an activation ends.
 
-#[expect(deprecated, reason = "released paths")]
+#[expect(deprecated, reason = "earlier versions export these names here")]
 pub use crate::deprecated::{Gate, SelectionNote};
 use crate::{commands::ALLOW, values::named_values};
 

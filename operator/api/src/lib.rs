@@ -4,9 +4,9 @@
 //! Rules that the API server can enforce are part of the CRDs ([`crd::all`]): lengths, patterns,
 //! list keys, defaults and CEL. The operator enforces rules that involve several objects.
 //!
-//! Every set of values is an enum. Those that grow are `#[non_exhaustive]` tables, whose rows say
-//! how programs treat each value. A status may hold values from a newer operator, so status fields
-//! use [`Open`].
+//! Every set of values is an enum. An enum that may get new values is `#[non_exhaustive]`, and has
+//! methods that tell programs how to treat each value. A status may hold values from a newer
+//! operator, so status fields use [`Open`].
 
 #![warn(missing_docs)]
 
@@ -31,13 +31,13 @@ pub mod values;
 
 /// Deprecated: see [`target::EventReason`].
 pub mod events {
-    #[expect(deprecated, reason = "released paths")]
+    #[expect(deprecated, reason = "earlier versions export these names here")]
     pub use crate::deprecated::EventReason;
 }
 
 /// Deprecated: the enums of [`target`] have all of these values.
 pub mod extra {
-    #[expect(deprecated, reason = "released paths")]
+    #[expect(deprecated, reason = "earlier versions export these names here")]
     pub use crate::deprecated::{
         AnyEventReason, AnyGate, AnyNote, AnyStalledReason, ExtraEventReason, ExtraGate, ExtraNote,
         ExtraProgressingReason, ExtraStalledReason,

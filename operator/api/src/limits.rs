@@ -49,7 +49,11 @@ pub fn clip(text: &str, limit: usize) -> String {
     if text.chars().nth(limit).is_none() {
         return text.to_owned();
     }
-    text.chars().take(limit.saturating_sub(1)).chain((limit > 0).then_some('…')).collect()
+    if limit == 0 {
+        return String::new();
+    }
+
+    text.chars().take(limit - 1).chain(['…']).collect()
 }
 
 #[cfg(test)]

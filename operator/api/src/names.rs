@@ -1,5 +1,7 @@
-//! Deterministic names. They make creation idempotent, because a repeated create finds the first
-//! object.
+//! The names of targets, Releases, Rollbacks and field managers.
+//!
+//! The operator may crash just after it has created an object. Its name is derived from its
+//! content, so the next attempt finds that object instead of creating a second one.
 
 use std::{fmt, str::FromStr};
 
@@ -12,7 +14,7 @@ use crate::limits;
 /// The default field manager for the images of followed containers and the workload's `release`
 /// annotation.
 pub const IMAGE_FIELD_MANAGER: &str = "belay-operator";
-/// The field manager for the pause claim on a ScaledObject.
+/// The field manager that pauses a ScaledObject.
 pub const PAUSE_FIELD_MANAGER: &str = "belay-operator-pause";
 /// The field manager for the status of Belay's own kinds.
 pub const STATUS_FIELD_MANAGER: &str = "belay-operator-status";
@@ -21,30 +23,30 @@ pub const PLUGIN_FIELD_MANAGER: &str = "kubectl-release";
 
 /// An invalid name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("use {text:?} as {what}: {problem}")]
+#[error("use {text:?} as {expected}: {problem}")]
 pub struct InvalidName {
-    what: &'static str,
+    expected: &'static str,
     text: String,
     problem: String,
 }
 
 impl InvalidName {
-    fn new(what: &'static str, text: &str, problem: impl Into<String>) -> Self {
-        Self { what, text: limits::clip(text, 100), problem: problem.into() }
+    fn new(expected: &'static str, text: &str, problem: impl Into<String>) -> Self {
+        Self { expected, text: limits::clip(text, 100), problem: problem.into() }
     }
 }
 
 /// Whether `text` is a DNS-1123 subdomain, by Kubernetes' rule for object names: dot-separated
 /// labels, at most 253 characters in all. A single label has no length limit.
 pub fn is_dns1123_subdomain(text: &str) -> bool {
-    let inner = |c: u8| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-';
-    text.len() <= limits::OBJECT_NAME
-        && text.split('.').all(|label| {
-            !label.is_empty()
-                && label.bytes().all(inner)
-                && !label.starts_with('-')
-                && !label.ends_with('-')
-        })
+    text.len() <= limits::OBJECT_NAME && text.split('.').all(is_subdomain_label)
+}
+
+fn is_subdomain_label(label: &str) -> bool {
+    !label.is_empty()
+        && label.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
+        && !label.starts_with('-')
+        && !label.ends_with('-')
 }
 
 /// The name that groups a workload's Releases and Rollbacks: a DNS-1123 subdomain of at most 245
@@ -53,7 +55,7 @@ pub fn is_dns1123_subdomain(text: &str) -> bool {
 pub struct TargetName(String);
 
 impl TargetName {
-    const WHAT: &str = "a target name";
+    const EXPECTED: &str = "a target name";
 
     /// The name as text.
     pub fn as_str(&self) -> &str {
@@ -81,13 +83,14 @@ impl FromStr for TargetName {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         if text.len() > limits::TARGET_NAME {
             let problem = format!("it is longer than {} characters", limits::TARGET_NAME);
-            return Err(InvalidName::new(Self::WHAT, text, problem));
+            return Err(InvalidName::new(Self::EXPECTED, text, problem));
         }
         if !is_dns1123_subdomain(text) {
             let problem = "it must be lower-case letters, digits, '-' and '.', \
                            and each part must begin and end with a letter or digit";
-            return Err(InvalidName::new(Self::WHAT, text, problem));
+            return Err(InvalidName::new(Self::EXPECTED, text, problem));
         }
+
         Ok(Self(text.to_owned()))
     }
 }
@@ -114,6 +117,7 @@ impl Signature {
             target_name: &'a str,
             revisions: Vec<Revision<'a>>,
         }
+
         #[derive(Serialize, PartialEq, Eq, PartialOrd, Ord)]
         struct Revision<'a> {
             name: &'a str,
@@ -124,9 +128,10 @@ impl Signature {
             revisions.into_iter().map(|(name, id)| Revision { name, id }).collect();
         revisions.sort_unstable();
         let content = Content { target_name: target, revisions };
+
         #[expect(clippy::expect_used, reason = "a struct of strings always has a JSON form")]
         let bytes = serde_json::to_vec(&content).expect("strings have a JSON form");
-        Self(hex(&bytes, Self::LENGTH))
+        Self(short_sha256(&bytes, Self::LENGTH))
     }
 
     /// All ten digits.
@@ -164,14 +169,13 @@ impl ShortHash {
     ///
     /// Returns [`InvalidName`] if `release` is not such a name.
     pub fn of_release(target: &TargetName, release: &str) -> Result<Self, InvalidName> {
-        release
-            .strip_prefix(target.as_str())
-            .and_then(|rest| rest.strip_prefix('-'))
-            .and_then(|hash| hash.parse().ok())
-            .ok_or_else(|| {
-                let problem = format!("it must be {target} followed by '-' and 7 hex digits");
-                InvalidName::new("the name of a Release", release, problem)
-            })
+        let hash = release.strip_prefix(target.as_str()).and_then(|rest| rest.strip_prefix('-'));
+        if let Some(Ok(hash)) = hash.map(str::parse) {
+            return Ok(hash);
+        }
+
+        let problem = format!("it must be {target} followed by '-' and 7 hex digits");
+        Err(InvalidName::new("the name of a Release", release, problem))
     }
 }
 
@@ -179,8 +183,8 @@ impl FromStr for ShortHash {
     type Err = InvalidName;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let digit = |c: u8| c.is_ascii_digit() || (b'a'..=b'f').contains(&c);
-        if text.len() == Self::LENGTH && text.bytes().all(digit) {
+        let is_hex = text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+        if text.len() == Self::LENGTH && is_hex {
             Ok(Self(text.to_owned()))
         } else {
             Err(InvalidName::new("a short hash", text, "it must be 7 lower-case hex digits"))
@@ -197,10 +201,13 @@ impl fmt::Display for ShortHash {
 /// Returns the value of the `<prefix>/target` label. A name that is too long for a label is
 /// truncated and hashed.
 pub fn target_label(target: &TargetName) -> String {
-    match target.as_str() {
-        name if name.len() <= 63 => name.to_owned(),
-        name => format!("{name:.52}-{}", hex(name.as_bytes(), 10)),
+    let name = target.as_str();
+    if name.len() <= 63 {
+        return name.to_owned();
     }
+
+    // 52 characters, a hyphen and 10 digits fill a label's 63 characters.
+    format!("{name:.52}-{}", short_sha256(name.as_bytes(), 10))
 }
 
 /// The name of a Release: `<target>-<first 7 digits of the signature>`.
@@ -219,8 +226,8 @@ pub fn rollback_name(
     to: &ShortHash,
     again: Option<u16>,
 ) -> String {
-    let again = again.map(|n| format!("-{n}")).unwrap_or_default();
-    format!("{}-{from}-to-{to}{again}", rollback_target(target))
+    let suffix = again.map(|number| format!("-{number}")).unwrap_or_default();
+    format!("{}-{from}-to-{to}{suffix}", rollback_target(target))
 }
 
 fn rollback_target(target: &TargetName) -> String {
@@ -228,12 +235,13 @@ fn rollback_target(target: &TargetName) -> String {
     if name.len() <= limits::ROLLBACK_TARGET {
         return name.to_owned();
     }
+
     let head = name[..limits::ROLLBACK_TARGET].trim_end_matches(['.', '-']);
-    format!("{head}-{}", hex(name.as_bytes(), ShortHash::LENGTH))
+    format!("{head}-{}", short_sha256(name.as_bytes(), ShortHash::LENGTH))
 }
 
 /// The first `digits` hex digits of the SHA-256 of `bytes`.
-fn hex(bytes: &[u8], digits: usize) -> String {
+fn short_sha256(bytes: &[u8], digits: usize) -> String {
     let mut text = HEXLOWER.encode(&Sha256::digest(bytes));
     text.truncate(digits);
     text
@@ -316,7 +324,7 @@ mod tests {
     #[case("a/b")]
     #[case("ä")]
     #[case("a\n")]
-    fn what_is_no_subdomain_is_no_target_name(#[case] text: &str) {
+    fn invalid_target_name_is_rejected(#[case] text: &str) {
         text.parse::<TargetName>().unwrap_err();
     }
 
@@ -335,7 +343,10 @@ mod tests {
     #[rstest]
     #[case(&"a".repeat(220), &"a".repeat(220))]
     #[case(&"a".repeat(221), &format!("{}-5ab16c2", "a".repeat(220)))]
-    #[case(&format!("{}.{}", "a".repeat(219), "b".repeat(25)), &format!("{}-f765d22", "a".repeat(219)))]
+    #[case(
+        &format!("{}.{}", "a".repeat(219), "b".repeat(25)),
+        &format!("{}-f765d22", "a".repeat(219))
+    )]
     fn a_long_target_is_cut_in_the_name_of_a_rollback(#[case] target: &str, #[case] head: &str) {
         let (from, to) = hashes();
         let name = rollback_name(&target.parse().unwrap(), &from, &to, None);
@@ -353,10 +364,10 @@ mod tests {
         .prop_map(|text| {
             // A dot beside a dot or a hyphen is not valid; make it a letter.
             let mut bytes = text.into_bytes();
-            for at in 1..bytes.len() {
-                let pair = (bytes[at - 1], bytes[at]);
+            for index in 1..bytes.len() {
+                let pair = (bytes[index - 1], bytes[index]);
                 if matches!(pair, (b'.', b'.' | b'-') | (b'-', b'.')) {
-                    bytes[at] = b'x';
+                    bytes[index] = b'x';
                 }
             }
             String::from_utf8(bytes).unwrap().parse().unwrap()
@@ -384,21 +395,25 @@ mod tests {
                 .prop_map(|map| map.into_iter().collect::<Vec<_>>())
                 .prop_flat_map(|list| (Just(list.clone()), Just(list).prop_shuffle())),
         ) {
-            let of = |list: &[(String, String)]| {
+            let signature = |list: &[(String, String)]| {
                 Signature::of("t", list.iter().map(|(name, id)| (name.as_str(), id.as_str())))
             };
-            prop_assert_eq!(of(&revisions), of(&shuffled));
+            prop_assert_eq!(signature(&revisions), signature(&shuffled));
         }
 
         #[test]
-        fn another_id_makes_another_signature(name in ".{1,9}", a in ".{1,9}", b in ".{1,9}") {
-            prop_assume!(a != b);
-            let of = |id: &str| Signature::of("t", [(name.as_str(), id)]);
-            prop_assert_ne!(of(&a), of(&b));
+        fn another_id_makes_another_signature(
+            name in ".{1,9}",
+            first_id in ".{1,9}",
+            second_id in ".{1,9}",
+        ) {
+            prop_assume!(first_id != second_id);
+            let signature = |id: &str| Signature::of("t", [(name.as_str(), id)]);
+            prop_assert_ne!(signature(&first_id), signature(&second_id));
         }
 
         #[test]
-        fn no_text_makes_the_readers_panic(text in ".{0,300}") {
+        fn parsing_never_panics(text in ".{0,300}") {
             drop(text.parse::<TargetName>());
             drop(text.parse::<ShortHash>());
             drop(ShortHash::of_release(&"web".parse().unwrap(), &text));

@@ -1,6 +1,6 @@
 //! Condition reasons, with one enum per condition.
 
-#[expect(deprecated, reason = "released paths")]
+#[expect(deprecated, reason = "earlier versions export these names here")]
 pub use crate::deprecated::{Note, ProgressingReason, StalledReason};
 use crate::{
     commands::{
@@ -53,7 +53,8 @@ named_values! {
         Superseded = "Superseded",
         /// Unknown: no analysis applies to it, and there is no other health check.
         AnalysisMissing = "AnalysisMissing" => ["label an AnalysisTemplate for it"],
-        /// Unknown: an analysis was skipped, ended in an error, was inconclusive, or was terminated or deleted.
+        /// Unknown: an analysis was skipped, ended in an error, was inconclusive, or was terminated
+        /// or deleted.
         AnalysisError = "AnalysisError" => ["kubectl get analysisruns"],
         /// Unknown: an analysis has not ended.
         AnalysisInProgress = "AnalysisInProgress",
@@ -104,7 +105,8 @@ named_values! {
         RolloutFailed = "RolloutFailed" => [ROLLBACK, STATUS],
         /// Unknown: no analysis labelled `rollback` selects it.
         AnalysisMissing = "AnalysisMissing",
-        /// Unknown: an analysis was skipped, ended in an error, was inconclusive, or was terminated or deleted.
+        /// Unknown: an analysis was skipped, ended in an error, was inconclusive, or was terminated
+        /// or deleted.
         AnalysisError = "AnalysisError" => ["kubectl get analysisruns"],
         /// Unknown: an analysis has not ended.
         AnalysisInProgress = "AnalysisInProgress",
@@ -191,8 +193,11 @@ named_values! {
         /// True: some templates cannot be run, and the others have their AnalysisRun.
         TemplatesSkipped = "TemplatesSkipped"
             => ["correct each skipped AnalysisTemplate, or remove its label"],
-        /// False: templates cannot be listed, or an AnalysisRun cannot be created; Belay tries again.
-        Unavailable = "Unavailable" => ["install Argo Rollouts, and let the operator list templates and create AnalysisRuns"],
+        /// False: templates cannot be listed, or an AnalysisRun cannot be created; Belay tries
+        /// again.
+        Unavailable = "Unavailable"
+            => ["install Argo Rollouts, and let the operator list templates and create \
+                 AnalysisRuns"],
     }
 }
 
@@ -200,12 +205,12 @@ named_values! {
     "reason of ContainersStarted";
     /// Reasons of a Release's [`ContainersStarted`](crate::conditions::CONTAINERS_STARTED).
     pub enum ContainersStartedReason {
-        /// False: its containers never started because of the environment, such as a missing or held
-        /// volume, no node, or old pods that end slowly. The block is temporary.
+        /// False: its containers never started because of the environment, such as a missing or
+        /// held volume, no node, or old pods that end slowly. The block is temporary.
         EnvironmentNotReady = "EnvironmentNotReady"
             => ["check the pods' volumes, the nodes, and how long old pods take to end", STATUS],
-        /// False: no container can be created from its image: it has no command or an unknown user, or
-        /// it violates `runAsNonRoot`.
+        /// False: no container can be created from its image: it has no command or an unknown user,
+        /// or it violates `runAsNonRoot`.
         ImageCannotRun = "ImageCannotRun" => ["correct the image, and publish a new release"],
     }
 }
@@ -319,14 +324,16 @@ named_values! {
         ManagedByGitOps = "ManagedByGitOps" => ["roll back in the GitOps repository", OWNERS],
         /// The operator's configuration does not permit it, or the thing named does not exist.
         NotAllowed = "NotAllowed"
-            => ["ask the cluster admin to check the chart's `registry.allow`, `allowDeployments` or `argocd.url`"],
+            => ["ask the cluster admin to check the chart's `registry.allow`, `allowDeployments` \
+                 or `argocd.url`"],
         /// The driver is `native` and no workload that Belay follows has this target.
         NotFollowed = "NotFollowed"
             => ["annotate the workload with `repo`"],
         /// The driver is not `native` and Belay follows the workload of this target.
         Followed = "Followed" => ["leave out the driver"],
         /// An option of the driver is missing or has a wrong value.
-        InvalidOptions = "InvalidOptions" => ["create a new Rollback with corrected `deploymentOptions`"],
+        InvalidOptions = "InvalidOptions"
+            => ["create a new Rollback with corrected `deploymentOptions`"],
     }
 }
 
@@ -342,7 +349,8 @@ named_values! {
         DisabledByController = "DisabledByController",
         /// False: two policies have this target, so neither acts.
         DuplicatePolicy = "DuplicatePolicy" => ["delete one of the two policies"],
-        /// False: no analysis writes the condition it watches. It still fires if somebody else does.
+        /// False: no analysis writes the condition it watches. It still fires if somebody else
+        /// does.
         NothingToWatch = "NothingToWatch"
             => ["label an AnalysisTemplate for the target's Releases"],
     }
@@ -352,10 +360,12 @@ named_values! {
     "reason of Automated";
     /// Further reasons of a policy's `Automated` and `RollbackBlocked`.
     pub enum PolicyProblem {
-        /// Its Rollback would be rejected: the driver, an option or consent is missing. `Automated` is False, and
-        /// `RollbackBlocked` is True while its trigger is met. It fires once that is corrected.
+        /// Its Rollback would be rejected: the driver, an option or consent is missing. `Automated`
+        /// is False, and `RollbackBlocked` is True while its trigger is met. It fires once that is
+        /// corrected.
         CannotRollBack = "CannotRollBack"
-            => ["correct the policy's `rollbackTemplate`, or ask the cluster admin to allow its driver"],
+            => ["correct the policy's `rollbackTemplate`, or ask the cluster admin to allow its \
+                 driver"],
     }
 }
 
@@ -384,7 +394,8 @@ named_values! {
         Stalled = "Stalled" => [WHY],
         /// The target is on hold.
         Held = "Held" => [RESUME],
-        /// The last update failed and was not rolled back, or the workload has lost its availability.
+        /// The last update failed and was not rolled back, or the workload has lost its
+        /// availability.
         Failed = "Failed" => [ROLLBACK, WHY],
         /// The last update failed and was rolled back.
         RolledBack = "RolledBack" => [WHY, HISTORY],

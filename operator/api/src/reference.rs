@@ -27,32 +27,36 @@ pub fn conditions_page() -> String {
          [Troubleshooting](../guide/troubleshooting.md) starts from symptoms. A newer operator can \
          write other values.\n"
     );
-    object::<ReleaseCondition, ReleaseState>(&mut page, "Release", "rel");
-    values::<ContainersStartedReason>(&mut page, "`ContainersStarted`");
-    values::<AvailableReason>(&mut page, "`Available`");
-    values::<AtFaultReason>(&mut page, "`AtFault`");
-    values::<ApprovalRequestedReason>(&mut page, "`ApprovalRequested`");
-    values::<AnalysisStartedReason>(&mut page, "`AnalysisStarted`");
+
+    write_conditions::<ReleaseCondition, ReleaseState>(&mut page, "Release", "rel");
+    write_values::<ContainersStartedReason>(&mut page, "`ContainersStarted`");
+    write_values::<AvailableReason>(&mut page, "`Available`");
+    write_values::<AtFaultReason>(&mut page, "`AtFault`");
+    write_values::<ApprovalRequestedReason>(&mut page, "`ApprovalRequested`");
+    write_values::<AnalysisStartedReason>(&mut page, "`AnalysisStarted`");
     page.push_str(
         "\n`AnalysisPassed` sums up all runs, with the `Analysis…` reasons of `Healthy`.\n",
     );
-    values::<Verdict>(&mut page, "Verdicts: `status.activations[].verdict`");
-    object::<RollbackCondition, RollbackState>(&mut page, "Rollback", "rb");
-    values::<Rejection>(&mut page, "Rejections: `status.rejection`");
-    object::<PolicyCondition, PolicyState>(&mut page, "AutomatedRollbackPolicy", "arbp");
-    values::<PolicyProblem>(&mut page, "Further reasons of a policy");
-    object::<TargetCondition, TargetState>(&mut page, "ReleaseTarget", "rt");
-    values::<PassiveReason>(&mut page, "Further reasons of a target's `Ready`");
-    values::<Note>(&mut page, "Notes");
+    write_values::<Verdict>(&mut page, "Verdicts: `status.activations[].verdict`");
+
+    write_conditions::<RollbackCondition, RollbackState>(&mut page, "Rollback", "rb");
+    write_values::<Rejection>(&mut page, "Rejections: `status.rejection`");
+
+    write_conditions::<PolicyCondition, PolicyState>(&mut page, "AutomatedRollbackPolicy", "arbp");
+    write_values::<PolicyProblem>(&mut page, "Further reasons of a policy");
+
+    write_conditions::<TargetCondition, TargetState>(&mut page, "ReleaseTarget", "rt");
+    write_values::<PassiveReason>(&mut page, "Further reasons of a target's `Ready`");
+    write_values::<Note>(&mut page, "Notes");
     page.push_str(
         "\nNotes are warnings that do not stop updates. Each is a condition that is present only \
          while true, with its type as its reason. The plugin adds `LeftBehind`: a \
          workload that Belay does not follow still runs an earlier version of a target's image.\n",
     );
-    values::<Gate>(&mut page, "Gates: `status.candidates[].gate`");
-    values::<WaitReason>(&mut page, "Causes of waiting: `status.waiting.reason`");
+    write_values::<Gate>(&mut page, "Gates: `status.candidates[].gate`");
+    write_values::<WaitReason>(&mut page, "Causes of waiting: `status.waiting.reason`");
     page.push_str("\nThe meaning is what happens at `status.waiting.until`, if that is set.\n");
-    values::<ForgeBudget>(&mut page, "Budgets: `status.forge.budget`");
+    write_values::<ForgeBudget>(&mut page, "Budgets: `status.forge.budget`");
     page
 }
 
@@ -65,6 +69,7 @@ pub fn annotations_page() -> String {
          ## On a workload, to have it followed\n\n\
          | annotation | default | meaning |\n| --- | --- | --- |\n"
     );
+
     for annotation in AnnotationKey::of_workloads() {
         let default = match annotation.default_value() {
             DefaultValue::Required => "required".to_owned(),
@@ -73,15 +78,16 @@ pub fn annotations_page() -> String {
             DefaultValue::Derived(words) => words.to_owned(),
         };
         let meaning = annotation.describe();
-        line(
+        write_line(
             &mut page,
             format_args!("| `{DEFAULT_PREFIX}/{annotation}` | {default} | {meaning} |"),
         );
     }
-    keys(&mut page, Place::Release, "On a Release");
-    keys(&mut page, Place::Application, "On an Argo CD Application");
-    keys(&mut page, Place::Namespace, "On a Namespace");
-    keys(&mut page, Place::Own, "Written by Belay");
+
+    write_annotations(&mut page, Place::Release, "On a Release");
+    write_annotations(&mut page, Place::Application, "On an Argo CD Application");
+    write_annotations(&mut page, Place::Namespace, "On a Namespace");
+    write_annotations(&mut page, Place::Own, "Written by Belay");
     page
 }
 
@@ -94,10 +100,12 @@ pub fn events_page() -> String {
          [status](conditions.md). A repeat within six minutes raises the first event's count.\n\n\
          | reason | type | meaning |\n| --- | --- | --- |\n"
     );
+
     for reason in EventReason::ALL {
         let kind = if reason.is_warning() { "Warning" } else { "Normal" };
-        line(&mut page, format_args!("| `{reason}` | {kind} | {} |", reason.describe()));
+        write_line(&mut page, format_args!("| `{reason}` | {kind} | {} |", reason.describe()));
     }
+
     page.push_str(
         "\n## Stalled targets\n\nA target that stalls gets a Warning event with the \
          [reason](conditions.md#stalled) and message of its `Stalled` condition, and another if \
@@ -106,55 +114,60 @@ pub fn events_page() -> String {
     page
 }
 
-/// Writes a kind's section, unless this version sets none of its conditions.
-fn object<C: NamedValue, S: State>(page: &mut String, kind: &str, short: &str) {
+/// Writes a section with the conditions of a kind, unless this version sets none of them.
+fn write_conditions<C: NamedValue, S: State>(page: &mut String, kind: &str, short_name: &str) {
     let mut section = String::new();
     for condition in C::ALL {
-        let all = S::all().into_iter();
-        let of_type = all.filter(|state| state.condition_type() == condition.as_str());
-        let rows: Vec<_> = of_type.filter(|state| !state.is_reserved()).collect();
-        if rows.is_empty() {
+        let states: Vec<_> = S::all()
+            .into_iter()
+            .filter(|state| state.condition_type() == condition.as_str() && !state.is_reserved())
+            .collect();
+        if states.is_empty() {
             continue;
         }
-        line(&mut section, format_args!("\n### `{condition}`\n\n{}\n", condition.describe()));
-        line(&mut section, format_args!("| reason | meaning | what to do |\n| --- | --- | --- |"));
-        for state in rows {
-            row(&mut section, state.reason(), state.describe(), state.next_steps());
+
+        write_line(&mut section, format_args!("\n### `{condition}`\n\n{}\n", condition.describe()));
+        section.push_str("| reason | meaning | what to do |\n| --- | --- | --- |\n");
+        for state in states {
+            write_row(&mut section, state.reason(), state.describe(), state.next_steps());
         }
     }
+
     if !section.is_empty() {
-        line(page, format_args!("\n## {kind} (`{short}`)"));
+        write_line(page, format_args!("\n## {kind} (`{short_name}`)"));
         page.push_str(&section);
     }
 }
 
-fn values<T: NamedValue>(page: &mut String, title: &str) {
-    line(
+fn write_values<T: NamedValue>(page: &mut String, title: &str) {
+    write_line(
         page,
         format_args!("\n### {title}\n\n| value | meaning | what to do |\n| --- | --- | --- |"),
     );
     for value in T::ALL.iter().filter(|value| !T::RESERVED.contains(value)) {
-        row(page, value.as_str(), value.describe(), value.next_steps());
+        write_row(page, value.as_str(), value.describe(), value.next_steps());
     }
 }
 
-fn row(page: &mut String, value: &str, meaning: &str, next_steps: &[&str]) {
-    let step = |step: &&str| match step.replace("{t}", "NAME") {
-        command if command.starts_with("kubectl ") => format!("`{command}`"),
-        instruction => instruction,
-    };
-    let steps = next_steps.iter().map(step).collect::<Vec<_>>().join("; ");
-    line(page, format_args!("| `{value}` | {meaning} | {steps} |"));
+fn write_row(page: &mut String, value: &str, meaning: &str, next_steps: &[&str]) {
+    let steps = next_steps.iter().map(|step| format_step(step)).collect::<Vec<_>>().join("; ");
+    write_line(page, format_args!("| `{value}` | {meaning} | {steps} |"));
 }
 
-fn keys(page: &mut String, place: Place, title: &str) {
-    line(page, format_args!("\n## {title}\n\n| annotation | meaning |\n| --- | --- |"));
-    for value in AnnotationKey::of(place) {
-        line(page, format_args!("| `{DEFAULT_PREFIX}/{value}` | {} |", value.describe()));
+/// Formats a command as code, and an instruction as text.
+fn format_step(step: &str) -> String {
+    let step = step.replace("{t}", "NAME");
+    if step.starts_with("kubectl ") { format!("`{step}`") } else { step }
+}
+
+fn write_annotations(page: &mut String, place: Place, title: &str) {
+    write_line(page, format_args!("\n## {title}\n\n| annotation | meaning |\n| --- | --- |"));
+    for key in AnnotationKey::of(place) {
+        write_line(page, format_args!("| `{DEFAULT_PREFIX}/{key}` | {} |", key.describe()));
     }
 }
 
-fn line(page: &mut String, text: std::fmt::Arguments<'_>) {
+fn write_line(page: &mut String, text: std::fmt::Arguments<'_>) {
     // Writing to a String cannot fail.
     let _ = writeln!(page, "{text}");
 }
@@ -182,16 +195,18 @@ mod tests {
     }
 
     #[test]
-    fn pages_name_every_word() {
+    fn pages_list_every_reason_annotation_and_event() {
         let page = conditions_page();
         for state in TargetState::all().into_iter().filter(|state| !state.is_reserved()) {
             assert!(page.contains(&format!("| `{}` | {}", state.reason(), state.describe())));
         }
         assert!(!page.contains("`OperatorOwned`"));
+
         let page = annotations_page();
         for annotation in AnnotationKey::of_workloads() {
             assert!(page.contains(&format!("| `belay.dev/{annotation}` |")));
         }
+
         let page = events_page();
         for reason in EventReason::ALL {
             let kind = if reason.is_warning() { "Warning" } else { "Normal" };

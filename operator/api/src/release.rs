@@ -151,8 +151,8 @@ pub struct ReleaseConfig {
 impl ReleaseConfig {
     /// Computes the signature from the target and the revisions.
     pub fn signature(&self) -> Signature {
-        let revisions = self.revisions.iter();
-        let revisions = revisions.map(|revision| (revision.name.as_str(), revision.id.as_str()));
+        let revisions =
+            self.revisions.iter().map(|revision| (revision.name.as_str(), revision.id.as_str()));
         Signature::of(&self.target_name, revisions)
     }
 }

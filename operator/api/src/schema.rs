@@ -16,11 +16,17 @@ pub(crate) const SUBDOMAIN_OR_EMPTY: &str =
 /// A container's name, prefixed with `init:` for an init container.
 pub(crate) const CONTAINER: &str = r"^(init:)?[a-z0-9]([-a-z0-9]*[a-z0-9])?$";
 /// `NAMESPACE/NAME`.
-pub(crate) const NAMESPACED_NAME: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?/[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$";
+pub(crate) const NAMESPACED_NAME: &str = concat!(
+    r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?/",
+    r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$",
+);
 pub(crate) const SIGNATURE: &str = "^[0-9a-f]{10}$";
 pub(crate) const DIGEST: &str = "^[a-z0-9]+([+._-][a-z0-9]+)*:[0-9a-fA-F]{32,128}$";
 /// A condition's type, as in `metav1.Condition`.
-pub(crate) const CONDITION_TYPE: &str = r"^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$";
+pub(crate) const CONDITION_TYPE: &str = concat!(
+    r"^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?",
+    r"(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$",
+);
 /// The length limit of a condition's type, as in `metav1.Condition`.
 pub(crate) const CONDITION_TYPE_LENGTH: usize = 316;
 const CONDITION_REASON: &str = "^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$";
@@ -35,13 +41,13 @@ pub(crate) fn rule_at(field_path: &str, rule: &str, message: &str) -> Value {
     json!({ "rule": rule, "message": message, "fieldPath": field_path })
 }
 
-/// `self == oldSelf`, for a required field.
+/// The CEL rules that make a required field immutable.
 pub(crate) fn immutable() -> Value {
     json!([rule("self == oldSelf", "is immutable")])
 }
 
-/// The schema of `metav1.Time`. k8s-openapi offers it only together with those of all its types,
-/// which are most of that crate's code.
+/// The schema of `metav1.Time`. k8s-openapi offers it only together with the schemas of all its
+/// types, which would be most of that crate's code to compile.
 pub(crate) struct Time;
 
 impl JsonSchema for Time {
@@ -119,7 +125,7 @@ pub(crate) fn any_map(_: &mut SchemaGenerator) -> Schema {
 /// Labels in a template. They are validated here, because invalid ones would otherwise only fail
 /// when an object is created from it.
 pub(crate) fn labels(_: &mut SchemaGenerator) -> Schema {
-    key_values(&json!({
+    metadata_map(&json!({
         "type": "string",
         "maxLength": 63,
         "pattern": "^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$",
@@ -128,13 +134,15 @@ pub(crate) fn labels(_: &mut SchemaGenerator) -> Schema {
 
 /// Annotations in a template.
 pub(crate) fn annotations(_: &mut SchemaGenerator) -> Schema {
-    key_values(&json!({ "type": "string", "maxLength": 4096 }))
+    metadata_map(&json!({ "type": "string", "maxLength": 4096 }))
 }
 
-fn key_values(value: &Value) -> Schema {
+/// A map whose keys are valid for labels and annotations, and whose values have the schema `value`.
+fn metadata_map(value: &Value) -> Schema {
     let name = "[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?";
     let domain = r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*";
     let key = format!("self.all(key, key.size() <= 317 && key.matches('^({domain}/)?{name}$'))");
+
     json_schema!({
         "type": "object",
         "maxProperties": 32,
@@ -163,55 +171,65 @@ pub(crate) fn root(
     if !rules.is_empty() {
         schema["x-kubernetes-validations"] = json!(rules);
     }
-    tidy(&mut schema);
+
+    adapt_for_kubernetes(&mut schema);
     let Value::Object(schema) = schema else { return Schema::default() };
     schema.into()
 }
 
-/// Converts schemars' nullable types to Kubernetes' optional fields, which are absent but never
-/// null. The API server then rejects or defaults a null, instead of storing one that `has()` would
-/// find in a CEL rule. Also removes formats that Kubernetes does not know.
-fn tidy(schema: &mut Value) {
+/// Adapts a schema from schemars, and those of all its fields, to what Kubernetes expects.
+fn adapt_for_kubernetes(schema: &mut Value) {
     let Value::Object(object) = schema else { return };
+
     object.remove("title");
-    if let Some(Value::Array(types)) = object.get_mut("type") {
-        types.retain(|name| name != "null");
-        if let [only] = types.as_slice() {
-            let only = only.clone();
-            object.insert("type".to_owned(), only);
-        }
-    }
-    if let Some(Value::Array(values)) = object.get_mut("enum") {
-        values.retain(|value| !value.is_null());
-    }
-    if let Some(Value::Array(mut options)) = object.remove("anyOf") {
-        options.retain(|option| option != &json!({ "type": "null" }));
-        if let [Value::Object(only)] = options.as_slice() {
-            for (key, value) in only {
-                object.entry(key.clone()).or_insert_with(|| value.clone());
-            }
-        } else {
-            object.insert("anyOf".to_owned(), Value::Array(options));
-        }
-    }
-    if object.get("format").is_some_and(|format| !known_format(format)) {
+    remove_null(object);
+    if object.get("format").is_some_and(|format| !is_kubernetes_format(format)) {
         object.remove("format");
     }
     // Undo the line wrapping of doc comments.
     if let Some(Value::String(text)) = object.get_mut("description") {
         *text = text.replace('\n', " ");
     }
+
     for key in ["items", "additionalProperties"] {
         if let Some(inner) = object.get_mut(key) {
-            tidy(inner);
+            adapt_for_kubernetes(inner);
         }
     }
     if let Some(Value::Object(properties)) = object.get_mut("properties") {
-        properties.values_mut().for_each(tidy);
+        properties.values_mut().for_each(adapt_for_kubernetes);
     }
 }
 
-fn known_format(format: &Value) -> bool {
+/// Converts a nullable type to an optional field of Kubernetes, which may be absent but is never
+/// null. The API server then rejects or defaults a null, instead of storing one that `has()` would
+/// find in a CEL rule.
+fn remove_null(schema: &mut Map<String, Value>) {
+    if let Some(Value::Array(types)) = schema.get_mut("type") {
+        types.retain(|name| name != "null");
+        if let [only] = types.as_slice() {
+            let only = only.clone();
+            schema.insert("type".to_owned(), only);
+        }
+    }
+
+    if let Some(Value::Array(values)) = schema.get_mut("enum") {
+        values.retain(|value| !value.is_null());
+    }
+
+    if let Some(Value::Array(mut options)) = schema.remove("anyOf") {
+        options.retain(|option| option != &json!({ "type": "null" }));
+        if let [Value::Object(only)] = options.as_slice() {
+            for (key, value) in only {
+                schema.entry(key.clone()).or_insert_with(|| value.clone());
+            }
+        } else {
+            schema.insert("anyOf".to_owned(), Value::Array(options));
+        }
+    }
+}
+
+fn is_kubernetes_format(format: &Value) -> bool {
     matches!(format.as_str(), Some("date-time" | "int32" | "int64"))
 }
 
@@ -219,7 +237,7 @@ fn known_format(format: &Value) -> bool {
 mod tests {
     use serde_json::json;
 
-    use super::tidy;
+    use super::adapt_for_kubernetes;
 
     #[test]
     fn optional_types_become_plain_ones() {
@@ -229,13 +247,24 @@ mod tests {
             "description": "one\ntwo",
             "properties": {
                 "a": { "type": ["string", "null"], "maxLength": 3 },
-                "b": { "anyOf": [{ "type": "string", "enum": ["x"] }, { "type": "null" }], "description": "d" },
+                "b": {
+                    "anyOf": [{ "type": "string", "enum": ["x"] }, { "type": "null" }],
+                    "description": "d",
+                },
                 "c": { "type": ["string", "null"], "enum": ["x", null] },
-                "d": { "type": "array", "items": { "type": ["integer", "null"], "format": "uint32" } },
-                "e": { "type": "object", "additionalProperties": { "type": "integer", "format": "int64" } },
+                "d": {
+                    "type": "array",
+                    "items": { "type": ["integer", "null"], "format": "uint32" },
+                },
+                "e": {
+                    "type": "object",
+                    "additionalProperties": { "type": "integer", "format": "int64" },
+                },
             },
         });
-        tidy(&mut schema);
+
+        adapt_for_kubernetes(&mut schema);
+
         let expected = json!({
             "type": "object",
             "description": "one two",
@@ -244,7 +273,10 @@ mod tests {
                 "b": { "type": "string", "enum": ["x"], "description": "d" },
                 "c": { "type": "string", "enum": ["x"] },
                 "d": { "type": "array", "items": { "type": "integer" } },
-                "e": { "type": "object", "additionalProperties": { "type": "integer", "format": "int64" } },
+                "e": {
+                    "type": "object",
+                    "additionalProperties": { "type": "integer", "format": "int64" },
+                },
             },
         });
         assert_eq!(schema, expected);

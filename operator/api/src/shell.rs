@@ -1,5 +1,7 @@
-//! Shell quoting for the commands that Belay suggests. Users paste them into a shell, and they
-//! contain untrusted tags, annotation values and field manager names.
+//! Shell quoting for the commands that Belay suggests.
+//!
+//! Users paste these commands into a shell, and they contain untrusted tags, annotation values and
+//! names of field managers. Without quotes, a tag such as `v1+$(id)` would run a program.
 
 use std::borrow::Cow;
 
@@ -13,11 +15,13 @@ use std::borrow::Cow;
 /// assert_eq!(quote("v1+$(id)"), "'v1+$(id)'");
 /// ```
 pub fn quote(word: &str) -> Cow<'_, str> {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-./:@+,=".contains(c);
+    let is_plain =
+        |character: char| character.is_ascii_alphanumeric() || "_-./:@+,=".contains(character);
     // zsh expands `=name` to the path of a program.
     if !word.is_empty() && !word.starts_with('=') && word.chars().all(is_plain) {
         return word.into();
     }
+
     // fish reads a backslash inside single quotes as an escape, so backslashes go outside.
     let inner = word.replace('\'', r#"'"'"'"#).replace('\\', r"'\\'");
     format!("'{inner}'").into()
@@ -47,8 +51,8 @@ mod tests {
             for shell in ["sh", "bash"] {
                 let output = Command::new(shell).args(["-c", &script]).output()?;
                 let printed = String::from_utf8(output.stdout)?;
-                let read: Vec<_> = printed.split_terminator('\0').collect();
-                prop_assert_eq!(&read, &words, "{}: {}", shell, script);
+                let printed_words: Vec<_> = printed.split_terminator('\0').collect();
+                prop_assert_eq!(&printed_words, &words, "{}: {}", shell, script);
             }
         }
     }

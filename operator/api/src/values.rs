@@ -1,4 +1,7 @@
 //! Enums whose values each have a spelling and a description.
+//!
+//! A reason or a gate appears in JSON, in a CRD's schema, in the plugin's output and in the
+//! reference. The macros here derive all of these from one declaration, so that they cannot differ.
 
 use std::{fmt, marker::PhantomData, str::FromStr};
 
@@ -55,11 +58,11 @@ impl UnknownValue {
 ///
 /// Returns [`UnknownValue`] unless `text` matches a spelling exactly, including its case.
 pub fn parse<T: NamedValue>(text: &str) -> Result<T, UnknownValue> {
-    T::ALL
-        .iter()
-        .copied()
-        .find(|value| value.as_str() == text)
-        .ok_or_else(|| UnknownValue::of::<T>(text))
+    find(text).ok_or_else(|| UnknownValue::of::<T>(text))
+}
+
+fn find<T: NamedValue>(text: &str) -> Option<T> {
+    T::ALL.iter().copied().find(|value| value.as_str() == text)
 }
 
 /// Deserializes a string with `FromStr`.
@@ -97,8 +100,10 @@ pub enum Open<T> {
 
 impl<T: NamedValue> Open<T> {
     pub(crate) fn parse(text: &str) -> Self {
-        let known = T::ALL.iter().find(|value| value.as_str() == text);
-        known.map_or_else(|| Self::Unknown(text.to_owned()), |value| Self::Known(*value))
+        match find(text) {
+            Some(value) => Self::Known(value),
+            None => Self::Unknown(text.to_owned()),
+        }
     }
 
     /// The spelling.
@@ -156,9 +161,26 @@ impl<T: schemars::JsonSchema> schemars::JsonSchema for Open<T> {
     }
 }
 
-/// Declares an enum and implements [`NamedValue`] for it. The syntax is `noun; docs pub enum Name
-/// [default Value] { docs Variant = "spelling" => [next steps], … }`. A variant's doc comment is
-/// its description. `[reserved]` before a variant adds it to [`NamedValue::RESERVED`].
+/// Declares an enum and implements [`NamedValue`] for it.
+///
+/// ```text
+/// named_values! {
+///     "mode";
+///     /// Whether Belay changes the workload.
+///     pub enum Mode [default Apply] {
+///         /// Belay applies updates.
+///         Apply = "apply",
+///         /// Belay only reports updates.
+///         Observe = "observe" => ["kubectl release why {t}"],
+///         /// Nothing uses this value yet.
+///         [reserved] Plan = "plan",
+///     }
+/// }
+/// ```
+///
+/// The first literal is [`NamedValue::NOUN`], and `[default …]` is optional. A variant's doc
+/// comment is its description, **which users read**. The list after `=>` holds its next steps, and
+/// `[reserved]` adds it to [`NamedValue::RESERVED`].
 macro_rules! named_values {
     (@reserved $value:expr) => { $value };
     (
@@ -196,7 +218,7 @@ macro_rules! named_values {
             }
         }
 
-        $crate::values::spelled!($name);
+        $crate::values::impl_string_traits!($name);
 
         $(
             impl Default for $name {
@@ -208,8 +230,11 @@ macro_rules! named_values {
     };
 }
 
-/// Like [`named_values`], for an enum that grows. Each value has a row of the given type after its
-/// spelling, so that no program needs a `match` that a new value would have to join.
+/// Like [`named_values`], for an enum that may get new values.
+///
+/// After its spelling, each value has a row of data, whose type follows the enum's name. The enum's
+/// methods read it through `row()`. Programs call those methods instead of matching on the values,
+/// so a new value needs only its row.
 macro_rules! table {
     (
         $noun:literal;
@@ -238,8 +263,8 @@ macro_rules! table {
     };
 }
 
-/// Implements the text, JSON and schema of a [`NamedValue`] by its spellings.
-macro_rules! spelled {
+/// Implements printing, parsing, JSON and the schema of a [`NamedValue`] through its spellings.
+macro_rules! impl_string_traits {
     ($name:ident) => {
         impl std::fmt::Display for $name {
             fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -277,13 +302,14 @@ macro_rules! spelled {
             }
 
             fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
-                schemars::json_schema!({ "type": "string", "enum": <Self as $crate::values::NamedValue>::ALL })
+                let values = <Self as $crate::values::NamedValue>::ALL;
+                schemars::json_schema!({ "type": "string", "enum": values })
             }
         }
     };
 }
 
-pub(crate) use {named_values, spelled, table};
+pub(crate) use {impl_string_traits, named_values, table};
 
 #[cfg(test)]
 mod tests {
@@ -296,7 +322,7 @@ mod tests {
     use super::*;
     use crate::{annotations, conditions, gates, policy, reasons, rollback, target};
 
-    fn each_value_survives<T>()
+    fn assert_round_trips<T>()
     where
         T: NamedValue + Debug + Serialize + DeserializeOwned + schemars::JsonSchema,
     {
@@ -312,6 +338,7 @@ mod tests {
             assert!(sentence.ends_with('.') || sentence.ends_with(')'), "{text}: {sentence:?}");
             assert!(!sentence.contains("  ") && !sentence.contains('|'), "{text}: {sentence:?}");
         }
+
         let schema = schemars::SchemaGenerator::default().into_root_schema_for::<T>();
         let listed: BTreeSet<_> = schema.as_value()["enum"]
             .as_array()
@@ -329,15 +356,15 @@ mod tests {
         serde_json::from_value::<T>(json!(null)).unwrap_err();
     }
 
-    macro_rules! each {
+    macro_rules! assert_all_round_trip {
         ($($module:ident::{$($name:ident),+ $(,)?})+) => {
-            $($( each_value_survives::<$module::$name>(); )+)+
+            $($( assert_round_trips::<$module::$name>(); )+)+
         };
     }
 
     #[test]
-    fn every_value_of_every_set_survives_its_spelling() {
-        each! {
+    fn every_value_round_trips_through_text_and_json() {
+        assert_all_round_trip! {
             annotations::{AnnotationKey, Approval, PauseMode, OnFailure, Mode, ImageCheck}
             conditions::{
                 ConditionStatus, ReleaseCondition, RollbackCondition, PolicyCondition,
@@ -357,11 +384,12 @@ mod tests {
     }
 
     #[test]
-    fn a_word_of_a_newer_version_is_kept_as_it_is() {
+    fn unknown_value_of_an_open_enum_is_kept() {
         let open: Open<target::Gate> = serde_json::from_value(json!("Moon")).unwrap();
         assert_eq!(open, Open::Unknown("Moon".to_owned()));
         assert_eq!(open.known(), None);
         assert_eq!(serde_json::to_value(&open).unwrap(), json!("Moon"));
+
         let open: Open<target::Gate> = serde_json::from_value(json!("Age")).unwrap();
         assert_eq!(open, target::Gate::Age.into());
         assert_eq!(open.known(), Some(target::Gate::Age));
@@ -369,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_names_the_word_and_what_was_expected() {
+    fn error_names_the_text_and_the_expected_values() {
         let error = "nativ".parse::<rollback::Driver>().unwrap_err();
         assert_eq!(
             error.to_string(),
@@ -381,7 +409,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn an_open_word_survives_whatever_it_is(text in ".{0,40}") {
+        fn open_enum_round_trips_any_text(text in ".{0,40}") {
             let open: Open<target::Gate> = serde_json::from_value(json!(text)).unwrap();
             prop_assert_eq!(open.as_str(), &text);
             prop_assert_eq!(serde_json::to_value(&open).unwrap(), json!(text));

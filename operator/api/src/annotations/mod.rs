@@ -1,5 +1,5 @@
 //! Annotation keys under a configurable prefix, and the enumerated values of some annotations. The
-//! engine parses the values.
+//! crate `belay-workload` parses the values.
 
 mod key;
 
@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 pub(crate) use self::key::Place;
 pub use self::key::{AnnotationKey, DefaultValue};
-#[expect(deprecated, reason = "released paths")]
+#[expect(deprecated, reason = "earlier versions export these names here")]
 pub use crate::deprecated::{
     ApplicationAnnotation, BackupAnnotation, GroupAnnotation, MigrationAnnotation,
     NamespaceAnnotation, OwnAnnotation, ProgressAnnotation, ReleaseAnnotation, RolloutAnnotation,
@@ -50,8 +50,8 @@ impl AnnotationPrefix {
         [&self.0, "/", annotation.as_str()].concat()
     }
 
-    /// Returns the name in `key`, or `None` if the key has another prefix. A name that is no
-    /// [`AnnotationKey`] is a typo, or comes from a newer version.
+    /// Returns the name in `key`, or `None` if the key has another prefix. If the name is not an
+    /// [`AnnotationKey`], it is a typo or comes from a newer version.
     pub fn strip<'a>(&self, key: &'a str) -> Option<&'a str> {
         key.strip_prefix(self.0.as_str())?.strip_prefix('/')
     }
@@ -71,14 +71,17 @@ impl FromStr for AnnotationPrefix {
         if !is_dns1123_subdomain(text) {
             return invalid("it must be a DNS subdomain such as belay.dev, without a slash");
         }
-        let within = |domain: &str| {
-            text.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
-        };
-        if RESERVED_DOMAINS.into_iter().any(within) {
+        if RESERVED_DOMAINS.into_iter().any(|domain| is_in_domain(text, domain)) {
             return invalid("kubernetes.io and k8s.io belong to Kubernetes itself");
         }
+
         Ok(Self(text.to_owned()))
     }
+}
+
+/// Whether `name` is `domain` itself, or one of its subdomains.
+fn is_in_domain(name: &str, domain: &str) -> bool {
+    name.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
 }
 
 impl fmt::Display for AnnotationPrefix {
@@ -99,7 +102,7 @@ impl<'de> Deserialize<'de> for AnnotationPrefix {
     }
 }
 
-/// An annotation's name: a [`AnnotationKey`], or a value of a deprecated enum.
+/// An annotation's name: an [`AnnotationKey`], or a value of a deprecated enum.
 pub trait Annotation: NamedValue {}
 
 impl Annotation for AnnotationKey {}
@@ -201,7 +204,7 @@ mod tests {
     #[case("k8s.io")]
     #[case("x-k8s.k8s.io")]
     #[case(&"a".repeat(254))]
-    fn anything_else_is_no_prefix(#[case] text: &str) {
+    fn invalid_or_reserved_prefix_is_rejected(#[case] text: &str) {
         text.parse::<AnnotationPrefix>().unwrap_err();
     }
 
@@ -217,7 +220,7 @@ mod tests {
     #[case("belay.dev", None)]
     #[case("belay.device/repo", None)]
     #[case("x.belay.dev/repo", None)]
-    fn only_keys_under_the_prefix_are_ours(#[case] key: &str, #[case] name: Option<&str>) {
+    fn only_keys_under_the_prefix_have_a_name(#[case] key: &str, #[case] name: Option<&str>) {
         assert_eq!(AnnotationPrefix::default().strip(key), name);
     }
 

@@ -49,8 +49,8 @@ mod tests {
         let crds = crds().unwrap();
         assert_eq!(crds.len(), 4);
         for (name, crd) in crds {
-            let read: Value = serde_yaml::from_str(&files[&format!("crds/{name}.yaml")]).unwrap();
-            assert_eq!(read, crd, "{name}");
+            let parsed: Value = serde_yaml::from_str(&files[&format!("crds/{name}.yaml")]).unwrap();
+            assert_eq!(parsed, crd, "{name}");
         }
     }
 

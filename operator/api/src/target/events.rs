@@ -1,10 +1,10 @@
 //! The events that the operator records on a workload. Events can be lost, so anything that needs
 //! action also appears in a status.
 
-use self::Type::{Normal, Warning};
+use self::EventType::{Normal, Warning};
 use crate::values::table;
 
-enum Type {
+enum EventType {
     Normal,
     Warning,
 }
@@ -13,7 +13,7 @@ table! {
     "reason of an event";
     /// Event reasons, roughly in the order in which they occur during an update. A stalled target's
     /// event uses its [`StalledReason`](super::StalledReason) instead.
-    pub enum EventReason: Type {
+    pub enum EventReason: EventType {
         /// This operator took the target over from the one named in the message.
         TakenOver = "TakenOver", Normal,
         /// The running image is on a different host, which Belay treats as a mirror.
@@ -26,8 +26,8 @@ table! {
         RolledUnpaused = "RolledUnpaused", Warning,
         /// The image of a new release was applied.
         Applying = "Applying", Normal,
-        /// The workload was recreated with a lower version, and the image of the last good Release was
-        /// applied. Or its annotations were replaced, and Belay has put its settings back.
+        /// The workload was recreated with a lower version, and the image of the last good Release
+        /// was applied. Or its annotations were replaced, and Belay has put its settings back.
         Restored = "Restored", Normal,
         /// After an apply, the operator owns different fields than it applied.
         UnexpectedOwnership = "UnexpectedOwnership", Warning,

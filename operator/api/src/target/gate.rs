@@ -1,8 +1,12 @@
-//! The table of gates.
+//! The table of gates, which are the checks that a candidate must pass before an update.
+//!
+//! The plugin, the groups, the CRD and the reference all need to know the gates. They read this
+//! table, so a new gate needs only one row here. A row has the step of the update, how much
+//! attention a person should pay, and what the rest of a group does meanwhile.
 
 use self::{
     Attention::{Ignored, Mentioned, Needed, Quiet, Requested, Shown},
-    Group::{GoesOn, Waits},
+    RestOfGroup::{GoesOn, Waits},
 };
 use super::UpdateStep::{self, Image, Policy, Release};
 use crate::{
@@ -17,15 +21,15 @@ use crate::{
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Attention {
-    /// Nothing, and the next lower candidate counts as the best.
+    /// It says nothing, and treats the next lower candidate as the best.
     Ignored,
-    /// Nothing: the wait is routine, or the status shows it elsewhere.
+    /// It says nothing, because the wait is routine or the status shows it elsewhere.
     Quiet,
     /// It names the wait, which is no problem.
     Shown,
-    /// Like `Shown`, but the next lower candidate counts too.
+    /// It names the wait as for `Shown`, and also looks at the next lower candidate.
     Mentioned,
-    /// It names the wait, which only a person can end. The next lower candidate counts too.
+    /// It names the wait, which only a person can end, and also looks at the next lower candidate.
     Requested,
     /// It warns, because the candidate may never deploy unless somebody acts.
     Needed,
@@ -33,7 +37,7 @@ pub enum Attention {
 
 /// What the other members of a group do while one is at a gate.
 #[derive(PartialEq, Eq)]
-enum Group {
+enum RestOfGroup {
     Waits,
     GoesOn,
 }
@@ -42,7 +46,7 @@ table! {
     "gate";
     /// The reason why a candidate does not become the next Release. A candidate without a gate is
     /// eligible. A candidate meets the gates in this order.
-    pub enum Gate: (Option<UpdateStep>, Attention, Group) {
+    pub enum Gate: (Option<UpdateStep>, Attention, RestOfGroup) {
         /// The release is a draft.
         Draft = "Draft", (Some(Policy), Ignored, Waits) => ["publish the release on GitHub"],
         /// The release's tag does not match `tag-pattern`, or is of another product, variant or
@@ -63,7 +67,8 @@ table! {
         /// The release is blocked, because a person rejected it, or because it or a higher version
         /// failed or was rolled back.
         Blocked = "Blocked", (Some(Release), Needed, Waits) => [NEWER_OR_ALLOW, ALLOW],
-        /// The release is younger than `min-age`, or a fixed tag has only just returned to its digest.
+        /// The release is younger than `min-age`, or a fixed tag has only just returned to its
+        /// digest.
         Age = "Age", (Some(Release), Mentioned, Waits),
         /// The target is on hold.
         Hold = "Hold", (Some(Release), Shown, Waits) => [RESUME],
@@ -73,7 +78,8 @@ table! {
         Window = "Window", (Some(Release), Shown, Waits) => [APPROVE_NOW],
         /// A better candidate passes every gate, or waits before it.
         Outranked = "Outranked", (None, Quiet, Waits),
-        /// A rollout, a Rollback or a restore from backup must finish first, or the workload is paused.
+        /// A rollout, a Rollback or a restore from backup must finish first, or the workload is
+        /// paused.
         InFlight = "InFlight", (Some(Release), Shown, Waits) => [WATCH],
         /// The release failed on another target of the namespace.
         FailedElsewhere = "FailedElsewhere", (Some(Release), Needed, Waits)
@@ -83,7 +89,8 @@ table! {
             => ["check that the build pushed the image"],
         /// The registry denies access.
         RegistryDenied = "RegistryDenied", (Some(Image), Needed, Waits)
-            => ["check the pull secret, the chart's `registry.readPullSecrets`, and the namespace's RoleBinding for it"],
+            => ["check the pull secret, the chart's `registry.readPullSecrets`, and the \
+                 namespace's RoleBinding for it"],
         /// The registry is unreachable, failing or rate-limiting requests.
         RegistryUnavailable = "RegistryUnavailable", (Some(Image), Needed, Waits),
         /// The image lacks the platform of a node that the pods can run on.
@@ -103,18 +110,22 @@ table! {
 }
 
 impl Gate {
-    /// The step at which it stops a candidate; `None` if the candidate is no update.
+    /// The step at which this gate stops a candidate. It is `None` if the candidate would not be an
+    /// update anyway.
     pub fn step(self) -> Option<UpdateStep> {
-        self.row().0
+        let (step, _, _) = self.row();
+        step
     }
 
-    /// Whether a person should look at it.
+    /// How prominently `kubectl release status` shows a candidate at this gate.
     pub fn attention(self) -> Attention {
-        self.row().1
+        let (_, attention, _) = self.row();
+        attention
     }
 
     /// Whether the other members of a group wait for a member that is at this gate.
     pub fn holds_group(self) -> bool {
-        self.row().2 == Waits
+        let (_, _, rest_of_group) = self.row();
+        rest_of_group == Waits
     }
 }

@@ -290,7 +290,7 @@ pub struct CandidateStatus {
 
     /// Why the candidate is not deployed. Absent if it is eligible.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "gates")]
+    #[schemars(schema_with = "gate_schema")]
     pub gate: Option<Open<ReleasedGate>>,
 
     /// A human-readable reason.
@@ -304,28 +304,31 @@ pub struct CandidateStatus {
     pub since: Option<Time>,
 }
 
-#[expect(deprecated, reason = "the type of a released field")]
+/// The type of the field [`CandidateStatus::gate`], which cannot change because it is public.
+#[expect(deprecated, reason = "a public field of earlier versions has this type")]
 type ReleasedGate = crate::deprecated::Gate;
 
 impl CandidateStatus {
-    /// A candidate without a message or a time.
+    /// Creates a candidate without a message or a time.
     pub fn new(tag: &str, gate: Option<Gate>) -> Self {
         let gate = gate.map(|gate| Open::parse(gate.as_str()));
         Self { tag: tag.to_owned(), gate, message: None, since: None }
     }
 
-    /// Its gate. The field of this name knows only those of the first release.
+    /// Returns the candidate's gate. Prefer this to the field of the same name, whose type has only
+    /// the gates of Belay's first version.
     pub fn gate(&self) -> Option<Open<Gate>> {
         self.gate.as_ref().map(|gate| Open::parse(gate.as_str()))
     }
 
-    /// Its gate, unless it has none or one of a newer operator.
+    /// Returns the candidate's gate, unless it has none or this version does not know it.
     pub fn known_gate(&self) -> Option<Gate> {
         self.gate()?.known()
     }
 }
 
-fn gates(generator: &mut SchemaGenerator) -> Schema {
+/// The schema allows all gates, although the field's type has only some.
+fn gate_schema(generator: &mut SchemaGenerator) -> Schema {
     Gate::json_schema(generator)
 }
 

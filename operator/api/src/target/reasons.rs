@@ -62,18 +62,20 @@ table! {
         Baking = "Baking", Some(Health) => [WATCH],
         /// True: a Rollback is in progress.
         RollingBack = "RollingBack", Some(Rollout) => [WATCH],
-        /// True: the workload was recreated with a lower version, and the last good one is restored.
+        /// True: the workload was recreated with a lower version, and the last good one is
+        /// restored.
         Restoring = "Restoring", Some(Rollout) => [WATCH],
         /// True: another field manager reverted the image; Belay reapplies it after a delay.
         ImageReverted = "ImageReverted", Some(Apply)
             => [OWNERS, "run Helm with --post-renderer belay"],
-        /// True: the migration of the next release is under way, and no member moves before it ends.
+        /// True: the migration of the next release is under way, and no member moves before it
+        /// ends.
         Migrating = "Migrating", Some(Release) => [DESCRIBE_JOB, JOB_LOGS],
     }
 }
 
 impl ProgressingReason {
-    /// The step in progress; `None` if the target is idle.
+    /// The step that is in progress, or `None` if the target is idle.
     pub fn step(self) -> Option<UpdateStep> {
         self.row()
     }
@@ -92,7 +94,8 @@ table! {
         /// Another instance of the operator follows this target.
         AnotherOperator = "AnotherOperator", Policy
             => ["stop one of the two", "set the `adopt` annotation that the message shows"],
-        /// The operator's allow-lists do not permit the repository, registry or host, or it does not exist.
+        /// The operator's allow-lists do not permit the repository, registry or host, or it does
+        /// not exist.
         NotAllowed = "NotAllowed", Policy
             => ["check the name, and the chart's allowRepos, registry.allow and allowHosts"],
         /// The running image is not from the expected repository; Belay never changes repositories.
@@ -103,14 +106,16 @@ table! {
             => ["check the `repo` annotation", "kubectl release leave {t}"],
         /// GitHub or the registry has no such repository, or the operator has no access to it.
         RepositoryNotFound = "RepositoryNotFound", Policy
-            => ["check the `repo` annotation, and the chart's `github.tokenSecret` or `registry.readPullSecrets`"],
+            => ["check the `repo` annotation, and the chart's `github.tokenSecret` or \
+                 `registry.readPullSecrets`"],
         /// The running image's tag does not tell which release or image follows it.
         CannotCompare = "CannotCompare", Policy
             => ["set the annotation that the message names, or roll out a release by hand once"],
         /// The Release's name belongs to a Release of another repository.
         ReleaseNameTaken = "ReleaseNameTaken", Release
             => [HISTORY, "give the workload another `target` annotation"],
-        /// A rollout made no progress for the deadline and was left in place; a newer release may start.
+        /// A rollout made no progress for the deadline and was left in place; a newer release may
+        /// start.
         Broken = "Broken", Rollout => [ROLLBACK, STATUS],
         /// Two updates were rolled back within 24 hours, so no new one starts.
         BreakerOpen = "BreakerOpen", Release => [HISTORY, ALLOW],
@@ -118,12 +123,15 @@ table! {
         RollbackFailed = "RollbackFailed", Health => [STATUS, HISTORY, OTHER_RELEASE],
         /// A GitOps controller owns the image; Belay does not fight it.
         ManagedByGitOps = "ManagedByGitOps", Apply
-            => ["take the workload out of the GitOps controller", "kubectl release leave {t}", OWNERS],
+            => [
+                "take the workload out of the GitOps controller",
+                "kubectl release leave {t}",
+                OWNERS
+            ],
         /// Another field manager keeps reverting the image.
         TugOfWar = "TugOfWar", Apply => ["run Helm with --post-renderer belay", OWNERS],
         /// A person changed the image, and Belay leaves it alone.
-        ChangedByPerson = "ChangedByPerson", Apply
-            => [RESUME],
+        ChangedByPerson = "ChangedByPerson", Apply => [RESUME],
         /// Another manager owns the image, and Belay does not force it.
         FieldConflict = "FieldConflict", Apply => ["kubectl release adopt {t}", OWNERS],
         /// The API server does not permit the operator to read or write what it must.
@@ -131,36 +139,40 @@ table! {
             => ["compare the operator's Role with its chart", "kubectl release doctor {t}"],
         /// The API server or an admission check rejects the change to the workload.
         ApplyRefused = "ApplyRefused", Apply
-            => ["make the image meet the admission policy, or ask the cluster admin; Belay retries", WHY],
-        /// GitHub or the registry has been failing or rate-limiting for five poll intervals, so newer
-        /// versions go unnoticed. Belay keeps asking, and continues once it gets a list.
+            => [
+                "make the image meet the admission policy, or ask the cluster admin; Belay retries",
+                WHY
+            ],
+        /// GitHub or the registry has been failing or rate-limiting for five poll intervals, so
+        /// newer versions go unnoticed. Belay keeps asking, and continues once it gets a list.
         SourceUnavailable = "SourceUnavailable", Policy
             => [
-            "check that the service is up and that the operator can reach it",
-            "against rate limits, use a credential or a longer `pollInterval`"
-        ],
+                "check that the service is up and that the operator can reach it",
+                "against rate limits, use a credential or a longer `pollInterval`"
+            ],
         /// Members of the group disagree on the repository, the range or the migration.
         GroupMismatch = "GroupMismatch", Policy
             => ["give every member the same value of the annotation that the message names"],
-        /// The migration cannot start: migrations are disabled, its CronJob is missing, not suspended
-        /// or unsuitable, or the API server refuses its Job or the Job's pod.
+        /// The migration cannot start: migrations are disabled, its CronJob is missing, not
+        /// suspended or unsuitable, or the API server refuses its Job or the Job's pod.
         MigrationCannotStart = "MigrationCannotStart", Release
             => ["correct the CronJob that `before` names, or what refuses its Job", DESCRIBE_JOB],
-        /// The migration has run for longer than the `deadline`. Belay does not stop it, and continues
-        /// once it succeeds.
+        /// The migration has run for longer than the `deadline`. Belay does not stop it, and
+        /// continues once it succeeds.
         MigrationOverdue = "MigrationOverdue", Release
             => [DESCRIBE_JOB, JOB_LOGS, "to give up and block the release, delete the Job"],
-        /// The StatefulSet uses `OnDelete` or a partition, so a new image would not reach every pod.
+        /// The StatefulSet uses `OnDelete` or a partition, so a new image would not reach every
+        /// pod.
         UnsupportedStrategy = "UnsupportedStrategy", Policy
             => ["use `RollingUpdate` without a partition"],
         /// The StatefulSet's template has changed, but Kubernetes waits for an unready old pod.
         StuckPod = "StuckPod", Rollout => ["delete the pod with the command in the message", WHY],
-        /// The migration failed, so its release is blocked and the schema may be half changed. A newer
-        /// release may start.
+        /// The migration failed, so its release is blocked and the schema may be half changed. A
+        /// newer release may start.
         MigrationFailed = "MigrationFailed", Release
             => [JOB_LOGS, DESCRIBE_JOB, "publish a newer release, or correct the cause and retry"],
-        /// The registry has dropped the digest that the workload is pinned to, so no new pod can start.
-        /// The fixed tag's newer image still waits.
+        /// The registry has dropped the digest that the workload is pinned to, so no new pod can
+        /// start. The fixed tag's newer image still waits.
         Withdrawn = "Withdrawn", Image
             => [WHY, "give each push a second tag, so that the registry keeps its digest"],
     }
@@ -190,7 +202,8 @@ named_values! {
         /// Admission changed the image that Belay applied; Belay accepts the result.
         ChangedByAdmission = "ChangedByAdmission",
         /// The operator has no GitHub credentials, so it finds new releases later.
-        Unauthenticated = "Unauthenticated" => ["set the chart's `github.tokenSecret.name` or `github.app`"],
+        Unauthenticated = "Unauthenticated"
+            => ["set the chart's `github.tokenSecret.name` or `github.app`"],
         /// The repository has more releases than Belay reads; the oldest are ignored.
         ListTruncated = "ListTruncated" => ["remove old releases"],
         /// The running tag now points to another image; Belay changes nothing.
@@ -216,7 +229,8 @@ named_values! {
             => ["correct the namespace's `release-limit` annotation"],
         /// The workload has Belay annotations that this operator does not know.
         UnknownAnnotation = "UnknownAnnotation" => ["correct or remove them"],
-        /// The last poll of GitHub or the registry gave no complete list, so a newer version may exist.
+        /// The last poll of GitHub or the registry gave no complete list, so a newer version may
+        /// exist.
         SourceUnread = "SourceUnread",
         /// A higher tag names a Helm chart or another artifact, so Belay passes it over.
         TagIsNoImage = "TagIsNoImage",
@@ -231,17 +245,21 @@ named_values! {
         /// A release may be newer than the running one, but Belay is not sure, so it stays.
         NextReleaseUnclear = "NextReleaseUnclear"
             => ["do what the message says, if you want that release"],
-        /// The workload names a fixed tag without a digest, so a new pod may pull any image of that tag.
+        /// The workload names a fixed tag without a digest, so a new pod may pull any image of that
+        /// tag.
         NotPinned = "NotPinned",
-        /// A rollback may have no digest to go to: the registry drops digests, or the earlier one is unknown.
-        NoWayBack = "NoWayBack" => ["give each push a second tag, so that the registry keeps its digest"],
+        /// A rollback may have no digest to go to: the registry drops digests, or the earlier one
+        /// is unknown.
+        NoWayBack = "NoWayBack"
+            => ["give each push a second tag, so that the registry keeps its digest"],
         /// The tag keeps moving sooner than `min-age`, so no digest gets old enough to deploy.
-        NeverOldEnough = "NeverOldEnough" => ["shorten `min-age`, or follow a tag that moves less often"],
-        /// The running release, its tag or its digest was deleted. Belay does not roll back for that,
-        /// because cleanup jobs delete too.
+        NeverOldEnough = "NeverOldEnough"
+            => ["shorten `min-age`, or follow a tag that moves less often"],
+        /// The running release, its tag or its digest was deleted. Belay does not roll back for
+        /// that, because cleanup jobs delete too.
         Withdrawn = "Withdrawn" => ["ask the publisher why", ROLLBACK],
-        /// The annotations of the group's members differ, as they do for a moment during `helm upgrade`.
-        /// No update starts, and after a minute the members stall with `GroupMismatch`.
+        /// The annotations of the group's members differ, as they do for a moment during `helm
+        /// upgrade`. No update starts, and after a minute the members stall with `GroupMismatch`.
         GroupDiffers = "GroupDiffers",
         /// A container keeps crashing: in a rollout while the old pods serve, or after the bake.
         CrashLoop = "CrashLoop" => ["kubectl logs POD --previous"],
