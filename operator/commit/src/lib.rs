@@ -12,45 +12,64 @@ use std::{
 
 use proc_macro::TokenStream;
 
-/// Fixed, because git's own abbreviation differs between clones.
+/// The length of the abbreviated hash. It is fixed, because git's own differs between clones.
 const DIGITS: usize = 12;
 
-/// The start of the commit's hash as an `Option<&str>`: `None` outside a clone, or without git.
+/// Expands to the abbreviated hash as an `Option<&str>`. It is `None` outside a clone, or if git is
+/// not installed.
 #[proc_macro]
 pub fn commit(_: TokenStream) -> TokenStream {
     let package = env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from).unwrap_or_default();
     let root = package.ancestors().find(|folder| folder.join("Cargo.lock").exists());
-    let mut code = String::new();
-    let commit = root.and_then(head);
-    for file in root.filter(|_| commit.is_some()).map(witnesses).unwrap_or_default() {
-        // Cargo compiles the caller again when an included file changes.
-        let _ = write!(code, "const _: &[u8] = include_bytes!({:?});", file.to_string_lossy());
+    let commit = root.and_then(head_commit);
+
+    // Cargo compiles the caller again when an included file changes.
+    let mut includes = String::new();
+    if let Some(root) = root
+        && commit.is_some()
+    {
+        for file in files_tracking_head(root) {
+            let path = file.to_string_lossy();
+            let _ = write!(includes, "const _: &[u8] = include_bytes!({path:?});");
+        }
     }
-    format!("{{ {code} {commit:?} }}").parse().unwrap_or_default()
+
+    format!("{{ {includes} {commit:?} }}").parse().unwrap_or_default()
 }
 
-fn head(root: &Path) -> Option<String> {
+fn head_commit(root: &Path) -> Option<String> {
     // Sources that were unpacked inside another repository must not get its commit.
     if !root.join(".git").exists() {
         return None;
     }
-    git(root, &["rev-parse", "HEAD"])?.get(..DIGITS).map(str::to_owned)
+
+    let hash = git(root, &["rev-parse", "HEAD"])?;
+    hash.get(..DIGITS).map(str::to_owned)
 }
 
-/// Files of which one changes whenever `HEAD` names another commit.
-fn witnesses(root: &Path) -> Vec<PathBuf> {
+/// Returns files of git, at least one of which changes whenever `HEAD` names another commit.
+fn files_tracking_head(root: &Path) -> Vec<PathBuf> {
     let branch = git(root, &["symbolic-ref", "HEAD"]);
     let names = ["HEAD", "logs/HEAD", "reftable/tables.list"].into_iter().chain(branch.as_deref());
-    let paths = names.filter_map(|name| git(root, &["rev-parse", "--git-path", name]));
-    paths.map(|path| root.join(path)).filter(|path| path.is_file()).collect()
+
+    names
+        .filter_map(|name| git(root, &["rev-parse", "--git-path", name]))
+        .map(|path| root.join(path))
+        .filter(|path| path.is_file())
+        .collect()
 }
 
+/// Runs git, and returns its trimmed output if it succeeds.
 fn git(root: &Path, arguments: &[&str]) -> Option<String> {
     let mut git = Command::new("git");
     // A git hook that builds has these set for its own repository.
     git.env_remove("GIT_DIR").env_remove("GIT_WORK_TREE").env_remove("GIT_INDEX_FILE");
+
     let output = git.current_dir(root).args(arguments).output().ok()?;
-    output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
+    if !output.status.success() {
+        return None;
+    }
+    Some(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
 #[cfg(test)]
@@ -60,27 +79,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_clone_has_a_commit_and_the_next_one_changes_a_witness() {
+    fn only_a_clone_has_a_commit_and_the_next_one_changes_a_tracked_file() {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path();
         let commit = || {
             let words = "-c user.name=a -c user.email=a@example.com -c commit.gpgSign=false \
                          commit --allow-empty --message=a";
             git(root, &words.split(' ').collect::<Vec<_>>()).unwrap();
-            head(root).unwrap()
+            head_commit(root).unwrap()
         };
-        assert_eq!(head(root), None);
+
+        assert_eq!(head_commit(root), None);
         git(root, &["init"]).unwrap();
-        assert_eq!(head(root), None);
+        assert_eq!(head_commit(root), None);
+
         let first = commit();
         // Now the branch has no file of its own.
         git(root, &["pack-refs", "--all"]).unwrap();
-        let files = witnesses(root);
+        let files = files_tracking_head(root);
         let contents = || files.iter().map(|file| fs::read(file).ok()).collect::<Vec<_>>();
         let before = contents();
         assert_ne!(commit(), first);
         assert_ne!(contents(), before);
+
         fs::create_dir(root.join("unpacked")).unwrap();
-        assert_eq!(head(&root.join("unpacked")), None);
+        assert_eq!(head_commit(&root.join("unpacked")), None);
     }
 }
