@@ -16,6 +16,15 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 /// Twice etcd's size limit for one object.
 const MAX_BYTES: usize = 3 << 20;
 
+/// Why a request to Argo CD got no response.
+#[derive(Debug, thiserror::Error)]
+enum CallError {
+    #[error("read --argocd-token-file: {0}")]
+    Token(std::io::Error),
+    #[error("{}", error_chain(.0))]
+    Transport(reqwest::Error),
+}
+
 /// A client of one Argo CD server.
 #[derive(Debug, Clone)]
 pub struct ArgoCd {
@@ -30,18 +39,22 @@ pub struct ArgoCd {
 impl ArgoCd {
     /// Takes the next step of a request and reports its state.
     pub async fn deploy(&self, deployment: &Deployment, request: &Request) -> Answer {
-        let answer = self.step(deployment, request).await.unwrap_or_else(|answer| answer);
+        let (Ok(mut answer) | Err(mut answer)) = self.step(deployment, request).await;
+
         let page = format!("{}/{}", deployment.namespace, deployment.application);
         let url = format!("{}/applications/{}", self.url, page.trim_start_matches('/'));
-        Answer { url: answer.id.is_some().then_some(url), ..answer }
+        answer.url = if answer.id.is_some() { Some(url) } else { None };
+        answer
     }
 
-    /// Reads the Application, and makes at most one write.
+    /// Reads the Application, and makes at most one write. An error is the answer to report for a
+    /// request that failed.
     async fn step(&self, deployment: &Deployment, request: &Request) -> Result<Answer, Answer> {
         let path = format!("/api/v1/applications/{}", deployment.application);
         let query = format!("?appNamespace={}", deployment.namespace);
         let application = self.application(Method::GET, &format!("{path}{query}"), None).await;
         let application = application.map_err(|answer| request.read_failed(answer))?;
+
         match deployment.next(&application, request) {
             Action::Report(answer) => Ok(answer),
             Action::Patch(patch, done) => {
@@ -53,12 +66,13 @@ impl ArgoCd {
                 {
                     return Ok(wait);
                 }
-                self.application(Method::PATCH, &path, Some(&patch)).await.map(|_| done)
+                self.application(Method::PATCH, &path, Some(&patch)).await?;
+                Ok(done)
             }
-            Action::Sync(sync, done) => self
-                .application(Method::POST, &format!("{path}/sync"), Some(&sync))
-                .await
-                .map(|_| done),
+            Action::Sync(sync, done) => {
+                self.application(Method::POST, &format!("{path}/sync"), Some(&sync)).await?;
+                Ok(done)
+            }
         }
     }
 
@@ -70,7 +84,8 @@ impl ArgoCd {
         body: Option<&Value>,
     ) -> Result<Value, Answer> {
         let attempt = format!("{method} {path} on Argo CD");
-        match self.call(method, path, body).await.map_err(|why| pending(&attempt, &why))? {
+        let response = self.call(method, path, body).await;
+        match response.map_err(|error| pending(&attempt, &error.to_string()))? {
             (200, value) if value["spec"].is_object() => Ok(value),
             (200, _) => Err(pending(&attempt, "the answer is no Application")),
             (status, value) if body.is_some() => {
@@ -81,23 +96,24 @@ impl ArgoCd {
         }
     }
 
+    /// Returns the status and the JSON body of the response. A body that cannot be read is `null`.
     async fn call(
         &self,
         method: Method,
         path: &str,
         body: Option<&Value>,
-    ) -> Result<(u16, Value), String> {
-        let token = credential_file::read(&self.token_file).await;
-        let token = token.map_err(|error| format!("read --argocd-token-file: {error}"))?;
+    ) -> Result<(u16, Value), CallError> {
+        let token = credential_file::read(&self.token_file).await.map_err(CallError::Token)?;
         let mut request = self.http.request(method, format!("{}{path}", self.url)).timeout(TIMEOUT);
         if let Some(body) = body {
             request = request.header(CONTENT_TYPE, "application/json").body(body.to_string());
         }
-        let answer = request.bearer_auth(token).send().await;
-        let answer =
-            http::Response::from(answer.map_err(|error| error_chain(&error.without_url()))?);
-        let status = answer.status().as_u16();
-        let bytes = body::read(answer.into_body(), MAX_BYTES).await.unwrap_or_default();
+
+        let response = request.bearer_auth(token).send().await;
+        let response = response.map_err(|error| CallError::Transport(error.without_url()))?;
+        let status = response.status().as_u16();
+        let body = http::Response::from(response).into_body();
+        let bytes = body::read(body, MAX_BYTES).await.unwrap_or_default();
         Ok((status, serde_json::from_slice(&bytes).unwrap_or_default()))
     }
 }

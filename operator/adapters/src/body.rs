@@ -17,7 +17,7 @@ pub(crate) enum BodyError<E> {
 /// Reads a body of at most `limit` bytes.
 ///
 /// If the declared length exceeds the limit, nothing is read.
-pub(crate) async fn read<B>(body: B, limit: usize) -> Result<Bytes, BodyError<B::Error>>
+pub(crate) async fn read<B>(mut body: B, limit: usize) -> Result<Bytes, BodyError<B::Error>>
 where
     B: Body<Data = Bytes> + Unpin,
 {
@@ -25,8 +25,8 @@ where
     if announced > limit {
         return Err(BodyError::TooLarge);
     }
+
     let mut whole = BytesMut::with_capacity(announced);
-    let mut body = body;
     while let Some(frame) = body.frame().await {
         let Ok(data) = frame.map_err(BodyError::Broken)?.into_data() else { continue };
         if whole.len().saturating_add(data.len()) > limit {
@@ -40,8 +40,9 @@ where
 /// Decompresses a body to at most `limit` bytes.
 pub(crate) fn gunzip(body: &[u8], limit: usize) -> Result<Bytes, BodyError<std::io::Error>> {
     let mut whole = Vec::new();
-    let most = u64::try_from(limit).unwrap_or(u64::MAX).saturating_add(1);
-    let mut reader = flate2::read::MultiGzDecoder::new(body).take(most);
+    // One more byte shows whether the body goes on beyond the limit.
+    let max_read = u64::try_from(limit).unwrap_or(u64::MAX).saturating_add(1);
+    let mut reader = flate2::read::MultiGzDecoder::new(body).take(max_read);
     reader.read_to_end(&mut whole).map_err(BodyError::Broken)?;
     if whole.len() > limit { Err(BodyError::TooLarge) } else { Ok(whole.into()) }
 }
@@ -73,12 +74,12 @@ mod tests {
         #[case] sizes: &[usize],
         #[case] expected: Option<usize>,
     ) {
-        let found = read(parts(sizes), 10).await;
-        assert_eq!(found.ok().map(|bytes| bytes.len()), expected);
+        let result = read(parts(sizes), 10).await;
+        assert_eq!(result.ok().map(|bytes| bytes.len()), expected);
     }
 
     #[tokio::test]
-    async fn a_length_that_is_announced_is_believed_at_once() {
+    async fn a_declared_length_above_the_limit_is_refused() {
         let body = Full::new(Bytes::from(vec![0; 11]));
         assert!(matches!(read(body, 10).await, Err(BodyError::TooLarge)));
     }

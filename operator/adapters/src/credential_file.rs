@@ -34,7 +34,7 @@ mod tests {
     #[case::only_a_mark(b"\xef\xbb\xbf\r\n", Ok(""))]
     #[case::utf16(b"\xff\xfes\0", Err(io::ErrorKind::InvalidData))]
     #[tokio::test]
-    async fn what_an_editor_adds_is_left_out(
+    async fn a_byte_order_mark_and_surrounding_space_are_removed(
         #[case] content: &[u8],
         #[case] expected: Result<&str, io::ErrorKind>,
     ) {

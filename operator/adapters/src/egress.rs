@@ -30,14 +30,17 @@ impl Proxy {
     /// `direct` lists the hosts that bypass the proxy, in the syntax of Go's `NO_PROXY`. `login` is
     /// a user name and a password.
     pub fn new(url: &Url, direct: &[String], login: Option<(&str, &str)>) -> Self {
-        let (proxy, direct) = (url.clone(), direct.join(","));
-        let mut inner = reqwest::Proxy::custom(move |to| {
-            let is_direct = to.as_str().parse().is_ok_and(|to| matches_no_proxy(&to, &direct));
-            (!is_direct).then(|| proxy.clone())
+        let proxy = url.clone();
+        let direct = direct.join(",");
+        let mut inner = reqwest::Proxy::custom(move |destination| {
+            let is_direct =
+                destination.as_str().parse().is_ok_and(|uri| matches_no_proxy(&uri, &direct));
+            if is_direct { None } else { Some(proxy.clone()) }
         });
         if let Some((user, password)) = login {
             inner = inner.basic_auth(user, password);
         }
+
         Self { host: url.host_str().unwrap_or_default().to_owned(), inner }
     }
 }

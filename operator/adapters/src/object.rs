@@ -14,9 +14,9 @@ pub(crate) struct Object<T>(pub(crate) T);
 
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for Object<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Only<T>(PhantomData<T>);
+        struct ObjectVisitor<T>(PhantomData<T>);
 
-        impl<'de, T: Deserialize<'de>> Visitor<'de> for Only<T> {
+        impl<'de, T: Deserialize<'de>> Visitor<'de> for ObjectVisitor<T> {
             type Value = T;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -28,7 +28,7 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Object<T> {
             }
         }
 
-        deserializer.deserialize_map(Only(PhantomData)).map(Self)
+        deserializer.deserialize_map(ObjectVisitor(PhantomData)).map(Self)
     }
 }
 
@@ -52,8 +52,11 @@ mod tests {
     #[case("null", None)]
     #[case(r#"{"b":1}"#, None)]
     #[case(r#"{"a":1,"a":2}"#, None)]
-    fn only_an_object_is_one(#[case] text: &str, #[case] expected: Option<(u32, Option<u32>)>) {
-        let found = serde_json::from_str::<Object<Pair>>(text).ok();
-        assert_eq!(found.map(|Object(pair)| (pair.a, pair.b)), expected);
+    fn a_struct_is_read_only_from_an_object(
+        #[case] text: &str,
+        #[case] expected: Option<(u32, Option<u32>)>,
+    ) {
+        let parsed = serde_json::from_str::<Object<Pair>>(text).ok();
+        assert_eq!(parsed.map(|Object(pair)| (pair.a, pair.b)), expected);
     }
 }

@@ -30,14 +30,19 @@ fn parse(text: &str, now: Timestamp) -> Option<Duration> {
     if let Some(seconds) = parse_unsigned(text) {
         return Some(Duration::from_secs(seconds));
     }
-    if let Ok(at) = jiff::fmt::rfc2822::parse(text) {
-        return Some(between(now, at.timestamp()));
+    if let Ok(time) = jiff::fmt::rfc2822::parse(text) {
+        return Some(between(now, time.timestamp()));
     }
     if is_out_of_range(text) {
         return Some(MAX_DELAY);
     }
-    let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.')?;
-    let (number, unit) = text.split_at(digits);
+    parse_go_duration(text)
+}
+
+/// Parses a duration with a single unit, such as `1.5s`.
+fn parse_go_duration(text: &str) -> Option<Duration> {
+    let unit_start = text.find(|c: char| !c.is_ascii_digit() && c != '.')?;
+    let (number, unit) = text.split_at(unit_start);
     let number: f64 = number.parse().ok()?;
     let seconds = match unit {
         "ns" => number / 1e9,
@@ -53,8 +58,10 @@ fn parse(text: &str, now: Timestamp) -> Option<Duration> {
 
 /// Parses an unsigned integer, saturating on overflow.
 pub(crate) fn parse_unsigned(text: &str) -> Option<u64> {
-    let is_number = !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
-    is_number.then(|| text.parse().unwrap_or(u64::MAX))
+    if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    Some(text.parse().unwrap_or(u64::MAX))
 }
 
 /// Whether `text` is a date beyond jiff's range, such as the end of the year 9999. Such a date asks
@@ -66,6 +73,7 @@ fn is_out_of_range(text: &str) -> bool {
     let year =
         words.get_mut(2).filter(|year| parse_unsigned(year).is_some_and(|year| year >= 9999));
     let Some(year) = year else { return false };
+    // If the date is valid with an earlier year, only its year was the problem.
     *year = "9998";
     jiff::fmt::rfc2822::parse(&words.join(" ")).is_ok()
 }
@@ -73,7 +81,7 @@ fn is_out_of_range(text: &str) -> bool {
 /// Parses the `Date` header. Other times in the response are relative to it.
 pub(crate) fn date(headers: &HeaderMap) -> Option<Timestamp> {
     let text = headers.get(header::DATE)?.to_str().ok()?;
-    jiff::fmt::rfc2822::parse(text).ok().map(|at| at.timestamp())
+    jiff::fmt::rfc2822::parse(text).ok().map(|time| time.timestamp())
 }
 
 #[cfg(test)]
@@ -121,7 +129,7 @@ mod tests {
     #[case("too many requests", None)]
     #[case("retry-after: soon", None)]
     #[case("", None)]
-    fn a_wait_in_the_text_of_an_answer_is_read(#[case] body: &str, #[case] seconds: Option<u64>) {
+    fn a_delay_in_a_response_body_is_read(#[case] body: &str, #[case] seconds: Option<u64>) {
         let now: Timestamp = "2026-03-01T12:00:00Z".parse().unwrap();
         assert_eq!(in_body(body.as_bytes(), now), seconds.map(Duration::from_secs));
     }

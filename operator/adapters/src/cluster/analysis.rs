@@ -16,6 +16,9 @@ use serde_json::Value;
 use super::{WriterSettings, send::Sender};
 use crate::Clock;
 
+/// A longer message of an AnalysisRun is truncated.
+const MAX_MESSAGE: usize = 500;
+
 /// An AnalysisRun without its metrics and measurements.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(default)]
@@ -39,21 +42,25 @@ struct Status {
 }
 
 impl AnalysisRun {
-    /// Returns the target of the owning Release, and the facts about the run that the engine needs.
+    /// Returns the name of the target whose Release owns this run, and the facts that the engine
+    /// needs. Returns `None` for a run that Belay did not create.
     pub fn facts(&self, prefix: &AnnotationPrefix) -> Option<(&str, Run)> {
         let owner = self.owner_references().iter().find(|owner| owner.kind == "Release")?;
-        let is = |label| self.labels().get(label).is_some_and(|value| value == "true");
+        let has_label = |label| self.labels().get(label).is_some_and(|value| value == "true");
         let Status { phase, message } = &self.status;
+        let message = if message.is_empty() { phase } else { message };
         let run = Run {
             name: self.name_any(),
             release: owner.uid.clone(),
             ordinal: self.labels().get(&activation_label(prefix))?.parse().ok()?,
-            health: is("health"),
-            rollback: is("rollback"),
+            health: has_label("health"),
+            rollback: has_label("rollback"),
             result: RunResult::of(phase, self.spec.terminate),
-            message: belay_api::limits::clip(if message.is_empty() { phase } else { message }, 500),
+            message: belay_api::limits::clip(message, MAX_MESSAGE),
         };
-        Some((owner.name.rsplit_once('-')?.0, run))
+
+        let (target, _hash) = owner.name.rsplit_once('-')?;
+        Some((target, run))
     }
 }
 
@@ -108,6 +115,7 @@ pub async fn analysis_templates(
     struct List {
         items: Vec<Value>,
     }
+
     let sender = Sender::new(client.clone(), Clock::system(), WriterSettings::default().timeout);
     let mut templates = Templates { queries, ..Templates::default() };
     for TemplateQuery { cluster_wide, selector } in &templates.queries {
@@ -118,12 +126,13 @@ pub async fn analysis_templates(
         };
         let request = Request::new(format!("/apis/argoproj.io/v1alpha1/{path}"))
             .list(&ListParams::default().labels(selector));
-        let id = |item: &Value| {
-            format!("{kind}/{}", item["metadata"]["name"].as_str().unwrap_or_default())
-        };
+
         match sender.send::<List>(&format!("list {kind}s by {selector:?}"), request).await {
             Ok(list) => {
-                templates.found.extend(list.items.into_iter().map(|item| (id(&item), item)));
+                for template in list.items {
+                    let name = template["metadata"]["name"].as_str().unwrap_or_default();
+                    templates.found.insert(format!("{kind}/{name}"), template);
+                }
             }
             Err(error) => match error.status().map(|status| status.code) {
                 Some(400) => templates.bad_selector = Some(error_chain(&error)),

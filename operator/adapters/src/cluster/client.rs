@@ -33,6 +33,7 @@ pub fn client(config: &kube::Config, clock: &ServerClock) -> kube::Result<kube::
 pub fn transport(config: &kube::Config) -> kube::Result<Transport> {
     // An error means that a provider is installed already.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
+
     let mut config = config.clone();
     config.read_timeout.get_or_insert(READ_TIMEOUT);
     let options = TransportOptions {
@@ -53,17 +54,19 @@ where
     B: http_body::Body<Data = bytes::Bytes> + Send + 'static,
     B::Error: Into<BoxError>,
 {
-    let noted = clock.clone();
-    let service = send.map_future(move |answer| {
-        let (clock, asked) = (noted.clone(), Instant::now());
+    let shared_clock = clock.clone();
+    let service = send.map_future(move |response| {
+        let clock = shared_clock.clone();
+        let sent_at = Instant::now();
         async move {
-            let answer: Response<B> = answer.await?;
-            if let Some(date) = retry_after::date(answer.headers()) {
-                clock.note(date, asked);
+            let response: Response<B> = response.await?;
+            if let Some(date) = retry_after::date(response.headers()) {
+                clock.note(date, sent_at);
             }
-            Ok::<_, S::Error>(answer)
+            Ok::<_, S::Error>(response)
         }
     });
+
     let service = RetryLists::new(service, clock.clone());
     kube::Client::new(PaceWatches(service), &config.default_namespace)
 }
@@ -80,11 +83,11 @@ mod tests {
     use crate::cluster::fake::{Answer, Server};
 
     #[tokio::test]
-    async fn it_notes_the_date_of_every_answer() {
-        let found = json!({ "metadata": { "name": "a" } });
+    async fn the_client_sets_the_clock_from_every_response() {
+        let config_map = json!({ "metadata": { "name": "a" } });
         let refused = json!({ "message": "no" });
         let server = Server::answering([
-            Answer::ok(&found).with("date", "Sun, 02 Mar 2031 12:00:00 GMT"),
+            Answer::ok(&config_map).with("date", "Sun, 02 Mar 2031 12:00:00 GMT"),
             Answer::of(500, &refused).with("date", "Sun, 02 Mar 2031 13:00:00 GMT"),
         ]);
         let clock = ServerClock::new();
@@ -93,14 +96,14 @@ mod tests {
         let send = tower::service_fn(move |request| served.clone().serve(request));
         let client = over(&config, &clock, send);
         let api: Api<ConfigMap> = Api::namespaced(client, "shop");
-        let day = |text: &str| text.parse::<jiff::Timestamp>().unwrap();
+        let time = |text: &str| text.parse::<jiff::Timestamp>().unwrap();
 
         api.get("a").await.unwrap();
-        let ahead = clock.now().duration_since(day("2031-03-02T12:00:00Z"));
+        let ahead = clock.now().duration_since(time("2031-03-02T12:00:00Z"));
         assert!(ahead >= SignedDuration::ZERO && ahead < SignedDuration::from_mins(50), "{ahead}");
 
         api.get("a").await.unwrap_err();
-        assert!(clock.now() >= day("2031-03-02T13:00:00Z"));
+        assert!(clock.now() >= time("2031-03-02T13:00:00Z"));
     }
 
     #[tokio::test]
@@ -114,6 +117,7 @@ mod tests {
             Response::builder().body(r#"{"metadata":{}}"#.to_owned())
         });
         let server = server.unwrap();
+
         for (name, is_trusted) in [(None, true), (Some("other.example"), false)] {
             let url = format!("https://127.0.0.1:{}", server.port);
             let mut config = kube::Config::new(url.parse().unwrap());
@@ -127,7 +131,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_server_that_says_nothing_is_given_up() {
+    async fn a_request_to_a_silent_server_times_out() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let mut config = kube::Config::new(format!("http://{address}").parse().unwrap());
@@ -137,6 +141,7 @@ mod tests {
         // The server accepts the connection and never responds.
         let (answer, connection) = tokio::join!(ask, listener.accept());
         drop(connection.unwrap());
+
         let error = format!("{:?}", answer.unwrap_err());
         assert!(error.contains("TimedOut"), "{error}");
     }

@@ -1,4 +1,7 @@
 //! Tracks the API server's clock.
+//!
+//! Deadlines and bakes start at timestamps that the cluster wrote. If the operator compared them
+//! with its own clock, a node that is five minutes ahead would end every bake at once.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -23,14 +26,15 @@ const MAX_JUMP_DELAY: Duration = Duration::from_hours(1);
 ///
 /// Until the first response it returns the system time. Clones share their state.
 #[derive(Debug, Clone, Default)]
-pub struct ServerClock(Arc<Mutex<State>>);
+pub struct ServerClock(Arc<Mutex<ClockState>>);
 
 #[derive(Debug, Default)]
-struct State {
+struct ClockState {
     anchor: Option<Anchor>,
     /// When the server first reported a jump that is still being ignored.
-    jumped: Option<Instant>,
-    steady: JumpGuard,
+    jump_seen_at: Option<Instant>,
+    /// While a clone of this guard exists, jumps are ignored.
+    jump_guard: JumpGuard,
 }
 
 /// A guard that makes the clock ignore jumps. A jump would end a deadline or a bake early, or delay
@@ -50,20 +54,23 @@ impl Anchor {
         clock::after(self.server, local.saturating_duration_since(self.local))
     }
 
-    /// Returns the anchor to use after a response that was requested at `asked` and arrived at
+    /// Returns the anchor to use after a response that was requested at `sent_at` and arrived at
     /// `now`. The server's time is then between `date` and `date` plus one second plus the round
     /// trip.
     ///
     /// The clock moves forward at once, because the server has certainly reached `date`. It moves
     /// back only by more than truncation and latency can explain: a clock that steps back a little
     /// with every response would be worse than one that is slightly ahead.
-    fn noted(last: Option<Self>, date: Timestamp, asked: Instant, now: Instant) -> Self {
+    fn updated(last: Option<Self>, date: Timestamp, sent_at: Instant, now: Instant) -> Self {
         let fresh = Self { local: now, server: date };
         let Some(last) = last else { return fresh };
+
         let known = last.at(now);
-        let round_trip = now.saturating_duration_since(asked);
+        let round_trip = now.saturating_duration_since(sent_at);
         let slack = MAX_DATE_LAG.saturating_add(round_trip);
-        if known < date || clock::between(date, known) >= slack { fresh } else { last }
+        let is_behind = known < date;
+        let is_too_far_ahead = clock::between(date, known) >= slack;
+        if is_behind || is_too_far_ahead { fresh } else { last }
     }
 }
 
@@ -72,37 +79,42 @@ impl ServerClock {
         Self::default()
     }
 
-    /// Records the `Date` of a response whose request was sent at `asked`.
-    pub fn note(&self, date: Timestamp, asked: Instant) {
-        let (mut state, now) = (self.state(), Instant::now());
-        let new = Anchor::noted(state.anchor, date, asked, now);
+    /// Records the `Date` of a response whose request was sent at `sent_at`.
+    pub fn note(&self, date: Timestamp, sent_at: Instant) {
+        let mut state = self.state();
+        let now = Instant::now();
+        let new = Anchor::updated(state.anchor, date, sent_at, now);
+
         let is_jump = state
             .anchor
             .is_some_and(|old| old.at(now).duration_since(new.at(now)).abs() > JUMP_THRESHOLD);
-        if is_jump
-            && Arc::strong_count(&state.steady.0) > 1
-            && state.jumped.get_or_insert(now).elapsed() < MAX_JUMP_DELAY
-        {
-            return;
-        }
         if is_jump {
+            let is_guarded = Arc::strong_count(&state.jump_guard.0) > 1;
+            if is_guarded && state.jump_seen_at.get_or_insert(now).elapsed() < MAX_JUMP_DELAY {
+                return;
+            }
             tracing::warn!(%date, "the API server's clock has jumped");
         }
-        (state.anchor, state.jumped) = (Some(new), None);
+
+        state.anchor = Some(new);
+        state.jump_seen_at = None;
     }
 
     /// Keeps the clock from jumping until the guard is dropped. Hold it while judging a rollout.
     pub fn steady(&self) -> JumpGuard {
-        self.state().steady.clone()
+        self.state().jump_guard.clone()
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, ClockState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub fn now(&self) -> Timestamp {
         let anchor = self.state().anchor;
-        anchor.map_or_else(Timestamp::now, |anchor| anchor.at(Instant::now()))
+        match anchor {
+            Some(anchor) => anchor.at(Instant::now()),
+            None => Timestamp::now(),
+        }
     }
 
     pub fn clock(&self) -> Clock {
@@ -130,36 +142,37 @@ mod tests {
     #[case::ahead_by_an_hour("13:00:10", 0, "13:00:10")]
     #[case::behind_by_two_seconds("12:00:08", 0, "12:00:08")]
     #[case::behind_by_an_hour("11:00:10", 0, "11:00:10")]
-    #[case::a_slow_way("12:00:05", 4, "12:00:10")]
-    #[case::more_than_a_slow_way_explains("12:00:03", 5, "12:00:03")]
-    #[case::ahead_after_a_slow_way("12:00:12", 5, "12:00:12")]
-    fn it_follows_what_whole_seconds_do_not_explain(
+    #[case::slow_response("12:00:05", 4, "12:00:10")]
+    #[case::behind_by_more_than_the_round_trip("12:00:03", 5, "12:00:03")]
+    #[case::ahead_after_a_slow_response("12:00:12", 5, "12:00:12")]
+    fn the_clock_moves_unless_truncation_and_latency_explain_the_date(
         #[case] date: &str,
         #[case] round_trip: u64,
         #[case] expected: &str,
     ) {
         let day = |clock: &str| time(&format!("2026-03-01T{clock}Z"));
         let start = Instant::now();
-        let first = Anchor::noted(None, day("12:00:00"), start, start);
+        let first = Anchor::updated(None, day("12:00:00"), start, start);
         let now = start + Duration::from_secs(10);
-        let asked = now.checked_sub(Duration::from_secs(round_trip)).unwrap();
-        let anchor = Anchor::noted(Some(first), day(date), asked, now);
+        let sent_at = now.checked_sub(Duration::from_secs(round_trip)).unwrap();
+
+        let anchor = Anchor::updated(Some(first), day(date), sent_at, now);
         assert_eq!(anchor.at(now), day(expected));
         let later = now + Duration::from_millis(1500);
         assert_eq!(anchor.at(later), day(expected) + SignedDuration::from_millis(1500));
     }
 
     #[test]
-    fn many_answers_of_one_second_never_turn_it_back() {
+    fn truncated_dates_never_turn_the_clock_back() {
         let start = Instant::now();
-        let mut anchor = Anchor::noted(None, time("2026-03-01T12:00:00Z"), start, start);
+        let mut anchor = Anchor::updated(None, time("2026-03-01T12:00:00Z"), start, start);
         let mut last = anchor.at(start);
         // The first response arrives 0.9 s into a second of the server's clock.
         for step in 1..200_u32 {
             let now = start + Duration::from_millis(50) * step;
             let seconds = (900 + 50 * i64::from(step)) / 1000;
             let date = time("2026-03-01T12:00:00Z") + SignedDuration::from_secs(seconds);
-            anchor = Anchor::noted(Some(anchor), date, now, now);
+            anchor = Anchor::updated(Some(anchor), date, now, now);
             let time = anchor.at(now);
             assert!(time > last && time >= date, "{time} after {last}, {date} noted");
             last = time;
@@ -167,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn before_the_first_answer_it_is_the_machines() {
+    fn the_clock_uses_the_system_time_before_the_first_response() {
         let clock = ServerClock::new();
         let before = Timestamp::now();
         let now = clock.now();
@@ -175,12 +188,13 @@ mod tests {
     }
 
     #[test]
-    fn all_clones_know_what_one_has_noted() {
+    fn clones_of_the_clock_share_its_time() {
         let clock = ServerClock::new();
-        let (other, handed) = (clock.clone(), clock.clock());
+        let other = clock.clone();
+        let derived = clock.clock();
         let date = time("2031-01-01T00:00:00Z");
         other.note(date, Instant::now());
         assert!(clock.now() >= date);
-        assert!(handed.now() >= date);
+        assert!(derived.now() >= date);
     }
 }

@@ -39,6 +39,7 @@ impl WriteError {
         Self { attempt: attempt.into(), class, cause }
     }
 
+    /// The error of a request that could not be built.
     pub(super) fn unsendable(attempt: &str, why: impl Display) -> Self {
         Self::new(attempt, Class::Bug, Cause::Unsendable(why.to_string()))
     }

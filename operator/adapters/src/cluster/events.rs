@@ -17,12 +17,20 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How many batches may wait while the API server is slow.
 const QUEUE_LENGTH: usize = 4096;
 
-/// Events are published in the background and in order, so that no rollback waits for one. An event that
-/// cannot be published is logged and dropped: the same information is in an object's status.
-pub struct Events(mpsc::Sender<(ObjectReference, Vec<Notice>)>);
+/// Publishes events in the background and in order, so that no rollback waits for one. An event
+/// that cannot be published is logged and dropped, because the same information is in an object's
+/// status.
+pub struct Events(mpsc::Sender<Batch>);
+
+/// The events of one reconcile, and the object that they are about.
+struct Batch {
+    regarding: ObjectReference,
+    notices: Vec<Notice>,
+}
 
 impl Events {
-    /// `instance` is the name of the controller's pod. The future publishes until `Self` is dropped.
+    /// Returns the queue, and a future that publishes its events until the queue is dropped.
+    /// `instance` is the name of the operator's pod.
     pub fn new(
         client: Client,
         controller: &str,
@@ -31,9 +39,10 @@ impl Events {
         let reporter =
             Reporter { controller: controller.to_owned(), instance: Some(instance.to_owned()) };
         let recorder = Recorder::new(client, reporter);
-        let (sender, mut queue) = mpsc::channel::<(_, Vec<_>)>(QUEUE_LENGTH);
+        let (sender, mut queue) = mpsc::channel(QUEUE_LENGTH);
+
         let publish = async move {
-            while let Some((regarding, notices)) = queue.recv().await {
+            while let Some(Batch { regarding, notices }) = queue.recv().await {
                 for notice in &notices {
                     publish(&recorder, &regarding, notice).await;
                 }
@@ -42,20 +51,23 @@ impl Events {
         (Self(sender), publish)
     }
 
-    /// A notice that repeats within six minutes raises the count of the first event.
+    /// Queues events without waiting. A notice that repeats within six minutes raises the count of
+    /// the first event.
     pub fn queue(&self, regarding: ObjectReference, notices: Vec<Notice>) {
         if notices.is_empty() {
             return;
         }
-        if let Err(refused) = self.0.try_send((regarding, notices)) {
-            let (regarding, notices) = refused.into_inner();
+
+        if let Err(refused) = self.0.try_send(Batch { regarding, notices }) {
+            let Batch { regarding, notices } = refused.into_inner();
             for notice in &notices {
-                warn(&regarding, notice, "too many events are waiting");
+                log_dropped_event(&regarding, notice, "too many events are waiting");
             }
         }
     }
 }
 
+/// Returns the reference to a workload that its events carry.
 pub fn regarding(namespace: &str, workload: &WorkloadFacts) -> ObjectReference {
     ObjectReference {
         api_version: Some(workload.api_version.clone()),
@@ -69,16 +81,16 @@ pub fn regarding(namespace: &str, workload: &WorkloadFacts) -> ObjectReference {
 
 async fn publish(recorder: &Recorder, regarding: &ObjectReference, notice: &Notice) {
     let event = event(notice);
-    let why = match tokio::time::timeout(REQUEST_TIMEOUT, recorder.publish(&event, regarding)).await
-    {
+    let published = recorder.publish(&event, regarding);
+    let why = match tokio::time::timeout(REQUEST_TIMEOUT, published).await {
         Ok(Ok(())) => return,
         Ok(Err(error)) => error.to_string(),
         Err(_) => format!("no answer within {} s", REQUEST_TIMEOUT.as_secs()),
     };
-    warn(regarding, notice, &why);
+    log_dropped_event(regarding, notice, &why);
 }
 
-fn warn(regarding: &ObjectReference, notice: &Notice, why: &str) {
+fn log_dropped_event(regarding: &ObjectReference, notice: &Notice, why: &str) {
     tracing::warn!(
         namespace = regarding.namespace,
         kind = regarding.kind,
@@ -92,16 +104,17 @@ fn warn(regarding: &ObjectReference, notice: &Notice, why: &str) {
 fn event(notice: &Notice) -> Event {
     // The recorder merges events that have the same action, and keeps the first one's note. A hash
     // of the message in the action keeps different messages apart.
-    let said = Signature::of(&notice.message, []);
+    let message_hash = Signature::of(&notice.message, []);
     Event {
         type_: if notice.is_warning { EventType::Warning } else { EventType::Normal },
         reason: limits::clip(&notice.reason, 128),
         note: Some(clip_bytes(&notice.message, MAX_NOTE)),
-        action: format!("Report-{}", said.as_str()),
+        action: format!("Report-{}", message_hash.as_str()),
         secondary: None,
     }
 }
 
+/// Truncates `text` to `limit` bytes. [`limits::clip`] counts characters.
 fn clip_bytes(text: &str, limit: usize) -> String {
     let mut clipped = limits::clip(text, limit);
     while clipped.len() > limit {
@@ -138,15 +151,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_same_notice_again_is_counted_and_another_text_is_another_event() {
+    async fn a_repeated_notice_is_counted_and_a_new_message_creates_an_event() {
         let event = json!({ "metadata": { "name": "web.1" } });
         let server = Server::answering(vec![Answer::ok(&event); 3]);
         send(&server, vec![notice("v2 failed"), notice("v2 failed"), notice("v3 failed")]).await;
-        let asked = server.asked();
-        let verbs: Vec<_> = asked.iter().filter_map(|it| it.line.split(' ').next()).collect();
+
+        let asked = server.requests();
+        let verbs: Vec<_> =
+            asked.iter().filter_map(|request| request.line.split(' ').next()).collect();
         assert_eq!(verbs, ["POST", "PATCH", "POST"]);
         let first = &asked[0].body;
-        let found = json!([
+        let actual = json!([
             first["type"],
             first["reason"],
             first["note"],
@@ -155,7 +170,7 @@ mod tests {
             first["regarding"]["uid"],
         ]);
         let expected = json!(["Warning", "Failed", "v2 failed", "belay-operator", "pod-1", "u-1"]);
-        assert_eq!(found, expected);
+        assert_eq!(actual, expected);
         assert_eq!(asked[1].body["series"]["count"], 2);
         assert_eq!(asked[2].body["note"], "v3 failed");
     }
@@ -164,7 +179,7 @@ mod tests {
     #[case::refused(Answer::refusal(403, "Forbidden", "no", json!({})))]
     #[case::never_answered(Answer::Silence)]
     #[tokio::test(start_paused = true)]
-    async fn one_that_cannot_be_sent_does_not_keep_back_the_next(#[case] first: Answer) {
+    async fn an_event_that_fails_does_not_block_the_next(#[case] first: Answer) {
         let server = Server::answering([first, Answer::ok(&json!({ "metadata": {} }))]);
         send(&server, vec![notice("one"), notice("two")]).await;
         assert_eq!(server.lines().len(), 2);

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 /// A recorded request.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Asked {
+pub(super) struct RecordedRequest {
     /// Method and path: `PUT /apis/…`.
     pub(super) line: String,
     /// The query parameters, sorted.
@@ -67,7 +67,7 @@ pub(super) fn refusal(code: u16, reason: &str, message: &str, details: Value) ->
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Server {
-    asked: Arc<Mutex<Vec<Asked>>>,
+    requests: Arc<Mutex<Vec<RecordedRequest>>>,
     answers: Arc<Mutex<VecDeque<Answer>>>,
 }
 
@@ -78,13 +78,13 @@ impl Server {
         Self { answers, ..Self::default() }
     }
 
-    pub(super) fn asked(&self) -> Vec<Asked> {
-        self.asked.lock().unwrap().clone()
+    pub(super) fn requests(&self) -> Vec<RecordedRequest> {
+        self.requests.lock().unwrap().clone()
     }
 
     /// The method and path of each request so far.
     pub(super) fn lines(&self) -> Vec<String> {
-        self.asked().into_iter().map(|asked| asked.line).collect()
+        self.requests().into_iter().map(|request| request.line).collect()
     }
 
     pub(super) fn client(&self) -> Client {
@@ -99,7 +99,8 @@ impl Server {
     ) -> Result<Response<Full<bytes::Bytes>>, Infallible> {
         let (head, body) = request.into_parts();
         let body = body.collect().await.unwrap().to_bytes();
-        let text = |name: header::HeaderName| {
+
+        let header_text = |name: header::HeaderName| {
             let value = head.headers.get(name).map(|value| value.to_str().unwrap());
             value.unwrap_or_default().to_owned()
         };
@@ -107,13 +108,14 @@ impl Server {
             head.uri.query().unwrap_or_default().split('&').map(str::to_owned).collect();
         query.retain(|part| !part.is_empty());
         query.sort();
-        self.asked.lock().unwrap().push(Asked {
+        self.requests.lock().unwrap().push(RecordedRequest {
             line: format!("{} {}", head.method, head.uri.path()),
             query,
-            content_type: text(header::CONTENT_TYPE),
-            user_agent: text(header::USER_AGENT),
+            content_type: header_text(header::CONTENT_TYPE),
+            user_agent: header_text(header::USER_AGENT),
             body: serde_json::from_slice(&body).unwrap_or_default(),
         });
+
         let answer = self.answers.lock().unwrap().pop_front().unwrap_or(Answer::Silence);
         match answer {
             Answer::Silence => std::future::pending().await,

@@ -1,5 +1,7 @@
-//! kube ignores `Retry-After`, and starts a list again from its first page when any page is refused.
-//! A large list on a busy API server would then never end.
+//! Lets a large list finish on a busy API server.
+//!
+//! kube ignores `Retry-After`, and starts a list again from its first page when any page is
+//! refused. If the server refuses every tenth request, a list of twenty pages would never end.
 
 use std::{
     collections::HashMap,
@@ -21,7 +23,8 @@ use crate::retry_after;
 const RETRIES: usize = 10;
 
 /// Delays lists and watches until the time that the API server asked for, and repeats a refused
-/// later page. A refused first page fails at once, so that its caller knows that its cache is stale.
+/// later page. A refused first page fails at once, so that its caller knows that its cache is
+/// stale.
 #[derive(Clone)]
 pub(super) struct RetryLists<S> {
     inner: S,
@@ -40,12 +43,15 @@ where
 
     async fn send(mut self, request: Request<Body>) -> Result<Response<B>, BoxError> {
         let query = request.uri().query().unwrap_or_default();
-        let has = |start: &str| query.split('&').any(|part| part.starts_with(start));
-        if request.method() != Method::GET || !(has("limit=") || has("watch=true")) {
+        let has_param = |prefix: &str| query.split('&').any(|param| param.starts_with(prefix));
+        let is_list_or_watch =
+            request.method() == Method::GET && (has_param("limit=") || has_param("watch=true"));
+        if !is_list_or_watch {
             return self.inner.oneshot(request).await.map_err(Into::into);
         }
-        let mut backoff =
-            DefaultBackoff::default().take(if has("continue=") { RETRIES } else { 0 });
+
+        let retries = if has_param("continue=") { RETRIES } else { 0 };
+        let mut backoff = DefaultBackoff::default().take(retries);
         let (head, _) = request.into_parts();
         let path = head.uri.path();
         loop {
@@ -56,20 +62,23 @@ where
                 )]
                 tokio::time::sleep_until(time).await;
             }
+
             let request = Request::from_parts(head.clone(), Body::empty());
             let inner = self.inner.ready().await.map_err(Into::into)?;
-            let answer = inner.call(request).await.map_err(Into::into)?;
-            let status = answer.status();
+            let response = inner.call(request).await.map_err(Into::into)?;
+            let status = response.status();
             if status != StatusCode::TOO_MANY_REQUESTS && !status.is_server_error() {
-                return Ok(answer);
+                return Ok(response);
             }
-            let (asked, own) =
-                (retry_after::of(answer.headers(), self.clock.now()), backoff.next());
-            if let Some(wait) = asked.or(own) {
+
+            let requested_wait = retry_after::of(response.headers(), self.clock.now());
+            let backoff_wait = backoff.next();
+            if let Some(wait) = requested_wait.or(backoff_wait) {
                 self.postpone(path, wait);
             }
-            if own.is_none() {
-                return Ok(answer);
+            let has_retries_left = backoff_wait.is_some();
+            if !has_retries_left {
+                return Ok(response);
             }
             tracing::warn!(path, %status, "a page of a list was refused; it is requested again");
         }

@@ -23,6 +23,11 @@ use crate::Clock;
 const MAX_PODS: u32 = 20;
 const PAGE_SIZE: u32 = 250;
 
+/// Reads the Job that `query` names. If it does not exist yet, reads the CronJob that is its
+/// template.
+///
+/// # Errors
+/// A read failed. The error is a message for users.
 pub async fn read_migration(
     client: &Client,
     namespace: &str,
@@ -30,16 +35,17 @@ pub async fn read_migration(
     prefix: &AnnotationPrefix,
 ) -> Result<Found, String> {
     let sender = Sender::new(client.clone(), Clock::system(), REQUEST_TIMEOUT);
-    Reader { sender, namespace, prefix }.read(query).await.map_err(|error| error_chain(&error))
+    let reader = MigrationReader { sender, namespace, prefix };
+    reader.read(query).await.map_err(|error| error_chain(&error))
 }
 
-struct Reader<'a> {
+struct MigrationReader<'a> {
     sender: Sender,
     namespace: &'a str,
     prefix: &'a AnnotationPrefix,
 }
 
-impl Reader<'_> {
+impl MigrationReader<'_> {
     async fn read(&self, query: &Query) -> Result<Found, WriteError> {
         let Self { sender, namespace, prefix } = self;
         let Some(object) = sender.get_opt::<slim::Job>(namespace, &query.job).await? else {
@@ -48,7 +54,9 @@ impl Reader<'_> {
             let template = template.map(|template| Template::of(&template, prefix));
             return Ok(Found { job: None, template, earlier: self.earlier_pod(&query.job).await? });
         };
-        let (mut job, mut earlier) = (Job::of(&object), None);
+
+        let mut job = Job::of(&object);
+        let mut earlier = None;
         match job.state {
             JobState::New => earlier = self.earlier_pod(&query.job).await?,
             // Pods only add detail to a message, so the Job's result does not wait for them.
@@ -60,6 +68,7 @@ impl Reader<'_> {
         Ok(Found { job: Some(job), template: None, earlier })
     }
 
+    /// Adds what the Job's pods show and, if no pod is active, what its events show.
     async fn with_details(&self, object: &slim::Job, uid: &str) -> Result<Job, WriteError> {
         let selector = format!("batch.kubernetes.io/controller-uid={uid}");
         let params = ListParams::default().labels(&selector).limit(MAX_PODS);
@@ -69,6 +78,7 @@ impl Reader<'_> {
         if object.status.active > 0 {
             return Ok(job);
         }
+
         let params = ListParams::default().fields(&format!("regarding.uid={uid}"));
         let request = path::<Event>(self.namespace).list(&params);
         let events = self.sender.send::<ObjectList<Event>>("list a Job's events", request).await;
@@ -76,6 +86,7 @@ impl Reader<'_> {
         Ok(job.with_events(&events.map(|list| list.items).unwrap_or_default()))
     }
 
+    /// Looks for an unfinished pod of an earlier migration, which must not run beside `job`.
     async fn earlier_pod(&self, job: &str) -> Result<Option<EarlierPod>, WriteError> {
         let unfinished = "status.phase!=Succeeded,status.phase!=Failed";
         let mut params =
@@ -84,10 +95,10 @@ impl Reader<'_> {
             let request = path::<Pod>(self.namespace).list_metadata(&params);
             let page: ObjectList<PartialObjectMeta<Pod>> =
                 self.sender.send("list the pods of earlier migrations", request).await?;
-            let found = EarlierPod::among(job, page.items.iter().map(|pod| &pod.metadata));
+            let earlier = EarlierPod::among(job, page.items.iter().map(|pod| &pod.metadata));
             params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
-            if found.is_some() || params.continue_token.is_none() {
-                return Ok(found);
+            if earlier.is_some() || params.continue_token.is_none() {
+                return Ok(earlier);
             }
         }
     }

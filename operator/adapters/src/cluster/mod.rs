@@ -3,7 +3,7 @@
 //! - [`client()`] builds the client, and [`ServerClock`] tracks the server's time.
 //! - [`Writer`] carries out one [`Step`](belay_engine::plan::Step) and writes the ReleaseTarget.
 //!   The [`Class`] of a [`WriteError`] says whether to retry.
-//! - [`Reader`] reads workloads, Releases and Rollbacks past the caches.
+//! - [`Reader`] reads workloads, Releases and Rollbacks from the API server, not from the caches.
 //! - [`Scalers`] reads a ScaledObject and its HPA, and [`PauseKeys`] tells who owns its pause.
 //! - [`PodWatch`] watches the pods of one workload during a rollout.
 //! - [`keyring`] reads pull secrets, and [`check_crds`] checks the version of the CRDs.

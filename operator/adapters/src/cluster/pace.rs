@@ -1,3 +1,5 @@
+//! Limits how often a watch is opened.
+//!
 //! kube reopens a watch as soon as it ends. Behind a proxy that cuts watches short, that would
 //! flood the API server.
 
@@ -34,16 +36,25 @@ where
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let is_watch = request.uri().query().is_some_and(|query| query.contains("watch=true"));
-        let (earliest, answer) = (Instant::now() + MIN_WATCH_DURATION, self.0.call(request));
+        let earliest_end = Instant::now() + MIN_WATCH_DURATION;
+        let response = self.0.call(request);
         Box::pin(async move {
-            let answer = answer.await?.map(|body| body.map_err(Into::into).boxed_unsync());
-            let is_paced = is_watch && answer.status().is_success();
-            Ok(answer.map(|body| if is_paced { lasting(body, earliest) } else { body }))
+            let response = response.await?.map(|body| body.map_err(Into::into).boxed_unsync());
+            if is_watch && response.status().is_success() {
+                Ok(response.map(|body| delay_end(body, earliest_end)))
+            } else {
+                Ok(response)
+            }
         })
     }
 }
 
-fn lasting(body: UnsyncBoxBody<Bytes, BoxError>, until: Instant) -> UnsyncBoxBody<Bytes, BoxError> {
+/// Passes the frames of `body` on at once, but holds back its end or its error until `until`.
+fn delay_end(
+    body: UnsyncBoxBody<Bytes, BoxError>,
+    until: Instant,
+) -> UnsyncBoxBody<Bytes, BoxError> {
+    // The final `None` stands for the end of the body.
     let frames = BodyStream::new(body).map(Some).chain(stream::iter([None]));
     StreamBody::new(frames.filter_map(move |frame| async move {
         if !matches!(frame, Some(Ok(_))) {
@@ -82,6 +93,7 @@ mod tests {
                 Response::builder().status(status).body(StreamBody::new(stream::iter(frames))),
             )
         }));
+
         let start = Instant::now();
         let mut body = service.call(Request::get(uri).body(Body::empty()).unwrap()).await.unwrap();
         assert!(body.frame().await.unwrap().is_ok() && start.elapsed().is_zero());

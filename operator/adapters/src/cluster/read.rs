@@ -14,6 +14,7 @@ use super::{
 };
 use crate::Clock;
 
+/// Reads from the API server, for decisions that must not rest on a stale cache.
 #[derive(Debug, Clone)]
 pub struct Reader {
     pub(super) sender: Sender,
@@ -34,6 +35,7 @@ impl Reader {
         self.sender.send_opt(&format!("read {kind} {namespace}/{name}"), request).await
     }
 
+    /// Lists one page of the workloads of a kind.
     pub async fn workloads(
         &self,
         kind: WorkloadKind,
@@ -43,6 +45,7 @@ impl Reader {
         let attempt = format!("list {} in {namespace}", kind.plural());
         let request = workload_path(kind, namespace).list(page);
         let mut list: ObjectList<WorkloadObject> = self.sender.send(&attempt, request).await?;
+        // The items of a list do not name their kind.
         for workload in &mut list.items {
             workload.kind = kind;
         }
@@ -55,8 +58,8 @@ impl Reader {
         name: &str,
     ) -> Result<Option<Release>, WriteError> {
         // The operator may list Releases, but not get them.
-        let named = ListParams::default().fields(&format!("metadata.name={name}"));
-        Ok(self.sender.list(namespace, &named).await?.items.pop())
+        let by_name = ListParams::default().fields(&format!("metadata.name={name}"));
+        Ok(self.sender.list(namespace, &by_name).await?.items.pop())
     }
 
     pub async fn rollbacks(
@@ -64,7 +67,7 @@ impl Reader {
         namespace: &str,
         target: &str,
     ) -> Result<Vec<Rollback>, WriteError> {
-        let own = ListParams::default().fields(&format!("spec.toReleaseRef.target={target}"));
-        Ok(self.sender.list(namespace, &own).await?.items)
+        let by_target = ListParams::default().fields(&format!("spec.toReleaseRef.target={target}"));
+        Ok(self.sender.list(namespace, &by_target).await?.items)
     }
 }

@@ -26,7 +26,7 @@ pub enum SchemaProblem {
     #[error(
         "the CustomResourceDefinition {name} has {}, and this operator needs {SCHEMA_VERSION}: \
          {ADVICE}",
-        version(*.found)
+        describe_version(*.found)
     )]
     Older {
         name: String,
@@ -39,8 +39,11 @@ pub enum SchemaProblem {
 
 const ADVICE: &str = "run `helm upgrade` with the chart of this operator's version";
 
-fn version(found: Option<u32>) -> String {
-    found.map_or_else(|| "no schema version".to_owned(), |found| format!("schema version {found}"))
+fn describe_version(found: Option<u32>) -> String {
+    match found {
+        Some(version) => format!("schema version {version}"),
+        None => "no schema version".to_owned(),
+    }
 }
 
 /// Checks that all CRDs are installed and not older than this operator.
@@ -53,11 +56,12 @@ pub async fn check_crds(client: &Client, prefix: &AnnotationPrefix) -> Result<()
         let request = Request::new(CustomResourceDefinition::url_path(&(), None));
         let request = request.get_metadata(&name, &GetParams::default());
         let attempt = format!("read CustomResourceDefinition {name}");
+
         match sender.send_opt::<PartialObjectMeta>(&attempt, request).await {
             Ok(Some(crd)) => {
-                let found = crd::schema_version_in(&crd.metadata, prefix);
-                if found.is_none_or(|found| found < SCHEMA_VERSION) {
-                    return Err(SchemaProblem::Older { name, found });
+                let version = crd::schema_version_in(&crd.metadata, prefix);
+                if version.is_none_or(|version| version < SCHEMA_VERSION) {
+                    return Err(SchemaProblem::Older { name, found: version });
                 }
             }
             Ok(None) => return Err(SchemaProblem::Missing { name }),
@@ -101,7 +105,7 @@ mod tests {
     #[case::the_same(SCHEMA_VERSION.to_string())]
     #[case::newer((SCHEMA_VERSION + 1).to_string())]
     #[tokio::test]
-    async fn crds_of_this_version_or_a_newer_one_are_right(#[case] version: String) {
+    async fn crds_of_this_version_or_a_newer_one_are_accepted(#[case] version: String) {
         assert_eq!(check(answers(Some(&version))).await, Ok(()));
     }
 
@@ -110,10 +114,7 @@ mod tests {
     #[case::no_version(None, "has no schema version")]
     #[case::no_number(Some("two"), "has no schema version")]
     #[tokio::test]
-    async fn older_crds_are_named_with_the_way_out(
-        #[case] version: Option<&str>,
-        #[case] says: &str,
-    ) {
+    async fn an_older_crd_is_named_with_advice(#[case] version: Option<&str>, #[case] says: &str) {
         let problem = check(answers(version)).await.unwrap_err();
         let expected = format!(
             "the CustomResourceDefinition releasetargets.belay.dev {says}, and this operator \
@@ -132,8 +133,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_failed_read_is_not_a_missing_crd() {
-        let no = Answer::refusal(503, "ServiceUnavailable", "later", json!({}));
-        let server = Server::answering([no]);
+        let unavailable = Answer::refusal(503, "ServiceUnavailable", "later", json!({}));
+        let server = Server::answering([unavailable]);
         let problem = check_crds(&server.client(), &prefix()).await.unwrap_err();
         assert!(matches!(problem, SchemaProblem::Unread { .. }), "{problem}");
     }

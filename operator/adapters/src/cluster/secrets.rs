@@ -44,16 +44,19 @@ pub async fn keyring(
     let sender = Sender::new(client.clone(), Clock::system(), REQUEST_TIMEOUT);
     let named = pull_secrets.iter().map(|name| LocalObjectReference { name: name.clone() });
     let pod = PodSpec { image_pull_secrets: Some(named.collect()), ..PodSpec::default() };
+
     let account: Option<ServiceAccount> = if Keyring::secrets(&pod, None).is_empty() {
         let name = if service_account.is_empty() { "default" } else { service_account };
         match get(&sender, namespace, name).await {
-            // A namespace that has not opted in must not lose the updates of its public images.
+            // A namespace that does not let the operator read ServiceAccounts can still use public
+            // images.
             Err(SecretsError::Unread { why: NO_PERMISSION, .. }) => None,
             read => read?,
         }
     } else {
         None
     };
+
     let mut secrets = Vec::new();
     for name in Keyring::secrets(&pod, account.as_ref()) {
         let Some(secret) = get::<Secret>(&sender, namespace, &name).await? else { continue };
@@ -122,19 +125,19 @@ mod tests {
     }
 
     fn secrets_for(keyring: &Keyring, image: &str) -> Vec<String> {
-        let found = keyring.lookup(&Image::parse(image).unwrap());
-        found.iter().map(|credential| credential.secret().to_owned()).collect()
+        let credentials = keyring.lookup(&Image::parse(image).unwrap());
+        credentials.iter().map(|credential| credential.secret().to_owned()).collect()
     }
 
     #[tokio::test]
-    async fn the_secrets_of_the_pod_are_read_in_order_and_missing_ones_passed_over() {
+    async fn pull_secrets_are_read_in_order_and_missing_ones_are_skipped() {
         let answers = vec![
             Answer::ok(&secret("a", "r.example")),
             missing(),
             Answer::ok(&secret("c", "r.example")),
         ];
-        let (keyring, asked) = read(answers, &["a", "b", "", "c"], "robot").await;
-        assert_eq!(asked, ["secrets/a", "secrets/b", "secrets/c"]);
+        let (keyring, requests) = read(answers, &["a", "b", "", "c"], "robot").await;
+        assert_eq!(requests, ["secrets/a", "secrets/b", "secrets/c"]);
         assert_eq!(secrets_for(&keyring.unwrap(), "r.example/web:1"), ["a", "c"]);
     }
 
@@ -142,14 +145,14 @@ mod tests {
     #[case::named("robot", "serviceaccounts/robot")]
     #[case::default("", "serviceaccounts/default")]
     #[tokio::test]
-    async fn without_any_those_of_the_service_account_are(
+    async fn a_pod_without_pull_secrets_uses_those_of_its_service_account(
         #[case] account: &str,
         #[case] path: &str,
     ) {
         let account_object = json!({ "imagePullSecrets": [{ "name": "a" }] });
         let answers = vec![Answer::ok(&account_object), Answer::ok(&secret("a", "r.example"))];
-        let (keyring, asked) = read(answers, &[], account).await;
-        assert_eq!(asked, [path, "secrets/a"]);
+        let (keyring, requests) = read(answers, &[], account).await;
+        assert_eq!(requests, [path, "secrets/a"]);
         assert_eq!(secrets_for(&keyring.unwrap(), "r.example/web:1"), ["a"]);
     }
 
@@ -157,16 +160,17 @@ mod tests {
     #[case::missing(missing())]
     #[case::not_granted(Answer::refusal(403, "Forbidden", "forbidden", json!({ "name": "robot" })))]
     #[tokio::test]
-    async fn without_a_service_account_there_are_none(#[case] answer: Answer) {
-        let (keyring, asked) = read(vec![answer], &[], "robot").await;
-        assert_eq!(asked.len(), 1);
+    async fn the_keyring_is_empty_without_a_readable_service_account(#[case] answer: Answer) {
+        let (keyring, requests) = read(vec![answer], &[], "robot").await;
+        assert_eq!(requests.len(), 1);
         assert!(secrets_for(&keyring.unwrap(), "r.example/web:1").is_empty());
     }
 
     #[rstest]
     #[case::forbidden(
         Answer::refusal(403, "Forbidden", "secrets \"a\" is forbidden", json!({ "name": "a" })),
-        "read Secret shop/a: the operator lacks the permission, which a RoleBinding to its role pull-secrets grants"
+        "read Secret shop/a: the operator lacks the permission, which a RoleBinding to its role \
+         pull-secrets grants"
     )]
     #[case::unavailable(
         Answer::refusal(503, "", "", json!({})),
@@ -178,15 +182,16 @@ mod tests {
     )]
     #[case::no_pull_secret(Answer::ok(&content("a", "hunter2")), "use Secret shop/a")]
     #[tokio::test]
-    async fn one_that_cannot_be_read_is_an_error_that_quotes_nothing(
+    async fn an_unreadable_secret_is_an_error_that_does_not_quote_it(
         #[case] answer: Answer,
         #[case] expected: &str,
     ) {
         let answers = vec![answer, Answer::ok(&secret("b", "r.example"))];
-        let (keyring, asked) = read(answers, &["a", "b"], "robot").await;
+        let (keyring, requests) = read(answers, &["a", "b"], "robot").await;
         let error = keyring.unwrap_err();
         assert_eq!(error.to_string(), expected);
-        assert_eq!(asked.len(), 1);
+        assert_eq!(requests.len(), 1);
+
         let mut whole = format!("{error:?}");
         let mut source = std::error::Error::source(&error);
         while let Some(cause) = source {

@@ -7,7 +7,7 @@ use std::{fmt, time::Duration};
 
 use belay_api::limits;
 use belay_engine::workload::WorkloadKind;
-use http::{Request, Uri};
+use http::{Request, Uri, response::Parts};
 use http_body_util::BodyExt as _;
 use jiff::Timestamp;
 use k8s_openapi::NamespaceResourceScope as Scope;
@@ -41,8 +41,8 @@ pub(super) trait Namespaced:
 impl<K: Resource<DynamicType = (), Scope = Scope> + DeserializeOwned> Namespaced for K {}
 
 /// Describes an operation for an error: `write the status of Release shop/web-1234567`.
-pub(super) fn attempt<K: Namespaced>(what: &str, namespace: &str, name: &str) -> String {
-    format!("{what} {} {namespace}/{name}", K::kind(&()))
+pub(super) fn attempt<K: Namespaced>(action: &str, namespace: &str, name: &str) -> String {
+    format!("{action} {} {namespace}/{name}", K::kind(&()))
 }
 
 pub(super) fn path<K: Namespaced>(namespace: &str) -> request::Request {
@@ -82,10 +82,12 @@ impl Sender {
         let request =
             request.map_err(|error| WriteError::unsendable(attempt, error))?.map(Body::from);
         let exchange = self.exchange(attempt, request);
-        tokio::time::timeout(self.timeout, exchange).await.unwrap_or_else(|_| {
-            let cause = Cause::Deadline(self.timeout);
-            Err(WriteError::new(attempt, Class::Transient, cause))
-        })
+        match tokio::time::timeout(self.timeout, exchange).await {
+            Ok(result) => result,
+            Err(_) => {
+                Err(WriteError::new(attempt, Class::Transient, Cause::Deadline(self.timeout)))
+            }
+        }
     }
 
     /// Like `send`, but returns `None` for 404.
@@ -96,7 +98,7 @@ impl Sender {
     ) -> Result<Option<T>, WriteError> {
         match self.send(attempt, request).await {
             Err(error) if error.status().is_some_and(|status| status.code == 404) => Ok(None),
-            answer => answer.map(Some),
+            result => result.map(Some),
         }
     }
 
@@ -125,25 +127,35 @@ impl Sender {
         attempt: &str,
         request: Request<Body>,
     ) -> Result<T, WriteError> {
-        let lost = |error| WriteError::new(attempt, Class::Transient, Cause::Transport(error));
-        let answer = self.client.send(request).await.map_err(lost)?;
-        let (head, body) = answer.into_parts();
-        let body = body.collect().await.map_err(lost)?.to_bytes();
-        if head.status.is_success() {
-            // kube parses text too, so both share one compiled parser for each type.
-            return str::from_utf8(&body)
-                .map_err(serde::de::Error::custom)
-                .and_then(serde_json::from_str)
-                .map_err(|error| WriteError::new(attempt, Class::Bug, Cause::Unreadable(error)));
+        let transport_error =
+            |error| WriteError::new(attempt, Class::Transient, Cause::Transport(error));
+        let response = self.client.send(request).await.map_err(transport_error)?;
+        let (head, body) = response.into_parts();
+        let body = body.collect().await.map_err(transport_error)?.to_bytes();
+        if !head.status.is_success() {
+            return Err(self.refusal(attempt, &head, &body));
         }
+
+        // kube also parses from text, not bytes. Doing the same compiles only one parser for each
+        // type.
+        str::from_utf8(&body)
+            .map_err(serde::de::Error::custom)
+            .and_then(serde_json::from_str)
+            .map_err(|error| WriteError::new(attempt, Class::Bug, Cause::Unreadable(error)))
+    }
+
+    /// Turns an error response into an error of the right class.
+    fn refusal(&self, attempt: &str, head: &Parts, body: &[u8]) -> WriteError {
         let now = retry_after::date(&head.headers).unwrap_or_else(|| self.clock.now());
-        let mut status = read_status(&body);
+        let mut status = read_status(body);
         status.code = head.status.as_u16();
+
         let seconds = status.details.as_ref().map_or(0, |details| details.retry_after_seconds);
-        let asked = retry_after::of(&head.headers, now)
-            .or((seconds > 0).then(|| Duration::from_secs(seconds.into())));
-        let class = class_of(&status, asked, now);
-        Err(WriteError::new(attempt, class, Cause::Refused(Box::new(status))))
+        let wait_in_body = (seconds > 0).then(|| Duration::from_secs(seconds.into()));
+        let requested_wait = retry_after::of(&head.headers, now).or(wait_in_body);
+
+        let class = class_of(&status, requested_wait, now);
+        WriteError::new(attempt, class, Cause::Refused(Box::new(status)))
     }
 }
 
@@ -155,12 +167,12 @@ fn read_status(body: &[u8]) -> Status {
     })
 }
 
-/// Classifies an error response. `asked` is the delay that the API server asked for.
-fn class_of(status: &Status, asked: Option<Duration>, now: Timestamp) -> Class {
-    let until = |wait| Class::Throttled { until: clock::after(now, wait) };
-    match (status.code, asked) {
-        (429, asked) => until(asked.unwrap_or(DEFAULT_RETRY_AFTER)),
-        (500.., Some(asked)) => until(asked),
+/// Classifies an error response. `requested_wait` is the delay that the API server asked for.
+fn class_of(status: &Status, requested_wait: Option<Duration>, now: Timestamp) -> Class {
+    let throttled_for = |wait| Class::Throttled { until: clock::after(now, wait) };
+    match (status.code, requested_wait) {
+        (429, wait) => throttled_for(wait.unwrap_or(DEFAULT_RETRY_AFTER)),
+        (500.., Some(wait)) => throttled_for(wait),
         // A 401 can mean that the token is being rotated. It is reloaded once a minute.
         (401 | 408 | 500.., _) => Class::Transient,
         _ if namespace_is_gone(status) => Class::Gone,
@@ -179,11 +191,9 @@ fn class_of(status: &Status, asked: Option<Duration>, now: Timestamp) -> Class {
 }
 
 fn namespace_is_gone(status: &Status) -> bool {
-    let terminating = || causes(status).iter().any(|cause| cause.reason == "NamespaceTerminating");
-    let kind = status.details.as_ref().map(|details| details.kind.as_str());
     match status.code {
-        403 => terminating(),
-        404 => kind == Some("namespaces"),
+        403 => causes(status).iter().any(|cause| cause.reason == "NamespaceTerminating"),
+        404 => status.details.as_ref().is_some_and(|details| details.kind == "namespaces"),
         _ => false,
     }
 }
@@ -199,12 +209,12 @@ pub(super) fn strict(
 ) -> Result<Request<Vec<u8>>, request::Error> {
     let mut request = request?;
     let uri = request.uri().to_string();
-    let and = match uri.rsplit_once('?') {
+    let separator = match uri.rsplit_once('?') {
         None => "?",
         Some((_, "")) => "",
         Some(_) => "&",
     };
-    *request.uri_mut() = Uri::try_from(format!("{uri}{and}fieldValidation=Strict"))
+    *request.uri_mut() = Uri::try_from(format!("{uri}{separator}fieldValidation=Strict"))
         .map_err(|error| request::Error::BuildRequest(error.into()))?;
     Ok(request)
 }
@@ -239,21 +249,27 @@ mod tests {
     #[rstest]
     #[case::stale(409, "Conflict", json!({ "name": "b" }), Class::Conflict, "conflict")]
     #[case::exists(409, "AlreadyExists", json!({ "name": "b" }), Class::Conflict, "conflict")]
-    #[case::missing(404, "NotFound", json!({ "name": "b", "kind": "releases" }), Class::Conflict, "conflict")]
-    #[case::made_anew(
-        422, "Invalid", json!({ "causes": [{ "field": "metadata.uid", "reason": "FieldValueInvalid" }] }),
+    #[case::missing(
+        404, "NotFound", json!({ "name": "b", "kind": "releases" }), Class::Conflict, "conflict"
+    )]
+    #[case::recreated(
+        422, "Invalid",
+        json!({ "causes": [{ "field": "metadata.uid", "reason": "FieldValueInvalid" }] }),
         Class::Conflict, "conflict"
     )]
-    #[case::no_namespace(404, "NotFound", json!({ "name": "shop", "kind": "namespaces" }), Class::Gone, "gone")]
-    #[case::a_namespace_that_goes(
+    #[case::no_namespace(
+        404, "NotFound", json!({ "name": "shop", "kind": "namespaces" }), Class::Gone, "gone"
+    )]
+    #[case::terminating_namespace(
         403, "Forbidden",
         json!({ "causes": [{ "reason": "NamespaceTerminating", "field": "metadata.namespace" }] }),
         Class::Gone, "gone"
     )]
     #[case::no_crd(404, "NotFound", json!({}), Class::Transient, "unavailable")]
-    #[case::no_right(403, "Forbidden", json!({ "name": "b" }), Class::Denied, "denied")]
+    #[case::no_permission(403, "Forbidden", json!({ "name": "b" }), Class::Denied, "denied")]
     #[case::a_bad_body(
-        422, "Invalid", json!({ "causes": [{ "field": "status.hold", "reason": "FieldValueInvalid" }] }),
+        422, "Invalid",
+        json!({ "causes": [{ "field": "status.hold", "reason": "FieldValueInvalid" }] }),
         Class::Invalid, "invalid"
     )]
     #[case::an_unknown_field(400, "BadRequest", json!({}), Class::Invalid, "invalid")]
@@ -264,10 +280,12 @@ mod tests {
     #[case::a_server_that_asks_for_time(
         500, "ServerTimeout", json!({ "retryAfterSeconds": 3 }), throttled(3), "throttled"
     )]
-    #[case::throttled(429, "TooManyRequests", json!({ "retryAfterSeconds": 7 }), throttled(7), "throttled")]
+    #[case::throttled(
+        429, "TooManyRequests", json!({ "retryAfterSeconds": 7 }), throttled(7), "throttled"
+    )]
     #[case::throttled_without_a_time(429, "TooManyRequests", json!({}), throttled(1), "throttled")]
     #[tokio::test]
-    async fn a_refusal_has_a_class(
+    async fn an_error_response_gets_its_class_and_category(
         #[case] code: u16,
         #[case] reason: &str,
         #[case] details: Value,
@@ -285,7 +303,7 @@ mod tests {
     #[case::of_a_filter("Too many requests, please try again later.", 429, "5", throttled(5))]
     #[case::of_a_proxy("<html>busy</html>", 503, "30", throttled(30))]
     #[tokio::test]
-    async fn the_time_to_wait_is_read_from_the_header_of_an_answer_in_plain_text(
+    async fn retry_after_is_read_from_a_plain_text_response(
         #[case] text: &str,
         #[case] code: u16,
         #[case] wait: &str,
@@ -328,13 +346,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_that_is_no_object_is_a_bug() {
+    async fn a_response_that_is_not_json_is_a_bug() {
         let error = send(Answer::Of(200, Vec::new(), "no".to_owned())).await.unwrap_err();
         assert_eq!((error.class(), error.category()), (Class::Bug, "unreadable"));
     }
 
     #[tokio::test]
-    async fn what_cannot_be_sent_is_a_bug() {
+    async fn a_request_that_cannot_be_built_is_a_bug() {
         let server = Server::default();
         let sender = Sender::new(server.client(), Clock::of(now), Duration::from_secs(40));
         let request = request::Request::new("/a").get("", &GetParams::default());
@@ -347,13 +365,13 @@ mod tests {
     #[case("/a/b", "/a/b?fieldValidation=Strict")]
     #[case("/a/b?", "/a/b?fieldValidation=Strict")]
     #[case("/a/b?dryRun=All", "/a/b?dryRun=All&fieldValidation=Strict")]
-    fn strictness_is_added_to_any_query(#[case] uri: &str, #[case] expected: &str) {
+    fn strict_validation_is_added_to_any_query(#[case] uri: &str, #[case] expected: &str) {
         let request = Request::put(uri).body(Vec::new()).unwrap();
         assert_eq!(strict(Ok(request)).unwrap().uri().to_string(), expected);
     }
 
     #[test]
-    fn the_words_of_a_refusal_survive_unless_they_are_endless() {
+    fn an_error_body_is_kept_but_truncated() {
         let status = read_status(refusal(409, "Conflict", "m", json!({})).to_string().as_bytes());
         assert_eq!((status.reason.as_str(), status.message.as_str()), ("Conflict", "m"));
         let endless = "x".repeat(5000);

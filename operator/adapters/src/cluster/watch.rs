@@ -25,7 +25,7 @@ pub trait Cache<K> {
     /// Stores an object that was listed, added or modified.
     fn put(&mut self, object: K);
     fn remove(&mut self, object: &K);
-    /// The first page of a list has arrived. The watch will report every later change.
+    /// Called when the first page of a list has arrived. The watch will report every later change.
     fn list_started(&mut self) {}
     /// Called when a list is complete. Objects that are not in `listed` were deleted while no watch
     /// was running.
@@ -61,6 +61,7 @@ where
             if listed.is_empty() && matches!(event, Ok(Event::InitApply(_) | Event::InitDone)) {
                 cache.list_started();
             }
+
             match event {
                 Ok(Event::Init) => listed.clear(),
                 Ok(Event::InitApply(object)) => {
@@ -122,7 +123,10 @@ mod tests {
 
     fn refused(status: u16, retry_after: Option<&str>) -> Answer {
         let answer = Answer::Of(status, Vec::new(), "try again later".to_owned());
-        retry_after.into_iter().fold(answer, |answer, wait| answer.with("retry-after", wait))
+        match retry_after {
+            Some(wait) => answer.with("retry-after", wait),
+            None => answer,
+        }
     }
 
     /// Watches for `seconds` of virtual time. Returns the requests and the number of listed
@@ -133,12 +137,14 @@ mod tests {
         let send = tower::service_fn(move |request| served.clone().serve(request));
         let config = kube::Config::new("https://api.example".parse().unwrap());
         let api = Api::<ConfigMap>::all(over(&config, &ServerClock::new(), send));
+
         let mut listed = Names::new();
         let watching = watch(api, watcher::Config::default(), &mut listed);
         tokio::time::timeout(Duration::from_secs(seconds), watching).await.unwrap_err();
-        let requests = server.asked().into_iter().map(|asked| {
-            let has = |start: &&str| asked.query.iter().any(|part| part.starts_with(start));
-            ["watch", "continue"].into_iter().find(has).unwrap_or("list")
+
+        let requests = server.requests().into_iter().map(|request| {
+            let has_param = |name: &&str| request.query.iter().any(|param| param.starts_with(name));
+            ["watch", "continue"].into_iter().find(has_param).unwrap_or("list")
         });
         (requests.collect(), listed.len())
     }
@@ -157,7 +163,9 @@ mod tests {
 
     #[rstest]
     #[case::not_before_its_time(429, Some("8"), 15, &["list", "continue", "continue"], 0)]
-    #[case::throttled(429, Some("8"), 17, &["list", "continue", "continue", "continue", "watch"], 2)]
+    #[case::throttled(
+        429, Some("8"), 17, &["list", "continue", "continue", "continue", "watch"], 2
+    )]
     #[case::unavailable(503, None, 17, &["list", "continue", "continue", "continue", "watch"], 2)]
     #[tokio::test(start_paused = true)]
     async fn only_the_refused_page_is_repeated(

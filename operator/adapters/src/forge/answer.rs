@@ -32,7 +32,7 @@ pub enum Answer<T> {
     /// A rate limit, a denial or a failure.
     Unknown {
         why: Unknown,
-        /// Whether a request was sent. It is not while a rate limit lasts.
+        /// Whether a request was sent. None is sent while a rate limit lasts.
         asked: bool,
     },
 }
@@ -42,8 +42,8 @@ impl<T> Answer<T> {
         Self::Unknown { why: Unknown::Throttled { until }, asked }
     }
 
-    /// A 4xx means a bad credential, a missing permission or required single sign-on. Any other
-    /// status is a failure of GitHub.
+    /// The answer for an unexpected status. A 4xx means a bad credential, a missing permission or
+    /// required single sign-on. Any other status is a failure of GitHub.
     pub(super) fn refused(status: u16) -> Self {
         let why = match status {
             400..=499 => Unknown::Denied { status },
@@ -80,11 +80,12 @@ pub(crate) fn has_next(headers: &HeaderMap) -> bool {
 /// rename, and a request to another host would have no credential or the wrong one.
 pub(crate) fn moved_to(headers: &HeaderMap, base: &reqwest::Url) -> Option<u64> {
     let location = headers.get(header::LOCATION)?.to_str().ok()?;
-    let to = base.join(location).ok()?;
-    if to.origin() != base.origin() {
+    let destination = base.join(location).ok()?;
+    if destination.origin() != base.origin() {
         return None;
     }
-    let path = to.path().strip_prefix(base.path().trim_end_matches('/'))?;
+
+    let path = destination.path().strip_prefix(base.path().trim_end_matches('/'))?;
     let rest = path.strip_prefix("/repositories/")?;
     rest.split('/').next()?.parse().ok()
 }
@@ -122,7 +123,7 @@ mod tests {
     #[case("", false)]
     #[case("<https://x/?page=2>; rel=\"next\", <https://x/?page=9>; rel=\"last\"", true)]
     #[case("<https://x/?page=1>; rel=\"prev\"", false)]
-    fn the_next_page_is_seen(#[case] link: &str, #[case] next: bool) {
+    fn a_next_page_is_recognised_in_the_link_header(#[case] link: &str, #[case] next: bool) {
         let mut headers = HeaderMap::new();
         headers.insert(header::LINK, HeaderValue::from_str(link).unwrap());
         assert_eq!(has_next(&headers), next);

@@ -1,4 +1,7 @@
 //! Tracks a credential's rate limit, and the delays that GitHub asks for.
+//!
+//! GitHub may ban a client that keeps calling while it is rate limited. All requests with one
+//! credential therefore share a [`Budget`], and none is sent before the time that it names.
 
 use std::time::Duration;
 
@@ -15,10 +18,12 @@ const SECONDARY_DELAY: Duration = Duration::from_mins(1);
 const MAX_SECONDARY_DELAY: Duration = Duration::from_hours(1);
 /// The delay after a primary rate limit that names no reset time.
 const PRIMARY_DELAY: Duration = Duration::from_mins(1);
+/// The delay after the first 401.
+const MIN_REJECTED_DELAY: Duration = Duration::from_secs(2);
 /// The maximum delay after a 401. GitHub locks an account out after many requests with a bad token.
 const MAX_REJECTED_DELAY: Duration = Duration::from_mins(10);
-/// The budget is low when less than `1 / LOW` of the limit is left.
-const LOW: u64 = 10;
+/// The budget is low when the remaining requests, multiplied by this, are fewer than the limit.
+const LOW_QUOTA_FACTOR: u64 = 10;
 
 /// The `x-ratelimit-*` headers, with the reset converted to the local clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,28 +39,33 @@ pub struct Quota {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Budget {
     quota: Option<Quota>,
+    /// The end of the longest delay that GitHub has asked for.
     not_before: Option<Timestamp>,
-    strikes: u32,
-    /// The first and the last of the current run of 401s.
-    rejected: Option<(Timestamp, Timestamp)>,
+    /// How many consecutive responses reported a secondary limit without a delay.
+    secondary_limits: u32,
+    rejected: Option<Rejections>,
+}
+
+/// A series of consecutive responses with the status 401.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Rejections {
+    first: Timestamp,
+    last: Timestamp,
 }
 
 impl Budget {
     /// Whether GitHub rejected the credential and it is too early to retry. The delay equals the
     /// time for which rejections have lasted, so it doubles.
     pub fn is_rejected(&self, now: Timestamp) -> bool {
-        self.rejected.is_some_and(|(first, last)| {
-            now < after(
-                last,
-                between(first, last).clamp(Duration::from_secs(2), MAX_REJECTED_DELAY),
-            )
-        })
+        let Some(Rejections { first, last }) = self.rejected else { return false };
+        let delay = between(first, last).clamp(MIN_REJECTED_DELAY, MAX_REJECTED_DELAY);
+        now < after(last, delay)
     }
 
     /// Returns the end of the delay, if GitHub must not be called now.
     pub fn closed_until(&self, now: Timestamp) -> Option<Timestamp> {
-        let used_up = self.quota.filter(|quota| quota.remaining == 0).map(|quota| quota.reset);
-        self.not_before.max(used_up).filter(|until| now < *until)
+        let quota_reset = self.quota.filter(|quota| quota.remaining == 0).map(|quota| quota.reset);
+        self.not_before.max(quota_reset).filter(|until| now < *until)
     }
 
     /// Returns the last reported quota, unless its window has ended.
@@ -68,7 +78,7 @@ impl Budget {
         self.closed_until(now).is_none()
             && self
                 .quota(now)
-                .is_some_and(|quota| quota.remaining.saturating_mul(LOW) < quota.limit)
+                .is_some_and(|quota| quota.remaining.saturating_mul(LOW_QUOTA_FACTOR) < quota.limit)
     }
 
     /// Records a response. `mentions_limit` is whether its body mentions a rate limit, which is all
@@ -83,37 +93,45 @@ impl Budget {
         mentions_limit: bool,
         now: Timestamp,
     ) -> Option<Timestamp> {
-        let quota = quota(headers, now);
+        let quota = read_quota(headers, now);
         if let Some(quota) = quota {
-            self.learn(quota);
+            self.merge_quota(quota);
         }
-        let first = self.rejected.map_or(now, |(first, _)| first);
-        self.rejected = (status == StatusCode::UNAUTHORIZED).then_some((first, now));
-        let refused = matches!(status, StatusCode::FORBIDDEN | StatusCode::TOO_MANY_REQUESTS);
-        if !refused {
+
+        self.rejected = if status == StatusCode::UNAUTHORIZED {
+            let first = self.rejected.map_or(now, |rejections| rejections.first);
+            Some(Rejections { first, last: now })
+        } else {
+            None
+        };
+
+        let may_be_limit = matches!(status, StatusCode::FORBIDDEN | StatusCode::TOO_MANY_REQUESTS);
+        if !may_be_limit {
             if !status.is_server_error() {
-                self.strikes = 0;
+                self.secondary_limits = 0;
             }
             return None;
         }
-        let asked = retry_after::of(headers, now).map(|wait| after(now, wait));
+
+        let requested = retry_after::of(headers, now).map(|wait| after(now, wait));
         // Add a second, because the reset time is in whole seconds.
-        let used_up = quota
+        let quota_reset = quota
             .filter(|quota| quota.remaining == 0)
             .map(|quota| after(quota.reset.max(now), Duration::from_secs(1)));
-        let until = match asked.max(used_up) {
+        let until = match requested.max(quota_reset) {
             Some(until) => until,
             None if number(headers, "x-ratelimit-remaining") == Some(0) => {
                 after(now, PRIMARY_DELAY)
             }
             None if status == StatusCode::TOO_MANY_REQUESTS || mentions_limit => {
-                let factor = 2_u32.saturating_pow(self.strikes);
-                self.strikes = self.strikes.saturating_add(1);
+                let factor = 2_u32.saturating_pow(self.secondary_limits);
+                self.secondary_limits = self.secondary_limits.saturating_add(1);
                 after(now, SECONDARY_DELAY.saturating_mul(factor).min(MAX_SECONDARY_DELAY))
             }
             // Single sign-on, an IP allow list or a missing permission: waiting does not help.
             None => return None,
         };
+
         self.not_before = self.not_before.max(Some(until));
         Some(until)
     }
@@ -121,21 +139,24 @@ impl Budget {
     /// Forgets the quota, because a new token has its own. A requested delay stays, because
     /// secondary limits apply to the caller, not to the token.
     pub fn renew(&mut self) {
-        (self.quota, self.rejected) = (None, None);
+        self.quota = None;
+        self.rejected = None;
     }
 
-    /// Restores the quota after a response that reported another bucket's.
+    /// Restores the quota after a response that reported the quota of another credential.
     pub(crate) fn set_quota(&mut self, quota: Option<Quota>) {
         self.quota = quota;
     }
 
     /// Merges a reported quota. Responses can arrive out of order, so within one window the lowest
     /// remaining count is the latest.
-    fn learn(&mut self, new: Quota) {
+    fn merge_quota(&mut self, new: Quota) {
         // Converting the reset between two clocks makes it vary by a second or so.
         let slack = Duration::from_secs(2);
         self.quota = Some(match self.quota {
+            // The response belongs to an earlier window.
             Some(old) if after(new.reset, slack) < old.reset => old,
+            // The response belongs to the current window.
             Some(old) if new.reset <= after(old.reset, slack) && new.limit == old.limit => {
                 Quota { remaining: old.remaining.min(new.remaining), ..new }
             }
@@ -148,13 +169,15 @@ fn number(headers: &HeaderMap, name: &str) -> Option<u64> {
     retry_after::parse_unsigned(headers.get(name)?.to_str().ok()?.trim())
 }
 
-fn quota(headers: &HeaderMap, now: Timestamp) -> Option<Quota> {
+fn read_quota(headers: &HeaderMap, now: Timestamp) -> Option<Quota> {
     let remaining = number(headers, "x-ratelimit-remaining")?;
     let limit = number(headers, "x-ratelimit-limit").unwrap_or(remaining);
     let reset = number(headers, "x-ratelimit-reset")?;
+
     // Treat a time that is out of range as far in the future.
     let reset = i64::try_from(reset).ok().and_then(|reset| Timestamp::from_second(reset).ok());
     let reset = reset.unwrap_or(Timestamp::MAX);
+
     // Measure the delay on the server's clock, which may differ from ours, and cap it at a day.
     let wait = between(retry_after::date(headers).unwrap_or(now), reset);
     Some(Quota { limit, remaining, reset: after(now, wait.min(retry_after::MAX_DELAY)) })
@@ -220,11 +243,11 @@ mod tests {
     )]
     #[case::reset_is_no_number(403, with(rate(0, 1), "x-ratelimit-reset", "1e3"), false, Some(60))]
     #[case::bare_429(429, rate(9, 100), false, Some(60))]
-    #[case::words(403, rate(9, 100), true, Some(60))]
+    #[case::mentioned_in_the_body(403, rate(9, 100), true, Some(60))]
     #[case::bare_403(403, rate(9, 100), false, None)]
     #[case::unauthorised(401, headers(&[("retry-after", "17")]), false, None)]
-    #[case::fine(200, rate(0, 100), false, None)]
-    fn a_wait_is_as_long_as_the_longest_that_is_asked_for(
+    #[case::success(200, rate(0, 100), false, None)]
+    fn the_longest_requested_delay_applies(
         #[case] status: u16,
         #[case] headers: HeaderMap,
         #[case] mentions_limit: bool,
@@ -242,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_left_refuses_the_next_call_although_this_one_was_answered() {
+    fn an_exhausted_quota_blocks_the_next_request() {
         let mut budget = Budget::default();
         budget.note(StatusCode::OK, &rate(0, 100), false, now());
         assert_eq!(budget.closed_until(now()), Some(at(100)));
@@ -254,24 +277,26 @@ mod tests {
     #[test]
     fn a_secondary_limit_without_a_time_doubles_until_a_call_succeeds() {
         let mut budget = Budget::default();
-        let none = HeaderMap::new();
+        let no_headers = HeaderMap::new();
         let mut waits = Vec::new();
         for _ in 0..8 {
-            let wait = budget.note(StatusCode::FORBIDDEN, &none, true, now()).unwrap();
+            let wait = budget.note(StatusCode::FORBIDDEN, &no_headers, true, now()).unwrap();
             waits.push(between(now(), wait).as_secs());
         }
         assert_eq!(waits, [60, 120, 240, 480, 960, 1920, 3600, 3600]);
-        budget.note(StatusCode::BAD_GATEWAY, &none, false, now());
-        let wait = budget.note(StatusCode::FORBIDDEN, &none, true, now()).unwrap();
+
+        budget.note(StatusCode::BAD_GATEWAY, &no_headers, false, now());
+        let wait = budget.note(StatusCode::FORBIDDEN, &no_headers, true, now()).unwrap();
         assert_eq!(wait, at(3600), "a failure is no success");
-        budget.note(StatusCode::NOT_MODIFIED, &none, false, now());
-        let wait = budget.note(StatusCode::FORBIDDEN, &none, true, now()).unwrap();
+
+        budget.note(StatusCode::NOT_MODIFIED, &no_headers, false, now());
+        let wait = budget.note(StatusCode::FORBIDDEN, &no_headers, true, now()).unwrap();
         assert_eq!(wait, at(60));
         assert_eq!(budget.closed_until(now()), Some(at(3600)), "a wait is never shortened");
     }
 
     #[test]
-    fn a_server_whose_clock_is_off_is_read_by_its_own_date() {
+    fn the_reset_time_is_measured_on_the_servers_clock() {
         let mut budget = Budget::default();
         // The server's clock is an hour ahead.
         let headers = with(rate(0, 3600 + 100), "date", "Sun, 01 Mar 2026 13:00:00 GMT");
@@ -280,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_that_overtake_each_other_do_not_give_back() {
+    fn a_late_response_does_not_raise_the_remaining_quota() {
         let mut budget = Budget::default();
         let left = |budget: &Budget| budget.quota(now()).unwrap().remaining;
         for (remaining, reset, expected) in
@@ -296,7 +321,7 @@ mod tests {
     #[case(6, false)]
     #[case(5, true)]
     #[case(0, false)]
-    fn the_level_is_low_below_a_tenth(#[case] remaining: u64, #[case] is_low: bool) {
+    fn the_budget_is_low_below_a_tenth_of_the_limit(#[case] remaining: u64, #[case] is_low: bool) {
         let mut budget = Budget::default();
         budget.note(StatusCode::OK, &rate(remaining, 100), false, now());
         assert_eq!(budget.is_low(now()), is_low);
@@ -310,11 +335,12 @@ mod tests {
     }
 
     #[test]
-    fn a_new_token_has_a_new_window_and_the_same_wait() {
+    fn a_new_token_resets_the_quota_but_keeps_the_delay() {
         let mut budget = Budget::default();
         budget.note(StatusCode::OK, &rate(0, 100), false, now());
         budget.renew();
         assert_eq!(budget.closed_until(now()), None);
+
         budget.note(StatusCode::FORBIDDEN, &headers(&[("retry-after", "30")]), false, now());
         budget.renew();
         assert_eq!(budget.closed_until(now()), Some(at(30)));

@@ -15,7 +15,7 @@ use tokio::sync::Semaphore;
 use super::{
     Answer, Budget, ForgeError, Page, Settings, Unknown,
     answer::{has_next, moved_to},
-    etags::{Etags, Validator},
+    etags::{EtagCache, Validator},
     session::Session,
     wire::{WireError, mentions_limit},
 };
@@ -25,9 +25,10 @@ pub struct Client {
     pub(super) settings: Settings,
     base: http::Uri,
     session: tokio::sync::Mutex<Option<Arc<Session>>>,
+    /// Limits the number of concurrent requests.
     slots: Semaphore,
     budget: Mutex<Budget>,
-    etags: Mutex<Etags>,
+    etags: Mutex<EtagCache>,
 }
 
 impl Client {
@@ -43,7 +44,7 @@ impl Client {
             session: tokio::sync::Mutex::new(None),
             slots: Semaphore::new(settings.concurrency.max(1)),
             budget: Mutex::new(Budget::default()),
-            etags: Mutex::new(Etags::new(settings.cache_size)),
+            etags: Mutex::new(EtagCache::new(settings.cache_size)),
             settings,
         })
     }
@@ -76,27 +77,29 @@ impl Client {
         if self.budget().is_rejected(self.now()) {
             return Ok(Answer::Unknown { why: Unknown::Denied { status: 401 }, asked: false });
         }
-        let remembered = lock(&self.etags).get(session.serial, path);
-        let remembered = remembered.and_then(|entry| Some((entry.page::<T>()?, entry.validator)));
+
+        let cached = lock(&self.etags).get(session.serial, path);
+        let cached = cached.and_then(|entry| Some((entry.page::<T>()?, entry.validator)));
         let mut headers = HeaderMap::new();
-        let json = HeaderValue::from_static("application/vnd.github+json");
-        headers.insert(header::ACCEPT, json);
-        headers.extend(remembered.as_ref().map(|(_, validator)| validator.header(self.now())));
-        let asked = match session.ready().await {
-            Ok(crab) => crab._get_with_headers(path, Some(headers)).await,
+        headers.insert(header::ACCEPT, HeaderValue::from_static("application/vnd.github+json"));
+        headers.extend(cached.as_ref().map(|(_, validator)| validator.header(self.now())));
+
+        let sent = match session.ready().await {
+            Ok(octocrab) => octocrab._get_with_headers(path, Some(headers)).await,
             Err(error) => Err(error),
         };
-        let (head, body) = match asked {
-            Ok(answer) => answer.into_parts(),
+        let (head, body) = match sent {
+            Ok(response) => response.into_parts(),
             Err(error) => return self.failed(path, error),
         };
         // The `wire` layer has already buffered the body.
         let body = body.collect().await.map(http_body_util::Collected::to_bytes);
         let body = body.map_err(|error| transport(path, error))?;
-        let refused = self.note(head.status, &head.headers, mentions_limit(&body));
-        if let Some(until) = refused {
+
+        if let Some(until) = self.update_budget(head.status, &head.headers, mentions_limit(&body)) {
             return Ok(Answer::throttled(until, true));
         }
+
         let status = head.status.as_u16();
         Ok(match status {
             200 => {
@@ -109,8 +112,9 @@ impl Client {
                 }
                 Answer::Found { page, fresh: true }
             }
-            304 => match remembered {
+            304 => match cached {
                 Some((_, validator)) if validator.is_contradicted(&head.headers) => {
+                    // The 304 is about another release, so ask again without a condition.
                     lock(&self.etags).forget(session.serial, path);
                     drop(slot);
                     return Box::pin(self.get(path)).await;
@@ -139,25 +143,32 @@ impl Client {
         path: &str,
         body: Option<&Value>,
     ) -> Result<(u16, Value), ForgeError> {
-        let limited = |until| (429, json!({ "message": format!("rate limit until {until:.0}") }));
+        let rate_limited =
+            |until| (429, json!({ "message": format!("rate limit until {until:.0}") }));
         let session = self.session().await?;
         let _slot = self.slots.acquire().await;
         if let Some(until) = self.budget().closed_until(self.now()) {
-            return Ok(limited(until));
+            return Ok(rate_limited(until));
         }
+
         let sent = async {
-            let crab = session.ready().await?;
-            let answer =
-                if body.is_some() { crab._post(path, body).await } else { crab._get(path).await };
-            let (head, body) = answer?.into_parts();
+            let octocrab = session.ready().await?;
+            let response = if body.is_some() {
+                octocrab._post(path, body).await?
+            } else {
+                octocrab._get(path).await?
+            };
+            let (head, body) = response.into_parts();
             Ok((head, body.collect().await?.to_bytes()))
         };
         match sent.await {
             Ok((head, body)) => {
-                let value = serde_json::from_slice(&body).unwrap_or_default();
-                Ok(self
-                    .note(head.status, &head.headers, mentions_limit(&body))
-                    .map_or((head.status.as_u16(), value), limited))
+                if let Some(until) =
+                    self.update_budget(head.status, &head.headers, mentions_limit(&body))
+                {
+                    return Ok(rate_limited(until));
+                }
+                Ok((head.status.as_u16(), serde_json::from_slice(&body).unwrap_or_default()))
             }
             Err(error) => match self.failed::<()>(path, error)? {
                 Answer::Unknown { why: Unknown::Denied { status }, .. } => {
@@ -168,7 +179,8 @@ impl Client {
         }
     }
 
-    fn note(
+    /// Records a response in the budget. If it is a rate limit, returns when that ends.
+    fn update_budget(
         &self,
         status: StatusCode,
         headers: &HeaderMap,
@@ -189,9 +201,11 @@ impl Client {
             Some(session) => session.serial + 1,
             None => 0,
         };
+
         let session = Session::new(&self.settings, &self.base, loaded, serial)
             .map_err(|error| transport(self.settings.base.as_str(), error))?;
         let session = Arc::new(session);
+
         if current.replace(session.clone()).is_some() {
             tracing::info!("GitHub's credential has changed");
             lock(&self.budget).renew();
@@ -208,6 +222,7 @@ impl Client {
             let problem = "octocrab cannot use it";
             return Err(ForgeError::Unreadable { path, problem });
         };
+
         let wire = match source.downcast::<WireError>() {
             Ok(wire) => *wire,
             Err(source) => return Err(ForgeError::Transport { path, source }),
@@ -221,10 +236,11 @@ impl Client {
             WireError::Token { status, headers, mentions_limit } => {
                 // A rate limit on the token request delays this client too, but its quota headers
                 // are the App's, not the installation's.
-                let (now, mut budget) = (self.now(), lock(&self.budget));
-                let before = budget.quota(now);
+                let now = self.now();
+                let mut budget = lock(&self.budget);
+                let installation_quota = budget.quota(now);
                 let wait = budget.note(status, &headers, mentions_limit, now);
-                budget.set_quota(before);
+                budget.set_quota(installation_quota);
                 if let Some(until) = wait {
                     return Ok(Answer::throttled(until, true));
                 }

@@ -42,7 +42,7 @@ pub struct AppKey {
 }
 
 /// A loaded credential, with a hash that shows when it changes.
-pub(crate) struct Loaded {
+pub(crate) struct LoadedCredential {
     pub(crate) secret: Secret,
     pub(crate) fingerprint: [u8; 32],
 }
@@ -55,25 +55,25 @@ pub(crate) enum Secret {
 
 impl Credential {
     /// Reads the credential. An unreadable file is an error, never a reason to go on anonymously.
-    pub(crate) async fn load(&self) -> Result<Loaded, ForgeError> {
+    pub(crate) async fn load(&self) -> Result<LoadedCredential, ForgeError> {
         match self {
-            Self::Anonymous => Ok(Loaded { secret: Secret::None, fingerprint: [0; 32] }),
+            Self::Anonymous => Ok(LoadedCredential { secret: Secret::None, fingerprint: [0; 32] }),
             Self::TokenFile(path) => {
                 let token = read(path).await?;
-                if token.is_empty() || !token.bytes().all(|b| b.is_ascii_graphic()) {
-                    return Err(form(path, "expected one line of visible ASCII"));
+                if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+                    return Err(malformed(path, "expected one line of visible ASCII"));
                 }
                 let fingerprint = Sha256::digest(&token).into();
-                Ok(Loaded { secret: Secret::Token(token.into()), fingerprint })
+                Ok(LoadedCredential { secret: Secret::Token(token.into()), fingerprint })
             }
             Self::App(AppKey { app, installation, key_file }) => {
                 let text = read(key_file).await?;
                 let fingerprint = Sha256::digest(&text).into();
                 let Ok(key) = EncodingKey::from_rsa_pem(text.as_bytes()) else {
-                    return Err(form(key_file, "expected an RSA private key in PEM"));
+                    return Err(malformed(key_file, "expected an RSA private key in PEM"));
                 };
-                let (app, installation) = (*app, *installation);
-                Ok(Loaded { secret: Secret::Key { app, installation, key }, fingerprint })
+                let secret = Secret::Key { app: *app, installation: *installation, key };
+                Ok(LoadedCredential { secret, fingerprint })
             }
         }
     }
@@ -82,12 +82,14 @@ impl Credential {
 async fn read(path: &Path) -> Result<String, ForgeError> {
     match credential_file::read(path).await {
         Ok(text) if text.len() <= MAX_FILE_BYTES => Ok(text),
-        Ok(_) => Err(form(path, "it is too long")),
-        Err(error) if error.kind() == ErrorKind::InvalidData => Err(form(path, "it is no text")),
+        Ok(_) => Err(malformed(path, "it is too long")),
+        Err(error) if error.kind() == ErrorKind::InvalidData => {
+            Err(malformed(path, "it is no text"))
+        }
         Err(source) => Err(ForgeError::Credential { path: path.to_owned(), source }),
     }
 }
 
-fn form(path: &Path, problem: &'static str) -> ForgeError {
+fn malformed(path: &Path, problem: &'static str) -> ForgeError {
     ForgeError::CredentialForm { path: path.to_owned(), problem }
 }

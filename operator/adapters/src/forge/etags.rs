@@ -19,8 +19,9 @@ const LAST_MODIFIED_TTL: Duration = Duration::from_hours(2);
 #[derive(Clone)]
 pub(crate) struct Validator {
     etag: HeaderValue,
-    /// A release's `Last-Modified`, and until when it is used. It is preferred because a release's
-    /// ETag changes with every asset download, and each change costs a request of the rate limit.
+    /// A release's `Last-Modified`, and until when it may be used. It is preferred because a
+    /// release's ETag changes with every asset download, and each change costs a request of the
+    /// rate limit.
     modified: Option<(HeaderValue, Timestamp)>,
 }
 
@@ -34,7 +35,8 @@ impl Validator {
         Some(Self { etag: headers.get(header::ETAG)?.clone(), modified })
     }
 
-    /// Returns only one header, because GitHub ignores the date if it gets both.
+    /// Returns the header for a conditional request. There is only one, because GitHub ignores the
+    /// date if it also gets an ETag.
     pub(crate) fn header(&self, now: Timestamp) -> (HeaderName, HeaderValue) {
         match &self.modified {
             Some((date, until)) if now < *until => (header::IF_MODIFIED_SINCE, date.clone()),
@@ -44,23 +46,24 @@ impl Validator {
 
     /// Whether a 304 refers to a different release than the cached one.
     pub(crate) fn is_contradicted(&self, headers: &HeaderMap) -> bool {
-        self.modified
-            .as_ref()
-            .zip(headers.get(header::LAST_MODIFIED))
-            .is_some_and(|((known, _), value)| known != value)
+        match (&self.modified, headers.get(header::LAST_MODIFIED)) {
+            (Some((cached, _)), Some(reported)) => cached != reported,
+            _ => false,
+        }
     }
 }
 
 /// A cached response.
 #[derive(Clone)]
-pub(crate) struct Entry {
+pub(crate) struct CachedResponse {
     pub(crate) validator: Validator,
     value: Arc<dyn Any + Send + Sync>,
     more: bool,
-    used: u64,
+    /// The value of [`EtagCache::uses`] when the entry was last read or written.
+    last_used: u64,
 }
 
-impl Entry {
+impl CachedResponse {
     /// Returns the page, if it holds a `T`.
     pub(crate) fn page<T: Send + Sync + 'static>(&self) -> Option<Page<T>> {
         let value = self.value.clone().downcast().ok()?;
@@ -69,21 +72,22 @@ impl Entry {
 }
 
 /// An LRU cache of responses, by credential and path.
-pub(crate) struct Etags {
-    entries: HashMap<(u64, String), Entry>,
+pub(crate) struct EtagCache {
+    entries: HashMap<(u64, String), CachedResponse>,
     limit: usize,
+    /// Counts reads and writes, to order the entries by their last use.
     uses: u64,
 }
 
-impl Etags {
+impl EtagCache {
     pub(crate) fn new(limit: usize) -> Self {
         Self { entries: HashMap::new(), limit: limit.max(1), uses: 0 }
     }
 
-    pub(crate) fn get(&mut self, credential: u64, path: &str) -> Option<Entry> {
+    pub(crate) fn get(&mut self, credential: u64, path: &str) -> Option<CachedResponse> {
         self.uses += 1;
         let entry = self.entries.get_mut(&(credential, path.to_owned()))?;
-        entry.used = self.uses;
+        entry.last_used = self.uses;
         Some(entry.clone())
     }
 
@@ -99,11 +103,16 @@ impl Etags {
         page: &Page<T>,
     ) {
         self.uses += 1;
-        let entry =
-            Entry { validator, value: page.value.clone(), more: page.more, used: self.uses };
+        let entry = CachedResponse {
+            validator,
+            value: page.value.clone(),
+            more: page.more,
+            last_used: self.uses,
+        };
         self.entries.insert((credential, path.to_owned()), entry);
+
         while self.entries.len() > self.limit {
-            let oldest = self.entries.iter().min_by_key(|(_, entry)| entry.used);
+            let oldest = self.entries.iter().min_by_key(|(_, entry)| entry.last_used);
             let Some(key) = oldest.map(|(key, _)| key.clone()) else { break };
             self.entries.remove(&key);
         }
@@ -131,13 +140,13 @@ mod tests {
         Page { value: Arc::new(value), more: false }
     }
 
-    fn value(etags: &mut Etags, credential: u64, path: &str) -> Option<u32> {
+    fn value(etags: &mut EtagCache, credential: u64, path: &str) -> Option<u32> {
         Some(*etags.get(credential, path)?.page::<u32>()?.value)
     }
 
     #[test]
-    fn what_one_credential_read_is_not_anothers() {
-        let mut etags = Etags::new(10);
+    fn entries_are_kept_apart_by_credential() {
+        let mut etags = EtagCache::new(10);
         etags.put(1, "/a", validator(), &page(1));
         assert_eq!(value(&mut etags, 1, "/a"), Some(1));
         assert_eq!(value(&mut etags, 2, "/a"), None);
@@ -147,8 +156,8 @@ mod tests {
     }
 
     #[test]
-    fn the_entry_that_was_used_longest_ago_makes_room() {
-        let mut etags = Etags::new(2);
+    fn the_least_recently_used_entry_is_evicted() {
+        let mut etags = EtagCache::new(2);
         for (path, number) in [("/a", 1), ("/b", 2)] {
             etags.put(1, path, validator(), &page(number));
         }
@@ -159,8 +168,8 @@ mod tests {
     }
 
     #[test]
-    fn a_value_of_another_type_is_none() {
-        let mut etags = Etags::new(2);
+    fn an_entry_of_another_type_is_not_returned() {
+        let mut etags = EtagCache::new(2);
         etags.put(1, "/a", validator(), &page(1));
         assert!(etags.get(1, "/a").unwrap().page::<String>().is_none());
     }

@@ -1,4 +1,5 @@
-//! The installations of a GitHub App. Each has its own client, because it has its own token and rate limit.
+//! The installations of a GitHub App. Each has its own client, because it has its own token and
+//! rate limit.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -28,13 +29,26 @@ struct Account {
     login: Option<String>,
 }
 
+impl Installation {
+    fn login(&self) -> Option<&str> {
+        self.account.as_ref()?.login.as_deref()
+    }
+}
+
+/// An installation, and the client that uses its token.
+#[derive(Debug)]
+struct InstallationClient {
+    installation: Installation,
+    client: Arc<Client>,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Installations {
     /// When the list was last requested. The lock is held during the request, so that callers share
     /// it.
     listed: tokio::sync::Mutex<Option<Timestamp>>,
-    /// Oldest first.
-    known: Mutex<Vec<(Installation, Arc<Client>)>>,
+    /// The installations, oldest first.
+    known: Mutex<Vec<InstallationClient>>,
 }
 
 impl Installations {
@@ -42,52 +56,61 @@ impl Installations {
     /// which can still read public repositories.
     pub(super) fn of(&self, owner: &str) -> Option<Arc<Client>> {
         let known = self.known();
-        let accounts = || {
-            known.iter().filter_map(|(one, client)| {
-                Some((one.account.as_ref()?.login.as_ref()?, one, client))
+        let own = known.iter().find(|entry| {
+            entry.installation.login().is_some_and(|login| login.eq_ignore_ascii_case(owner))
+        });
+        let chosen = own.or_else(|| {
+            known.iter().find(|InstallationClient { installation, .. }| {
+                installation.login().is_some() && installation.suspended_at.is_none()
             })
-        };
-        let own = accounts().find(|(login, ..)| login.eq_ignore_ascii_case(owner));
-        own.or_else(|| accounts().find(|(_, one, _)| one.suspended_at.is_none()))
-            .map(|(.., client)| client.clone())
+        })?;
+        Some(chosen.client.clone())
     }
 
     pub(super) fn clients(&self) -> Vec<Arc<Client>> {
-        self.known().iter().map(|(_, client)| client.clone()).collect()
+        self.known().iter().map(|entry| entry.client.clone()).collect()
     }
 
     /// Reloads the list if it is stale or empty. After a failure, the previous list stays.
     pub(super) async fn refresh(&self, app: &Client, key: &AppKey) -> Result<(), Unknown> {
         let mut listed = self.listed.lock().await;
         let now = app.now();
-        if listed.is_some_and(|at| at <= now && between(at, now) < LIST_TTL)
-            && !self.known().is_empty()
-        {
+        let is_fresh = listed.is_some_and(|at| at <= now && between(at, now) < LIST_TTL);
+        if is_fresh && !self.known().is_empty() {
             return Ok(());
         }
+
         *listed = Some(now);
-        let mut all = list(app).await?;
-        all.sort_by_key(|one| one.id);
+        let mut installations = list(app).await?;
+        installations.sort_by_key(|installation| installation.id);
+
+        // An installation keeps its client, which holds its token, its budget and its ETags.
         let mut known = self.known();
-        let with_client = |one: Installation| {
-            if let Some((_, client)) = known.iter().find(|(old, _)| old.id == one.id) {
-                return Ok((one, client.clone()));
-            }
-            let credential = Credential::App(AppKey { installation: Some(one.id), ..key.clone() });
-            let client = Client::new(Settings { credential, ..app.settings.clone() });
-            Ok((one, Arc::new(client.map_err(|error| Unknown::from(&error))?)))
-        };
-        *known = all.into_iter().map(with_client).collect::<Result<_, Unknown>>()?;
+        let mut updated = Vec::new();
+        for installation in installations {
+            let client = match known.iter().find(|entry| entry.installation.id == installation.id) {
+                Some(entry) => entry.client.clone(),
+                None => new_client(app, key, installation.id)?,
+            };
+            updated.push(InstallationClient { installation, client });
+        }
+        *known = updated;
         Ok(())
     }
 
-    fn known(&self) -> MutexGuard<'_, Vec<(Installation, Arc<Client>)>> {
+    fn known(&self) -> MutexGuard<'_, Vec<InstallationClient>> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
+fn new_client(app: &Client, key: &AppKey, installation: u64) -> Result<Arc<Client>, Unknown> {
+    let credential = Credential::App(AppKey { installation: Some(installation), ..key.clone() });
+    let client = Client::new(Settings { credential, ..app.settings.clone() });
+    client.map(Arc::new).map_err(|error| Unknown::from(&error))
+}
+
 async fn list(app: &Client) -> Result<Vec<Installation>, Unknown> {
-    let mut all = Vec::new();
+    let mut installations = Vec::new();
     for number in 1..=MAX_PAGES {
         let path = format!("/app/installations?per_page=100&page={number}");
         let page = match app.get::<Vec<Installation>>(&path).await.into() {
@@ -95,10 +118,10 @@ async fn list(app: &Client) -> Result<Vec<Installation>, Unknown> {
             Answer::Unknown { why, .. } => return Err(why),
             Answer::Missing | Answer::Moved(_) => return Err(Unknown::Denied { status: 404 }),
         };
-        all.extend(page.value.iter().cloned());
+        installations.extend(page.value.iter().cloned());
         if !page.more {
             break;
         }
     }
-    Ok(all)
+    Ok(installations)
 }

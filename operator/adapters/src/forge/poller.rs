@@ -1,4 +1,8 @@
 //! Polls each repository once for all the targets that follow it.
+//!
+//! Twenty workloads may follow the same repository, and a poll for each would use up GitHub's rate
+//! limit. The poller reads everything that any follower wants in one poll, and tells each follower
+//! only about changes in its own part.
 
 use std::{
     collections::BTreeMap,
@@ -20,7 +24,7 @@ use crate::clock::{after, between};
 /// The maximum sleep, so that a forward jump of the clock is noticed.
 const MAX_SLEEP: Duration = Duration::from_mins(1);
 
-/// When a poll has waited this long for its turn, the one before it is no longer recent.
+/// When a poll is this late, the result of the previous one no longer counts as current.
 const OVERDUE: Duration = Duration::from_mins(5);
 
 /// The minimum interval between two polls of a repository that hints trigger.
@@ -59,15 +63,15 @@ type OnChange = Box<dyn Fn(&RepoSlug, &[String]) + Send + Sync>;
 pub struct Poller {
     forge: Forge,
     settings: PollerSettings,
-    state: Mutex<State>,
+    state: Mutex<PollerState>,
     wake: Notify,
     on_change: OnChange,
 }
 
 #[derive(Default)]
-struct State {
+struct PollerState {
     followers: BTreeMap<String, ReleaseQuery>,
-    repositories: BTreeMap<RepoSlug, Entry>,
+    repositories: BTreeMap<RepoSlug, Repository>,
     totals: Totals,
 }
 
@@ -83,17 +87,20 @@ pub struct Totals {
     pub last_success: Option<Timestamp>,
 }
 
+/// What the poller knows about one repository.
 #[derive(Default)]
-struct Entry {
+struct Repository {
+    /// Everything that its followers want.
     wants: Wants,
-    /// `None` while a poll is in flight.
+    /// When the next poll is due. It is `None` while a poll is in flight.
     due: Option<Timestamp>,
     /// The followers want more than the poll in flight will return, so another must follow it.
-    again: bool,
+    poll_again: bool,
     /// When the poll for the last hint is or was due.
-    hinted: Option<Timestamp>,
+    hint_due: Option<Timestamp>,
+    /// The number of consecutive polls that failed.
     failures: u32,
-    readings: u64,
+    polls: u64,
     /// When it was last read without an error, and whether it was private.
     last_read: Option<(Timestamp, bool)>,
     view: Option<Arc<View>>,
@@ -124,22 +131,28 @@ impl Poller {
     pub fn follow(&self, follower: &str, followed: ReleaseQuery) {
         let now = self.forge.client().now();
         let mut state = self.state();
-        let before = state.followers.insert(follower.to_owned(), followed.clone());
-        let left = before.map(|before| before.repo).filter(|repo| *repo != followed.repo);
-        let gone = state.settle(left, now);
-        state.settle(Some(followed.repo), now);
+        let previous = state.followers.insert(follower.to_owned(), followed.clone());
+        let abandoned = match previous {
+            Some(previous) if previous.repo != followed.repo => {
+                state.update_wants(previous.repo, now)
+            }
+            _ => None,
+        };
+        state.update_wants(followed.repo, now);
         drop(state);
-        self.leave(gone);
+
+        self.forget(abandoned);
         self.wake.notify_one();
     }
 
     pub fn unfollow(&self, follower: &str) {
         let now = self.forge.client().now();
         let mut state = self.state();
-        let before = state.followers.remove(follower);
-        let gone = state.settle(before.map(|before| before.repo), now);
+        let previous = state.followers.remove(follower);
+        let abandoned = previous.and_then(|previous| state.update_wants(previous.repo, now));
         drop(state);
-        self.leave(gone);
+
+        self.forget(abandoned);
     }
 
     /// Polls a repository now, if it has followers. Hints in quick succession share one later poll.
@@ -147,16 +160,18 @@ impl Poller {
         self.forge.expire(repo);
         let now = self.forge.client().now();
         if let Some(entry) = self.state().repositories.get_mut(repo)
-            && entry.hinted.is_none_or(|due| due <= now)
+            && entry.hint_due.is_none_or(|due| due <= now)
         {
-            let soon = entry.hinted.map_or(now, |last| after(last, MIN_HINT_INTERVAL).max(now));
-            (entry.hinted, entry.due) = (Some(soon), entry.due.map(|due| due.min(soon)));
+            let soon = entry.hint_due.map_or(now, |last| after(last, MIN_HINT_INTERVAL).max(now));
+            entry.hint_due = Some(soon);
+            entry.due = entry.due.map(|due| due.min(soon));
             self.wake.notify_one();
         }
     }
 
-    fn leave(&self, gone: Option<RepoSlug>) {
-        if let Some(repo) = gone {
+    /// Drops the cached state of a repository that has lost its last follower.
+    fn forget(&self, abandoned: Option<RepoSlug>) {
+        if let Some(repo) = abandoned {
             self.forge.forget(&repo);
         }
     }
@@ -179,9 +194,10 @@ impl Poller {
     pub async fn run(&self, stop: impl Future<Output = ()>) {
         let mut stop = std::pin::pin!(stop);
         let mut running = FuturesUnordered::new();
+        let concurrency = self.settings.concurrency.max(1);
         loop {
-            let free = self.settings.concurrency.max(1).saturating_sub(running.len());
-            let (due, next) = self.state().take(self.forge.client().now(), free);
+            let free = concurrency.saturating_sub(running.len());
+            let (due, next) = self.state().take_due(self.forge.client().now(), free);
             self.report_overdue();
             for (repo, wants) in due {
                 running.push(async move {
@@ -189,27 +205,30 @@ impl Poller {
                     (repo, wants, reading)
                 });
             }
+
             // With all slots busy, only a finished poll needs to wake the loop.
-            let wake_at =
-                if running.len() < self.settings.concurrency.max(1) { next } else { None };
+            let wake_at = if running.len() < concurrency { next } else { None };
             tokio::select! {
                 () = &mut stop => return,
                 Some((repo, wants, reading)) = running.next() => {
                     self.record(&repo, &wants, reading);
                 }
-                () = self.woken(wake_at) => {}
+                () = self.wait_for_wake_up(wake_at) => {}
             }
         }
     }
 
-    /// Withdraws the results of repositories that wait behind polls that hang.
+    /// Marks the result of a repository as unknown if its poll is overdue because other polls hang.
+    /// Otherwise its followers would take an old result for a current one.
     fn report_overdue(&self) {
         let now = self.forge.client().now();
         let mut state = self.state();
+
         let mut overdue = Vec::new();
         for (repo, entry) in &mut state.repositories {
             if entry.due.is_some_and(|due| between(due, now) > OVERDUE)
-                && let Some(view) = entry.view.as_mut().filter(|it| it.reading.problem().is_none())
+                && let Some(view) = entry.view.as_mut()
+                && view.reading.problem().is_none()
             {
                 let why = "GitHub is so slow that the poll is five minutes late".to_owned();
                 let why = Unknown::Failed { why, category: "deadline" };
@@ -217,65 +236,73 @@ impl Poller {
                 overdue.push(repo.clone());
             }
         }
-        let overdue: Vec<_> = overdue.into_iter().map(|it| (state.followers_of(&it), it)).collect();
+        let overdue: Vec<_> =
+            overdue.into_iter().map(|repo| (state.followers_of(&repo), repo)).collect();
         drop(state);
+
         for (followers, repo) in overdue {
             (self.on_change)(&repo, &followers);
         }
     }
 
     /// Waits for a new follower or a hint, or until `time`.
-    async fn woken(&self, time: Option<Timestamp>) {
+    async fn wait_for_wake_up(&self, time: Option<Timestamp>) {
         let now = self.forge.client().now();
         let wait = time.map_or(MAX_SLEEP, |time| between(now, time).min(MAX_SLEEP));
         let _ = tokio::time::timeout(wait, self.wake.notified()).await;
     }
 
+    /// Stores the result of a poll, schedules the next one, and tells the followers for whom
+    /// something has changed.
     fn record(&self, repo: &RepoSlug, wants: &Wants, reading: PollResult) {
         let now = self.forge.client().now();
         let client = self.forge.client();
         let budget = self.forge.budget(repo);
-        // Repositories in back-off send few requests, so count them only for the anonymous limit.
-        let counts = |entry: &&Entry| entry.failures == 0 || client.is_anonymous();
-        let pace = |state: &State| Pace {
+        let is_low = budget.is_low(now);
+
+        let mut state = self.state();
+        state.totals.add(&reading);
+        let pace = Pace {
             interval: self.settings.interval,
             anonymous: client.is_anonymous(),
-            repositories: u32::try_from(state.repositories.values().filter(counts).count())
-                .unwrap_or(u32::MAX),
+            repositories: state.polled_repositories(client.is_anonymous()),
             requests: reading.requests.all,
             quota: budget.quota(now),
         };
-        let is_low = budget.is_low(now);
-        let mut state = self.state();
-        state.totals.add(&reading);
-        let pace = pace(&state);
         let Some(entry) = state.repositories.get_mut(repo) else {
             // The last follower left during the poll, which put the repository back into the cache.
             drop(state);
             self.forge.forget(repo);
             return;
         };
-        entry.readings += 1;
-        if let (Ok(identity), None) = (&reading.identity, reading.problem()) {
+
+        entry.polls += 1;
+        if let Ok(identity) = &reading.identity
+            && reading.problem().is_none()
+        {
             entry.last_read = Some((reading.at, identity.private));
         }
+
         let outcome = entry.outcome(&reading);
-        let seed = seed(self.settings.seed, repo, entry.readings);
+        let seed = seed(self.settings.seed, repo, entry.polls);
         let next = next_poll(now, outcome, &pace, seed);
-        // Poll again even under a rate limit: the client sends nothing, and the follower learns
-        // why.
-        let next = if std::mem::take(&mut entry.again) { now } else { next };
-        let next = entry.hinted.filter(|due| *due > reading.at).map_or(next, |due| due.min(next));
-        entry.due = Some(next);
+        let next = entry.schedule(next, reading.at, now);
+
         let new = Arc::new(View { reading, next, is_low });
-        let old = entry.view.replace(new.clone()).filter(|old| old.is_low == is_low);
-        let is_news = |wants| {
-            old.as_ref().is_none_or(|old| !old.reading.has_same_content(&new.reading, wants))
+        let old = entry.view.replace(new.clone());
+        let has_changed = |wants| {
+            old.as_ref().is_none_or(|old| {
+                old.is_low != is_low || !old.reading.has_same_content(&new.reading, wants)
+            })
         };
-        let followers =
-            state.followers.iter().filter(|(_, it)| it.repo == *repo && is_news(&it.wants));
-        let followers: Vec<_> = followers.map(|(follower, _)| follower.clone()).collect();
+        let followers: Vec<_> = state
+            .followers
+            .iter()
+            .filter(|(_, query)| query.repo == *repo && has_changed(&query.wants))
+            .map(|(follower, _)| follower.clone())
+            .collect();
         drop(state);
+
         let changed = !followers.is_empty();
         tracing::debug!(%repo, %next, changed, ?wants, "read a repository");
         if changed {
@@ -283,7 +310,7 @@ impl Poller {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, PollerState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -294,62 +321,74 @@ impl fmt::Debug for Poller {
     }
 }
 
-impl State {
+impl PollerState {
     fn followers_of(&self, repo: &RepoSlug) -> Vec<String> {
         let followers = self.followers.iter().filter(|(_, followed)| followed.repo == *repo);
         followers.map(|(follower, _)| follower.clone()).collect()
     }
 
+    /// Counts the repositories that share the rate limit. Those in back-off send few requests, so
+    /// they count only towards the small limit for anonymous requests.
+    fn polled_repositories(&self, is_anonymous: bool) -> u32 {
+        let polled = self.repositories.values().filter(|entry| entry.failures == 0 || is_anonymous);
+        u32::try_from(polled.count()).unwrap_or(u32::MAX)
+    }
+
     /// Updates a repository's entry to what its followers want. Returns the repository if it has no
     /// followers left.
-    fn settle(&mut self, repo: Option<RepoSlug>, now: Timestamp) -> Option<RepoSlug> {
-        let repo = repo?;
-        let followers = self.followers.values().filter(|followed| followed.repo == repo);
-        let wants = followers.map(|followed| &followed.wants).fold(None, |all, wants| {
-            let mut all: Wants = all.unwrap_or_default();
-            all.join(wants);
-            Some(all)
-        });
+    fn update_wants(&mut self, repo: RepoSlug, now: Timestamp) -> Option<RepoSlug> {
+        let mut wants: Option<Wants> = None;
+        for query in self.followers.values().filter(|query| query.repo == repo) {
+            wants.get_or_insert_default().join(&query.wants);
+        }
         let Some(wants) = wants else {
             self.repositories.remove(&repo);
             return Some(repo);
         };
+
         let entry = self
             .repositories
             .entry(repo)
-            .or_insert_with(|| Entry { due: Some(now), ..Entry::default() });
+            .or_insert_with(|| Repository { due: Some(now), ..Repository::default() });
         let mut joined = entry.wants.clone();
         joined.join(&wants);
-        let more = joined != entry.wants;
+        let wants_more = joined != entry.wants;
         entry.wants = wants;
-        if more {
+
+        if wants_more {
             match &mut entry.due {
                 // This cannot exceed a rate limit: the client enforces it, and reports it in the
                 // result.
                 Some(due) => *due = now,
-                None => entry.again = true,
+                None => entry.poll_again = true,
             }
         }
         None
     }
 
     /// Takes up to `free` repositories that are due, and returns when the next one is due.
-    fn take(&mut self, now: Timestamp, free: usize) -> (Vec<(RepoSlug, Wants)>, Option<Timestamp>) {
+    fn take_due(
+        &mut self,
+        now: Timestamp,
+        free: usize,
+    ) -> (Vec<(RepoSlug, Wants)>, Option<Timestamp>) {
         for entry in self.repositories.values_mut() {
             // If the clock went back, the next poll would be delayed by as much.
             if entry.view.as_ref().is_some_and(|view| between(now, view.reading.at) > MAX_SLEEP) {
-                (entry.due, entry.hinted) = (entry.due.map(|_| now), None);
+                entry.due = entry.due.map(|_| now);
+                entry.hint_due = None;
             }
         }
+
         let mut order: Vec<_> = self
             .repositories
             .iter()
             .filter_map(|(repo, entry)| Some((entry.due?, repo.clone())))
             .collect();
         order.sort();
-        let is_due = |(due, _): &&(Timestamp, RepoSlug)| *due <= now;
-        let taken = order.iter().take_while(is_due).take(free).count();
+        let taken = order.iter().take_while(|(due, _)| *due <= now).take(free).count();
         let next = order.get(taken).map(|(due, _)| *due);
+
         let due = order.into_iter().take(taken).filter_map(|(_, repo)| {
             let entry = self.repositories.get_mut(&repo)?;
             entry.due = None;
@@ -371,7 +410,23 @@ impl Totals {
     }
 }
 
-impl Entry {
+impl Repository {
+    /// Sets and returns when the next poll is due. That is at `regular`, unless a follower or a
+    /// hint asked for an earlier one after the last poll started at `polled_at`.
+    fn schedule(&mut self, regular: Timestamp, polled_at: Timestamp, now: Timestamp) -> Timestamp {
+        // Poll again even under a rate limit: the client sends nothing, and the follower learns
+        // why.
+        let mut next = if std::mem::take(&mut self.poll_again) { now } else { regular };
+        if let Some(hint_due) = self.hint_due
+            && hint_due > polled_at
+        {
+            next = next.min(hint_due);
+        }
+        self.due = Some(next);
+        next
+    }
+
+    /// Classifies the result of a poll, and counts consecutive failures.
     fn outcome(&mut self, reading: &PollResult) -> Outcome {
         match reading.problem() {
             // After a 401 the client backs off by itself, and a new token should be tried at once.
@@ -388,9 +443,10 @@ impl Entry {
     }
 }
 
-fn seed(own: u64, repo: &RepoSlug, readings: u64) -> u64 {
-    let name = repo.as_str().bytes().fold(own, |seed, byte| {
+/// Derives a seed for the jitter that differs between processes, repositories and polls.
+fn seed(process_seed: u64, repo: &RepoSlug, polls: u64) -> u64 {
+    let name = repo.as_str().bytes().fold(process_seed, |seed, byte| {
         seed.wrapping_mul(31).wrapping_add(u64::from(byte.to_ascii_lowercase()))
     });
-    name.wrapping_add(readings.wrapping_mul(0x9e37_79b9_7f4a_7c15))
+    name.wrapping_add(polls.wrapping_mul(0x9e37_79b9_7f4a_7c15))
 }

@@ -13,13 +13,13 @@ use crate::object::Object;
 #[derive(Debug)]
 pub struct ReleaseBody(pub ListedVersion);
 
-/// Git accepts no longer tag.
+/// Git accepts no tag that is longer than this.
 const MAX_TAG_BYTES: usize = 1_024;
 
 impl<'de> Deserialize<'de> for ReleaseBody {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         #[derive(Deserialize)]
-        struct Wire {
+        struct ReleaseJson {
             tag_name: String,
             draft: bool,
             prerelease: bool,
@@ -31,24 +31,27 @@ impl<'de> Deserialize<'de> for ReleaseBody {
         struct Author {
             login: String,
         }
-        let Object(wire) = Object::<Wire>::deserialize(deserializer)?;
-        if wire.tag_name.len() > MAX_TAG_BYTES {
+
+        let Object(release) = Object::<ReleaseJson>::deserialize(deserializer)?;
+        if release.tag_name.len() > MAX_TAG_BYTES {
             return Err(de::Error::custom("a tag is too long"));
         }
-        let url = wire.html_url.filter(|url| {
+
+        let url = release.html_url.filter(|url| {
             url.starts_with("https://")
                 && url.len() <= belay_api::limits::URL
-                && url.bytes().all(|b| b.is_ascii_graphic())
+                && url.bytes().all(|byte| byte.is_ascii_graphic())
         });
-        let clip = |Object(it): Object<Author>| {
-            belay_api::limits::clip(&it.login, belay_api::limits::PRINCIPAL)
-        };
+        let author = release.author.map(|Object(author)| {
+            belay_api::limits::clip(&author.login, belay_api::limits::PRINCIPAL)
+        });
+
         Ok(Self(ListedVersion {
-            tag: wire.tag_name.into(),
-            draft: wire.draft,
-            prerelease: wire.prerelease,
-            published: wire.published_at,
-            author: wire.author.map(clip),
+            tag: release.tag_name.into(),
+            draft: release.draft,
+            prerelease: release.prerelease,
+            published: release.published_at,
+            author,
             url,
             commit: None,
             pin: None,
@@ -88,7 +91,7 @@ pub(crate) struct RepositoryBody {
     pub(crate) private: bool,
 }
 
-/// Why something could not be read. No variant means that it does not exist.
+/// Why something could not be read. None of the variants means that it does not exist.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Unknown {
     /// The repository is missing or private. GitHub does not distinguish the two, so Belay cannot.
@@ -164,17 +167,22 @@ impl PollResult {
 
     /// Returns the first reason why a part is unknown.
     pub fn problem(&self) -> Option<&Unknown> {
-        let latest = self.latest.iter().filter_map(|it| it.as_ref().err());
-        let list = self.list.iter().filter_map(|it| it.as_ref().err());
-        let tags = self.tags.values().filter_map(|it| it.as_ref().err());
-        let recent = self.recent.iter().chain(&self.backport).filter_map(|it| it.as_ref().err());
-        let commits = self.commits.iter().filter_map(|it| it.as_ref().err());
-        let parts = latest.chain(list).chain(recent).chain(tags).chain(commits);
-        self.identity.as_ref().err().into_iter().chain(parts).next()
+        fn error<T>(part: Option<&Result<T, Unknown>>) -> Option<&Unknown> {
+            part?.as_ref().err()
+        }
+
+        error(Some(&self.identity))
+            .or_else(|| error(self.latest.as_ref()))
+            .or_else(|| error(self.list.as_ref()))
+            .or_else(|| error(self.recent.as_ref()))
+            .or_else(|| error(self.backport.as_ref()))
+            .or_else(|| self.tags.values().find_map(|part| part.as_ref().err()))
+            .or_else(|| error(self.commits.as_ref()))
     }
 
-    /// Whether two results are the same for a follower with these wants. The time and the request counts do
-    /// not count, and neither do the tags that only other followers want: they change with every update.
+    /// Whether two results are the same for a follower with these wants. The time and the request
+    /// counts are ignored. So are the tags that only other followers want, because they change with
+    /// every update.
     pub fn has_same_content(&self, other: &Self, wants: &Wants) -> bool {
         let Self { at: _, identity, latest, list, recent, backport, commits, tags, requests: _ } =
             self;

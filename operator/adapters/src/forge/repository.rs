@@ -1,4 +1,4 @@
-//! Reads a repository's content first, and its identity second.
+//! Reads a GitHub repository: its content first, and its identity second.
 //!
 //! The order matters if the name changes owner in between. The old repository's content then gets
 //! the new one's id, which no target trusts. In the reverse order, a stranger's content would get
@@ -51,21 +51,29 @@ struct RepoState {
     identity: Option<Identity>,
     /// When the identity was looked up. It is `None` if content was read since then.
     verified: Option<Timestamp>,
-    /// An index into [`PER_PAGE`], and since when it has been in use.
-    size: Option<(usize, Timestamp)>,
+    /// The smaller page size, if the default was too large or too slow.
+    page_size: Option<PageSize>,
     /// This and the next two fields record what returned 404 last time. Each 404 counts against the
     /// rate limit, so these are requested less often.
     is_hidden: bool,
     has_no_releases: bool,
     missing_tags: BTreeSet<String>,
-    recent: Option<Arc<Recent>>,
+    recent: Option<Arc<FirstPage>>,
     /// The latest release, once the first page has shown that it is not a backport.
     no_backport: Option<String>,
 }
 
+#[derive(Debug, Clone, Copy)]
+struct PageSize {
+    /// An index into [`PER_PAGE`].
+    index: usize,
+    /// When this size was first used.
+    since: Timestamp,
+}
+
 /// The cached first page of releases.
 #[derive(Debug)]
-struct Recent {
+struct FirstPage {
     items: Vec<ListedVersion>,
     /// The latest release when the page was read.
     latest: Option<Part<ListedVersion>>,
@@ -80,7 +88,7 @@ impl RepoState {
     }
 
     /// Extracts the content of a response, or asks for a retry if the repository was renamed.
-    fn take<T>(&mut self, answer: Answer<T>) -> Result<Part<super::Page<T>>, Restart> {
+    fn content_of<T>(&mut self, answer: Answer<T>) -> Result<Part<super::Page<T>>, Restart> {
         if matches!(answer, Answer::Found { fresh: true, .. } | Answer::Missing) {
             // It stays unset until a lookup succeeds, even if later reads are all 304s.
             self.verified = None;
@@ -89,10 +97,10 @@ impl RepoState {
             Answer::Found { page, .. } => Ok(Some(page)),
             Answer::Missing => Ok(None),
             Answer::Moved(Some(id)) if self.by_id != Some(id) => {
-                *self = Self { by_id: Some(id), size: self.size, ..Self::default() };
+                *self = Self { by_id: Some(id), page_size: self.page_size, ..Self::default() };
                 return Err(Restart);
             }
-            Answer::Moved(_) => Err(elsewhere()),
+            Answer::Moved(_) => Err(unfollowed_redirect()),
             Answer::Unknown { why, .. } => Err(why),
         })
     }
@@ -121,8 +129,17 @@ impl Forge {
         else {
             return Ok(self.client.clone());
         };
+
         let problem = self.installations.refresh(&self.client, key).await.err();
-        self.installations.of(owner).ok_or_else(|| problem.unwrap_or_else(|| failed("the operator's GitHub App is installed nowhere; install it for the repository's owner")))
+        if let Some(client) = self.installations.of(owner) {
+            return Ok(client);
+        }
+        Err(problem.unwrap_or_else(|| {
+            failed(
+                "the operator's GitHub App is installed nowhere; install it for the repository's \
+                 owner",
+            )
+        }))
     }
 
     /// The rate limit that a repository's requests count against.
@@ -133,7 +150,8 @@ impl Forge {
     /// Returns the quota with the fewest remaining requests.
     pub fn lowest_quota(&self, now: Timestamp) -> Option<Quota> {
         let clients = self.installations.clients();
-        let quotas = clients.iter().chain([&self.client]).filter_map(|one| one.budget().quota(now));
+        let quotas =
+            clients.iter().chain([&self.client]).filter_map(|client| client.budget().quota(now));
         quotas.min_by_key(|quota| quota.remaining)
     }
 
@@ -144,6 +162,7 @@ impl Forge {
             Ok(client) => client,
             Err(why) => return PollResult::unknown(self.client.now(), wants, &why),
         };
+
         let mut state = self.states().get(repo).cloned().unwrap_or_default();
         let mut attempt = Attempt { client: &client, requests: Requests::default() };
         for _ in 0..MAX_ATTEMPTS {
@@ -152,6 +171,7 @@ impl Forge {
                 return PollResult { requests: attempt.requests, ..reading };
             }
         }
+
         let why = failed("GitHub redirects the repository again and again");
         PollResult {
             requests: attempt.requests,
@@ -176,6 +196,7 @@ impl Forge {
     }
 }
 
+/// One read of a repository, which counts its requests.
 struct Attempt<'a> {
     client: &'a Client,
     requests: Requests,
@@ -197,6 +218,7 @@ impl Attempt<'_> {
         {
             return Ok(PollResult::unknown(at, wants, &why));
         }
+
         let base = match state.by_id {
             Some(id) => format!("/repositories/{id}"),
             None => format!("/repos/{repo}"),
@@ -208,23 +230,70 @@ impl Attempt<'_> {
         } else {
             None
         };
-        let backport = match &latest {
-            _ if !wants.backport => None,
-            Some(Ok(Some(latest))) => {
-                Some(self.backport(&base, state, latest, recent.clone()).await?)
-            }
-            _ => Some(Ok(Some(Vec::new()))),
+        let backport = if !wants.backport {
+            None
+        } else if let Some(Ok(Some(latest))) = &latest {
+            Some(self.backport(&base, state, latest, recent.clone()).await?)
+        } else {
+            Some(Ok(Some(Vec::new())))
         };
+
+        // Pages of releases are large, so they are cached only while somebody needs them.
         let is_backport = matches!(&backport, Some(Ok(Some(page))) if !page.is_empty());
-        if !(wants.list || wants.recent || is_backport) && state.recent.take().is_some() {
+        let needs_pages = wants.list || wants.recent || is_backport;
+        if !needs_pages && state.recent.take().is_some() {
             self.client.forget_below(&format!("{base}/releases?"));
         }
-        let is_unchanged = state.is_verified(at);
+
+        let tags = self.tags(&base, state, wants, latest.as_ref(), at).await?;
+
+        let commits = if wants.commits {
+            let single = latest.iter().chain(tags.values()).flatten().flatten();
+            let listed = list.iter().flatten().flatten().flat_map(|listing| &listing.items);
+            let page = recent.iter().chain(&backport).flatten().flatten().flatten();
+            let releases = single.chain(listed).chain(page);
+            let published = releases.filter(|release| !release.draft);
+            let wanted = published.map(|release| release.tag.to_string()).collect();
+            Some(self.commits(&base, state, wanted).await?)
+        } else {
+            None
+        };
+
+        let identity = self.identity(repo, state, at).await?;
+        state.is_hidden = identity == Err(Unknown::Hidden);
+        Ok(PollResult {
+            at,
+            latest: latest.map(|part| release_result(part, &identity)),
+            list: list.map(|part| list_result(part, &identity)),
+            recent: recent.map(|part| list_result(part, &identity)),
+            backport: backport.map(|part| list_result(part, &identity)),
+            commits: commits.map(|part| list_result(part, &identity)),
+            tags: tags
+                .into_iter()
+                .map(|(tag, part)| (tag, release_result(part, &identity)))
+                .collect(),
+            identity,
+            requests: Requests::default(),
+        })
+    }
+
+    /// Reads the release of each wanted tag. A tag that had none is not requested again until the
+    /// repository changes or its identity is due for a check.
+    async fn tags(
+        &mut self,
+        base: &str,
+        state: &mut RepoState,
+        wants: &Wants,
+        latest: Option<&Part<ListedVersion>>,
+        now: Timestamp,
+    ) -> Result<BTreeMap<String, Part<ListedVersion>>, Restart> {
+        let is_unchanged = state.is_verified(now);
         state.missing_tags.retain(|tag| is_unchanged && wants.tags.contains(tag));
+
         let mut tags = BTreeMap::new();
         for tag in &wants.tags {
             let path = format!("{base}/releases/tags/{}", utf8_percent_encode(tag, SEGMENT));
-            let part = match &latest {
+            let part = match latest {
                 Some(Ok(Some(latest))) if latest.tag == *tag => Ok(Some(latest.clone())),
                 _ if state.missing_tags.contains(tag) => Ok(None),
                 _ => self.release(&path, state).await?,
@@ -234,35 +303,7 @@ impl Attempt<'_> {
             }
             tags.insert(tag.clone(), part);
         }
-        let commits = if wants.commits {
-            let single = latest.iter().chain(tags.values()).flatten().flatten();
-            let listed = list.iter().flatten().flatten().flat_map(|listing| &listing.items);
-            let page = recent.iter().chain(&backport).flatten().flatten().flatten();
-            let all = single.chain(listed).chain(page);
-            let wanted = all.filter(|one| !one.draft).map(|one| one.tag.to_string()).collect();
-            Some(self.commits(&base, state, wanted).await?)
-        } else {
-            None
-        };
-        let identity = self.identity(repo, state, at).await?;
-        state.is_hidden = identity == Err(Unknown::Hidden);
-        let settle = |part: Part<ListedVersion>| match (part, &identity) {
-            (_, Err(Unknown::Hidden)) => Err(Unknown::Hidden),
-            // A 404 means "no such release" only if the repository itself is readable.
-            (Ok(None), Err(why)) => Err(why.clone()),
-            (part, _) => part,
-        };
-        Ok(PollResult {
-            at,
-            latest: latest.map(&settle),
-            list: list.map(|part| listed(part, &identity)),
-            recent: recent.map(|part| listed(part, &identity)),
-            backport: backport.map(|part| listed(part, &identity)),
-            commits: commits.map(|part| listed(part, &identity)),
-            tags: tags.into_iter().map(|(tag, part)| (tag, settle(part))).collect(),
-            identity,
-            requests: Requests::default(),
-        })
+        Ok(tags)
     }
 
     /// Reads the latest release. After a 404, the list distinguishes "no releases" from "no
@@ -274,21 +315,27 @@ impl Attempt<'_> {
     ) -> Result<Part<ListedVersion>, Restart> {
         let list = format!("{base}/releases?per_page=1");
         if state.has_no_releases {
-            let page = state.take(self.get::<Vec<ReleaseBody>>(&list).await.into())?;
+            let page = state.content_of(self.get::<Vec<ReleaseBody>>(&list).await.into())?;
             if matches!(page, Ok(Some(page)) if page.value.is_empty()) {
                 return Ok(Ok(None));
             }
             state.has_no_releases = false;
         }
+
         let latest = self.release(&format!("{base}/releases/latest"), state).await?;
         if latest != Ok(None) {
             return Ok(latest);
         }
-        let page = state.take(self.get::<Vec<ReleaseBody>>(&list).await.into())?;
-        Ok(page.and_then(|page| page.ok_or_else(no_permission)).map(|page| {
-            state.has_no_releases = page.value.is_empty();
-            None
-        }))
+
+        let page = state.content_of(self.get::<Vec<ReleaseBody>>(&list).await.into())?;
+        Ok(match page {
+            Ok(Some(page)) => {
+                state.has_no_releases = page.value.is_empty();
+                Ok(None)
+            }
+            Ok(None) => Err(no_permission()),
+            Err(why) => Err(why),
+        })
     }
 
     async fn release(
@@ -296,7 +343,7 @@ impl Attempt<'_> {
         path: &str,
         state: &mut RepoState,
     ) -> Result<Part<ListedVersion>, Restart> {
-        let part = state.take(self.get::<ReleaseBody>(path).await.into())?;
+        let part = state.content_of(self.get::<ReleaseBody>(path).await.into())?;
         Ok(part.map(|page| page.map(|page| page.value.0.clone())))
     }
 
@@ -310,26 +357,30 @@ impl Attempt<'_> {
         latest: Option<&Part<ListedVersion>>,
     ) -> Result<Part<Vec<ListedVersion>>, Restart> {
         let now = self.client.now();
-        let before = state.recent.clone().filter(|before| before.latest.as_ref() == latest);
-        if let Some(before) = &before
-            && before.repeated.is_some_and(|at| between(at, now) < RECHECK_INTERVAL)
+        let cached = state.recent.clone().filter(|cached| cached.latest.as_ref() == latest);
+        if let Some(cached) = &cached
+            && cached.repeated.is_some_and(|at| between(at, now) < RECHECK_INTERVAL)
         {
-            return Ok(Ok(Some(before.items.clone())));
+            return Ok(Ok(Some(cached.items.clone())));
         }
+
         let not_modified = self.requests.not_modified;
-        let part = self.list(base, state, 1).await?.map(|found| found.map(|page| page.items));
+        let part = self.list(base, state, 1).await?.map(|list| list.map(|page| page.items));
         if let Ok(Some(items)) = &part {
             let is_repeated = self.requests.not_modified == not_modified
-                && before.is_some_and(|before| before.items == *items);
-            let (items, latest) = (items.clone(), latest.cloned());
-            let repeated = is_repeated.then_some(now);
-            state.recent = Some(Arc::new(Recent { items, latest, repeated }));
+                && cached.is_some_and(|cached| cached.items == *items);
+            state.recent = Some(Arc::new(FirstPage {
+                items: items.clone(),
+                latest: latest.cloned(),
+                repeated: is_repeated.then_some(now),
+            }));
         }
         Ok(part)
     }
 
-    /// Returns the first page if `latest` is a backport, and otherwise no releases. That it is not
-    /// one is cached until the latest release changes, so the check costs no requests at rest.
+    /// Returns the first page of releases if `latest` is a backport, and otherwise an empty list.
+    /// Once a release is known not to be a backport, it is not checked again, so the check costs no
+    /// requests while nothing changes.
     async fn backport(
         &mut self,
         base: &str,
@@ -337,17 +388,21 @@ impl Attempt<'_> {
         latest: &ListedVersion,
         page: Option<Part<Vec<ListedVersion>>>,
     ) -> Result<Part<Vec<ListedVersion>>, Restart> {
-        if state.no_backport.as_deref() != Some(&latest.tag) {
-            let page = match page {
-                Some(page) => page,
-                None => self.recent(base, state, Some(&Ok(Some(latest.clone())))).await?,
-            };
-            if !matches!(&page, Ok(Some(items)) if !is_backport(latest, items)) {
-                return Ok(page);
-            }
-            state.no_backport = Some(latest.tag.to_string());
+        if state.no_backport.as_deref() == Some(&latest.tag) {
+            return Ok(Ok(Some(Vec::new())));
         }
-        Ok(Ok(Some(Vec::new())))
+
+        let page = match page {
+            Some(page) => page,
+            None => self.recent(base, state, Some(&Ok(Some(latest.clone())))).await?,
+        };
+        match &page {
+            Ok(Some(items)) if !is_backport(latest, items) => {
+                state.no_backport = Some(latest.tag.to_string());
+                Ok(Ok(Some(Vec::new())))
+            }
+            _ => Ok(page),
+        }
     }
 
     /// Reads the commits of the `wanted` tags. A release names only the branch that its tag was
@@ -361,10 +416,12 @@ impl Attempt<'_> {
         let mut commits = BTreeMap::new();
         for number in 1..=MAX_PAGES {
             let path = format!("{base}/tags?per_page=100&page={number}");
-            let page = match state.take(self.get::<Vec<Object<TagBody>>>(&path).await.into())? {
-                Ok(Some(page)) => page,
-                other => return Ok(other.map(|_| None)),
-            };
+            let page =
+                match state.content_of(self.get::<Vec<Object<TagBody>>>(&path).await.into())? {
+                    Ok(Some(page)) => page,
+                    Ok(None) => return Ok(Ok(None)),
+                    Err(why) => return Ok(Err(why)),
+                };
             for Object(TagBody { name, commit: Object(commit) }) in page.value.iter() {
                 let is_hash = matches!(commit.sha.len(), 40 | 64)
                     && commit.sha.bytes().all(|byte| byte.is_ascii_hexdigit());
@@ -379,6 +436,8 @@ impl Attempt<'_> {
         Ok(Ok(Some(commits)))
     }
 
+    /// Reads up to `pages` pages of releases. If a page is too large or too slow, it starts again
+    /// with smaller pages.
     async fn list(
         &mut self,
         base: &str,
@@ -388,21 +447,22 @@ impl Attempt<'_> {
         // Remember a smaller page size only if it helps, because in an outage every size fails. Go
         // back to the default after a while, because smaller pages cover fewer releases.
         let now = self.client.now();
-        state.size.take_if(|(_, since)| between(*since, now) >= RECHECK_INTERVAL);
-        let (mut size, since) = state.size.unwrap_or((0, now));
+        state.page_size.take_if(|size| between(size.since, now) >= RECHECK_INTERVAL);
+        let mut size = state.page_size.unwrap_or(PageSize { index: 0, since: now });
+
         'size: loop {
-            let per_page = PER_PAGE.get(size).copied().unwrap_or(10);
+            let per_page = PER_PAGE.get(size.index).copied().unwrap_or(10);
             let mut listing = Versions::default();
             for number in 1..=pages {
                 let path = format!("{base}/releases?per_page={per_page}&page={number}");
                 let answer = self.get::<Vec<ReleaseBody>>(&path).await;
                 let too_large = matches!(answer, Err(ForgeError::TooLarge { .. }))
                     || answer.as_ref().is_ok_and(Answer::took_too_long);
-                if too_large && size + 1 < PER_PAGE.len() {
-                    size += 1;
+                if too_large && size.index + 1 < PER_PAGE.len() {
+                    size.index += 1;
                     continue 'size;
                 }
-                match state.take(answer.into())? {
+                match state.content_of(answer.into())? {
                     Ok(Some(page)) => {
                         listing.items.extend(page.value.iter().map(|body| body.0.clone()));
                         listing.truncated = page.more;
@@ -414,7 +474,7 @@ impl Attempt<'_> {
                     Err(why) => return Ok(Err(why)),
                 }
             }
-            state.size = (size > 0).then_some((size, since));
+            state.page_size = if size.index > 0 { Some(size) } else { None };
             return Ok(Ok(Some(listing)));
         }
     }
@@ -426,26 +486,33 @@ impl Attempt<'_> {
         state: &mut RepoState,
         now: Timestamp,
     ) -> Result<Result<Identity, Unknown>, Restart> {
-        if let (true, Some(identity)) = (state.is_verified(now), &state.identity) {
+        if state.is_verified(now)
+            && let Some(identity) = &state.identity
+        {
             return Ok(Ok(identity.clone()));
         }
+
         let by_name = self.get::<Object<RepositoryBody>>(&format!("/repos/{repo}")).await.into();
-        let found = match by_name {
+        let looked_up = match by_name {
             Answer::Found { page, .. } => {
                 if state.by_id.is_some_and(|id| id != page.value.0.id) {
                     // Someone else has the name now, so the content that was read by id is not
                     // theirs.
-                    *state = RepoState { size: state.size, ..RepoState::default() };
+                    *state = RepoState { page_size: state.page_size, ..RepoState::default() };
                     return Err(Restart);
                 }
                 state.by_id = None;
                 Ok(identity(&page.value.0, false))
             }
             Answer::Moved(Some(id)) if state.by_id != Some(id) => {
-                *state = RepoState { by_id: Some(id), size: state.size, ..RepoState::default() };
+                *state = RepoState {
+                    by_id: Some(id),
+                    page_size: state.page_size,
+                    ..RepoState::default()
+                };
                 return Err(Restart);
             }
-            Answer::Moved(None) => Err(elsewhere()),
+            Answer::Moved(None) => Err(unfollowed_redirect()),
             Answer::Moved(Some(id)) => self.by_id(id).await,
             Answer::Missing => match state.by_id {
                 Some(id) => self.by_id(id).await,
@@ -453,17 +520,19 @@ impl Attempt<'_> {
             },
             Answer::Unknown { why, .. } => Err(why),
         };
-        let Ok(identity) = &found else {
-            return Ok(found);
+
+        let Ok(identity) = &looked_up else {
+            return Ok(looked_up);
         };
-        let before = state.identity.replace(identity.clone());
-        if before.is_some_and(|before| before.id != identity.id) {
+        let previous = state.identity.replace(identity.clone());
+        if previous.is_some_and(|previous| previous.id != identity.id) {
             // The content may belong to the previous repository.
-            (state.recent, state.no_backport) = (None, None);
+            state.recent = None;
+            state.no_backport = None;
             return Err(Restart);
         }
         state.verified = Some(now);
-        Ok(found)
+        Ok(looked_up)
     }
 
     async fn by_id(&mut self, id: u64) -> Result<Identity, Unknown> {
@@ -473,7 +542,7 @@ impl Attempt<'_> {
             }
             Answer::Found { .. } => Err(failed("GitHub has another repository under the id")),
             Answer::Missing => Err(Unknown::Hidden),
-            Answer::Moved(_) => Err(elsewhere()),
+            Answer::Moved(_) => Err(unfollowed_redirect()),
             Answer::Unknown { why, .. } => Err(why),
         }
     }
@@ -483,16 +552,30 @@ impl Attempt<'_> {
         T: DeserializeOwned + Send + Sync + 'static,
     {
         let answer = self.client.get(path).await;
-        let asked = !matches!(answer, Ok(Answer::Unknown { asked: false, .. }));
-        self.requests.all += u32::from(asked);
+        let was_sent = !matches!(answer, Ok(Answer::Unknown { asked: false, .. }));
+        self.requests.all += u32::from(was_sent);
         let unchanged = matches!(answer, Ok(Answer::Found { fresh: false, .. }));
         self.requests.not_modified += u32::from(unchanged);
         answer
     }
 }
 
-/// A readable repository always has its lists, even if empty, so a 404 means a missing permission.
-fn listed<T>(part: Part<T>, identity: &Result<Identity, Unknown>) -> Result<T, Unknown> {
+/// Interprets the response for a single release. A 404 means that there is no such release only if
+/// the repository itself is readable.
+fn release_result(
+    part: Part<ListedVersion>,
+    identity: &Result<Identity, Unknown>,
+) -> Part<ListedVersion> {
+    match (part, identity) {
+        (_, Err(Unknown::Hidden)) => Err(Unknown::Hidden),
+        (Ok(None), Err(why)) => Err(why.clone()),
+        (part, _) => part,
+    }
+}
+
+/// Interprets the response for a list. A readable repository always has its lists, even if they are
+/// empty, so a 404 means a missing permission.
+fn list_result<T>(part: Part<T>, identity: &Result<Identity, Unknown>) -> Result<T, Unknown> {
     match (part, identity) {
         (_, Err(Unknown::Hidden)) => Err(Unknown::Hidden),
         (Ok(Some(listing)), _) => Ok(listing),
@@ -515,6 +598,6 @@ fn no_permission() -> Unknown {
     failed("the repository is readable, but its releases are not; give the token `Contents: read`")
 }
 
-fn elsewhere() -> Unknown {
+fn unfollowed_redirect() -> Unknown {
     failed("GitHub redirects the repository to a place that is not followed")
 }

@@ -1,4 +1,7 @@
 //! Computes when to poll a repository next.
+//!
+//! A fixed interval would exceed GitHub's rate limit as repositories are added. Without a
+//! credential, for example, ten repositories can each be polled only every 750 seconds.
 
 use std::time::Duration;
 
@@ -53,43 +56,49 @@ pub struct Pace {
 ///
 /// `seed` should differ between repositories and between polls.
 pub fn next_poll(now: Timestamp, outcome: Outcome, pace: &Pace, seed: u64) -> Timestamp {
-    let repositories = pace.repositories.max(1);
-    let requests = repositories.saturating_mul(pace.requests.max(1));
-    let spacing = if pace.anonymous { ANONYMOUS_SPACING } else { SPACING };
-    let mut interval = pace.interval.max(spacing.saturating_mul(requests));
-    if let Some(quota) = pace.quota.filter(|quota| quota.remaining.saturating_mul(10) < quota.limit)
-    {
-        let left = u32::try_from(quota.remaining).unwrap_or(u32::MAX).max(1);
-        let share = between(now, quota.reset).saturating_mul(requests) / left;
-        interval = interval.max(share.min(between(now, quota.reset)));
-    }
+    let mut interval = interval_within_quota(now, pace);
     if let Outcome::Failed { in_a_row } = outcome {
         let factor = 2_u32.saturating_pow(in_a_row.saturating_sub(1));
-        let longer = interval.saturating_mul(factor).min(MAX_BACKOFF.max(interval));
-        interval = interval.max(longer);
+        let backoff = interval.saturating_mul(factor).min(MAX_BACKOFF);
+        interval = interval.max(backoff);
     }
+
     match outcome {
         Outcome::Throttled { until } => {
             // Add jitter after the deadline, so that polls neither bunch up nor come early.
-            let spread = scaled(interval, part(seed));
+            let spread = scaled(interval, random_fraction(seed));
             after(until.max(now), spread.min(MAX_BACKOFF))
         }
         Outcome::Read | Outcome::Failed { .. } => {
-            let shorter = scaled(interval / 10, part(seed));
+            let shorter = scaled(interval / 10, random_fraction(seed));
             after(now, interval.saturating_sub(shorter))
         }
     }
 }
 
-/// Derives a pseudo-random number from the seed.
-fn part(seed: u64) -> u16 {
+/// Stretches the configured interval so that a round over all repositories fits the rate limit.
+fn interval_within_quota(now: Timestamp, pace: &Pace) -> Duration {
+    let requests_per_round = pace.repositories.max(1).saturating_mul(pace.requests.max(1));
+    let spacing = if pace.anonymous { ANONYMOUS_SPACING } else { SPACING };
+    let interval = pace.interval.max(spacing.saturating_mul(requests_per_round));
+
+    let low_quota = pace.quota.filter(|quota| quota.remaining.saturating_mul(10) < quota.limit);
+    let Some(quota) = low_quota else { return interval };
+    let remaining = u32::try_from(quota.remaining).unwrap_or(u32::MAX).max(1);
+    let until_reset = between(now, quota.reset);
+    let stretched = until_reset.saturating_mul(requests_per_round) / remaining;
+    interval.max(stretched.min(until_reset))
+}
+
+/// Derives a pseudo-random fraction from the seed, in units of 2^-16.
+fn random_fraction(seed: u64) -> u16 {
     let [first, second, ..]: [u8; 32] = Sha256::digest(seed.to_le_bytes()).into();
     u16::from_le_bytes([first, second])
 }
 
-/// Returns `duration * part / 2^16`.
-fn scaled(duration: Duration, part: u16) -> Duration {
-    let nanos = duration.as_nanos().saturating_mul(u128::from(part)) >> 16;
+/// Returns `duration * fraction / 2^16`.
+fn scaled(duration: Duration, fraction: u16) -> Duration {
+    let nanos = duration.as_nanos().saturating_mul(u128::from(fraction)) >> 16;
     Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
 }
 
@@ -132,12 +141,11 @@ mod tests {
     )]
     #[case::plenty(Pace { quota: Some(quota(5_000, 500, 3_000)), ..PACE }, 60)]
     #[case::little(Pace { repositories: 10, quota: Some(quota(5_000, 100, 3_000)), ..PACE }, 300)]
-    #[case::almost_nothing(Pace { repositories: 10, quota: Some(quota(5_000, 1, 3_000)), ..PACE }, 3_000)]
+    #[case::almost_nothing(
+        Pace { repositories: 10, quota: Some(quota(5_000, 1, 3_000)), ..PACE }, 3_000
+    )]
     #[case::none_but_soon(Pace { quota: Some(quota(5_000, 0, 10)), ..PACE }, 60)]
-    fn the_interval_is_the_longest_that_a_reason_asks_for(
-        #[case] pace: Pace,
-        #[case] seconds: u64,
-    ) {
+    fn the_interval_is_stretched_to_fit_the_rate_limit(#[case] pace: Pace, #[case] seconds: u64) {
         let full = Duration::from_secs(seconds);
         for seed in 0..50 {
             let wait = between(now(), next_poll(now(), Outcome::Read, &pace, seed));
@@ -151,7 +159,10 @@ mod tests {
     #[case(4, 480)]
     #[case(5, 600)]
     #[case(u32::MAX, 600)]
-    fn failures_in_a_row_double_it_up_to_ten_minutes(#[case] in_a_row: u32, #[case] seconds: u64) {
+    fn consecutive_failures_double_the_interval_up_to_ten_minutes(
+        #[case] in_a_row: u32,
+        #[case] seconds: u64,
+    ) {
         let next = next_poll(now(), Outcome::Failed { in_a_row }, &PACE, 7);
         let wait = between(now(), next).as_secs_f64();
         let full = Duration::from_secs(seconds).as_secs_f64();
@@ -167,7 +178,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_time_that_was_asked_for_is_never_shortened(
+        fn a_requested_delay_is_never_shortened(
             seed: u64,
             wait in 0_u64..100_000,
             repositories in 0_u32..10_000,
@@ -181,7 +192,7 @@ mod tests {
         }
 
         #[test]
-        fn it_is_total(
+        fn extreme_inputs_do_not_overflow(
             seed: u64,
             interval: u64,
             repositories: u32,

@@ -6,22 +6,35 @@ use belay_engine::selection::{ListedVersion, Versions, Wants};
 
 use super::{PollResult, Unknown};
 
+/// Why a poll's result does not have everything that a follower wants.
+enum Incomplete<'a> {
+    /// The poll did not ask for that part.
+    NotRead,
+    Unknown(&'a Unknown),
+}
+
 impl PollResult {
+    /// Returns GitHub's latest release, if the poll read one.
     pub fn latest_version(&self) -> Option<ListedVersion> {
         self.latest.clone()?.ok()?
     }
 
     /// Returns the versions that one follower wants, or `None` if the poll did not read them all.
     pub fn versions(&self, wants: &Wants) -> Option<Result<Versions, &Unknown>> {
-        self.collect(wants).map_or_else(|unknown| unknown.map(Err), |found| Some(Ok(found)))
+        match self.collect(wants) {
+            Ok(versions) => Some(Ok(versions)),
+            Err(Incomplete::Unknown(why)) => Some(Err(why)),
+            Err(Incomplete::NotRead) => None,
+        }
     }
 
-    fn collect(&self, wants: &Wants) -> Result<Versions, Option<&Unknown>> {
+    fn collect(&self, wants: &Wants) -> Result<Versions, Incomplete<'_>> {
         // A rate limit delays this follower's next poll even if it hit a part that it does not
         // need.
         if let Some(throttled @ Unknown::Throttled { .. }) = self.problem() {
-            return Err(Some(throttled));
+            return Err(Incomplete::Unknown(throttled));
         }
+
         let mut versions = Versions::default();
         if wants.latest {
             let latest = known(self.latest.as_ref())?;
@@ -42,13 +55,15 @@ impl PollResult {
         for tag in &wants.tags {
             versions.items.extend(known(self.tags.get(tag))?.clone());
         }
+
         if wants.commits {
             let commits = known(self.commits.as_ref())?;
             for release in &mut versions.items {
                 release.commit = commits.get(release.tag.as_str()).cloned();
             }
         }
-        // A leftover draft can have the tag of a published release.
+
+        // A leftover draft can have the tag of a published release. Keep the published one.
         versions.items.sort_by_key(|release| release.draft);
         let mut seen = HashSet::new();
         versions.items.retain(|release| seen.insert(release.tag.clone()));
@@ -56,6 +71,6 @@ impl PollResult {
     }
 }
 
-fn known<T>(part: Option<&Result<T, Unknown>>) -> Result<&T, Option<&Unknown>> {
-    part.ok_or(None)?.as_ref().map_err(Some)
+fn known<T>(part: Option<&Result<T, Unknown>>) -> Result<&T, Incomplete<'_>> {
+    part.ok_or(Incomplete::NotRead)?.as_ref().map_err(Incomplete::Unknown)
 }

@@ -79,31 +79,37 @@ impl Service<Request<OctoBody>> for Wire {
 
     fn call(&mut self, mut request: Request<OctoBody>) -> Self::Future {
         request.headers_mut().insert(header::USER_AGENT, HeaderValue::from_static(USER_AGENT));
-        let is_token =
+        let is_token_request =
             request.method() == Method::POST && request.uri().path().ends_with("/access_tokens");
-        let signer = self
-            .signer
-            .clone()
-            .filter(|_| is_token || !request.headers().contains_key(header::AUTHORIZATION));
-        let (mut inner, timeout, limit) = (self.inner.clone(), self.timeout, self.limit);
+        // octocrab signs a token request itself, with the node's clock, so that signature is
+        // replaced.
+        let needs_signature =
+            is_token_request || !request.headers().contains_key(header::AUTHORIZATION);
+        let signer = if needs_signature { self.signer.clone() } else { None };
+        let mut inner = self.inner.clone();
+        let timeout = self.timeout;
+        let limit = self.limit;
+
         Box::pin(async move {
             if let Some(signer) = signer {
-                request
-                    .headers_mut()
-                    .insert(header::AUTHORIZATION, signer.bearer().map_err(WireError::Transport)?);
+                let bearer = signer.bearer().map_err(WireError::Transport)?;
+                request.headers_mut().insert(header::AUTHORIZATION, bearer);
             }
+
             let exchange = async {
-                let answer = inner.call(request).await.map_err(transport)?;
-                let (head, body) = answer.into_parts();
+                let response = inner.call(request).await.map_err(transport)?;
+                let (head, body) = response.into_parts();
                 let body = match body::read(body, limit).await {
                     Ok(body) => body,
                     Err(BodyError::TooLarge) => return Err(WireError::TooLarge),
                     Err(BodyError::Broken(error)) => return Err(transport(error)),
                 };
-                if is_token && !head.status.is_success() {
-                    let mentions_limit = mentions_limit(&body);
-                    let (status, headers) = (head.status, head.headers);
-                    return Err(WireError::Token { status, headers, mentions_limit });
+                if is_token_request && !head.status.is_success() {
+                    return Err(WireError::Token {
+                        status: head.status,
+                        headers: head.headers,
+                        mentions_limit: mentions_limit(&body),
+                    });
                 }
                 Ok(Response::from_parts(head, Full::new(body)))
             };
@@ -118,8 +124,9 @@ pub(crate) fn mentions_limit(body: &[u8]) -> bool {
     struct Message {
         message: String,
     }
+
     serde_json::from_slice::<Object<Message>>(body)
-        .is_ok_and(|Object(it)| it.message.to_ascii_lowercase().contains("rate limit"))
+        .is_ok_and(|Object(error)| error.message.to_ascii_lowercase().contains("rate limit"))
 }
 
 /// Unwraps the cause, because octocrab's own errors print a backtrace.
@@ -143,7 +150,7 @@ mod tests {
     #[case(r#"{"documentation_url":"https://docs/rate limit"}"#, false)]
     #[case(r#"{"message":7}"#, false)]
     #[case("rate limit", false)]
-    fn only_the_message_tells_of_a_limit(#[case] body: &str, #[case] expected: bool) {
+    fn a_rate_limit_is_recognised_only_in_the_message(#[case] body: &str, #[case] expected: bool) {
         assert_eq!(mentions_limit(body.as_bytes()), expected);
     }
 }

@@ -5,38 +5,42 @@ use http::{HeaderMap, header};
 /// The authentication that a registry asks for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Challenge {
-    /// A token from the service at `realm`.
-    Bearer {
-        realm: String,
-        service: Option<String>,
-        scope: Option<String>,
-    },
+    Bearer(BearerChallenge),
     Basic,
     /// No scheme that Belay supports.
     None,
 }
 
+/// Asks for a token from the service at `realm`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct BearerChallenge {
+    pub(crate) realm: String,
+    pub(crate) service: Option<String>,
+    pub(crate) scope: Option<String>,
+}
+
 /// Reads all `WWW-Authenticate` headers. Like Docker, it prefers Bearer to Basic.
 pub(crate) fn of(headers: &HeaderMap) -> Challenge {
-    let mut basic = false;
+    let mut offers_basic = false;
     let values = headers.get_all(header::WWW_AUTHENTICATE).iter();
     for text in values.filter_map(|value| value.to_str().ok()) {
         for challenge in http_auth::parse_challenges(text).unwrap_or_default() {
             let parameter = |wanted: &str| {
-                let found =
-                    challenge.params.iter().find(|(name, _)| name.eq_ignore_ascii_case(wanted));
-                found.map(|(_, value)| value.to_unescaped())
+                let mut params = challenge.params.iter();
+                let (_, value) = params.find(|(name, _)| name.eq_ignore_ascii_case(wanted))?;
+                Some(value.to_unescaped())
             };
             if challenge.scheme.eq_ignore_ascii_case("bearer")
                 && let Some(realm) = parameter("realm")
             {
-                let (service, scope) = (parameter("service"), parameter("scope"));
-                return Challenge::Bearer { realm, service, scope };
+                let service = parameter("service");
+                let scope = parameter("scope");
+                return Challenge::Bearer(BearerChallenge { realm, service, scope });
             }
-            basic |= challenge.scheme.eq_ignore_ascii_case("basic");
+            offers_basic |= challenge.scheme.eq_ignore_ascii_case("basic");
         }
     }
-    if basic { Challenge::Basic } else { Challenge::None }
+    if offers_basic { Challenge::Basic } else { Challenge::None }
 }
 
 #[cfg(test)]
@@ -47,21 +51,25 @@ mod tests {
     use super::*;
 
     fn bearer(realm: &str, service: Option<&str>) -> Challenge {
-        Challenge::Bearer {
+        Challenge::Bearer(BearerChallenge {
             realm: realm.to_owned(),
             service: service.map(str::to_owned),
             scope: None,
-        }
+        })
     }
 
     #[rstest]
-    #[case::bearer(&[r#"Bearer realm="https://a/t",service="s",error="x""#], bearer("https://a/t", Some("s")))]
+    #[case::bearer(
+        &[r#"Bearer realm="https://a/t",service="s",error="x""#], bearer("https://a/t", Some("s"))
+    )]
     #[case::lower_case(&[r#"bearer REALM="https://a/t""#], bearer("https://a/t", None))]
     #[case::unquoted(&["Bearer realm=a,service=s"], bearer("a", Some("s")))]
     #[case::escaped(&[r#"Bearer realm="a\"b""#], bearer("a\"b", None))]
-    #[case::comma_within(&[r#"Bearer realm="https://a/t?x=1,2",service="s""#], bearer("https://a/t?x=1,2", Some("s")))]
+    #[case::comma_within(
+        &[r#"Bearer realm="https://a/t?x=1,2",service="s""#], bearer("https://a/t?x=1,2", Some("s"))
+    )]
     #[case::basic(&[r#"Basic realm="x""#], Challenge::Basic)]
-    #[case::shouting(&[r#"BASIC realm="x""#], Challenge::Basic)]
+    #[case::upper_case(&[r#"BASIC realm="x""#], Challenge::Basic)]
     #[case::basic_alone(&["Basic"], Challenge::Basic)]
     #[case::both(&[r#"Basic realm="x", Bearer realm="a""#], bearer("a", None))]
     #[case::both_apart(&[r#"Basic realm="x""#, r#"Bearer realm="a""#], bearer("a", None))]
@@ -71,7 +79,10 @@ mod tests {
     #[case::other(&["Digest realm=x"], Challenge::None)]
     #[case::empty(&[""], Challenge::None)]
     #[case::none(&[], Challenge::None)]
-    fn a_challenge_is_read(#[case] values: &[&str], #[case] expected: Challenge) {
+    fn the_best_supported_challenge_is_chosen(
+        #[case] values: &[&str],
+        #[case] expected: Challenge,
+    ) {
         let mut headers = HeaderMap::new();
         for value in values {
             headers.append(header::WWW_AUTHENTICATE, HeaderValue::from_str(value).unwrap());

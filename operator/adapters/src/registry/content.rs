@@ -1,7 +1,7 @@
 //! Reads what a digest names: an image with its platforms, date and labels, or another artifact.
 //!
-//! Responses are verified against their digests. They are cached, because Docker Hub counts each GET
-//! of a manifest as a pull.
+//! Responses are verified against their digests. They are cached, because Docker Hub counts each
+//! GET of a manifest as a pull.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -17,7 +17,7 @@ use tokio::sync::OnceCell;
 
 use super::{
     Image, Platform, Registry, RegistryError, Stage,
-    exchange::{Access, Ask, Reply},
+    exchange::{Access, RegistryRequest, Reply},
     head::sha256,
 };
 use crate::object::Object;
@@ -27,7 +27,8 @@ const CACHE_SIZE: usize = 4096;
 const MAX_PLATFORMS: usize = 64;
 /// A longer label is not kept, for the same reason.
 const MAX_LABEL: usize = 128;
-/// The media types of the configurations of what can run. Old versions of Docker wrote the third.
+/// The media types of the configurations of runnable images. Old versions of Docker wrote the
+/// third.
 const RUNNABLE: [&str; 4] = [
     "application/vnd.oci.image.config.v1+json",
     "application/vnd.docker.container.image.v1+json",
@@ -36,6 +37,7 @@ const RUNNABLE: [&str; 4] = [
 ];
 const CHART: &str = "application/vnd.cncf.helm.config.v1+json";
 
+/// What a digest names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Content {
     Image {
@@ -43,29 +45,30 @@ pub enum Content {
         platforms: Vec<Platform>,
         built: Option<Timestamp>,
     },
-    Other {
-        is_chart: bool,
-    },
+    /// Another artifact, such as a Helm chart or a signature.
+    Other { is_chart: bool },
 }
 
 /// An image of an index.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
-    /// `None` if it may run on any.
+    /// `None` if the image does not restrict the platform.
     pub platform: Option<Platform>,
     pub digest: String,
 }
 
+/// The part of a manifest that is cached.
 #[derive(Clone)]
 enum Manifest {
-    /// `first` is the digest of one of its images.
     Index {
         platforms: Vec<Platform>,
-        first: Option<String>,
+        /// The digest of the member whose date and labels stand for the whole index.
+        representative: Option<String>,
         members: Vec<Member>,
         details: ImageDetails,
     },
     Image {
+        /// The digest of the image's configuration.
         config: String,
         details: ImageDetails,
     },
@@ -75,28 +78,28 @@ enum Manifest {
 }
 
 #[derive(Clone)]
-struct Config {
+struct ImageConfig {
     platform: Platform,
     built: Option<Timestamp>,
     details: ImageDetails,
 }
 
 #[derive(Default)]
-pub(super) struct Contents {
-    manifests: Cache<Manifest>,
-    configs: Cache<Config>,
+pub(super) struct ContentCache {
+    manifests: DigestCache<Manifest>,
+    configs: DigestCache<ImageConfig>,
 }
 
-/// By `REGISTRY/REPOSITORY@DIGEST`.
-struct Cache<T>(Mutex<HashMap<String, Arc<OnceCell<T>>>>);
+/// Caches values by `REGISTRY/REPOSITORY@DIGEST`. Concurrent readers of a value share one request.
+struct DigestCache<T>(Mutex<HashMap<String, Arc<OnceCell<T>>>>);
 
-impl<T> Default for Cache<T> {
+impl<T> Default for DigestCache<T> {
     fn default() -> Self {
         Self(Mutex::default())
     }
 }
 
-impl<T> Cache<T> {
+impl<T> DigestCache<T> {
     fn cell(&self, image: &Image, digest: &str) -> Arc<OnceCell<T>> {
         let mut cache = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if cache.len() >= CACHE_SIZE {
@@ -109,7 +112,7 @@ impl<T> Cache<T> {
 
 impl Registry {
     /// Describes a manifest that [`Registry::head`] found. The date of an index costs two more
-    /// requests, so it is read only `with_date`.
+    /// requests, so it is read only if `with_date` is set.
     pub async fn content(
         &self,
         image: &Image,
@@ -119,8 +122,8 @@ impl Registry {
     ) -> Result<Content, RegistryError> {
         let read = async {
             match self.read_manifest(image, digest, access).await? {
-                Manifest::Index { platforms, first: Some(first), .. } if with_date => {
-                    match self.read_member(image, &first, access).await {
+                Manifest::Index { platforms, representative: Some(member), .. } if with_date => {
+                    match self.read_member(image, &member, access).await {
                         Ok(Content::Image { built, .. }) => Ok(Content::Image { platforms, built }),
                         Ok(other) if platforms.is_empty() => Ok(other),
                         Err(error) if !error.hides_for_good() => Err(error),
@@ -133,8 +136,8 @@ impl Registry {
         self.timed(image.host(), read).await
     }
 
-    /// The labels and members of what a digest names. Annotations come before labels, which an image
-    /// may have inherited from its base.
+    /// Returns the labels and members of what a digest names. Annotations win over labels, which an
+    /// image may have inherited from its base image.
     ///
     /// # Errors
     /// The manifest does not have that digest, or a request failed and may succeed later.
@@ -145,30 +148,41 @@ impl Registry {
         access: &Access,
     ) -> Result<ImageDetails, RegistryError> {
         let read = async {
-            let mut manifest = self.read_manifest(image, digest, access).await?;
-            let mut all = ImageDetails::default();
-            let rest = async {
-                if let Manifest::Index { first, members, details, .. } = manifest {
-                    let members = members.into_iter().map(|member| member.digest).collect();
-                    all = ImageDetails { members, ..details };
-                    let Some(first) = first else { return Ok(()) };
-                    manifest = self.read_manifest(image, &first, access).await?;
-                }
-                if let Manifest::Image { config, details } = manifest {
-                    complete(&mut all, details);
-                    complete(&mut all, self.read_config(image, &config, access).await?.details);
-                }
-                Ok::<_, RegistryError>(())
-            };
-            match rest.await {
+            let manifest = self.read_manifest(image, digest, access).await?;
+            let mut details = ImageDetails::default();
+            match self.collect_details(image, manifest, access, &mut details).await {
                 Err(error) if !error.hides_for_good() => Err(error),
-                _ => Ok(all),
+                _ => Ok(details),
             }
         };
         self.timed(image.host(), read).await
     }
 
-    /// The images of an index. Empty for any other manifest, and for an index of too many platforms.
+    /// Adds the details of a manifest, of its representative and of its configuration to
+    /// `collected`, in that order. After an error, `collected` has those that were read so far.
+    async fn collect_details(
+        &self,
+        image: &Image,
+        mut manifest: Manifest,
+        access: &Access,
+        collected: &mut ImageDetails,
+    ) -> Result<(), RegistryError> {
+        if let Manifest::Index { representative, members, details, .. } = manifest {
+            let members = members.into_iter().map(|member| member.digest).collect();
+            *collected = ImageDetails { members, ..details };
+            let Some(representative) = representative else { return Ok(()) };
+            manifest = self.read_manifest(image, &representative, access).await?;
+        }
+
+        if let Manifest::Image { config, details } = manifest {
+            fill_missing(collected, details);
+            fill_missing(collected, self.read_config(image, &config, access).await?.details);
+        }
+        Ok(())
+    }
+
+    /// Returns the images of an index. The list is empty for any other manifest, and for an index
+    /// with too many platforms.
     pub async fn members(
         &self,
         image: &Image,
@@ -181,8 +195,8 @@ impl Registry {
         }
     }
 
-    /// Whether the registry still has a member. A cleanup of untagged manifests deletes those and leaves
-    /// their index, so the answer is never cached.
+    /// Whether the registry still has a member of an index. A cleanup of untagged manifests deletes
+    /// members and leaves their index, so the result is never cached.
     pub async fn has_member(
         &self,
         image: &Image,
@@ -194,7 +208,8 @@ impl Registry {
         let reply = self.timed(image.host(), head).await?;
         match reply.status {
             StatusCode::NOT_FOUND => Ok(false),
-            // A GET would count as a pull.
+            // The registry does not support HEAD. A GET would count as a pull, so assume that it
+            // exists.
             StatusCode::METHOD_NOT_ALLOWED => Ok(true),
             _ => reply.ok().map(|_| true),
         }
@@ -206,7 +221,8 @@ impl Registry {
         digest: &str,
         access: &Access,
     ) -> Result<Content, RegistryError> {
-        self.describe(image, self.read_manifest(image, digest, access).await?, access).await
+        let manifest = self.read_manifest(image, digest, access).await?;
+        self.describe(image, manifest, access).await
     }
 
     async fn describe(
@@ -218,7 +234,7 @@ impl Registry {
         Ok(match manifest {
             Manifest::Index { platforms, .. } => Content::Image { platforms, built: None },
             Manifest::Image { config, .. } => {
-                let Config { platform, built, .. } =
+                let ImageConfig { platform, built, .. } =
                     self.read_config(image, &config, access).await?;
                 Content::Image { platforms: vec![platform], built }
             }
@@ -237,15 +253,16 @@ impl Registry {
             let reply = self.manifest(Method::GET, &base, image, digest, access).await?;
             let reply = verified(reply, digest)?;
             match serde_json::from_slice::<OciManifest>(&reply.body) {
-                Ok(OciManifest::ImageIndex(index)) => {
-                    Ok(of_index(&index.manifests, labelled(index.annotations.as_ref())))
-                }
+                Ok(OciManifest::ImageIndex(index)) => Ok(index_manifest(
+                    &index.manifests,
+                    details_from_labels(index.annotations.as_ref()),
+                )),
                 Ok(OciManifest::Image(manifest)) => match manifest.config {
                     config if !RUNNABLE.contains(&config.media_type.as_str()) => {
                         Ok(Manifest::Other { is_chart: config.media_type == CHART })
                     }
                     config if is_sha256(&config.digest) => {
-                        let details = labelled(manifest.annotations.as_ref());
+                        let details = details_from_labels(manifest.annotations.as_ref());
                         Ok(Manifest::Image { config: config.digest, details })
                     }
                     _ => Err(reply.unreadable("the manifest names no configuration")),
@@ -261,7 +278,7 @@ impl Registry {
         image: &Image,
         digest: &str,
         access: &Access,
-    ) -> Result<Config, RegistryError> {
+    ) -> Result<ImageConfig, RegistryError> {
         #[derive(Deserialize)]
         struct Dated {
             created: Timestamp,
@@ -275,18 +292,29 @@ impl Registry {
             #[serde(rename = "Labels")]
             labels: BTreeMap<String, String>,
         }
+
         let read = || async {
             let stage = Stage::Blob;
             let url = image.url(&self.base(image.host(), Stage::Manifest)?, "blobs", digest);
-            let ask = Ask { stage, method: Method::GET, url, accept: "", access, follow: true };
-            let reply = verified(self.ask(ask).await?, digest)?;
+            let request = RegistryRequest {
+                stage,
+                method: Method::GET,
+                url,
+                accept: "",
+                access,
+                follow: true,
+            };
+            let reply = verified(self.request(request).await?, digest)?;
+
+            // A malformed date or malformed labels must not hide the platform, so each is parsed by
+            // itself.
             let built = serde_json::from_slice(&reply.body).ok();
             let built = built.map(|Object(Dated { created })| created);
             let labels = serde_json::from_slice(&reply.body).ok();
             let labels = labels.map(|Object(Labelled { config })| config.0.labels);
-            let details = labelled(labels.as_ref());
+            let details = details_from_labels(labels.as_ref());
             match serde_json::from_slice(&reply.body) {
-                Ok(Object(platform)) => Ok(Config { platform, built, details }),
+                Ok(Object(platform)) => Ok(ImageConfig { platform, built, details }),
                 Err(_) => Err(reply.unreadable("the answer names no platform")),
             }
         };
@@ -303,10 +331,11 @@ fn verified(reply: Reply, digest: &str) -> Result<Reply, RegistryError> {
     }
 }
 
-fn labelled(labels: Option<&BTreeMap<String, String>>) -> ImageDetails {
+fn details_from_labels(labels: Option<&BTreeMap<String, String>>) -> ImageDetails {
     let label = |name: &str| {
         let value = labels?.get(&format!("org.opencontainers.image.{name}"))?;
-        (1..=MAX_LABEL).contains(&value.len()).then(|| value.clone())
+        let is_valid = (1..=MAX_LABEL).contains(&value.len());
+        is_valid.then(|| value.clone())
     };
     ImageDetails {
         version: label("version"),
@@ -315,47 +344,67 @@ fn labelled(labels: Option<&BTreeMap<String, String>>) -> ImageDetails {
     }
 }
 
-fn complete(all: &mut ImageDetails, more: ImageDetails) {
-    all.version = all.version.take().or(more.version);
-    all.revision = all.revision.take().or(more.revision);
+fn fill_missing(details: &mut ImageDetails, fallback: ImageDetails) {
+    details.version = details.version.take().or(fallback.version);
+    details.revision = details.revision.take().or(fallback.revision);
 }
 
-fn of_index(entries: &[ImageIndexEntry], labels: ImageDetails) -> Manifest {
-    let is_attestation = |entry: &ImageIndexEntry| {
-        entry.platform.as_ref().is_some_and(|it| it.os.to_string() == "unknown")
-            || entry
-                .annotations
-                .as_ref()
-                .is_some_and(|it| it.contains_key("vnd.docker.reference.type"))
-    };
+fn index_manifest(entries: &[ImageIndexEntry], labels: ImageDetails) -> Manifest {
     let images: Vec<_> = entries.iter().filter(|entry| !is_attestation(entry)).collect();
-    let platform = |entry: &&ImageIndexEntry| {
-        let it = entry.platform.as_ref()?;
-        let (os, architecture) = (it.os.to_string(), it.architecture.to_string());
-        Some(Platform { os, architecture, variant: it.variant.clone() })
-    };
-    // An entry without a platform may run on any.
-    let mut platforms = images.iter().map(platform).collect::<Option<Vec<_>>>().unwrap_or_default();
+
+    // An entry without a platform may run on any, so the index then has no restriction.
+    let platforms: Option<Vec<_>> = images.iter().copied().map(platform_of).collect();
+    let mut platforms = platforms.unwrap_or_default();
     platforms.sort();
     platforms.dedup();
     if platforms.len() > MAX_PLATFORMS {
         platforms.clear();
     }
-    // A mirror may hold only the platforms that its nodes use.
-    let is_common =
-        |entry: &&&ImageIndexEntry| platform(entry).is_some_and(|it| it.architecture == "amd64");
-    let first = images.iter().find(is_common).or(images.first()).map(|entry| entry.digest.clone());
-    let members = images.iter().filter(|entry| is_sha256(&entry.digest));
-    let members =
-        members.map(|entry| Member { platform: platform(entry), digest: entry.digest.clone() });
-    // A part of the list would let two different images look equal.
-    let members = if images.len() > MAX_PLATFORMS { Vec::new() } else { members.collect() };
-    let first = first.filter(|digest| is_sha256(digest));
-    Manifest::Index { platforms, first, members, details: labels }
+
+    // Prefer the most common architecture, because a mirror may hold only the platforms that its
+    // nodes use.
+    let representative = images
+        .iter()
+        .find(|entry| platform_of(entry).is_some_and(|platform| platform.architecture == "amd64"))
+        .or(images.first())
+        .map(|entry| entry.digest.clone())
+        .filter(|digest| is_sha256(digest));
+
+    // Keep all members or none, because a part of the list could make two different images look
+    // equal.
+    let members = if images.len() > MAX_PLATFORMS {
+        Vec::new()
+    } else {
+        images
+            .iter()
+            .filter(|entry| is_sha256(&entry.digest))
+            .map(|entry| Member { platform: platform_of(entry), digest: entry.digest.clone() })
+            .collect()
+    };
+    Manifest::Index { platforms, representative, members, details: labels }
+}
+
+/// Whether an entry of an index holds build metadata, such as provenance, and not an image.
+fn is_attestation(entry: &ImageIndexEntry) -> bool {
+    let platform = entry.platform.as_ref();
+    let annotations = entry.annotations.as_ref();
+    platform.is_some_and(|platform| platform.os.to_string() == "unknown")
+        || annotations
+            .is_some_and(|annotations| annotations.contains_key("vnd.docker.reference.type"))
+}
+
+fn platform_of(entry: &ImageIndexEntry) -> Option<Platform> {
+    let platform = entry.platform.as_ref()?;
+    Some(Platform {
+        os: platform.os.to_string(),
+        architecture: platform.architecture.to_string(),
+        variant: platform.variant.clone(),
+    })
 }
 
 /// Validates a digest before it becomes part of a URL path.
 fn is_sha256(text: &str) -> bool {
-    text.strip_prefix("sha256:")
-        .is_some_and(|digits| digits.len() == 64 && digits.bytes().all(|b| b.is_ascii_hexdigit()))
+    text.strip_prefix("sha256:").is_some_and(|digits| {
+        digits.len() == 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit())
+    })
 }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use oci_client::secrets::RegistryAuth;
 use secrecy::{ExposeSecret as _, SecretString};
 use sha2::{Digest as _, Sha256};
 
@@ -34,6 +35,10 @@ impl PullCredential {
 
     pub(crate) fn password(&self) -> &str {
         self.password.expose_secret()
+    }
+
+    pub(crate) fn basic_auth(&self) -> RegistryAuth {
+        RegistryAuth::Basic(self.username().to_owned(), self.password().to_owned())
     }
 
     /// A hash that identifies the credential without containing it.

@@ -29,7 +29,8 @@ impl fmt::Display for Stage {
     }
 }
 
-/// A failed request. No variant means that the image is missing, and none quotes a response.
+/// A failed request. None of the variants means that the image is missing, and none quotes a
+/// response.
 #[derive(Debug, thiserror::Error)]
 pub enum RegistryError {
     /// The host asked for no more requests before `until`.
@@ -38,7 +39,7 @@ pub enum RegistryError {
         host: String,
         stage: Stage,
         until: Timestamp,
-        /// Whether a request was sent. It is not while an earlier delay lasts.
+        /// Whether a request was sent. None is sent while an earlier delay lasts.
         asked: bool,
         /// Whether the limit is that of the operator's address, which others may use up.
         anonymous: bool,
@@ -48,7 +49,8 @@ pub enum RegistryError {
     Denied { host: String, stage: Stage, status: u16 },
     /// The registry's token realm belongs to someone else. Nothing was sent to it.
     #[error(
-        "fetch a token for {host} at {realm}: that host does not belong to the registry; to send the pull secret there, add {realm} to allowHosts"
+        "fetch a token for {host} at {realm}: that host does not belong to the registry; to send \
+         the pull secret there, add {realm} to allowHosts"
     )]
     RealmRefused {
         host: String,
@@ -92,8 +94,9 @@ pub enum RegistryError {
 }
 
 impl RegistryError {
-    /// Whether Belay will never get this content, as when a proxy does not permit the host that stores
-    /// it. An image whose date is hidden has none; otherwise such a registry would allow no update.
+    /// Whether Belay will never get this content, as when a proxy does not permit the host that
+    /// stores it. Callers then treat an image's date or labels as absent. If they waited for them,
+    /// such a registry would never allow an update.
     pub fn hides_for_good(&self) -> bool {
         match self {
             Self::Denied { .. } | Self::RealmRefused { .. } | Self::NotAllowed { .. } => true,

@@ -15,14 +15,14 @@ use reqwest::Url;
 
 use super::{
     HostPolicy, Identity, Lookup, PullCredential, Refusal, RegistryError, Stage,
-    content::Contents,
+    content::ContentCache,
     error::TOO_LARGE,
     hosts::host_and_port,
     identity::Tokens,
     pace::FIRST_GAP,
     resolver::CheckedResolver,
     sessions::Sessions,
-    throttles::{Scope, Throttles},
+    throttles::{Bucket, DelayScope, Throttles},
 };
 use crate::{
     body::{self, BodyError},
@@ -35,8 +35,8 @@ use crate::{
 const MAX_REDIRECTS: u32 = 3;
 /// The delay after a 429 that names none.
 const DEFAULT_RETRY_AFTER: Duration = Duration::from_mins(1);
-/// How long one request may wait in all for its repetitions.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// How long one request may wait in total before its retries.
+const MAX_RETRY_WAIT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone)]
 pub struct Settings {
@@ -82,7 +82,7 @@ pub struct Registry {
     pub(super) tokens: Option<Tokens>,
     pub(super) hosts: Arc<HostPolicy>,
     throttles: Mutex<Throttles>,
-    pub(super) contents: Contents,
+    pub(super) contents: ContentCache,
     pub(super) sessions: Sessions,
     timeout: Duration,
     limit: usize,
@@ -94,7 +94,7 @@ pub struct Registry {
 pub struct Access {
     pub(crate) auth: RegistryAuth,
     /// The only scheme, host and port that `auth` is sent to.
-    pub(crate) at: Box<Url>,
+    pub(crate) issued_for: Box<Url>,
     /// The fingerprint of the credential whose rate limit applies.
     pub(crate) credential_id: Option<[u8; 32]>,
 }
@@ -103,7 +103,7 @@ impl Access {
     /// For the first request, whose challenge says how to authenticate.
     pub(super) fn anonymous(base: &Url, credential: Option<&PullCredential>) -> Self {
         let credential_id = credential.map(PullCredential::fingerprint);
-        Self { auth: RegistryAuth::Anonymous, at: base.clone().into(), credential_id }
+        Self { auth: RegistryAuth::Anonymous, issued_for: base.clone().into(), credential_id }
     }
 }
 
@@ -113,12 +113,14 @@ impl fmt::Debug for Access {
     }
 }
 
-pub(crate) struct Ask<'a> {
+pub(crate) struct RegistryRequest<'a> {
     pub(crate) stage: Stage,
     pub(crate) method: Method,
     pub(crate) url: Url,
+    /// The value of the `Accept` header. If it is empty, none is sent.
     pub(crate) accept: &'static str,
     pub(crate) access: &'a Access,
+    /// Whether redirects are followed.
     pub(crate) follow: bool,
 }
 
@@ -148,6 +150,7 @@ impl Registry {
             .transpose()?;
         let Settings { hosts, ca, timeout, limit, lookup, clock, proxy, credentials_file, .. } =
             settings;
+
         let hosts = Arc::new(hosts);
         let http = egress::builder(&ca, proxy.as_ref())?;
         let http = if proxy.is_some() { http } else { http.no_proxy() };
@@ -158,13 +161,14 @@ impl Registry {
             .pool_max_idle_per_host(2)
             .dns_resolver(Arc::new(resolver))
             .build()?;
+
         Ok(Self {
             http,
             credentials_file,
             tokens,
             hosts,
             throttles: Mutex::default(),
-            contents: Contents::default(),
+            contents: ContentCache::default(),
             sessions: Sessions::default(),
             timeout,
             limit,
@@ -193,39 +197,50 @@ impl Registry {
     }
 
     /// Sends a request and reads the response. A 429, or a 503 with `Retry-After`, is an error.
-    pub(crate) async fn ask(&self, mut ask: Ask<'_>) -> Result<Reply, RegistryError> {
-        let mut redirects = if ask.follow { MAX_REDIRECTS } else { 0 };
+    pub(crate) async fn request(
+        &self,
+        mut request: RegistryRequest<'_>,
+    ) -> Result<Reply, RegistryError> {
+        let mut redirects_left = if request.follow { MAX_REDIRECTS } else { 0 };
         loop {
-            let reply = self.send_in_turn(&ask).await?;
-            let next = (reply.headers.get(header::LOCATION))
-                .and_then(|location| ask.url.join(location.to_str().ok()?).ok())
-                .filter(|_| redirects > 0 && is_redirect(reply.status));
+            let reply = self.send_in_turn(&request).await?;
+            if redirects_left == 0 || !is_redirect(reply.status) {
+                return Ok(reply);
+            }
+
+            let location = reply.headers.get(header::LOCATION);
+            let next = location.and_then(|location| request.url.join(location.to_str().ok()?).ok());
             let Some(next) = next else { return Ok(reply) };
-            (ask.url, redirects) = (next, redirects - 1);
+            request.url = next;
+            redirects_left -= 1;
         }
     }
 
-    /// Obeys the host's rate limit. A list, and any request to a host that lists have slowed down,
-    /// is repeated after a short delay.
-    async fn send_in_turn(&self, ask: &Ask<'_>) -> Result<Reply, RegistryError> {
-        let (host, stage) = (name(&ask.url), ask.stage);
-        if let Err(why) = self.hosts.check_at(&ask.url, stage) {
+    /// Sends a request within the host's rate limit. If the host refuses a request for tags, or any
+    /// request while it is being paced, the request is repeated after a short delay.
+    async fn send_in_turn(&self, request: &RegistryRequest<'_>) -> Result<Reply, RegistryError> {
+        let host = host_name(&request.url);
+        let stage = request.stage;
+        if let Err(why) = self.hosts.check_at(&request.url, stage) {
             return Err(RegistryError::NotAllowed { host, stage, why });
         }
-        let (bucket, is_list) = ((host.clone(), ask.access.credential_id), stage == Stage::Tags);
+
+        let bucket = Bucket { host: host.clone(), credential_id: request.access.credential_id };
+        let is_list = stage == Stage::Tags;
         let scope = match stage {
-            Stage::Tags => Scope::Lists,
-            Stage::Manifest if ask.method == Method::GET => Scope::Pulls,
-            _ => Scope::All,
+            Stage::Tags => DelayScope::Lists,
+            Stage::Manifest if request.method == Method::GET => DelayScope::Pulls,
+            _ => DelayScope::All,
         };
-        let anonymous = ask.access.credential_id.is_none();
+        let anonymous = request.access.credential_id.is_none();
         let mut waited = Duration::ZERO;
+
         loop {
             let pace = self.throttles().pace(&bucket);
             if let Some(pace) = &pace {
-                pace.turn(is_list).await;
+                pace.wait_for_turn(is_list).await;
             }
-            if let Some(until) = self.throttles().closed(&bucket, scope, self.clock.now()) {
+            if let Some(until) = self.throttles().closed_until(&bucket, scope, self.clock.now()) {
                 return Err(RegistryError::Throttled {
                     host,
                     stage,
@@ -234,78 +249,75 @@ impl Registry {
                     anonymous,
                 });
             }
-            let reply = self.timed(&host, self.send(ask, &host)).await?;
+
+            let reply = self.timed(&host, self.send(request, &host)).await?;
             let now = self.clock.now();
-            let named = retry_after::of(&reply.headers, now);
-            let named = match reply.status {
+            let requested_wait = retry_after::of(&reply.headers, now);
+            let requested_wait = match reply.status {
                 StatusCode::TOO_MANY_REQUESTS => {
-                    named.or_else(|| retry_after::in_body(&reply.body, now))
+                    requested_wait.or_else(|| retry_after::in_body(&reply.body, now))
                 }
-                StatusCode::SERVICE_UNAVAILABLE if named.is_some() => named,
+                StatusCode::SERVICE_UNAVAILABLE if requested_wait.is_some() => requested_wait,
                 _ => {
-                    pace.inspect(|pace| pace.answered());
+                    if let Some(pace) = pace {
+                        pace.speed_up();
+                    }
                     return Ok(reply);
                 }
             };
+
             if is_list || pace.is_some() {
                 let pace = self.throttles().start_pace(&bucket);
                 if waited.is_zero() {
                     pace.slow_down();
                 }
-                let delay = named.unwrap_or(waited + FIRST_GAP);
+                let delay = requested_wait.unwrap_or(waited + FIRST_GAP);
                 waited += delay;
-                if waited <= PATIENCE {
+                if waited <= MAX_RETRY_WAIT {
                     pace.close_for(delay);
                     continue;
                 }
             }
-            let delayed = match scope {
+
+            let delayed_scope = match scope {
                 // Lists often have a lower limit of their own, unless the host names a delay.
-                Scope::Lists if named.is_none() => scope,
-                Scope::Pulls if reply.status == StatusCode::TOO_MANY_REQUESTS => scope,
-                _ => Scope::All,
+                DelayScope::Lists if requested_wait.is_none() => scope,
+                DelayScope::Pulls if reply.status == StatusCode::TOO_MANY_REQUESTS => scope,
+                _ => DelayScope::All,
             };
-            let until = after(now, named.unwrap_or(DEFAULT_RETRY_AFTER));
-            self.throttles().note(bucket, delayed, until, now);
+            let until = after(now, requested_wait.unwrap_or(DEFAULT_RETRY_AFTER));
+            self.throttles().delay(bucket, delayed_scope, until, now);
             return Err(RegistryError::Throttled { host, stage, until, asked: true, anonymous });
         }
     }
 
-    async fn send(&self, ask: &Ask<'_>, host: &str) -> Result<Reply, RegistryError> {
-        let Ask { stage, method, url, accept, access, .. } = ask;
-        let (stage, is_list) = (*stage, *stage == Stage::Tags);
-        let mut request = self.http.request(method.clone(), url.clone());
-        if !accept.is_empty() {
-            request = request.header(header::ACCEPT, *accept);
-        }
-        if is_list {
-            request = request.header(header::ACCEPT_ENCODING, "gzip");
-        }
-        // A redirect must not take the credential to another host, port or scheme.
-        let is_its_host = url.origin() == access.at.origin();
-        request = match &access.auth {
-            RegistryAuth::Bearer(token) if is_its_host => request.bearer_auth(token),
-            RegistryAuth::Basic(user, password) if is_its_host => {
-                request.basic_auth(user, Some(password))
-            }
-            _ => request,
-        };
-        let answer = request.send().await.map_err(|error| transport(host, stage, error))?;
-        let (head, body) = http::Response::<reqwest::Body>::from(answer).into_parts();
-        // Google describes each of up to 10,000 images in one page.
+    /// Sends one request, without checks, retries or redirects.
+    async fn send(
+        &self,
+        request: &RegistryRequest<'_>,
+        host: &str,
+    ) -> Result<Reply, RegistryError> {
+        let stage = request.stage;
+        let response =
+            self.build(request).send().await.map_err(|error| transport(host, stage, error))?;
+        let (head, body) = http::Response::<reqwest::Body>::from(response).into_parts();
+
+        // Google describes each of up to 10,000 images in one page of tags.
+        let is_list = stage == Stage::Tags;
         let limit = if is_list { self.limit.saturating_mul(2) } else { self.limit };
-        let encoding = head.headers.get(header::CONTENT_ENCODING).filter(|_| is_list);
+        let encoding = head.headers.get(header::CONTENT_ENCODING);
+        let is_compressed = is_list
+            && encoding.is_some_and(|encoding| encoding.as_bytes().eq_ignore_ascii_case(b"gzip"));
         let body = match body::read(body, limit).await {
-            Ok(body) if encoding.is_some_and(|it| it.as_bytes().eq_ignore_ascii_case(b"gzip")) => {
-                body::gunzip(&body, limit).map_err(|error| match error {
-                    BodyError::TooLarge => TOO_LARGE,
-                    BodyError::Broken(_) => "the answer cannot be decompressed",
-                })
-            }
+            Ok(body) if is_compressed => body::gunzip(&body, limit).map_err(|error| match error {
+                BodyError::TooLarge => TOO_LARGE,
+                BodyError::Broken(_) => "the answer cannot be decompressed",
+            }),
             Ok(body) => Ok(body),
             Err(BodyError::TooLarge) => Err(TOO_LARGE),
             Err(BodyError::Broken(error)) => return Err(transport(host, stage, error)),
         };
+
         let host = host.to_owned();
         let body = match body {
             Err(problem) if head.status.is_success() => {
@@ -315,13 +327,34 @@ impl Registry {
             body => body.unwrap_or_default(),
         };
         Ok(Reply {
-            url: url.clone(),
+            url: request.url.clone(),
             host,
             stage,
             status: head.status,
             headers: head.headers,
             body,
         })
+    }
+
+    fn build(&self, request: &RegistryRequest<'_>) -> reqwest::RequestBuilder {
+        let RegistryRequest { stage, method, url, accept, access, .. } = request;
+        let mut builder = self.http.request(method.clone(), url.clone());
+        if !accept.is_empty() {
+            builder = builder.header(header::ACCEPT, *accept);
+        }
+        if *stage == Stage::Tags {
+            builder = builder.header(header::ACCEPT_ENCODING, "gzip");
+        }
+
+        // A redirect must not take the credential to another host, port or scheme.
+        if url.origin() != access.issued_for.origin() {
+            return builder;
+        }
+        match &access.auth {
+            RegistryAuth::Bearer(token) => builder.bearer_auth(token),
+            RegistryAuth::Basic(user, password) => builder.basic_auth(user, Some(password)),
+            RegistryAuth::Anonymous => builder,
+        }
     }
 
     fn throttles(&self) -> std::sync::MutexGuard<'_, Throttles> {
@@ -343,7 +376,8 @@ impl Reply {
 
     /// Converts an unexpected status into an error.
     pub(crate) fn into_error(self) -> RegistryError {
-        let (host, stage, status) = (self.host, self.stage, self.status.as_u16());
+        let Self { host, stage, status, .. } = self;
+        let status = status.as_u16();
         match status {
             401 | 403 => RegistryError::Denied { host, stage, status },
             _ => RegistryError::Upstream { host, stage, status },
@@ -356,7 +390,7 @@ impl Reply {
 }
 
 /// Formats `HOST[:PORT]`, for messages and as the key of a rate limit.
-pub(crate) fn name(url: &Url) -> String {
+pub(crate) fn host_name(url: &Url) -> String {
     match host_and_port(url) {
         Some((host, port)) if url.port().is_some() => format!("{host}:{port}"),
         Some((host, _)) => host,

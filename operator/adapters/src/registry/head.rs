@@ -11,11 +11,11 @@ use tokio::time::Instant;
 use super::{
     Image, PullCredential, Registry, RegistryError, Stage,
     challenge::{self, Challenge},
-    exchange::{Access, Ask, Reply},
+    exchange::{Access, RegistryRequest, Reply},
     own::{Credentials, Tried, try_each},
     paging::PAGE,
     realm::has_same_owner,
-    sessions::Session,
+    sessions::RepositorySession,
 };
 
 /// Accepts all four media types. A registry returns a different digest if the client does not
@@ -75,7 +75,8 @@ impl Registry {
         self.with_credentials(image, credentials, find).await.map(Checked::from)
     }
 
-    /// The digest that a tag names. It keeps the token for the next poll, which then is one request.
+    /// Returns the digest that a tag names. The token is kept for the next poll, which then needs
+    /// only one request.
     ///
     /// # Errors
     /// As for [`Registry::check_with`].
@@ -87,25 +88,32 @@ impl Registry {
         let poll = |credential: Option<PullCredential>| async move {
             let credential = credential.as_ref();
             let session = self.sessions.take(image, credential);
-            let (known, page_size, started) = match session {
-                Some(Session { access, page_size, started }) => (Some(access), page_size, started),
+            let (cached_access, page_size, started) = match session {
+                Some(RepositorySession { access, page_size, started }) => {
+                    (Some(access), page_size, started)
+                }
                 None => (None, PAGE, Instant::now()),
             };
-            let head = self.timed(image.host(), self.exchange(image, credential, known)).await?;
+            let head = self
+                .timed(image.host(), self.authenticated_head(image, credential, cached_access))
+                .await?;
             let Head::Found { digest, access } = head else { return Ok(None) };
-            self.sessions.put(image, credential, Session { access, page_size, started });
+            self.sessions.put(image, credential, RepositorySession { access, page_size, started });
             Ok(Some(digest))
         };
         self.with_credentials(image, credentials, poll).await
     }
 
+    /// Like [`Registry::head`], but returns `None` for a missing image.
     async fn find(
         &self,
         image: &Image,
         credential: Option<PullCredential>,
     ) -> Result<Option<Head>, RegistryError> {
-        let head = self.head(image, credential.as_ref()).await?;
-        Ok(Some(head).filter(|head| !matches!(head, Head::Missing)))
+        match self.head(image, credential.as_ref()).await? {
+            Head::Missing => Ok(None),
+            head @ Head::Found { .. } => Ok(Some(head)),
+        }
     }
 
     /// Checks an image with one credential, or anonymously. It sends a HEAD and, if challenged,
@@ -116,17 +124,18 @@ impl Registry {
         image: &Image,
         credential: Option<&PullCredential>,
     ) -> Result<Head, RegistryError> {
-        self.timed(image.host(), self.exchange(image, credential, None)).await
+        self.timed(image.host(), self.authenticated_head(image, credential, None)).await
     }
 
-    async fn exchange(
+    /// Sends the HEAD, and authenticates if `cached_access` is missing or no longer accepted.
+    async fn authenticated_head(
         &self,
         image: &Image,
         credential: Option<&PullCredential>,
-        known: Option<Access>,
+        cached_access: Option<Access>,
     ) -> Result<Head, RegistryError> {
         let base = self.base(image.host(), Stage::Manifest)?;
-        let mut access = known.unwrap_or_else(|| Access::anonymous(&base, credential));
+        let mut access = cached_access.unwrap_or_else(|| Access::anonymous(&base, credential));
         let mut reply = self.probe(&base, image, &access).await?;
         // Some registries refuse an expired token without a challenge.
         if reply.status.is_client_error() && access.auth != RegistryAuth::Anonymous {
@@ -137,15 +146,16 @@ impl Registry {
             access = self.authenticate(&base, reply, image, credential).await?;
             reply = self.probe(&base, image, &access).await?;
         }
+
         if reply.status == StatusCode::NOT_FOUND {
             return Ok(Head::Missing);
         }
         let reply = reply.ok()?;
         let digest = match digest_of(&reply.headers) {
             Some(digest) => digest,
-            None => self.hash(&base, image, &access).await?,
+            None => self.compute_digest(&base, image, &access).await?,
         };
-        if image.digest().is_some_and(|asked| asked != digest) {
+        if image.digest().is_some_and(|requested| requested != digest) {
             return Err(reply.unreadable("the answer has another digest than was asked for"));
         }
         Ok(Head::Found { digest, access })
@@ -161,15 +171,12 @@ impl Registry {
     ) -> Result<Access, RegistryError> {
         let access = Access::anonymous(&reply.url, credential);
         // After a redirect to another owner's host, fetch only an anonymous token.
-        let credential = credential.filter(|_| has_same_owner(base, &reply.url));
+        let credential = if has_same_owner(base, &reply.url) { credential } else { None };
         let auth = match (challenge::of(&reply.headers), credential) {
-            (Challenge::Bearer { realm, service, scope }, _) => {
-                let challenge = (realm.as_str(), service.as_deref(), scope.as_deref());
-                self.token(&reply.url, challenge, image, credential).await?
+            (Challenge::Bearer(challenge), _) => {
+                self.token(&reply.url, &challenge, image, credential).await?
             }
-            (Challenge::Basic, Some(it)) => {
-                RegistryAuth::Basic(it.username().to_owned(), it.password().to_owned())
-            }
+            (Challenge::Basic, Some(credential)) => credential.basic_auth(),
             (Challenge::Basic, None) | (Challenge::None, _) => return Err(reply.into_error()),
         };
         Ok(Access { auth, ..access })
@@ -190,7 +197,7 @@ impl Registry {
     }
 
     /// Computes the digest from the manifest, for a registry that does not send it.
-    async fn hash(
+    async fn compute_digest(
         &self,
         base: &Url,
         image: &Image,
@@ -212,8 +219,17 @@ impl Registry {
         version: &str,
         access: &Access,
     ) -> Result<Reply, RegistryError> {
-        let (stage, url) = (Stage::Manifest, image.url(base, "manifests", version));
-        self.ask(Ask { stage, method, url, accept: MANIFESTS, access, follow: true }).await
+        let stage = Stage::Manifest;
+        let url = image.url(base, "manifests", version);
+        self.request(RegistryRequest {
+            stage,
+            method,
+            url,
+            accept: MANIFESTS,
+            access,
+            follow: true,
+        })
+        .await
     }
 }
 
@@ -221,9 +237,9 @@ impl Registry {
 fn digest_of(headers: &HeaderMap) -> Option<String> {
     let text = headers.get("docker-content-digest")?.to_str().ok()?.trim();
     let digits = text.strip_prefix("sha256:")?;
-    let good = digits.len() == 64
-        && digits.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b));
-    good.then(|| text.to_owned())
+    let is_valid =
+        digits.len() == 64 && digits.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+    is_valid.then(|| text.to_owned())
 }
 
 pub(crate) fn sha256(bytes: &[u8]) -> String {

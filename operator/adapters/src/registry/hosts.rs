@@ -19,7 +19,22 @@ use crate::credential_file;
 pub struct AllowedHost {
     host: String,
     port: u16,
+    /// Whether plain HTTP is allowed.
     plain: bool,
+}
+
+impl AllowedHost {
+    fn is(&self, host: &str, port: u16) -> bool {
+        self.host == host && self.port == port
+    }
+
+    /// Whether a closed policy that lists this host allows a request to `host` and `port`.
+    fn covers(&self, host: &str, port: u16, stage: Stage) -> bool {
+        let is_docker_hub =
+            self.host == "docker.io" && ["index.docker.io", "registry-1.docker.io"].contains(&host);
+        let is_same_endpoint = (self.host == host || is_docker_hub) && self.port == port;
+        is_same_endpoint || (stage == Stage::Token && same_owner(&self.host, host))
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -38,6 +53,7 @@ impl FromStr for AllowedHost {
         if rest.contains(['/', '@', '?', '#', '\\', '*']) {
             return Err(invalid());
         }
+
         // Requests go through the same URL parser, so every spelling of a host is normalized alike.
         let scheme = if plain { "http" } else { "https" };
         let url: Url = format!("{scheme}://{rest}").parse().map_err(|_| invalid())?;
@@ -61,7 +77,7 @@ pub enum Refusal {
     /// The policy is closed, and does not list the host.
     #[error("behind the proxy only named hosts are asked, and {host} is not named")]
     Unnamed { host: String },
-    /// The host is listed, but for the sake of a webhook.
+    /// The host is listed only because it receives notifications.
     #[error("{host} receives notifications, and is not named as a registry")]
     Notifications { host: String },
     /// The URL is not HTTP or HTTPS, or contains user information.
@@ -93,39 +109,39 @@ impl HostPolicy {
         Self { only: Some(registries), ..self }
     }
 
-    /// Closes the listed hosts that receive notifications, unless they are among `registries`. A tenant's
-    /// registry could otherwise name any path there as its token server, and read the answer.
+    /// Forbids the listed hosts that receive notifications, unless they are among `registries`. A
+    /// tenant's registry could otherwise name any path there as its token server, and read the
+    /// response.
     #[must_use]
     pub fn without_webhooks(self, webhooks: Vec<PathBuf>, registries: Vec<AllowedHost>) -> Self {
         Self { webhooks, registries, ..self }
     }
 
-    /// A Secret can change at any time, so its file is read for each request. The kubelet keeps it in memory.
+    /// Whether the URL's host is listed only because it receives notifications. A Secret can change
+    /// at any time, so its file is read for each request. That is fast, because the kubelet keeps
+    /// the file in memory.
     fn is_for_webhook(&self, url: &Url) -> bool {
-        let address =
+        let read_url =
             |file: &PathBuf| credential_file::read_blocking(file).ok()?.parse::<Url>().ok();
-        let mut webhooks = self.webhooks.iter().filter_map(address);
+        let mut webhooks = self.webhooks.iter().filter_map(read_url);
         self.lists_endpoint(url)
             && !lists(&self.registries, url)
             && webhooks.any(|webhook| host_and_port(&webhook) == host_and_port(url))
     }
 
-    /// Like [`HostPolicy::check`], for a request to a registry. It also enforces the list of a closed
-    /// policy. A token may come from anywhere in a listed registry's domain, because only that registry
-    /// can have named the realm.
+    /// Like [`HostPolicy::check`], for a request to a registry. It also enforces the list of a
+    /// closed policy. A token may come from anywhere in a listed registry's domain, because only
+    /// that registry can have named the realm.
     pub(crate) fn check_at(&self, url: &Url, stage: Stage) -> Result<(), Refusal> {
         self.check(url)?;
         let (host, port) = host_and_port(url).ok_or(Refusal::Form)?;
         if self.is_for_webhook(url) {
             return Err(Refusal::Notifications { host });
         }
+
         let Some(only) = &self.only else { return Ok(()) };
-        let is_listed = only.iter().chain(&self.allowed).any(|one| {
-            let is_hub = one.host == "docker.io"
-                && ["index.docker.io", "registry-1.docker.io"].contains(&&*host);
-            (one.host == host || is_hub) && one.port == port
-                || stage == Stage::Token && same_owner(&one.host, &host)
-        });
+        let is_listed =
+            only.iter().chain(&self.allowed).any(|listed| listed.covers(&host, port, stage));
         if is_listed { Ok(()) } else { Err(Refusal::Unnamed { host }) }
     }
 
@@ -136,17 +152,19 @@ impl HostPolicy {
             return Err(Refusal::Form);
         }
         let (host, port) = host_and_port(url).ok_or(Refusal::Form)?;
-        let named = self.allowed.iter().find(|it| it.host == host && it.port == port);
+
+        let listed = self.allowed.iter().find(|allowed| allowed.is(&host, port));
         match url.scheme() {
             "https" => {}
-            "http" if named.is_some_and(|it| it.plain) => {}
+            "http" if listed.is_some_and(|allowed| allowed.plain) => {}
             "http" => return Err(Refusal::Plain { host }),
             _ => return Err(Refusal::Form),
         }
-        if named.is_some() {
+
+        if listed.is_some() {
             return Ok(());
         }
-        if self.names(&host) {
+        if self.lists_host(&host) {
             // The resolver does not see the port, so without this check every port of the host's
             // private addresses would be open.
             return Err(Refusal::Port { host, port });
@@ -160,7 +178,7 @@ impl HostPolicy {
     /// Checks whether Belay may connect to an address that `host` resolved to.
     pub fn check_address(&self, host: &str, address: IpAddr) -> Result<(), Refusal> {
         let host = canonical(host);
-        if is_public(address) || self.names(&host) {
+        if is_public(address) || self.lists_host(&host) {
             return Ok(());
         }
         Err(Refusal::Address { host })
@@ -173,29 +191,20 @@ impl HostPolicy {
 
     /// Returns the URL scheme to use for the registry `HOST[:PORT]`.
     pub(crate) fn scheme(&self, registry: &str) -> &'static str {
-        let plain = |url: &Url| {
-            let host_and_port = host_and_port(url);
-            self.allowed.iter().any(|it| {
-                it.plain
-                    && host_and_port
-                        .as_ref()
-                        .is_some_and(|(host, port)| *host == it.host && *port == it.port)
-            })
-        };
-        match format!("http://{registry}").parse() {
-            Ok(url) if plain(&url) => "http",
-            _ => "https",
-        }
+        let url = format!("http://{registry}").parse::<Url>().ok();
+        let Some((host, port)) = url.as_ref().and_then(host_and_port) else { return "https" };
+        let is_plain = self.allowed.iter().any(|allowed| allowed.plain && allowed.is(&host, port));
+        if is_plain { "http" } else { "https" }
     }
 
-    fn names(&self, host: &str) -> bool {
-        self.allowed.iter().any(|it| it.host == host)
+    fn lists_host(&self, host: &str) -> bool {
+        self.allowed.iter().any(|allowed| allowed.host == host)
     }
 }
 
 fn lists(hosts: &[AllowedHost], url: &Url) -> bool {
     host_and_port(url)
-        .is_some_and(|(host, port)| hosts.iter().any(|it| it.host == host && it.port == port))
+        .is_some_and(|(host, port)| hosts.iter().any(|allowed| allowed.is(&host, port)))
 }
 
 /// Returns the URL's canonical host and its port.
@@ -205,9 +214,13 @@ pub(crate) fn host_and_port(url: &Url) -> Option<(String, u16)> {
 }
 
 /// Whether two hosts are equal or share a registrable domain. An IP address has no domain.
-pub(crate) fn same_owner(one: &str, other: &str) -> bool {
-    let domain = |host| psl::domain_str(host).filter(|_| address(host).is_none());
-    one == other || domain(one).is_some() && domain(one) == domain(other)
+pub(crate) fn same_owner(left: &str, right: &str) -> bool {
+    left == right || domain(left).is_some_and(|shared| domain(right) == Some(shared))
+}
+
+/// Returns the registrable domain of a host, such as `acme.co.uk`.
+fn domain(host: &str) -> Option<&str> {
+    if address(host).is_some() { None } else { psl::domain_str(host) }
 }
 
 /// Lowercases a host name and drops its trailing dot.
@@ -231,7 +244,7 @@ pub(crate) fn is_public(address: IpAddr) -> bool {
 
 fn is_public_v4(address: Ipv4Addr) -> bool {
     let [a, b, c, _] = address.octets();
-    let special = match (a, b, c) {
+    let is_special = match (a, b, c) {
         // Special-purpose ranges: "this network", IETF protocol assignments, 6to4 relays,
         // carrier-grade NAT and benchmarking.
         (0, ..) | (192, 0, 0) | (192, 88, 99) => true,
@@ -240,7 +253,7 @@ fn is_public_v4(address: Ipv4Addr) -> bool {
         _ => false,
     };
     // 224 and above are multicast and reserved.
-    !(special
+    !(is_special
         || a >= 224
         || address.is_loopback()
         || address.is_private()
@@ -249,9 +262,9 @@ fn is_public_v4(address: Ipv4Addr) -> bool {
 }
 
 fn is_public_v6(address: Ipv6Addr) -> bool {
+    // Judges the IPv4 address that two segments hold.
     let embedded = |high: u16, low: u16| {
-        let ([a, b], [c, d]) = (high.to_be_bytes(), low.to_be_bytes());
-        is_public_v4(Ipv4Addr::new(a, b, c, d))
+        is_public_v4(Ipv4Addr::from_bits(u32::from(high) << 16 | u32::from(low)))
     };
     match address.segments() {
         // The unspecified address, and IPv4-compatible and IPv4-mapped addresses.
@@ -299,7 +312,7 @@ mod tests {
     }
 
     fn policy(allowed: &[&str]) -> HostPolicy {
-        HostPolicy::new(allowed.iter().map(|it| it.parse().unwrap()))
+        HostPolicy::new(allowed.iter().map(|host| host.parse().unwrap()))
     }
 
     #[rstest]
@@ -377,7 +390,7 @@ mod tests {
     #[case::named_plain_port("http://registry.corp/", &["http://registry.corp"], "")]
     #[case::plain_other_port("http://registry.corp:81/", &["http://registry.corp"], "plain")]
     #[case::other_name("https://auth.corp/", &["registry.corp"], "")]
-    fn an_address_may_be_asked(
+    fn a_url_is_allowed_or_refused_with_a_reason(
         #[case] url: &str,
         #[case] allowed: &[&str],
         #[case] expected: &str,
@@ -400,13 +413,13 @@ mod tests {
     #[case("other.corp", "10.0.0.1", false)]
     #[case("localhost", "127.0.0.1", false)]
     #[case("ghcr.io", "8.8.8.8", true)]
-    fn an_address_behind_a_name_may_be_connected_to(
+    fn only_a_listed_name_may_resolve_to_a_private_address(
         #[case] host: &str,
         #[case] address: &str,
-        #[case] may: bool,
+        #[case] is_allowed: bool,
     ) {
         let policy = policy(&["registry.corp:5000"]);
-        assert_eq!(policy.check_address(host, address.parse().unwrap()).is_ok(), may);
+        assert_eq!(policy.check_address(host, address.parse().unwrap()).is_ok(), is_allowed);
     }
 
     #[rstest]
@@ -414,7 +427,7 @@ mod tests {
     #[case("https://registry.corp:5000", "registry.corp:5000")]
     #[case("http://registry.corp", "http://registry.corp:80")]
     #[case("[::1]:5000", "[::1]:5000")]
-    fn a_host_is_read(#[case] text: &str, #[case] printed: &str) {
+    fn an_allowed_host_is_parsed_with_its_default_port(#[case] text: &str, #[case] printed: &str) {
         assert_eq!(text.parse::<AllowedHost>().unwrap().to_string(), printed);
     }
 
@@ -426,7 +439,7 @@ mod tests {
     #[case("a@b")]
     #[case("a:99999")]
     #[case("ftp://a")]
-    fn what_is_no_host_is_refused(#[case] text: &str) {
+    fn an_invalid_host_is_refused(#[case] text: &str) {
         text.parse::<AllowedHost>().unwrap_err();
     }
 }

@@ -24,8 +24,8 @@ pub struct InvalidImage {
     problem: &'static str,
 }
 
-/// Nodes treat this name of Docker Hub like any other registry: it has its own pull secrets, and no implicit
-/// `library/`.
+/// Nodes treat this name of Docker Hub like any other registry: it has its own pull secrets, and no
+/// implicit `library/`.
 const HUB_HOST: &str = "registry-1.docker.io";
 
 impl Image {
@@ -44,6 +44,7 @@ impl Image {
         if registry.starts_with('[') {
             return Err(invalid("an IPv6 address as its host is not supported"));
         }
+
         Ok(Self {
             registry: registry.to_owned(),
             repository: repository.to_owned(),
@@ -64,7 +65,7 @@ impl Image {
         Self { registry: host.to_ascii_lowercase(), repository, upstream, ..self.clone() }
     }
 
-    /// The image of a valid tag in the same repository.
+    /// Returns the image with another tag in the same repository. The tag must be valid.
     #[must_use]
     pub fn with_tag(&self, tag: &str) -> Self {
         Self { version: tag.to_owned(), digest: None, ..self.clone() }
@@ -143,7 +144,7 @@ mod tests {
     #[case("registry-1.docker.io/a:1", "registry-1.docker.io", "registry-1.docker.io", "a", "1")]
     #[case("GHCR.io/acme/web:v1", "ghcr.io", "ghcr.io", "acme/web", "v1")]
     #[case("127.0.0.1:5000/web:v1", "127.0.0.1:5000", "127.0.0.1:5000", "web", "v1")]
-    fn an_image_is_taken_apart(
+    fn an_image_is_split_into_registry_repository_and_tag(
         #[case] text: &str,
         #[case] registry: &str,
         #[case] host: &str,
@@ -151,13 +152,13 @@ mod tests {
         #[case] version: &str,
     ) {
         let image = Image::parse(text).unwrap();
-        let found = (image.registry(), image.host(), image.repository(), image.version());
-        assert_eq!(found, (registry, host, repository, version));
+        let parts = (image.registry(), image.host(), image.repository(), image.version());
+        assert_eq!(parts, (registry, host, repository, version));
         assert_eq!(image.digest(), None);
     }
 
     #[test]
-    fn a_digest_counts_more_than_a_tag() {
+    fn a_digest_wins_over_a_tag() {
         let digest = format!("sha256:{}", "a".repeat(64));
         let image = Image::parse(&format!("ghcr.io/acme/web:v1@{digest}")).unwrap();
         assert_eq!((image.version(), image.digest()), (digest.as_str(), Some(digest.as_str())));
@@ -173,7 +174,7 @@ mod tests {
     #[case("user@ghcr.io/a")]
     #[case("https://ghcr.io/a")]
     #[case("[::1]:5000/web")]
-    fn what_is_no_image_is_refused(#[case] text: &str) {
+    fn an_invalid_image_is_refused(#[case] text: &str) {
         Image::parse(text).unwrap_err();
     }
 }

@@ -4,7 +4,7 @@
 //! kubelet treats a key's path as a plain prefix, so `ghcr.io/org` also matches `ghcr.io/org-evil`.
 //! Here the prefix must end at a slash.
 
-use k8s_openapi::api::core::v1::{LocalObjectReference, PodSpec, ServiceAccount};
+use k8s_openapi::api::core::v1::{PodSpec, ServiceAccount};
 
 use super::{Image, PullCredential, PullSecret};
 
@@ -27,7 +27,7 @@ impl Keyring {
                 None => index.push((key, vec![credential])),
             }
         }
-        index.sort_by(|(a, _), (b, _)| b.text.cmp(&a.text));
+        index.sort_by(|(left, _), (right, _)| right.text.cmp(&left.text));
         Self { index }
     }
 
@@ -35,29 +35,33 @@ impl Keyring {
     /// names none, they are those of its ServiceAccount, which admission would copy into the pod.
     /// Callers skip missing Secrets, as the kubelet does.
     pub fn secrets(pod: &PodSpec, account: Option<&ServiceAccount>) -> Vec<String> {
-        let named = |list: &Option<Vec<LocalObjectReference>>| list.clone().unwrap_or_default();
-        let mut list = named(&pod.image_pull_secrets);
-        if list.is_empty() {
-            list = account.map(|account| named(&account.image_pull_secrets)).unwrap_or_default();
+        let mut references = pod.image_pull_secrets.as_deref().unwrap_or_default();
+        if references.is_empty()
+            && let Some(account) = account
+        {
+            references = account.image_pull_secrets.as_deref().unwrap_or_default();
         }
-        list.into_iter().map(|it| it.name).filter(|name| !name.is_empty()).collect()
+        let names = references.iter().map(|reference| reference.name.clone());
+        names.filter(|name| !name.is_empty()).collect()
     }
 
     /// Returns the credentials to try for an image, in order. An empty list means anonymous access.
     pub fn lookup(&self, image: &Image) -> Vec<PullCredential> {
-        let (registry, path) = (image.registry(), format!("/{}", image.repository()));
-        let matching = |(key, _): &&(Key, _)| key.matches(registry, &path);
-        let found: Vec<_> = self
+        let registry = image.registry();
+        let path = format!("/{}", image.repository());
+        let matching: Vec<_> = self
             .index
             .iter()
-            .filter(matching)
+            .filter(|(key, _)| key.matches(registry, &path))
             .flat_map(|(_, credentials)| credentials.clone())
             .collect();
-        if found.is_empty() && matches!(registry, "docker.io" | "index.docker.io") {
+
+        // `docker login` writes this key for Docker Hub.
+        if matching.is_empty() && matches!(registry, "docker.io" | "index.docker.io") {
             let default = self.index.iter().find(|(key, _)| key.text == "index.docker.io");
             return default.map(|(_, credentials)| credentials.clone()).unwrap_or_default();
         }
-        found
+        matching
     }
 }
 
@@ -79,22 +83,24 @@ impl Key {
             Some(at) => rest.split_at(at),
             None => (rest, ""),
         };
+
         let authority = authority.rsplit_once('@').map_or(authority, |(_, host)| host);
         let authority = authority.to_ascii_lowercase();
-        let path = ["/v1/", "/v2/"]
-            .iter()
-            .find(|version| path.starts_with(**version))
-            .and_then(|_| path.get(3..))
-            .unwrap_or(path);
+
+        // The kubelet ignores a leading API version, as in `https://index.docker.io/v1/`.
+        let has_api_version = path.starts_with("/v1/") || path.starts_with("/v2/");
+        let path = if has_api_version { path.get("/v1".len()..).unwrap_or(path) } else { path };
         let path = if path == "/" { "" } else { path };
-        let good = |b: u8| b.is_ascii_graphic() && !matches!(b, b'[' | b']' | b'\\' | b'^' | b'`');
-        if authority.is_empty() || !authority.bytes().all(good) {
+
+        let is_valid = |byte: u8| byte.is_ascii_graphic() && !b"[]\\^`".contains(&byte);
+        if authority.is_empty() || !authority.bytes().all(is_valid) {
             return None;
         }
         let (host, port) = split_port(&authority);
-        if port.is_some_and(|port| !port.bytes().all(|b| b.is_ascii_digit())) {
+        if port.is_some_and(|port| !port.bytes().all(|byte| byte.is_ascii_digit())) {
             return None;
         }
+
         Some(Self {
             text: format!("{authority}{path}"),
             host: host.to_owned(),
@@ -107,11 +113,15 @@ impl Key {
         let (host, port) = split_port(registry);
         self.port.as_deref() == port
             && self.host.split('.').count() == host.split('.').count()
-            && self.host.split('.').zip(host.split('.')).all(|(glob, label)| fits(glob, label))
-            && self.covers(path)
+            && self
+                .host
+                .split('.')
+                .zip(host.split('.'))
+                .all(|(glob, label)| label_matches(glob, label))
+            && self.covers_path(path)
     }
 
-    fn covers(&self, path: &str) -> bool {
+    fn covers_path(&self, path: &str) -> bool {
         path.strip_prefix(self.path.as_str()).is_some_and(|rest| {
             rest.is_empty() || rest.starts_with('/') || self.path.ends_with('/')
         })
@@ -126,7 +136,7 @@ fn split_port(authority: &str) -> (&str, Option<&str>) {
 }
 
 /// Whether a DNS label matches a pattern in which `*` matches any text.
-fn fits(glob: &str, label: &str) -> bool {
+fn label_matches(glob: &str, label: &str) -> bool {
     let Some((head, mut rest)) = glob.split_once('*') else { return glob == label };
     let Some(mut label) = label.strip_prefix(head) else { return false };
     while let Some((part, after)) = rest.split_once('*') {
@@ -139,6 +149,7 @@ fn fits(glob: &str, label: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use k8s_openapi::api::core::v1::LocalObjectReference;
     use proptest::prelude::*;
     use rstest::rstest;
 
@@ -159,8 +170,8 @@ mod tests {
     }
 
     fn users(keyring: &Keyring, image: &str) -> String {
-        let found = keyring.lookup(&Image::parse(image).unwrap());
-        found.iter().map(PullCredential::username).collect::<Vec<_>>().join(" ")
+        let credentials = keyring.lookup(&Image::parse(image).unwrap());
+        credentials.iter().map(PullCredential::username).collect::<Vec<_>>().join(" ")
     }
 
     #[rstest]
@@ -206,9 +217,13 @@ mod tests {
     #[case::hub_path("docker.io/acme", "acme/web", true)]
     #[case::hub_registry_1("registry-1.docker.io", "nginx", false)]
     #[case::hub_is_no_other("https://index.docker.io/v1/", "ghcr.io/acme/web", false)]
-    fn a_key_serves_an_image(#[case] key: &str, #[case] image: &str, #[case] serves: bool) {
-        let found = users(&keyring(&[&[(key, "u")]]), image);
-        assert_eq!(found, if serves { "u" } else { "" });
+    fn a_key_matches_an_image_as_for_the_kubelet(
+        #[case] key: &str,
+        #[case] image: &str,
+        #[case] is_match: bool,
+    ) {
+        let users = users(&keyring(&[&[(key, "u")]]), image);
+        assert_eq!(users, if is_match { "u" } else { "" });
     }
 
     #[test]
@@ -223,13 +238,13 @@ mod tests {
     }
 
     #[test]
-    fn one_key_in_several_spellings_is_one_key() {
+    fn spellings_of_the_same_key_are_merged() {
         let keyring = keyring(&[&[("https://ghcr.io", "a")], &[("ghcr.io/v2/", "b")]]);
         assert_eq!(users(&keyring, "ghcr.io/acme/web"), "a b");
     }
 
     #[test]
-    fn the_default_registrys_key_helps_only_where_nothing_else_matches() {
+    fn docker_hubs_default_key_applies_only_if_no_other_matches() {
         let keyring = keyring(&[&[("https://index.docker.io/v1/", "hub"), ("docker.io/a", "a")]]);
         assert_eq!(users(&keyring, "a/web"), "a");
         assert_eq!(users(&keyring, "b/web"), "hub");
@@ -247,7 +262,7 @@ mod tests {
         #[case] expected: &[&str],
     ) {
         let list = |names: &[&str]| {
-            let names = names.iter().map(|it| LocalObjectReference { name: (*it).to_owned() });
+            let names = names.iter().map(|name| LocalObjectReference { name: (*name).to_owned() });
             Some(names.collect())
         };
         let pod = PodSpec { image_pull_secrets: list(pod), ..PodSpec::default() };
@@ -265,7 +280,7 @@ mod tests {
         }
 
         #[test]
-        fn a_host_without_a_glob_serves_no_other_host(
+        fn a_host_without_a_glob_matches_no_other_host(
             host in "[a-z]{1,8}(\\.[a-z]{1,8}){1,3}",
             other in "[a-z]{1,8}(\\.[a-z]{1,8}){1,3}",
         ) {

@@ -1,4 +1,5 @@
-//! Checks whether an image exists in a registry, reads its digest, platforms and date, and lists tags.
+//! Checks whether an image exists in a registry, reads its digest, platforms and date, and lists
+//! tags.
 //!
 //! - [`Keyring`] finds the credentials that a kubelet would use for an image.
 //! - [`HostPolicy`] decides which hosts may be contacted. A name is resolved once, and the

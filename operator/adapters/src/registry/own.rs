@@ -1,10 +1,12 @@
-//! Tries a pod's credentials in turn, and then the operator's. The caller decides who may use those.
+//! Tries a pod's credentials in turn, and then the operator's own. The caller decides which
+//! workloads may use the operator's.
 
 use futures::{FutureExt as _, Stream, StreamExt as _, stream};
 
 use super::{Image, Keyring, PullCredential, PullSecret, Registry, RegistryError};
 use crate::credential_file;
 
+/// Takes the place of a Secret's name in messages: "the pull secret of the operator".
 const NAME: &str = "of the operator (registry.credentials)";
 
 /// The credentials that a workload may use. Workloads with equal ones get the same responses.
@@ -16,12 +18,13 @@ pub struct Credentials {
     pub as_operator: bool,
 }
 
-/// The result of the credential that got furthest.
+/// The result of trying several credentials. A success wins over a 404, and a 404 over a denial.
 #[derive(Debug)]
 pub struct Tried<T> {
     /// `None` for 404.
     pub found: Result<Option<T>, RegistryError>,
-    /// The name of that credential's Secret; `None` if there was no credential.
+    /// The name of the Secret whose credential gave this result. It is `None` for an anonymous
+    /// request.
     pub secret: Option<String>,
 }
 
@@ -31,7 +34,8 @@ pub(super) async fn try_each<T, F: Future<Output = Result<Option<T>, RegistryErr
     mut credentials: impl Stream<Item = PullCredential> + Unpin,
     attempt: impl Fn(Option<PullCredential>) -> F,
 ) -> Tried<T> {
-    let (mut missing, mut denied) = (None, None);
+    let mut missing = None;
+    let mut denied = None;
     while let Some(credential) = credentials.next().await {
         let secret = Some(credential.secret().to_owned());
         let tried = Tried { found: attempt(Some(credential)).await, secret };
@@ -41,6 +45,7 @@ pub(super) async fn try_each<T, F: Future<Output = Result<Option<T>, RegistryErr
             _ => return tried,
         }
     }
+
     match missing.or(denied) {
         Some(tried) => tried,
         None => Tried { found: attempt(None).await, secret: None },
@@ -48,8 +53,9 @@ pub(super) async fn try_each<T, F: Future<Output = Result<Option<T>, RegistryErr
 }
 
 impl Registry {
-    /// Fetches a cloud token only after all other credentials have failed. Fails if one of the
-    /// operator's credentials is unavailable, unless the attempt succeeded without it.
+    /// Runs `attempt` with each credential that the workload may use. A cloud token is fetched only
+    /// after all other credentials have failed. If one of the operator's credentials is
+    /// unavailable, the result is an error, unless the attempt succeeded without it.
     pub(super) async fn with_credentials<
         T,
         F: Future<Output = Result<Option<T>, RegistryError>>,
@@ -60,25 +66,38 @@ impl Registry {
         attempt: impl Fn(Option<PullCredential>) -> F,
     ) -> Result<Tried<T>, String> {
         let Credentials { pod: mut credentials, as_operator } = credentials;
-        let mounted = if as_operator { self.mounted(image).await } else { Ok(Vec::new()) };
-        let mounted = mounted.map(|found| credentials.extend(found));
-        let mut identity = Ok(());
-        let token = async {
+        let mut file_problem = None;
+        if as_operator {
+            match self.mounted(image).await {
+                Ok(mounted) => credentials.extend(mounted),
+                Err(problem) => file_problem = Some(problem),
+            }
+        }
+
+        // This future runs only if the stream below is read to its end.
+        let mut identity_problem = None;
+        let cloud_token = async {
             let mut token = None;
-            if let Some(tokens) = self.tokens.as_ref().filter(|_| as_operator) {
-                identity = tokens.credential(self, image).await.map(|found| token = found);
+            if as_operator && let Some(tokens) = &self.tokens {
+                match tokens.credential(self, image).await {
+                    Ok(credential) => token = credential,
+                    Err(problem) => identity_problem = Some(problem),
+                }
             }
             stream::iter(token)
         };
-        let credentials = stream::iter(credentials).chain(token.flatten_stream()).boxed();
+        let credentials = stream::iter(credentials).chain(cloud_token.flatten_stream()).boxed();
         let tried = try_each(credentials, attempt).await;
-        if !matches!(tried.found, Ok(Some(_))) {
-            mounted.and(identity)?;
+
+        let has_succeeded = matches!(tried.found, Ok(Some(_)));
+        if !has_succeeded && let Some(problem) = file_problem.or(identity_problem) {
+            return Err(problem);
         }
         Ok(tried)
     }
 
-    /// Reads the file on every call, because its Secret may be rotated.
+    /// Returns the matching credentials from the operator's own file. It is read on every call,
+    /// because its Secret may be rotated.
     async fn mounted(&self, image: &Image) -> Result<Vec<PullCredential>, String> {
         let Some(path) = &self.credentials_file else { return Ok(Vec::new()) };
         let failed = |why: &str| format!("read the pull secret {NAME}: {why}");

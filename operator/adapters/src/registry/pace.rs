@@ -1,7 +1,9 @@
 //! Spaces the requests to a host that has refused a page of tags.
 //!
-//! Each refusal widens the gap between two requests, and each answer narrows it a little, so the rate
-//! stays near the host's limit. Image checks book their turn, and lists take the turns that are left.
+//! Some registries allow only a few requests a second, so a long list of tags would never finish at
+//! full speed. Each refusal widens the gap between two requests, and each response narrows it a
+//! little, so the rate stays near the host's limit. Image checks reserve their turn in advance.
+//! Lists take only the turns that are left, so that they cannot delay an update.
 
 use std::{
     sync::{Mutex, MutexGuard, PoisonError},
@@ -17,63 +19,69 @@ const MAX_GAP: Duration = Duration::from_secs(1);
 const MIN_GAP: Duration = Duration::from_millis(5);
 
 #[derive(Debug)]
-pub(super) struct Pace {
-    state: Mutex<State>,
+pub(super) struct HostPace {
+    state: Mutex<PaceState>,
     /// Lists queue here, so that none starves.
     lists: tokio::sync::Mutex<()>,
 }
 
 #[derive(Debug)]
-struct State {
+struct PaceState {
+    /// The time between two requests.
     gap: Duration,
-    /// The first turn that is not booked.
-    next: Instant,
+    /// The first turn that is not reserved.
+    next_turn: Instant,
     /// The end of the delay after a refusal.
-    opens: Instant,
+    closed_until: Instant,
 }
 
-impl Pace {
+impl HostPace {
     pub(super) fn new() -> Self {
         let now = Instant::now();
-        let state = State { gap: Duration::ZERO, next: now, opens: now };
+        let state = PaceState { gap: Duration::ZERO, next_turn: now, closed_until: now };
         Self { state: Mutex::new(state), lists: tokio::sync::Mutex::default() }
     }
 
     /// Whether the host has answered for long enough to be asked at full speed again.
     pub(super) fn is_over(&self) -> bool {
         let state = self.state();
-        state.gap < MIN_GAP && state.opens <= Instant::now()
+        state.gap < MIN_GAP && state.closed_until <= Instant::now()
     }
 
     /// Waits until a request may be sent.
-    pub(super) async fn turn(&self, is_list: bool) {
+    pub(super) async fn wait_for_turn(&self, is_list: bool) {
         let _queue = if is_list { Some(self.lists.lock().await) } else { None };
         loop {
-            let (turn, is_booked) = {
-                let (mut state, now) = (self.state(), Instant::now());
-                let turn = state.next.max(state.opens).max(now);
-                let is_booked = !is_list || turn == now;
-                if is_booked {
-                    state.next = turn + state.gap;
+            let (turn, is_reserved) = {
+                let mut state = self.state();
+                let now = Instant::now();
+                let turn = state.next_turn.max(state.closed_until).max(now);
+                let is_reserved = !is_list || turn == now;
+                if is_reserved {
+                    state.next_turn = turn + state.gap;
                 }
-                (turn, is_booked)
+                (turn, is_reserved)
             };
+
             #[expect(
                 clippy::disallowed_methods,
                 reason = "the pace of requests to a registry that throttles"
             )]
             sleep_until(turn).await;
-            if is_booked && self.state().opens <= turn {
+            // A refusal in the meantime may have closed the host beyond this turn.
+            if is_reserved && self.state().closed_until <= turn {
                 return;
             }
         }
     }
 
-    pub(super) fn answered(&self) {
+    /// Narrows the gap after a response.
+    pub(super) fn speed_up(&self) {
         let mut state = self.state();
         state.gap = state.gap * 99 / 100;
     }
 
+    /// Widens the gap after a refusal.
     pub(super) fn slow_down(&self) {
         let mut state = self.state();
         state.gap = (state.gap * 5 / 4).clamp(FIRST_GAP, MAX_GAP);
@@ -82,10 +90,10 @@ impl Pace {
     /// Lets no request start for a short time.
     pub(super) fn close_for(&self, delay: Duration) {
         let mut state = self.state();
-        state.opens = state.opens.max(Instant::now() + delay);
+        state.closed_until = state.closed_until.max(Instant::now() + delay);
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, PaceState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -96,16 +104,18 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn image_checks_go_before_lists_that_already_wait() {
-        let (pace, order) = (Pace::new(), Mutex::new(Vec::new()));
+        let pace = HostPace::new();
+        let order = Mutex::new(Vec::new());
         pace.slow_down();
         pace.close_for(Duration::from_secs(1));
         let start = Instant::now();
         let ask = async |name, is_list| {
             for _ in 0..2 {
-                pace.turn(is_list).await;
+                pace.wait_for_turn(is_list).await;
                 order.lock().unwrap().push((name, start.elapsed().as_millis()));
             }
         };
+
         tokio::join!(ask("web", true), ask("api", true), ask("check", false));
         let (names, times): (Vec<_>, Vec<_>) = order.into_inner().unwrap().into_iter().unzip();
         assert_eq!(names, ["check", "check", "web", "api", "web", "api"]);
@@ -115,19 +125,24 @@ mod tests {
     /// The host is nginx with `rate=5r/s` and no burst.
     #[tokio::test(start_paused = true)]
     async fn thirty_pages_at_five_a_second_are_rarely_refused() {
-        let (pace, start) = (Pace::new(), Instant::now());
-        let (mut free, mut pages, mut refused) = (start, 0, 0);
+        let pace = HostPace::new();
+        let start = Instant::now();
+        let mut accepts_from = start;
+        let mut pages = 0;
+        let mut refused = 0;
         while pages < 30 {
-            pace.turn(true).await;
-            if Instant::now() < free {
+            pace.wait_for_turn(true).await;
+            if Instant::now() < accepts_from {
                 refused += 1;
                 pace.slow_down();
                 pace.close_for(Duration::from_secs(1));
             } else {
-                (free, pages) = (Instant::now() + Duration::from_millis(200), pages + 1);
-                pace.answered();
+                accepts_from = Instant::now() + Duration::from_millis(200);
+                pages += 1;
+                pace.speed_up();
             }
         }
+
         assert_eq!((refused, start.elapsed().as_secs()), (2, 8));
     }
 }

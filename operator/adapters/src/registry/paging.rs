@@ -1,4 +1,8 @@
-//! Finds the next page of a list of tags. Few registries page as the OCI specification says.
+//! Finds the next page of a list of tags.
+//!
+//! A list that silently ends early would hide the newest versions, and few registries page as the
+//! OCI specification says. Some send a wrong `Link` header or none, and some ignore the parameter
+//! `last`. This module either finds the rest of the list or reports it as incomplete.
 
 use std::{
     borrow::Cow,
@@ -22,7 +26,7 @@ const MAX_LINK: usize = 4_096;
 
 #[derive(Deserialize)]
 #[expect(clippy::zero_sized_map_values, reason = "the JSON has an object, not a list")]
-pub(super) struct Page<'a> {
+pub(super) struct TagPage<'a> {
     /// Null in a repository without tags. A response without this field is malformed.
     #[serde(borrow, deserialize_with = "nullable")]
     pub(super) tags: Vec<Text<'a>>,
@@ -38,33 +42,41 @@ fn nullable<'de: 'a, 'a, D: Deserializer<'de>>(from: D) -> Result<Vec<Text<'a>>,
     Option::deserialize(from).map(Option::unwrap_or_default)
 }
 
-/// Why the current page was asked for.
+/// Why the current page was requested.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Asked {
-    /// It is the first, or a link named it.
-    Plainly,
-    /// The page before it was full, and its tags had this hash.
-    AsGuess(u64),
+enum PageReason {
+    /// It is the first page, or a link named it.
+    FirstOrLinked,
+    /// The page before it was full but had no link. Its tags had this hash.
+    AfterFullPage(u64),
     /// The registry ignores `last`, so it was asked for all tags at once.
     Unpaged,
 }
 
-/// The way through one list.
+/// The progress through the pages of one list.
 pub(super) struct Paging {
     /// The list's address, without parameters for paging.
     list: Url,
     pub(super) size: usize,
-    asked: Asked,
+    reason: PageReason,
+    /// The URLs that were requested, to detect a loop.
     seen: HashSet<String>,
+    /// The total size of the pages so far.
     bytes: usize,
     hasher: RandomState,
 }
 
 impl Paging {
-    /// Also returns the address of the first page.
+    /// Starts a list with pages of `size` tags. Also returns the URL of the first page.
     pub(super) fn start(list: Url, size: usize) -> (Self, Url) {
-        let (asked, seen, hasher) = (Asked::Plainly, HashSet::new(), RandomState::new());
-        let mut paging = Self { list, size, asked, seen, bytes: 0, hasher };
+        let mut paging = Self {
+            list,
+            size,
+            reason: PageReason::FirstOrLinked,
+            seen: HashSet::new(),
+            bytes: 0,
+            hasher: RandomState::new(),
+        };
         let first = paging.first();
         paging.seen.insert(first.to_string());
         (paging, first)
@@ -80,18 +92,20 @@ impl Paging {
         first
     }
 
-    /// The address of the page after `reply`; `None` if the list is complete.
+    /// Returns the URL of the page after `reply`, or `None` if the list is complete. An error says
+    /// why the list is incomplete.
     pub(super) fn next(
         &mut self,
         reply: &Reply,
-        page: &Page<'_>,
+        page: &TagPage<'_>,
     ) -> Result<Option<Url>, &'static str> {
-        let asked = std::mem::replace(&mut self.asked, Asked::Plainly);
+        let reason = std::mem::replace(&mut self.reason, PageReason::FirstOrLinked);
         let next = match next_link(&reply.headers)? {
             Some(link) => Some(self.linked(reply, link)?),
-            None => self.unlinked(page, asked)?,
+            None => self.unlinked(page, reason)?,
         };
         let Some(next) = next else { return Ok(None) };
+
         self.bytes += reply.body.len();
         if self.bytes > MAX_BYTES || self.seen.len() >= MAX_PAGES {
             return Err("the list is longer than 1,000 pages or 32 MiB");
@@ -102,15 +116,17 @@ impl Paging {
         Ok(Some(next))
     }
 
-    /// Takes only a link's query. Artifactory leaves a part of the path out, and Nexus adds one or
-    /// loses the port.
+    /// Returns the URL for a `Link`. Only the link's query is used, because Artifactory leaves out
+    /// a part of the path, and Nexus adds one or loses the port.
     fn linked(&self, reply: &Reply, link: &str) -> Result<Url, &'static str> {
         let target = reply.url.join(link).map_err(|_| BAD_LINK)?;
         if target.query().is_none() {
-            let is_here = target.origin() == reply.url.origin();
-            let elsewhere = "its Link header leads to another host, so the list is incomplete";
-            return if is_here { Ok(target) } else { Err(elsewhere) };
+            if target.origin() != reply.url.origin() {
+                return Err("its Link header leads to another host, so the list is incomplete");
+            }
+            return Ok(target);
         }
+
         let mut next = reply.url.clone();
         next.set_query(target.query());
         // A mirror needs `ns` with each page.
@@ -122,10 +138,16 @@ impl Paging {
         Ok(next)
     }
 
-    /// A `Link` is optional, so a full page may have a successor.
-    fn unlinked(&mut self, page: &Page<'_>, asked: Asked) -> Result<Option<Url>, &'static str> {
+    /// Returns the URL of the page after one without a `Link`. That header is optional, so a full
+    /// page may have a successor.
+    fn unlinked(
+        &mut self,
+        page: &TagPage<'_>,
+        reason: PageReason,
+    ) -> Result<Option<Url>, &'static str> {
         let count = page.tags.len();
         if let Some(images) = &page.manifest {
+            // This is Google. If it may have cut the list, ask once more for its largest page.
             if count.max(images.len()) < self.size {
                 return Ok(None);
             }
@@ -137,25 +159,32 @@ impl Paging {
             }
             return Ok(Some(self.first()));
         }
-        if asked == Asked::Unpaged {
+
+        if reason == PageReason::Unpaged {
             let is_whole = count >= self.size;
             return if is_whole { Ok(None) } else { Err("it has no way to ask for a second page") };
         }
-        let ([.., Text(last), _], true) = (&page.tags[..], count == self.size) else {
+
+        if count != self.size {
             return Ok(None);
-        };
-        // Some registries send the same tags in another order each time.
+        }
+        let [.., Text(second_to_last), _] = &page.tags[..] else { return Ok(None) };
+
+        // The same page again means that the registry ignores `last`. The hash ignores the order,
+        // because some registries send the same tags in another order each time.
         let hashes = page.tags.iter().map(|Text(tag)| self.hasher.hash_one(tag));
         let hash = hashes.fold(0, u64::wrapping_add);
-        if asked == Asked::AsGuess(hash) {
-            self.asked = Asked::Unpaged;
+        if reason == PageReason::AfterFullPage(hash) {
+            self.reason = PageReason::Unpaged;
             return Ok(Some(self.list.clone()));
         }
-        self.asked = Asked::AsGuess(hash);
+
+        self.reason = PageReason::AfterFullPage(hash);
         // The pages overlap by one tag: asked for what follows its very last tag,
         // go-containerregistry starts again with the first.
         let mut next = self.first();
-        next.query_pairs_mut().append_pair("last", &belay_api::limits::clip(last, MAX_LINK));
+        next.query_pairs_mut()
+            .append_pair("last", &belay_api::limits::clip(second_to_last, MAX_LINK));
         Ok(Some(next))
     }
 }
@@ -172,11 +201,12 @@ fn next_link(headers: &HeaderMap) -> Result<Option<&str>, &'static str> {
         }
         for link in links {
             let (target, parameters) = link.split_once('>').ok_or(BAD_LINK)?;
-            let mut parameters = parameters.split([';', ',']).filter_map(|one| one.split_once('='));
+            let mut parameters =
+                parameters.split([';', ',']).filter_map(|parameter| parameter.split_once('='));
             let is_next = parameters.any(|(name, relations)| {
                 let mut relations = relations.split(['"', ' ']);
                 name.trim().eq_ignore_ascii_case("rel")
-                    && relations.any(|one| one.eq_ignore_ascii_case("next"))
+                    && relations.any(|relation| relation.eq_ignore_ascii_case("next"))
             });
             if is_next {
                 return Ok(Some(target));

@@ -46,7 +46,8 @@ impl PullSecret {
     /// [`UnreadableSecret`], which never quotes the content.
     pub fn read(secret: &Secret) -> Result<Self, UnreadableSecret> {
         let name = secret.metadata.name.clone().unwrap_or_default();
-        let data = |key: &str| Some(&secret.data.as_ref()?.get(key)?.0).filter(|it| !it.is_empty());
+        let data =
+            |key: &str| Some(&secret.data.as_ref()?.get(key)?.0).filter(|bytes| !bytes.is_empty());
         let kind = secret.type_.as_deref().unwrap_or_default();
         let entries = match kind {
             "kubernetes.io/dockerconfigjson" => {
@@ -69,13 +70,13 @@ impl PullSecret {
     ) -> Result<Self, UnreadableSecret> {
         let unreadable = |problem| UnreadableSecret { secret: name.to_owned(), problem };
         let entries = entries.map_err(unreadable)?;
-        let mut found = Vec::new();
+        let mut credentials = Vec::new();
         for (key, entry) in entries {
-            if let Some((username, password)) = self::entry(entry).map_err(unreadable)? {
-                found.push((key, PullCredential::new(name, username, password)));
+            if let Some((username, password)) = read_entry(entry).map_err(unreadable)? {
+                credentials.push((key, PullCredential::new(name, username, password)));
             }
         }
-        Ok(Self { entries: found })
+        Ok(Self { entries: credentials })
     }
 }
 
@@ -92,6 +93,7 @@ fn config_json(bytes: &[u8]) -> Result<Map<String, Value>, &'static str> {
     struct Config {
         auths: Option<Map<String, Value>>,
     }
+
     let Object(config): Object<Config> = serde_json::from_slice(bytes).map_err(|_| NO_JSON)?;
     Ok(config.auths.unwrap_or_default())
 }
@@ -102,13 +104,14 @@ fn config(bytes: &[u8]) -> Result<Map<String, Value>, &'static str> {
 
 /// Returns an entry's user name and password, or `None` if it has neither, as with a credential
 /// helper.
-fn entry(entry: Value) -> Result<Option<(String, String)>, &'static str> {
+fn read_entry(entry: Value) -> Result<Option<(String, String)>, &'static str> {
     #[derive(Deserialize, Default)]
     struct Entry {
         username: Option<String>,
         password: Option<String>,
         auth: Option<String>,
     }
+
     let entry: Option<Object<Entry>> =
         serde_json::from_value(entry).map_err(|_| "expected text in each entry")?;
     let Entry { username, password, auth } = entry.unwrap_or_default().0;
@@ -116,7 +119,11 @@ fn entry(entry: Value) -> Result<Option<(String, String)>, &'static str> {
         Some(auth) => decode(&auth)?,
         None => (username.unwrap_or_default(), password.unwrap_or_default()),
     };
-    Ok((!username.is_empty() || !password.is_empty()).then_some((username, password)))
+    if username.is_empty() && password.is_empty() {
+        Ok(None)
+    } else {
+        Ok(Some((username, password)))
+    }
 }
 
 fn decode(auth: &str) -> Result<(String, String), &'static str> {
@@ -152,12 +159,11 @@ mod tests {
         secret("kubernetes.io/dockerconfigjson", ".dockerconfigjson", text)
     }
 
-    fn found(secret: &Secret) -> Result<Vec<(String, String, String)>, UnreadableSecret> {
+    fn entries_of(secret: &Secret) -> Result<Vec<(String, String, String)>, UnreadableSecret> {
         let secret = PullSecret::read(secret)?;
-        let entries = secret
-            .entries
-            .iter()
-            .map(|(key, it)| (key.clone(), it.username().to_owned(), it.password().to_owned()));
+        let entries = secret.entries.iter().map(|(key, credential)| {
+            (key.clone(), credential.username().to_owned(), credential.password().to_owned())
+        });
         Ok(entries.collect())
     }
 
@@ -185,10 +191,10 @@ mod tests {
             .into_iter()
             .map(|(user, pass)| ("ghcr.io".to_owned(), user.to_owned(), pass.to_owned()))
             .collect();
-        assert_eq!(found(&json(&text)).unwrap(), expected);
+        assert_eq!(entries_of(&json(&text)).unwrap(), expected);
         let old = format!(r#"{{"ghcr.io":{entry}}}"#);
         let old = secret("kubernetes.io/dockercfg", ".dockercfg", &old);
-        assert_eq!(found(&old).unwrap(), expected);
+        assert_eq!(entries_of(&old).unwrap(), expected);
     }
 
     #[rstest]
@@ -201,10 +207,10 @@ mod tests {
     #[case(r#"{"auths":{"a":{"auth":"aHVudGVyMg=="}}}"#)]
     #[case(r#"{"auths":{"a":{"auth":"//8="}}}"#)]
     fn a_secret_that_cannot_be_read_is_named_and_not_quoted(#[case] text: &str) {
-        let error = found(&json(text)).unwrap_err();
+        let error = entries_of(&json(text)).unwrap_err();
         assert_eq!(error.secret(), "pull");
-        let words = format!("{error} {error:?}");
-        assert!(!words.contains("hunter2"), "{words}");
+        let printed = format!("{error} {error:?}");
+        assert!(!printed.contains("hunter2"), "{printed}");
     }
 
     #[test]
@@ -213,13 +219,13 @@ mod tests {
         let other = secret("Opaque", ".dockerconfigjson", text);
         let wrong_key = secret("kubernetes.io/dockercfg", ".dockerconfigjson", text);
         for secret in [other, wrong_key, json(""), json("{}"), json(r#"{"auths":null}"#)] {
-            assert_eq!(found(&secret).unwrap(), []);
+            assert_eq!(entries_of(&secret).unwrap(), []);
         }
         PullSecret::read(&json(" ")).unwrap_err();
     }
 
     #[test]
-    fn nothing_of_it_is_printed() {
+    fn debug_output_contains_no_credential() {
         let text = r#"{"auths":{"ghcr.io":{"username":"robot","password":"hunter2"}}}"#;
         let secret = PullSecret::read(&json(text)).unwrap();
         let text = format!("{secret:?} {:?}", secret.entries[0].1);

@@ -1,4 +1,7 @@
-//! Validates token realms. The registry chooses the realm, and the credential is sent there.
+//! Decides whether a token may be fetched from the realm that a registry names.
+//!
+//! The registry chooses the realm, and Belay sends the credential there. A faulty or hostile
+//! response could otherwise hand a pull secret to any host.
 
 use reqwest::Url;
 
@@ -7,28 +10,37 @@ use super::{
     hosts::{host_and_port, same_owner},
 };
 
+/// Why no token is fetched from a realm.
+#[derive(Debug)]
+pub(crate) enum RealmError {
+    /// The realm does not belong to the registry, so it must not get the credential.
+    OtherOwner,
+    /// The host policy forbids the realm.
+    NotAllowed(Refusal),
+}
+
 /// Checks the realm that a registry names against the host policy. To receive a credential, the
 /// realm must also be on the registry's host, in its registrable domain, or listed in the
 /// configuration. An anonymous request has nothing to leak, so any allowed host will do.
-///
-/// # Errors
-/// `None` if the realm belongs to someone else, otherwise the host policy's refusal.
 pub(crate) fn check(
     hosts: &HostPolicy,
     registry: &Url,
     realm: &Url,
     has_credential: bool,
-) -> Result<(), Option<Refusal>> {
+) -> Result<(), RealmError> {
     if has_credential && !has_same_owner(registry, realm) && !hosts.lists_endpoint(realm) {
-        return Err(None);
+        return Err(RealmError::OtherOwner);
     }
-    hosts.check(realm).map_err(Some)
+    hosts.check(realm).map_err(RealmError::NotAllowed)
 }
 
 pub(crate) fn has_same_owner(registry: &Url, realm: &Url) -> bool {
-    host_and_port(registry)
-        .zip(host_and_port(realm))
-        .is_some_and(|(one, other)| same_owner(&one.0, &other.0))
+    match (host_and_port(registry), host_and_port(realm)) {
+        (Some((registry_host, _)), Some((realm_host, _))) => {
+            same_owner(&registry_host, &realm_host)
+        }
+        _ => false,
+    }
 }
 
 #[cfg(test)]
@@ -59,15 +71,15 @@ mod tests {
     #[case::named_other_port("https://registry.corp:5000", "https://auth.other/token", false)]
     #[case::named_plain("http://registry.corp:5001", "http://registry.corp:5001/token", true)]
     #[case::plain_is_for_one_port("http://registry.corp:5001", "http://registry.corp:80/t", false)]
-    fn a_realm_is_the_registrys_own_or_one_that_is_named(
+    fn a_credential_goes_only_to_the_registrys_own_or_a_listed_realm(
         #[case] registry: &str,
         #[case] realm: &str,
-        #[case] good: bool,
+        #[case] is_allowed: bool,
     ) {
         let named = ["registry.corp:5000", "http://registry.corp:5001", "auth.other:444"];
-        let hosts = HostPolicy::new(named.iter().map(|it| it.parse().unwrap()));
-        let found = check(&hosts, &registry.parse().unwrap(), &realm.parse().unwrap(), true);
-        assert_eq!(found.is_ok(), good, "{found:?}");
+        let hosts = HostPolicy::new(named.iter().map(|host| host.parse().unwrap()));
+        let result = check(&hosts, &registry.parse().unwrap(), &realm.parse().unwrap(), true);
+        assert_eq!(result.is_ok(), is_allowed, "{result:?}");
     }
 
     #[rstest]
@@ -76,9 +88,9 @@ mod tests {
     #[case("https://127.0.0.1/token", false)]
     fn without_a_credential_any_public_host_may_give_the_token(
         #[case] realm: Url,
-        #[case] good: bool,
+        #[case] is_allowed: bool,
     ) {
         let registry = "https://lscr.io".parse().unwrap();
-        assert_eq!(check(&HostPolicy::default(), &registry, &realm, false).is_ok(), good);
+        assert_eq!(check(&HostPolicy::default(), &registry, &realm, false).is_ok(), is_allowed);
     }
 }

@@ -22,8 +22,8 @@ impl Lookup {
     /// The system's resolver.
     pub fn system() -> Self {
         Self::of(|name| async move {
-            let found = tokio::net::lookup_host((name, 0)).await?;
-            Ok(found.map(|address| address.ip()).collect())
+            let resolved = tokio::net::lookup_host((name, 0)).await?;
+            Ok(resolved.map(|address| address.ip()).collect())
         })
     }
 
@@ -51,11 +51,12 @@ pub(crate) struct CheckedResolver {
 
 impl Resolve for CheckedResolver {
     fn resolve(&self, name: Name) -> Resolving {
-        let (hosts, found) = (self.hosts.clone(), (self.lookup.0)(name.as_str().to_owned()));
+        let hosts = self.hosts.clone();
+        let resolved = (self.lookup.0)(name.as_str().to_owned());
         let is_proxy = self.proxy.as_deref() == Some(name.as_str());
         Box::pin(async move {
             let mut addresses = Vec::new();
-            for address in found.await? {
+            for address in resolved.await? {
                 // One forbidden address fails the lookup, because the connector may pick any of
                 // them.
                 if !is_proxy {

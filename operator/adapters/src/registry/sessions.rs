@@ -10,43 +10,57 @@ use tokio::time::Instant;
 
 use super::{Access, Image, PullCredential};
 
-/// A token may outlive the revocation of its password, so that must be shown again now and then.
+/// A token may stay valid after its password was revoked. Sessions expire, so that the registry
+/// checks the password again.
 const LIFETIME: Duration = Duration::from_mins(10);
 
-/// A host, a repository and a credential's fingerprint, so that no tenant gets another's token.
-type Key = (String, String, Option<[u8; 32]>);
+/// Identifies a session. It includes the credential, so that no tenant gets another's token.
+#[derive(PartialEq, Eq, Hash)]
+struct SessionKey {
+    host: String,
+    repository: String,
+    credential_id: Option<[u8; 32]>,
+}
 
-pub(super) struct Session {
+pub(super) struct RepositorySession {
     pub(super) access: Access,
     pub(super) page_size: usize,
     pub(super) started: Instant,
 }
 
 #[derive(Default)]
-pub(super) struct Sessions(Mutex<HashMap<Key, Session>>);
+pub(super) struct Sessions(Mutex<HashMap<SessionKey, RepositorySession>>);
 
 impl Sessions {
-    /// Only a poll that succeeds puts the session back.
+    /// Removes a session and returns it. Only a poll that succeeds puts it back.
     pub(super) fn take(
         &self,
         image: &Image,
         credential: Option<&PullCredential>,
-    ) -> Option<Session> {
-        self.live().remove(&key(image, credential))
+    ) -> Option<RepositorySession> {
+        self.unexpired().remove(&key(image, credential))
     }
 
-    pub(super) fn put(&self, image: &Image, credential: Option<&PullCredential>, session: Session) {
-        self.live().insert(key(image, credential), session);
+    pub(super) fn put(
+        &self,
+        image: &Image,
+        credential: Option<&PullCredential>,
+        session: RepositorySession,
+    ) {
+        self.unexpired().insert(key(image, credential), session);
     }
 
-    fn live(&self) -> MutexGuard<'_, HashMap<Key, Session>> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        all.retain(|_, session| session.started.elapsed() < LIFETIME);
-        all
+    fn unexpired(&self) -> MutexGuard<'_, HashMap<SessionKey, RepositorySession>> {
+        let mut sessions = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        sessions.retain(|_, session| session.started.elapsed() < LIFETIME);
+        sessions
     }
 }
 
-fn key(image: &Image, credential: Option<&PullCredential>) -> Key {
-    let fingerprint = credential.map(PullCredential::fingerprint);
-    (image.host().to_owned(), image.repository().to_owned(), fingerprint)
+fn key(image: &Image, credential: Option<&PullCredential>) -> SessionKey {
+    SessionKey {
+        host: image.host().to_owned(),
+        repository: image.repository().to_owned(),
+        credential_id: credential.map(PullCredential::fingerprint),
+    }
 }

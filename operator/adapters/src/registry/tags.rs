@@ -10,16 +10,16 @@ use tokio::time::{Instant, sleep_until};
 
 use super::{
     Access, Image, PullCredential, Registry, RegistryError, Stage,
-    exchange::{Ask, Reply, name},
+    exchange::{RegistryRequest, Reply, host_name},
     own::{Credentials, Tried},
-    paging::{PAGE, Page, Paging, Text},
-    sessions::Session,
+    paging::{PAGE, Paging, TagPage, Text},
+    sessions::RepositorySession,
 };
 use crate::{clock::between, object::Object};
 
 const STAGE: Stage = Stage::Tags;
 const TIMEOUT: Duration = Duration::from_mins(5);
-/// A list that has begun waits this long for a host's delay to end, rather than start again.
+/// If a later page is throttled, the list waits up to this long instead of starting again.
 const MAX_PAUSE: Duration = Duration::from_mins(2);
 
 impl Registry {
@@ -38,8 +38,10 @@ impl Registry {
         let list = |credential: Option<PullCredential>| async move {
             let pages = self.list(image, credential.as_ref(), filters);
             tokio::time::timeout(TIMEOUT, pages).await.unwrap_or_else(|_| {
-                let (host, seconds) = (image.host().to_owned(), TIMEOUT.as_secs());
-                Err(RegistryError::Deadline { host, seconds })
+                Err(RegistryError::Deadline {
+                    host: image.host().to_owned(),
+                    seconds: TIMEOUT.as_secs(),
+                })
             })
         };
         self.with_credentials(image, credentials, list).await
@@ -52,20 +54,24 @@ impl Registry {
         filters: &[TagFilter],
     ) -> Result<Option<Vec<Versions>>, RegistryError> {
         let base = self.base(image.host(), STAGE)?;
-        let mut session = self.sessions.take(image, credential).unwrap_or_else(|| Session {
-            access: Access::anonymous(&base, credential),
-            page_size: PAGE,
-            started: Instant::now(),
-        });
+        let mut session =
+            self.sessions.take(image, credential).unwrap_or_else(|| RepositorySession {
+                access: Access::anonymous(&base, credential),
+                page_size: PAGE,
+                started: Instant::now(),
+            });
         let (mut paging, mut url) =
             Paging::start(image.url(&base, "tags", "list"), session.page_size);
         let mut shortlists: Vec<_> = filters.iter().map(Shortlist::new).collect();
         let incomplete =
-            |problem| RegistryError::Unreadable { host: name(&base), stage: STAGE, problem };
+            |problem| RegistryError::Unreadable { host: host_name(&base), stage: STAGE, problem };
+
         loop {
             let access = &mut session.access;
             let mut reply = self.page(&base, &url, image, credential, access).await;
-            if let Some(pause) = self.pause(&reply).filter(|_| !paging.is_at_start()) {
+            if let Some(pause) = self.pause(&reply)
+                && !paging.is_at_start()
+            {
                 #[expect(
                     clippy::disallowed_methods,
                     reason = "the wait that a throttled page asks for"
@@ -73,14 +79,17 @@ impl Registry {
                 sleep_until(Instant::now() + pause).await;
                 reply = self.page(&base, &url, image, credential, access).await;
             }
+
             let reply = reply?;
             if reply.status == StatusCode::NOT_FOUND && paging.is_at_start() {
                 return Ok(None);
             }
             let reply = reply.ok()?;
-            let Ok(Object(page)) = serde_json::from_slice::<Object<Page<'_>>>(&reply.body) else {
+            let Ok(Object(page)) = serde_json::from_slice::<Object<TagPage<'_>>>(&reply.body)
+            else {
                 return Err(incomplete("the answer is no list of tags"));
             };
+
             for chunk in page.tags.chunks(PAGE) {
                 for shortlist in &mut shortlists {
                     for Text(tag) in chunk {
@@ -90,10 +99,16 @@ impl Registry {
                 // Some registries send all tags at once, and reconciles share this thread.
                 tokio::task::yield_now().await;
             }
+
             let Some(next) = paging.next(&reply, &page).map_err(incomplete)? else { break };
             url = next;
         }
-        self.sessions.put(image, credential, Session { page_size: paging.size, ..session });
+
+        self.sessions.put(
+            image,
+            credential,
+            RepositorySession { page_size: paging.size, ..session },
+        );
         Ok(Some(shortlists.into_iter().map(Shortlist::finish).collect()))
     }
 
@@ -102,10 +117,12 @@ impl Registry {
         let Err(RegistryError::Throttled { until, .. }) = reply else { return None };
         // The margin covers the difference between the clock and the timer.
         let margin = Duration::from_millis(100);
-        Some(between(self.clock.now(), *until) + margin).filter(|pause| *pause <= MAX_PAUSE)
+        let pause = between(self.clock.now(), *until) + margin;
+        if pause <= MAX_PAUSE { Some(pause) } else { None }
     }
 
-    /// Any page may be challenged, because a token can expire at any time.
+    /// Reads one page, and authenticates if necessary. Any page may need that, because a token can
+    /// expire at any time.
     async fn page(
         &self,
         base: &Url,
@@ -125,6 +142,7 @@ impl Registry {
             *access = Access::anonymous(base, credential);
             reply = self.get_page(url, access).await?;
         }
+
         if reply.status != StatusCode::UNAUTHORIZED {
             return Ok(reply);
         }
@@ -133,7 +151,14 @@ impl Registry {
     }
 
     async fn get_page(&self, url: &Url, access: &Access) -> Result<Reply, RegistryError> {
-        let (stage, method, accept) = (STAGE, Method::GET, "application/json");
-        self.ask(Ask { stage, method, url: url.clone(), accept, access, follow: true }).await
+        self.request(RegistryRequest {
+            stage: STAGE,
+            method: Method::GET,
+            url: url.clone(),
+            accept: "application/json",
+            access,
+            follow: true,
+        })
+        .await
     }
 }

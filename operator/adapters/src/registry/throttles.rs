@@ -4,18 +4,24 @@ use std::{collections::HashMap, sync::Arc};
 
 use jiff::Timestamp;
 
-use super::pace::Pace;
+use super::pace::HostPace;
 
-/// A host and a credential's fingerprint. Rate limits apply per account, or per IP address for
-/// anonymous requests.
-pub(super) type Bucket = (String, Option<[u8; 32]>);
+/// The requests that share a rate limit. A host counts them for each account, or for each IP
+/// address if they are anonymous.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) struct Bucket {
+    pub(super) host: String,
+    /// The fingerprint of the credential.
+    pub(super) credential_id: Option<[u8; 32]>,
+}
 
 /// The requests that a delay is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) enum Scope {
+pub(super) enum DelayScope {
     All,
     Lists,
-    /// GETs of manifests. Docker Hub counts only these, and answers the rest when they are used up.
+    /// GETs of manifests. Docker Hub counts only these, and still serves other requests when they
+    /// are used up.
     Pulls,
 }
 
@@ -26,24 +32,30 @@ const MAX_ENTRIES: usize = 10_000;
 #[derive(Debug, Default)]
 pub(super) struct Throttles {
     /// Each entry expires within a day.
-    until: HashMap<(Bucket, Scope), Timestamp>,
-    paces: HashMap<Bucket, Arc<Pace>>,
+    until: HashMap<(Bucket, DelayScope), Timestamp>,
+    paces: HashMap<Bucket, Arc<HostPace>>,
 }
 
 impl Throttles {
     /// Returns the end of the delay, if the host must not be called now.
-    pub(super) fn closed(
+    pub(super) fn closed_until(
         &self,
         bucket: &Bucket,
-        scope: Scope,
+        scope: DelayScope,
         now: Timestamp,
     ) -> Option<Timestamp> {
         let until = |scope| self.until.get(&(bucket.clone(), scope)).copied();
-        until(Scope::All).max(until(scope)).filter(|until| now < *until)
+        until(DelayScope::All).max(until(scope)).filter(|until| now < *until)
     }
 
     /// Records a delay.
-    pub(super) fn note(&mut self, bucket: Bucket, scope: Scope, until: Timestamp, now: Timestamp) {
+    pub(super) fn delay(
+        &mut self,
+        bucket: Bucket,
+        scope: DelayScope,
+        until: Timestamp,
+        now: Timestamp,
+    ) {
         if self.until.len() >= MAX_ENTRIES {
             self.until.retain(|_, until| now < *until);
         }
@@ -53,15 +65,15 @@ impl Throttles {
         }
     }
 
-    /// The pace of a host that has refused a page lately.
-    pub(super) fn pace(&self, bucket: &Bucket) -> Option<Arc<Pace>> {
+    /// Returns the pace of a host that has recently refused a page.
+    pub(super) fn pace(&self, bucket: &Bucket) -> Option<Arc<HostPace>> {
         self.paces.get(bucket).filter(|pace| !pace.is_over()).cloned()
     }
 
-    pub(super) fn start_pace(&mut self, bucket: &Bucket) -> Arc<Pace> {
+    pub(super) fn start_pace(&mut self, bucket: &Bucket) -> Arc<HostPace> {
         if self.paces.len() >= MAX_ENTRIES {
             self.paces.clear();
         }
-        self.paces.entry(bucket.clone()).or_insert_with(|| Arc::new(Pace::new())).clone()
+        self.paces.entry(bucket.clone()).or_insert_with(|| Arc::new(HostPace::new())).clone()
     }
 }

@@ -7,8 +7,9 @@ use serde::Deserialize;
 
 use super::{
     Access, Image, PullCredential, Registry, RegistryError, Stage,
-    exchange::{Ask, name},
-    realm,
+    challenge::BearerChallenge,
+    exchange::{RegistryRequest, host_name},
+    realm::{self, RealmError},
 };
 use crate::object::Object;
 
@@ -21,56 +22,72 @@ impl Registry {
     pub(crate) async fn token(
         &self,
         registry: &Url,
-        challenge: (&str, Option<&str>, Option<&str>),
+        challenge: &BearerChallenge,
         image: &Image,
         credential: Option<&PullCredential>,
     ) -> Result<RegistryAuth, RegistryError> {
-        let (stage, host) = (Stage::Token, name(registry));
-        let (realm, service, scope) = challenge;
-        let Ok(mut url) = realm.parse::<Url>() else {
+        let stage = Stage::Token;
+        let host = host_name(registry);
+        let Ok(mut url) = challenge.realm.parse::<Url>() else {
             let problem = "its challenge has no valid token realm";
             return Err(RegistryError::Unreadable { host, stage, problem });
         };
-        realm::check(&self.hosts, registry, &url, credential.is_some()).map_err(
-            |why| match why {
-                Some(why) => RegistryError::NotAllowed { host: name(&url), stage, why },
-                None => RegistryError::RealmRefused { host, realm: name(&url) },
-            },
-        )?;
-        {
-            let mut query = url.query_pairs_mut();
-            if let Some(service) = service {
-                query.append_pair("service", service);
+        match realm::check(&self.hosts, registry, &url, credential.is_some()) {
+            Ok(()) => {}
+            Err(RealmError::NotAllowed(why)) => {
+                return Err(RegistryError::NotAllowed { host: host_name(&url), stage, why });
             }
-            // A redirect may have changed the repository's name.
-            let path = registry.path().strip_prefix("/v2/").and_then(|path| {
-                path.rsplit_once("/manifests/").or_else(|| path.rsplit_once("/tags/list"))
-            });
-            let repository = path.map_or(image.repository(), |(repository, _)| repository);
-            // The token must never grant more than reading this repository. So of the challenge's
-            // scope, only the action that Azure requires for a list counts.
-            let resource = format!("repository:{repository}:");
-            let scopes = scope.unwrap_or_default().split(' ');
-            let mut actions =
-                scopes.filter_map(|one| one.strip_prefix(&resource)).flat_map(|all| all.split(','));
-            let more =
-                if actions.any(|one| one == "metadata_read") { ",metadata_read" } else { "" };
-            query.append_pair("scope", &format!("{resource}pull{more}"));
+            Err(RealmError::OtherOwner) => {
+                return Err(RegistryError::RealmRefused { host, realm: host_name(&url) });
+            }
         }
-        let auth = match credential {
-            Some(it) => RegistryAuth::Basic(it.username().to_owned(), it.password().to_owned()),
-            None => RegistryAuth::Anonymous,
+
+        if let Some(service) = &challenge.service {
+            url.query_pairs_mut().append_pair("service", service);
+        }
+        // A redirect may have changed the repository's name.
+        let repository = repository_in(registry).unwrap_or(image.repository());
+        url.query_pairs_mut().append_pair("scope", &read_only_scope(repository, challenge));
+
+        let access = Access {
+            auth: credential.map_or(RegistryAuth::Anonymous, PullCredential::basic_auth),
+            issued_for: url.clone().into(),
+            credential_id: credential.map(PullCredential::fingerprint),
         };
-        let credential_id = credential.map(PullCredential::fingerprint);
-        let method = Method::GET;
-        let access = Access { auth, at: url.clone().into(), credential_id };
-        let ask = Ask { stage, method, url, accept: "", access: &access, follow: false };
-        let reply = self.ask(ask).await?.ok()?;
+        let request = RegistryRequest {
+            stage,
+            method: Method::GET,
+            url,
+            accept: "",
+            access: &access,
+            follow: false,
+        };
+        let reply = self.request(request).await?.ok()?;
         match read(&reply.body) {
             Some(token) => Ok(RegistryAuth::Bearer(token)),
             None => Err(reply.unreadable("the answer holds no token")),
         }
     }
+}
+
+/// Returns the repository in the URL of a manifest or of a list of tags.
+fn repository_in(url: &Url) -> Option<&str> {
+    let path = url.path().strip_prefix("/v2/")?;
+    let (repository, _) =
+        path.rsplit_once("/manifests/").or_else(|| path.rsplit_once("/tags/list"))?;
+    Some(repository)
+}
+
+/// Returns the scope to ask for. The token must never grant more than reading this repository, so
+/// the challenge's scope is ignored, except for the action that Azure requires for a list of tags.
+fn read_only_scope(repository: &str, challenge: &BearerChallenge) -> String {
+    let resource = format!("repository:{repository}:");
+    let scopes = challenge.scope.as_deref().unwrap_or_default().split(' ');
+    let needs_metadata = scopes
+        .filter_map(|scope| scope.strip_prefix(&resource))
+        .flat_map(|actions| actions.split(','))
+        .any(|action| action == "metadata_read");
+    if needs_metadata { format!("{resource}pull,metadata_read") } else { format!("{resource}pull") }
 }
 
 fn read(body: &[u8]) -> Option<String> {
@@ -81,9 +98,9 @@ fn read(body: &[u8]) -> Option<String> {
     }
     let Object(Body { token, access_token }) = serde_json::from_slice(body).ok()?;
     let token = token.filter(|token| !token.is_empty()).or(access_token)?;
-    let good =
-        (1..=MAX_TOKEN_BYTES).contains(&token.len()) && token.bytes().all(|b| b.is_ascii_graphic());
-    good.then_some(token)
+    let is_valid = (1..=MAX_TOKEN_BYTES).contains(&token.len())
+        && token.bytes().all(|byte| byte.is_ascii_graphic());
+    is_valid.then_some(token)
 }
 
 #[cfg(test)]
@@ -106,7 +123,7 @@ mod tests {
     #[case("", None)]
     #[case("[]", None)]
     #[case(r#"["a"]"#, None)]
-    fn a_token_is_read(#[case] body: &str, #[case] token: Option<&str>) {
+    fn only_a_valid_token_is_read_from_a_response(#[case] body: &str, #[case] token: Option<&str>) {
         assert_eq!(read(body.as_bytes()).as_deref(), token);
     }
 }

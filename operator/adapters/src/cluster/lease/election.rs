@@ -43,14 +43,14 @@ pub struct LeaseSettings {
     pub holder: String,
     /// The lease duration, in whole seconds. The leader renews three times per duration.
     pub duration: Duration,
-    /// What the holder tells the Lease's readers about itself.
+    /// The annotations with which the holder describes itself to readers of the Lease.
     pub annotations: BTreeMap<String, String>,
 }
 
 /// A running leader election. Dropping it leaves the Lease to expire.
 #[derive(Debug)]
 pub struct Election {
-    lead: Leadership,
+    leadership: Leadership,
     stop: oneshot::Sender<()>,
     task: JoinSet<Result<(), WriteError>>,
 }
@@ -58,45 +58,60 @@ pub struct Election {
 impl Election {
     /// Spawns the election on the current runtime. Failed requests are logged and retried.
     pub fn start(client: Client, clock: Clock, settings: LeaseSettings) -> Self {
-        let (role, lead) = watch::channel(Role::Unknown);
+        let (role, role_receiver) = watch::channel(Role::Unknown);
         let (stop, stopped) = oneshot::channel();
         let sender = Sender::new(client, clock.clone(), settings.duration / 3);
+        let candidate = Candidate { sender, clock, settings, role, other_holder: None };
+
         let mut task = JoinSet::new();
-        task.spawn(Candidate { sender, clock, settings, role, other_holder: None }.run(stopped));
-        Self { lead: Leadership(lead), stop, task }
+        task.spawn(candidate.run(stopped));
+        Self { leadership: Leadership(role_receiver), stop, task }
     }
 
     pub fn lead(&self) -> Leadership {
-        self.lead.clone()
+        self.leadership.clone()
     }
 
     /// Releases the Lease, so that a successor need not wait for it to expire.
     pub async fn release(mut self) -> Result<(), WriteError> {
         drop(self.stop);
-        self.task.join_next().await.and_then(Result::ok).unwrap_or(Ok(()))
+        match self.task.join_next().await {
+            Some(Ok(released)) => released,
+            // The task has panicked or was cancelled, so the Lease is left to expire.
+            Some(Err(_)) | None => Ok(()),
+        }
     }
 }
 
+/// The task that takes part in the election for this process.
 struct Candidate {
     sender: Sender,
     clock: Clock,
     settings: LeaseSettings,
     role: watch::Sender<Role>,
-    /// The resourceVersion at which another holder was last seen, and when that holder's term ends.
-    other_holder: Option<(Option<String>, Instant)>,
+    other_holder: Option<OtherHolder>,
+}
+
+/// The term of another process that holds the Lease.
+struct OtherHolder {
+    /// The Lease's resourceVersion when this process last saw it change.
+    resource_version: Option<String>,
+    term_ends: Instant,
 }
 
 impl Candidate {
     async fn run(mut self, mut stopped: oneshot::Receiver<()>) -> Result<(), WriteError> {
         loop {
-            let (begun, renewal) = (Instant::now(), self.settings.duration / 3);
-            let mut wait = LEASE_RETRY.min(renewal);
+            let started = Instant::now();
+            let renew_interval = self.settings.duration / 3;
+            let mut wait = LEASE_RETRY.min(renew_interval);
+
             // Never cancel a renewal: it could reach the server after the Lease is released.
             match self.campaign().await {
                 Ok(role) => {
                     self.role.send_replace(role.clone());
                     match role {
-                        Role::Leader { .. } => wait = renewal,
+                        Role::Leader { .. } => wait = renew_interval,
                         Role::Replaced { .. } => return Ok(()),
                         Role::Unknown | Role::Standby => {}
                     }
@@ -106,45 +121,58 @@ impl Candidate {
                     "without its Lease the operator writes nothing; it tries again"
                 ),
             }
-            if tokio::time::timeout_at(begun + wait, &mut stopped).await.is_ok() {
+
+            let is_stopped = tokio::time::timeout_at(started + wait, &mut stopped).await.is_ok();
+            if is_stopped {
                 self.role.send_replace(Role::Standby);
-                return match self.read().await?.and_then(|lease| released(lease, &self.settings)) {
-                    Some(lease) => self.write(&lease).await,
-                    None => Ok(()),
-                };
+                return self.release().await;
             }
         }
     }
 
+    /// Removes this process from the Lease, if it is the holder.
+    async fn release(&self) -> Result<(), WriteError> {
+        match self.read().await?.and_then(|lease| released(lease, &self.settings)) {
+            Some(lease) => self.write(&lease).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Reads the Lease, and acquires or renews it unless another holder's term is still running.
     async fn campaign(&mut self) -> Result<Role, WriteError> {
         let metadata =
             ObjectMeta { name: Some(self.settings.name.clone()), ..ObjectMeta::default() };
         let lease = self.read().await?.unwrap_or(Lease { metadata, spec: None });
-        let (spec, version) =
-            (lease.spec.clone().unwrap_or_default(), &lease.metadata.resource_version);
+        let spec = lease.spec.clone().unwrap_or_default();
+        let version = &lease.metadata.resource_version;
         let now = Instant::now();
-        match spec
+
+        let other_identity = spec
             .holder_identity
-            .filter(|holder| !holder.is_empty() && *holder != self.settings.holder)
-        {
+            .filter(|holder| !holder.is_empty() && *holder != self.settings.holder);
+        let has_changed =
+            self.other_holder.as_ref().is_none_or(|other| other.resource_version != *version);
+        match other_identity {
             Some(by) if matches!(*self.role.borrow(), Role::Leader { .. }) => {
                 return Ok(Role::Replaced { by });
             }
-            Some(_) if self.other_holder.as_ref().is_none_or(|(seen, _)| seen != version) => {
+            Some(_) if has_changed => {
                 let seconds =
                     spec.lease_duration_seconds.and_then(|seconds| u64::try_from(seconds).ok());
-                self.other_holder = Some((
-                    version.clone(),
-                    now + seconds.map_or(self.settings.duration, Duration::from_secs),
-                ));
+                let duration = seconds.map_or(self.settings.duration, Duration::from_secs);
+                self.other_holder = Some(OtherHolder {
+                    resource_version: version.clone(),
+                    term_ends: now + duration,
+                });
             }
             None if version.is_some() => self.other_holder = None,
             // The Lease is unchanged, or was deleted and its holder may not know yet.
             _ => {}
         }
-        if self.other_holder.as_ref().is_some_and(|(_, over)| now < *over) {
+        if self.other_holder.as_ref().is_some_and(|other| now < other.term_ends) {
             return Ok(Role::Standby);
         }
+
         self.write(&renewed(&lease, &self.settings, self.clock.now())).await?;
         // Keep the last fifth of the term for requests that are still in flight.
         Ok(Role::Leader { until: now + self.settings.duration * 4 / 5 })
@@ -157,7 +185,8 @@ impl Candidate {
     /// Creates the Lease, or replaces it if it has not changed since it was read.
     async fn write(&self, lease: &Lease) -> Result<(), WriteError> {
         let LeaseSettings { namespace, name, .. } = &self.settings;
-        let (path, params) = (path::<Lease>(namespace), PostParams::default());
+        let path = path::<Lease>(namespace);
+        let params = PostParams::default();
         let request =
             serde_json::to_vec(lease).map_err(request::Error::SerializeBody).and_then(|body| {
                 match lease.metadata.resource_version {
@@ -165,10 +194,9 @@ impl Candidate {
                     None => path.create(&params, body),
                 }
             });
-        self.sender
-            .send::<Lease>(&format!("write Lease {namespace}/{name}"), request)
-            .await
-            .map(drop)
+
+        self.sender.send::<Lease>(&format!("write Lease {namespace}/{name}"), request).await?;
+        Ok(())
     }
 }
 
@@ -176,6 +204,7 @@ impl Candidate {
 fn renewed(lease: &Lease, settings: &LeaseSettings, now: Timestamp) -> Lease {
     let mut lease = lease.clone();
     lease.metadata.annotations.get_or_insert_default().extend(settings.annotations.clone());
+
     let spec = lease.spec.get_or_insert_with(LeaseSpec::default);
     if spec.holder_identity.as_ref() != Some(&settings.holder) {
         let before = spec.lease_transitions;
@@ -183,6 +212,7 @@ fn renewed(lease: &Lease, settings: &LeaseSettings, now: Timestamp) -> Lease {
         spec.acquire_time = Some(MicroTime(now));
         spec.holder_identity = Some(settings.holder.clone());
     }
+
     let seconds = settings.duration.as_secs();
     spec.lease_duration_seconds = Some(i32::try_from(seconds).unwrap_or(i32::MAX));
     spec.renew_time = Some(MicroTime(now));
@@ -195,6 +225,7 @@ fn released(mut lease: Lease, settings: &LeaseSettings) -> Option<Lease> {
     if spec.holder_identity.as_ref() != Some(&settings.holder) {
         return None;
     }
+
     spec.holder_identity = None;
     spec.renew_time = None;
     spec.acquire_time = None;
@@ -240,21 +271,24 @@ mod tests {
         json!({ "holderIdentity": "pod-1", "acquireTime": BEFORE, "leaseTransitions": 3 }),
         json!([NOW, 4])
     )]
-    #[case::let_go(json!({ "leaseTransitions": 3 }), json!([NOW, 4]))]
-    fn a_renewal_takes_over_and_counts(#[case] spec: Value, #[case] expected: Value) {
+    #[case::released(json!({ "leaseTransitions": 3 }), json!([NOW, 4]))]
+    fn a_renewal_takes_the_lease_and_counts_a_change_of_holder(
+        #[case] spec: Value,
+        #[case] expected: Value,
+    ) {
         let renewed = renewed(&lease(&spec), &settings(), now());
-        let found = serde_json::to_value(&renewed).unwrap();
-        let spec = &found["spec"];
+        let actual = serde_json::to_value(&renewed).unwrap();
+        let spec = &actual["spec"];
         assert_eq!(json!([spec["acquireTime"], spec["leaseTransitions"]]), expected);
         let rest = json!([spec["holderIdentity"], spec["leaseDurationSeconds"], spec["renewTime"]]);
         assert_eq!(rest, json!(["pod-2", 30, NOW]));
-        assert_eq!(found["metadata"]["resourceVersion"], "5");
+        assert_eq!(actual["metadata"]["resourceVersion"], "5");
     }
 
     #[rstest]
     #[case::own("pod-2", true)]
     #[case::of_a_successor("pod-3", false)]
-    fn only_ones_own_lease_is_let_go(#[case] holder: &str, #[case] expected: bool) {
+    fn only_the_holder_releases_the_lease(#[case] holder: &str, #[case] expected: bool) {
         let held = lease(&json!({ "holderIdentity": holder, "leaseTransitions": 3 }));
         let released = released(held, &settings());
         assert_eq!(released.is_some(), expected);

@@ -1,14 +1,14 @@
-//! Leases: this operator's own elects its leader, and those of other installations show whether
-//! they are running.
+//! The operator uses Leases for two things: to elect a leader among its own pods, and to tell
+//! whether another installation is running.
 
 mod election;
-mod lead;
+mod leadership;
 mod observer;
 #[cfg(test)]
 mod tests;
 
 pub use self::{
     election::{Election, LEASE_RETRY, LeaseSettings},
-    lead::{Leadership, Role},
+    leadership::{Leadership, Role},
     observer::{LeaseObserver, LeaseState},
 };

@@ -49,13 +49,13 @@ impl LeaseState {
 #[derive(Debug, Clone)]
 pub struct LeaseObserver {
     sender: Sender,
-    seen: Arc<Mutex<BTreeMap<String, Seen>>>,
+    observations: Arc<Mutex<BTreeMap<String, Observation>>>,
     min_duration: Duration,
 }
 
 /// The fields of a Lease that are compared between reads.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Record {
+struct LeaseSnapshot {
     uid: String,
     resource_version: String,
     renewed: Option<Timestamp>,
@@ -63,16 +63,17 @@ struct Record {
     has_holder: bool,
 }
 
+/// What a Lease looked like at the last read, and since when it has looked like that.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Seen {
-    record: Record,
+struct Observation {
+    snapshot: LeaseSnapshot,
     since: Instant,
 }
 
 impl LeaseObserver {
     pub fn new(client: Client) -> Self {
         let sender = Sender::new(client, Clock::system(), REQUEST_TIMEOUT);
-        Self { sender, seen: Arc::default(), min_duration: Duration::ZERO }
+        Self { sender, observations: Arc::default(), min_duration: Duration::ZERO }
     }
 
     /// Sets a minimum for the duration of every Lease.
@@ -88,8 +89,9 @@ impl LeaseObserver {
         if !is_dns1123_subdomain(namespace) || !is_dns1123_subdomain(name) {
             return LeaseState::NotHeld;
         }
+
         match self.sender.get_opt::<Lease>(namespace, name).await {
-            Ok(lease) => self.see(instance, lease.as_ref(), Instant::now()),
+            Ok(lease) => self.observe(instance, lease.as_ref(), Instant::now()),
             Err(error) => {
                 let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();
                 LeaseState::Unknown { why: format!("{error}{cause}") }
@@ -97,27 +99,31 @@ impl LeaseObserver {
         }
     }
 
-    fn see(&self, instance: &str, lease: Option<&Lease>, now: Instant) -> LeaseState {
-        let mut all = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        let record = lease.map(Record::of).filter(|record| record.has_holder);
-        let Some(record) = record else {
-            all.remove(instance);
+    /// Compares a Lease that was read at `now` with the previous read.
+    fn observe(&self, instance: &str, lease: Option<&Lease>, now: Instant) -> LeaseState {
+        let mut observations = self.observations.lock().unwrap_or_else(PoisonError::into_inner);
+        let snapshot = lease.map(LeaseSnapshot::of).filter(|snapshot| snapshot.has_holder);
+        let Some(snapshot) = snapshot else {
+            observations.remove(instance);
             return LeaseState::NotHeld;
         };
-        let fresh = Seen { record, since: now };
-        let seen = all.entry(instance.to_owned()).or_insert_with(|| fresh.clone());
-        if seen.record != fresh.record {
-            *seen = fresh;
+
+        let fresh = Observation { snapshot, since: now };
+        let last = observations.entry(instance.to_owned()).or_insert_with(|| fresh.clone());
+        if last.snapshot != fresh.snapshot {
+            *last = fresh;
         }
-        let age = now.saturating_duration_since(seen.since);
-        match seen.record.duration.max(self.min_duration).checked_sub(age) {
+
+        let unchanged_for = now.saturating_duration_since(last.since);
+        let duration = last.snapshot.duration.max(self.min_duration);
+        match duration.checked_sub(unchanged_for) {
             Some(wait) if !wait.is_zero() => LeaseState::Held { wait },
             _ => LeaseState::NotHeld,
         }
     }
 }
 
-impl Record {
+impl LeaseSnapshot {
     fn of(lease: &Lease) -> Self {
         let metadata = &lease.metadata;
         let spec = lease.spec.as_ref();
@@ -159,59 +165,66 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_lease_is_held_until_it_has_not_changed_for_its_duration_while_we_looked() {
+    async fn a_lease_expires_once_it_was_seen_unchanged_for_its_duration() {
         let leases = LeaseObserver::new(Server::default().client());
         let start = Instant::now();
-        let see = |lease: Option<&Lease>, seconds| {
-            leases.see("a/b", lease, start + Duration::from_secs(seconds))
+        let observe = |lease: Option<&Lease>, seconds| {
+            leases.observe("a/b", lease, start + Duration::from_secs(seconds))
         };
+
         // The age of `renewTime` does not matter, because it comes from another clock.
-        assert_eq!(see(Some(&held("00:00:00")), 0), wait(30));
-        assert_eq!(see(Some(&held("00:00:00")), 29), wait(1));
-        assert_eq!(see(Some(&held("00:00:10")), 29), wait(30), "it was renewed");
-        assert_eq!(see(Some(&held("00:00:10")), 58), wait(1));
-        assert_eq!(see(Some(&held("00:00:10")), 59), LeaseState::NotHeld);
-        assert_eq!(see(Some(&held("00:00:10")), 90), LeaseState::NotHeld);
-        assert_eq!(see(Some(&held("00:00:20")), 91), wait(30), "its holder has come back");
-        assert_eq!(see(None, 92), LeaseState::NotHeld);
-        assert_eq!(see(Some(&held("00:00:20")), 93), wait(30), "another one of the name");
+        assert_eq!(observe(Some(&held("00:00:00")), 0), wait(30));
+        assert_eq!(observe(Some(&held("00:00:00")), 29), wait(1));
+        assert_eq!(observe(Some(&held("00:00:10")), 29), wait(30), "it was renewed");
+        assert_eq!(observe(Some(&held("00:00:10")), 58), wait(1));
+        assert_eq!(observe(Some(&held("00:00:10")), 59), LeaseState::NotHeld);
+        assert_eq!(observe(Some(&held("00:00:10")), 90), LeaseState::NotHeld);
+        assert_eq!(observe(Some(&held("00:00:20")), 91), wait(30), "its holder has come back");
+        assert_eq!(observe(None, 92), LeaseState::NotHeld);
+        assert_eq!(observe(Some(&held("00:00:20")), 93), wait(30), "another one of the name");
+
         let patient = leases.at_least(Duration::from_mins(5));
-        assert_eq!(patient.see("a/c", Some(&held("00:00:00")), start), wait(300));
+        assert_eq!(patient.observe("a/c", Some(&held("00:00:00")), start), wait(300));
     }
 
     #[rstest]
     #[case::no_holder(json!({ "leaseDurationSeconds": 30 }), LeaseState::NotHeld)]
-    #[case::let_go(json!({ "holderIdentity": "" }), LeaseState::NotHeld)]
+    #[case::released(json!({ "holderIdentity": "" }), LeaseState::NotHeld)]
     #[case::no_duration(json!({ "holderIdentity": "pod" }), wait(15))]
-    #[case::a_duration_of_nothing(
+    #[case::zero_duration(
         json!({ "holderIdentity": "pod", "leaseDurationSeconds": 0 }), LeaseState::NotHeld
     )]
-    #[case::nothing(Value::Null, LeaseState::NotHeld)]
+    #[case::no_spec(Value::Null, LeaseState::NotHeld)]
     #[tokio::test]
-    async fn a_lease_says_whether_it_is_held(#[case] spec: Value, #[case] expected: LeaseState) {
+    async fn a_lease_is_held_if_it_has_a_holder_and_a_duration(
+        #[case] spec: Value,
+        #[case] expected: LeaseState,
+    ) {
         let leases = LeaseObserver::new(Server::default().client());
-        assert_eq!(leases.see("a/b", Some(&lease(&spec)), Instant::now()), expected);
+        assert_eq!(leases.observe("a/b", Some(&lease(&spec)), Instant::now()), expected);
     }
 
     #[tokio::test]
-    async fn any_change_of_the_object_is_a_sign_of_life() {
+    async fn any_change_of_a_lease_counts_as_a_renewal() {
         let leases = LeaseObserver::new(Server::default().client());
         let start = Instant::now();
         let mut lease = held("00:00:00");
-        leases.see("a/b", Some(&lease), start);
+        leases.observe("a/b", Some(&lease), start);
         lease.metadata.resource_version = Some("2".to_owned());
         let later = start + Duration::from_secs(29);
-        assert_eq!(leases.see("a/b", Some(&lease), later), wait(30));
+        assert_eq!(leases.observe("a/b", Some(&lease), later), wait(30));
     }
 
     #[tokio::test]
-    async fn what_cannot_be_read_counts_as_held() {
-        let no = Answer::refusal(403, "Forbidden", "you may not", json!({ "name": "op" }));
-        let server = Server::answering([no]);
+    async fn a_lease_that_cannot_be_read_counts_as_held() {
+        let forbidden = Answer::refusal(403, "Forbidden", "you may not", json!({ "name": "op" }));
+        let server = Server::answering([forbidden]);
         let state = LeaseObserver::new(server.client()).state("belay/op").await;
+
         let why = "read Lease belay/op: the API server answered 403: you may not".to_owned();
         assert_eq!(state, LeaseState::Unknown { why });
         assert!(state.is_held());
+
         let path = "/apis/coordination.k8s.io/v1/namespaces/belay/leases/op";
         assert_eq!(server.lines(), [format!("GET {path}")]);
     }
@@ -219,12 +232,12 @@ mod tests {
     #[rstest]
     #[case::missing("belay/op", 1)]
     #[case::no_name("belay", 0)]
-    #[case::no_name_of_a_lease("belay/../op", 0)]
+    #[case::invalid_name("belay/../op", 0)]
     #[tokio::test]
-    async fn without_a_lease_nobody_holds_it(#[case] instance: &str, #[case] asked: usize) {
+    async fn a_missing_lease_is_not_held(#[case] instance: &str, #[case] requests: usize) {
         let missing = Answer::refusal(404, "NotFound", "", json!({ "name": "op" }));
         let server = Server::answering([missing]);
         let state = LeaseObserver::new(server.client()).state(instance).await;
-        assert_eq!((state.is_held(), server.lines().len()), (false, asked));
+        assert_eq!((state.is_held(), server.lines().len()), (false, requests));
     }
 }

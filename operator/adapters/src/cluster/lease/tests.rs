@@ -15,13 +15,14 @@ use super::{Election, LeaseSettings, Role};
 use crate::Clock;
 
 #[derive(Clone, Default)]
-struct Server(Arc<Mutex<Value>>);
+struct LeaseServer(Arc<Mutex<Value>>);
 
-impl Server {
+impl LeaseServer {
     async fn answer(self, request: Request<Body>) -> Result<Response<Body>, BoxError> {
         let (head, body) = request.into_parts();
         let mut sent: Value =
             serde_json::from_slice(&body.collect_bytes().await?).unwrap_or_default();
+
         let mut lease = self.0.lock().unwrap();
         let version = lease["metadata"]["resourceVersion"].clone();
         let status = match head.method {
@@ -39,11 +40,13 @@ impl Server {
     }
 
     fn join(&self, holder: &str) -> Pod {
-        let (this, plan) = (self.clone(), FaultPlan::new());
+        let this = self.clone();
+        let plan = FaultPlan::new();
         let client = Client::new(
             plan.kubernetes().layer(service_fn(move |request| this.clone().answer(request))),
             "belay",
         );
+
         let settings = LeaseSettings {
             namespace: "belay".to_owned(),
             name: "op".to_owned(),
@@ -76,7 +79,7 @@ async fn leaders<const N: usize>(pods: [&Pod; N], seconds: u32) -> [bool; N] {
     leading()
 }
 
-async fn leader_and_standby(server: &Server) -> (Pod, Pod) {
+async fn leader_and_standby(server: &LeaseServer) -> (Pod, Pod) {
     let first = server.join("first");
     assert_eq!(leaders([&first], 1).await, [true]);
     let second = server.join("second");
@@ -85,10 +88,10 @@ async fn leader_and_standby(server: &Server) -> (Pod, Pod) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn under_every_fault_there_are_never_two_leaders_and_afterwards_one() {
+async fn no_fault_causes_two_leaders_and_one_leads_afterwards() {
     for (fault, nth) in Fault::matrix() {
         for verb in [Verb::Get, Verb::Update] {
-            let (first, second) = leader_and_standby(&Server::default()).await;
+            let (first, second) = leader_and_standby(&LeaseServer::default()).await;
             first.plan.inject(Calls::any().verb(verb), nth, fault.clone());
             let during = leaders([&first, &second], 40).await;
             assert_eq!(during[0], nth != Nth::Every, "{}", first.plan);
@@ -99,8 +102,8 @@ async fn under_every_fault_there_are_never_two_leaders_and_afterwards_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_outage_stops_writes_and_only_another_holder_is_final() {
-    let server = Server::default();
+async fn a_leader_recovers_from_an_outage_unless_it_was_replaced() {
+    let server = LeaseServer::default();
     let first = server.join("first");
     assert_eq!(leaders([&first], 1).await, [true]);
     first.plan.inject(Calls::any(), Nth::Every, Fault::Reset);
@@ -118,11 +121,12 @@ async fn an_outage_stops_writes_and_only_another_holder_is_final() {
 
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_was_frozen_for_a_minute_sends_no_write() {
-    let pod = Server::default().join("first");
+    let pod = LeaseServer::default().join("first");
     leaders([&pod], 1).await;
     let fenced = pod.election.lead().fence(pod.client.clone());
     let write = || fenced.send(Request::post("/other").body(Body::empty()).unwrap());
     write().await.unwrap();
+
     pod.plan.inject(Calls::any().resource("leases"), Nth::Every, Fault::Hang);
     let begun = write();
     tokio::time::advance(Duration::from_mins(1)).await;
@@ -132,13 +136,15 @@ async fn a_leader_that_was_frozen_for_a_minute_sends_no_write() {
 
 #[tokio::test(start_paused = true)]
 async fn a_deleted_lease_a_restart_and_a_shutdown_leave_no_gap() {
-    let server = Server::default();
+    let server = LeaseServer::default();
     let (first, second) = leader_and_standby(&server).await;
     server.0.lock().unwrap().take();
     assert_eq!(leaders([&first, &second], 20).await, [true, false]);
+
     drop(first);
     let first = server.join("first");
     assert_eq!(leaders([&first, &second], 1).await, [true, false]);
+
     first.election.release().await.unwrap();
     assert_eq!(leaders([&second], 3).await, [true]);
 }

@@ -1,4 +1,4 @@
-//! Keeps the view of one kind of object up to date.
+//! Keeps one kind of object in a [`PodCache`] up to date.
 
 use std::{fmt, time::Duration};
 
@@ -10,7 +10,7 @@ use kube::{
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
-use super::view::{View, Watched};
+use super::cache::{PodCache, Watched};
 use crate::cluster::watch::{Cache, Names, Recovery, watch};
 
 /// The interval between lists when the operator has no permission to watch.
@@ -22,86 +22,92 @@ const POLLS_BEFORE_WATCH: u32 = 30;
 ///
 /// Every error leads to a new list. A list shows at once whether the objects can be read again,
 /// whereas a resumed watch is silent until something changes.
-pub(super) async fn follow<K>(api: Api<K>, selector: &str, view: &View)
+pub(super) async fn follow<K>(api: Api<K>, selector: &str, cache: &PodCache)
 where
     K: Watched + Clone + DeserializeOwned + fmt::Debug + Send + 'static,
 {
-    let cache = Follower {
+    let follower = Follower {
         api: api.clone(),
         selector,
-        view,
+        cache,
         listing: Some(Vec::new()),
-        waits: DefaultBackoff::default(),
+        backoff: DefaultBackoff::default(),
     };
-    watch(api, watcher::Config::default().labels(selector), cache).await;
+    watch(api, watcher::Config::default().labels(selector), follower).await;
 }
 
 struct Follower<'a, K> {
     api: Api<K>,
     selector: &'a str,
-    view: &'a View,
+    cache: &'a PodCache,
     /// Buffers a list until it is complete, so that no rollout is judged by only some of its pods.
     listing: Option<Vec<K>>,
-    waits: DefaultBackoff,
+    backoff: DefaultBackoff,
 }
 
 impl<K: Watched + Clone + DeserializeOwned + fmt::Debug + Send> Cache<K> for Follower<'_, K> {
     fn put(&mut self, object: K) {
         match &mut self.listing {
             Some(listing) => listing.push(object),
-            None => self.view.applied(&object),
+            None => self.cache.applied(&object),
         }
     }
 
     fn remove(&mut self, object: &K) {
-        self.view.deleted(object);
+        self.cache.deleted(object);
     }
 
     fn retain(&mut self, _: &Names) {
         if let Some(listing) = self.listing.take() {
-            self.view.listed(&listing);
+            self.cache.listed(&listing);
         }
     }
 
     async fn failed(&mut self, error: watcher::Error) -> Recovery {
         self.listing = Some(Vec::new());
         match &error {
-            watcher::Error::InitialListFailed(error) => self.view.failed::<K>(why::<K>(error)),
+            watcher::Error::InitialListFailed(error) => {
+                self.cache.failed::<K>(failure_message::<K>(error));
+            }
             watcher::Error::WatchStartFailed(kube::Error::Api(status)) if status.code == 403 => {
-                poll(&self.api, self.selector, self.view).await;
+                poll(&self.api, self.selector, self.cache).await;
                 return Recovery::Relist;
             }
             _ => {}
         }
+
+        let wait = self.backoff.next().unwrap_or(POLL_INTERVAL);
         #[expect(clippy::disallowed_methods, reason = "the wait after a watch that failed")]
-        tokio::time::sleep_until(Instant::now() + self.waits.next().unwrap_or(POLL_INTERVAL)).await;
+        tokio::time::sleep_until(Instant::now() + wait).await;
         Recovery::Relist
     }
 }
 
 /// Lists periodically, and returns when it is time to retry the watch.
-async fn poll<K>(api: &Api<K>, selector: &str, view: &View)
+async fn poll<K>(api: &Api<K>, selector: &str, cache: &PodCache)
 where
     K: Watched + Clone + DeserializeOwned + fmt::Debug,
 {
     let plural = K::PLURAL;
-    view.set_limitation::<K>(Some(format!(
+    cache.set_limitation::<K>(Some(format!(
         "the operator has no right to watch {plural}, and lists them every {} s",
         POLL_INTERVAL.as_secs()
     )));
+
     let params = ListParams::default().labels(selector);
     for _ in 0..POLLS_BEFORE_WATCH {
         #[expect(clippy::disallowed_methods, reason = "the wait after a watch that failed")]
         tokio::time::sleep_until(Instant::now() + POLL_INTERVAL).await;
         match api.list(&params).await {
-            Ok(list) => view.listed(&list.items),
-            Err(error) => view.failed::<K>(why::<K>(&error)),
+            Ok(list) => cache.listed(&list.items),
+            Err(error) => cache.failed::<K>(failure_message::<K>(&error)),
         }
     }
-    view.set_limitation::<K>(None);
+
+    cache.set_limitation::<K>(None);
 }
 
-fn why<K: Watched>(error: &kube::Error) -> String {
+fn failure_message<K: Watched>(error: &kube::Error) -> String {
     let plural = K::PLURAL;
     match error {
         kube::Error::Api(status) => {

@@ -1,10 +1,10 @@
 //! Watches the pods of one workload during a rollout.
 
+mod cache;
 mod follow;
 mod sets;
 #[cfg(test)]
 mod tests;
-mod view;
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use belay_engine::{
 use kube::{Api, Client, api::ListParams, core::Selector};
 use tokio::task::JoinHandle;
 
-use self::{follow::follow, view::View};
+use self::{cache::PodCache, follow::follow};
 use super::{Reader, WriteError};
 use crate::clock::Clock;
 
@@ -46,22 +46,25 @@ impl PodsOf {
     /// # Errors
     /// [`NoSelector`], only for an object that the API server would reject too.
     pub fn of(workload: &WorkloadObject) -> Result<Self, NoSelector> {
-        let (kind, metadata) = (workload.kind, &workload.metadata);
+        let kind = workload.kind;
+        let metadata = &workload.metadata;
         let namespace = metadata.namespace.clone().unwrap_or_default();
-        let problem = |problem: String| NoSelector {
+        let no_selector = |problem: String| NoSelector {
             kind,
             namespace: namespace.clone(),
             name: metadata.name.clone().unwrap_or_default(),
             problem,
         };
+
         let selector = workload.spec.selector.clone();
         let selector = Selector::try_from(selector.unwrap_or_default())
-            .map_err(|error| problem(error.to_string()))?
+            .map_err(|error| no_selector(error.to_string()))?
             .to_string();
         // An empty selector would match every pod in the namespace.
         if selector.is_empty() {
-            return Err(problem("its selector is empty".to_owned()));
+            return Err(no_selector("its selector is empty".to_owned()));
         }
+
         let uid = metadata.uid.clone().unwrap_or_default();
         Ok(Self { kind, namespace, uid, selector })
     }
@@ -70,7 +73,7 @@ impl PodsOf {
 /// Watches the pods and ReplicaSets of one workload until it is dropped.
 #[derive(Debug)]
 pub struct PodWatch {
-    view: Arc<View>,
+    cache: Arc<PodCache>,
     task: JoinHandle<()>,
 }
 
@@ -89,14 +92,16 @@ impl PodWatch {
     pub fn open(
         client: &Client,
         clock: Clock,
-        of: &PodsOf,
+        pods_of: &PodsOf,
         changed: impl Fn() + Send + Sync + 'static,
     ) -> Self {
-        let view = Arc::new(View::new(clock, &of.uid, changed));
-        let pods: Api<Pod> = Api::namespaced(client.clone(), &of.namespace);
-        let sets: Api<ReplicaSet> = Api::namespaced(client.clone(), &of.namespace);
-        let (selector, shared) = (of.selector.clone(), Arc::clone(&view));
-        let has_sets = of.kind == WorkloadKind::Deployment;
+        let cache = Arc::new(PodCache::new(clock, &pods_of.uid, changed));
+        let pods: Api<Pod> = Api::namespaced(client.clone(), &pods_of.namespace);
+        let sets: Api<ReplicaSet> = Api::namespaced(client.clone(), &pods_of.namespace);
+        let selector = pods_of.selector.clone();
+        let shared = Arc::clone(&cache);
+        let has_sets = pods_of.kind == WorkloadKind::Deployment;
+
         let task = tokio::spawn(async move {
             let sets = async {
                 if has_sets {
@@ -107,7 +112,7 @@ impl PodWatch {
             };
             futures::join!(follow(pods, &selector, &shared), sets);
         });
-        Self { view, task }
+        Self { cache, task }
     }
 
     /// Returns the pods, sorted by name. They are unknown before the first list and after a failed
@@ -117,24 +122,24 @@ impl PodWatch {
     /// ReplicaSets do, the highest revision wins. No pod is new until the Deployment controller has
     /// created that ReplicaSet.
     pub fn facts(&self, workload: &WorkloadFacts) -> Fact<Vec<PodFacts>> {
-        self.view.facts(workload)
+        self.cache.facts(workload)
     }
 
     /// Lists the pods again, so that [`PodWatch::facts`] is current even if the watch is silent.
     pub fn refresh(
         &self,
         reader: &Reader,
-        of: &PodsOf,
+        pods_of: &PodsOf,
     ) -> impl Future<Output = Result<(), WriteError>> + use<> {
-        let view = Arc::clone(&self.view);
+        let cache = Arc::clone(&self.cache);
         let sender = reader.sender.clone();
-        let of = of.clone();
+        let pods_of = pods_of.clone();
         async move {
-            let params = ListParams::default().labels(&of.selector);
-            view.refresh(sender.list::<Pod>(&of.namespace, &params)).await?;
-            // After the pods, so that the owner of each is known.
-            if of.kind == WorkloadKind::Deployment {
-                view.refresh(sender.list::<ReplicaSet>(&of.namespace, &params)).await?;
+            let params = ListParams::default().labels(&pods_of.selector);
+            cache.refresh(sender.list::<Pod>(&pods_of.namespace, &params)).await?;
+            // The ReplicaSets are listed after the pods, so that the owner of each pod is known.
+            if pods_of.kind == WorkloadKind::Deployment {
+                cache.refresh(sender.list::<ReplicaSet>(&pods_of.namespace, &params)).await?;
             }
             Ok(())
         }
@@ -142,11 +147,11 @@ impl PodWatch {
 
     /// Whether the first list is still in flight.
     pub fn is_pending(&self) -> bool {
-        self.view.is_pending()
+        self.cache.is_pending()
     }
 
     /// A message for users, if the pods are polled instead of watched.
     pub fn limitation(&self) -> Option<String> {
-        self.view.limitation()
+        self.cache.limitation()
     }
 }

@@ -8,28 +8,39 @@ use belay_engine::{annotations::ContainerName, observed::WorkloadFacts, slim::Re
 const REVISION: &str = "deployment.kubernetes.io/revision";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct SetFacts {
+pub(super) struct ReplicaSetFacts {
     pub(super) uid: String,
     pub(super) revision: i64,
     /// The image of each container, init containers included.
     pub(super) images: BTreeMap<ContainerName, String>,
 }
 
-impl SetFacts {
+impl ReplicaSetFacts {
     /// Returns `None` if the Deployment does not own the ReplicaSet.
     pub(super) fn of(set: &ReplicaSet, deployment_uid: &str) -> Option<Self> {
         let metadata = &set.metadata;
         let owners = metadata.owner_references.as_deref().unwrap_or_default();
-        if !owners.iter().any(|it| it.controller == Some(true) && it.uid == deployment_uid) {
+        if !owners.iter().any(|owner| owner.controller == Some(true) && owner.uid == deployment_uid)
+        {
             return None;
         }
-        let revision = metadata.annotations.as_ref().and_then(|all| all.get(REVISION));
+
+        let revision =
+            metadata.annotations.as_ref().and_then(|annotations| annotations.get(REVISION));
         let containers = set.spec.pod()?.containers().into_iter();
         Some(Self {
             uid: metadata.uid.clone()?,
             revision: revision.and_then(|text| text.parse().ok()).unwrap_or_default(),
             images: containers.map(|container| (container.name, container.image)).collect(),
         })
+    }
+
+    /// Whether this ReplicaSet has exactly the containers and images of the workload's template.
+    fn has_images_of(&self, workload: &WorkloadFacts) -> bool {
+        self.images.len() == workload.containers.len()
+            && workload.containers.iter().all(|container| {
+                self.images.get(&container.live.name) == Some(&container.live.image)
+            })
     }
 }
 
@@ -40,19 +51,17 @@ impl SetFacts {
 /// webhook may rewrite the images, so if none match, the highest revision counts once the
 /// controller has observed the current generation.
 pub(super) fn current<'s>(
-    sets: impl Iterator<Item = &'s SetFacts> + Clone,
+    sets: impl Iterator<Item = &'s ReplicaSetFacts> + Clone,
     workload: &WorkloadFacts,
-) -> Option<&'s SetFacts> {
-    let has_images = |set: &&SetFacts| {
-        set.images.len() == workload.containers.len()
-            && workload.containers.iter().all(|container| {
-                set.images.get(&container.live.name) == Some(&container.live.image)
-            })
-    };
-    let newest = |set: &&SetFacts| set.revision;
+) -> Option<&'s ReplicaSetFacts> {
+    let matching = sets.clone().filter(|set| set.has_images_of(workload));
+    if let Some(newest) = matching.max_by_key(|set| set.revision) {
+        return Some(newest);
+    }
+
     let rollout = &workload.rollout;
-    sets.clone().filter(has_images).max_by_key(newest).or_else(|| {
-        let seen = rollout.observed_generation >= rollout.generation;
-        seen.then(|| sets.max_by_key(newest)).flatten()
-    })
+    if rollout.observed_generation < rollout.generation {
+        return None;
+    }
+    sets.max_by_key(|set| set.revision)
 }

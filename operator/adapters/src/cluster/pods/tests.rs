@@ -1,4 +1,4 @@
-//! Tests of the pod view, and of watches that the API server rejects.
+//! Tests of the pod cache, and of watches that the API server rejects.
 
 use std::{
     slice::from_ref,
@@ -17,20 +17,20 @@ use kube::Api;
 use rstest::rstest;
 use serde_json::{Value, json};
 
-use super::{PodsOf, follow::follow, view::View};
+use super::{PodsOf, cache::PodCache, follow::follow};
 use crate::{
     Clock,
     cluster::fake::{Answer, Server},
 };
 
-fn deployment(image: &str, seen: bool) -> WorkloadFacts {
+fn deployment(image: &str, is_observed: bool) -> WorkloadFacts {
     let deployment = serde_json::from_value(json!({
         "metadata": { "name": "web", "uid": "d-1", "generation": 5 },
         "spec": { "selector": {}, "template": { "spec": {
             "initContainers": [{ "name": "migrate", "image": image }],
             "containers": [{ "name": "app", "image": image }, { "name": "log", "image": "l:1" }],
         } } },
-        "status": { "observedGeneration": if seen { 5 } else { 4 } },
+        "status": { "observedGeneration": if is_observed { 5 } else { 4 } },
     }))
     .unwrap();
     WorkloadFacts::of(&deployment, "belay.dev/release")
@@ -76,41 +76,41 @@ fn read<K: serde::de::DeserializeOwned>(objects: &[Value]) -> Vec<K> {
     objects.iter().map(|object| serde_json::from_value(object.clone()).unwrap()).collect()
 }
 
-fn view_with(sets: &[Value], pods: &[Value]) -> View {
-    let view = View::new(Clock::system(), "d-1", || {});
-    view.listed(&read::<ReplicaSet>(sets));
-    view.listed(&read::<Pod>(pods));
-    view
+fn cache_with(sets: &[Value], pods: &[Value]) -> PodCache {
+    let cache = PodCache::new(Clock::system(), "d-1", || {});
+    cache.listed(&read::<ReplicaSet>(sets));
+    cache.listed(&read::<Pod>(pods));
+    cache
 }
 
 /// Formats the pods' names, with a plus after each new one: `a b+`.
-fn line(facts: &Fact<Vec<PodFacts>>) -> String {
-    let one = |pod: &PodFacts| format!("{}{}", pod.name, if pod.is_new { "+" } else { "" });
+fn pod_names(facts: &Fact<Vec<PodFacts>>) -> String {
+    let marked_name = |pod: &PodFacts| format!("{}{}", pod.name, if pod.is_new { "+" } else { "" });
     let pods = facts.get().unwrap();
-    pods.iter().map(one).collect::<Vec<_>>().join(" ")
+    pods.iter().map(marked_name).collect::<Vec<_>>().join(" ")
 }
 
 #[rstest]
 #[case::the_newest_of_these_images("i:2", true, "b c+")]
-#[case::before_the_controller_has_numbered_it_anew("i:1", false, "b+ c")]
+#[case::before_the_controller_has_renumbered_it("i:1", false, "b+ c")]
 #[case::before_the_controller_has_made_it("i:3", false, "b c")]
 #[case::rewritten_by_admission("i:3", true, "b c+")]
 fn new_pods_are_those_of_the_current_template(
     #[case] image: &str,
-    #[case] seen: bool,
+    #[case] is_observed: bool,
     #[case] expected: &str,
 ) {
     // Revisions compare as numbers: 10 is newer than 9.
     let sets = [set("old", "9", "i:1"), set("new", "10", "i:2"), foreign_set("other", "i:3")];
-    let view = view_with(&sets, &[pod("c", "new"), pod("b", "old"), pod("x", "other")]);
-    assert_eq!(line(&view.facts(&deployment(image, seen))), expected);
+    let cache = cache_with(&sets, &[pod("c", "new"), pod("b", "old"), pod("x", "other")]);
+    assert_eq!(pod_names(&cache.facts(&deployment(image, is_observed))), expected);
 }
 
 #[test]
 fn previous_pods_are_those_of_the_revision_before_the_current_one() {
     let sets = [set("older", "8", "i:1"), set("old", "9", "i:1"), set("new", "10", "i:2")];
-    let view = view_with(&sets, &[pod("a", "older"), pod("b", "old"), pod("c", "new")]);
-    let facts = view.facts(&deployment("i:2", true));
+    let cache = cache_with(&sets, &[pod("a", "older"), pod("b", "old"), pod("c", "new")]);
+    let facts = cache.facts(&deployment("i:2", true));
     let previous = facts.get().unwrap().iter().filter(|pod| pod.is_previous);
     assert_eq!(previous.map(|pod| &pod.name).collect::<Vec<_>>(), ["b"]);
 }
@@ -118,63 +118,72 @@ fn previous_pods_are_those_of_the_revision_before_the_current_one() {
 #[rstest]
 #[case::the_newest_of_equal_images(&["3", "4"], "a b+")]
 #[case::no_revision_is_the_oldest(&["", "4"], "a b+")]
-fn of_several_with_these_images_the_newest_counts(#[case] numbers: &[&str], #[case] pods: &str) {
+fn the_newest_replica_set_with_the_same_images_is_current(
+    #[case] numbers: &[&str],
+    #[case] pods: &str,
+) {
     let sets = [set("one", numbers[0], "i:1"), set("two", numbers[1], "i:1")];
-    let view = view_with(&sets, &[pod("a", "one"), pod("b", "two")]);
-    assert_eq!(line(&view.facts(&deployment("i:1", true))), pods);
+    let cache = cache_with(&sets, &[pod("a", "one"), pod("b", "two")]);
+    assert_eq!(pod_names(&cache.facts(&deployment("i:1", true))), pods);
 }
 
 #[test]
-fn one_container_more_is_another_template() {
+fn a_replica_set_with_an_extra_container_is_not_current() {
     let mut more = set("more", "2", "i:1");
     let containers = more["spec"]["template"]["spec"]["containers"].as_array_mut().unwrap();
     containers.push(json!({ "name": "side", "image": "s:1" }));
-    let view = view_with(&[set("one", "1", "i:1"), more], &[pod("a", "one"), pod("b", "more")]);
-    assert_eq!(line(&view.facts(&deployment("i:1", true))), "a+ b");
+    let cache = cache_with(&[set("one", "1", "i:1"), more], &[pod("a", "one"), pod("b", "more")]);
+    assert_eq!(pod_names(&cache.facts(&deployment("i:1", true))), "a+ b");
 }
 
 #[test]
 fn nothing_is_known_until_both_kinds_are_listed() {
-    let view = View::new(Clock::system(), "d-1", || {});
-    let why = |view: &View| view.facts(&deployment("i:1", true)).get().unwrap_err().to_owned();
-    assert_eq!(why(&view), "pods have not been listed yet");
-    view.listed(&read::<Pod>(&[pod("a", "one")]));
-    assert_eq!(why(&view), "ReplicaSets have not been listed yet");
-    view.listed(&read::<ReplicaSet>(&[set("one", "1", "i:1")]));
-    assert_eq!(line(&view.facts(&deployment("i:1", true))), "a+");
-    view.failed::<Pod>("list pods: no".to_owned());
-    assert_eq!(why(&view), "list pods: no");
+    let cache = PodCache::new(Clock::system(), "d-1", || {});
+    let why =
+        |cache: &PodCache| cache.facts(&deployment("i:1", true)).get().unwrap_err().to_owned();
+    assert_eq!(why(&cache), "pods have not been listed yet");
+    cache.listed(&read::<Pod>(&[pod("a", "one")]));
+    assert_eq!(why(&cache), "ReplicaSets have not been listed yet");
+
+    cache.listed(&read::<ReplicaSet>(&[set("one", "1", "i:1")]));
+    assert_eq!(pod_names(&cache.facts(&deployment("i:1", true))), "a+");
+
+    cache.failed::<Pod>("list pods: no".to_owned());
+    assert_eq!(why(&cache), "list pods: no");
 }
 
 #[test]
-fn only_what_differs_is_told() {
-    let told = Arc::new(AtomicUsize::new(0));
-    let count = Arc::clone(&told);
-    let view = View::new(Clock::system(), "d-1", move || {
+fn the_callback_runs_only_for_a_change() {
+    let changes = Arc::new(AtomicUsize::new(0));
+    let count = Arc::clone(&changes);
+    let cache = PodCache::new(Clock::system(), "d-1", move || {
         count.fetch_add(1, Ordering::Relaxed);
     });
-    let told = || told.swap(0, Ordering::Relaxed);
+    let changes = || changes.swap(0, Ordering::Relaxed);
     let pods = |objects: &[Value]| read::<Pod>(objects);
     let ready = pod("a", "one");
     let mut unready = ready.clone();
     unready["status"]["conditions"][0]["status"] = json!("False");
-    view.listed(&pods(from_ref(&ready)));
-    assert_eq!(told(), 1);
-    view.listed(&pods(from_ref(&ready)));
-    view.applied(&pods(from_ref(&ready))[0]);
-    view.deleted(&pods(&[pod("b", "one")])[0]);
-    assert_eq!(told(), 0, "nothing has changed");
-    view.applied(&pods(&[unready])[0]);
-    assert_eq!(told(), 1);
-    view.deleted(&pods(&[ready])[0]);
-    assert_eq!(told(), 1);
-    view.failed::<Pod>("no".to_owned());
-    view.failed::<Pod>("no".to_owned());
-    assert_eq!(told(), 1);
+
+    cache.listed(&pods(from_ref(&ready)));
+    assert_eq!(changes(), 1);
+    cache.listed(&pods(from_ref(&ready)));
+    cache.applied(&pods(from_ref(&ready))[0]);
+    cache.deleted(&pods(&[pod("b", "one")])[0]);
+    assert_eq!(changes(), 0, "nothing has changed");
+    cache.applied(&pods(&[unready])[0]);
+    assert_eq!(changes(), 1);
+    cache.deleted(&pods(&[ready])[0]);
+    assert_eq!(changes(), 1);
+    cache.failed::<Pod>("no".to_owned());
+    cache.failed::<Pod>("no".to_owned());
+    assert_eq!(changes(), 1);
 }
 
 #[rstest]
-#[case::labels(json!({ "matchLabels": { "app": "web", "tier": "front" } }), Some("app=web,tier=front"))]
+#[case::labels(
+        json!({ "matchLabels": { "app": "web", "tier": "front" } }), Some("app=web,tier=front")
+)]
 #[case::expressions(
     json!({ "matchExpressions": [{ "key": "app", "operator": "In", "values": ["a", "b"] }] }),
     Some("app in (a,b)")
@@ -218,85 +227,100 @@ async fn pods_that_may_not_be_watched_are_listed_instead() {
         forbidden("list"),
         list(&[pod("b", "one")]),
     ]);
-    let (tell, mut told) = tokio::sync::mpsc::unbounded_channel();
-    let view = Arc::new(View::new(Clock::system(), "d-1", move || {
-        let _ = tell.send(());
+    let (sender, mut changes) = tokio::sync::mpsc::unbounded_channel();
+    let cache = Arc::new(PodCache::new(Clock::system(), "d-1", move || {
+        let _ = sender.send(());
     }));
-    view.listed(&read::<ReplicaSet>(&[set("one", "1", "i:1")]));
-    told.recv().await.unwrap();
+    cache.listed(&read::<ReplicaSet>(&[set("one", "1", "i:1")]));
+    changes.recv().await.unwrap();
     let start = tokio::time::Instant::now();
-    let (api, shared) = (Api::<Pod>::namespaced(server.client(), "shop"), Arc::clone(&view));
+    let api = Api::<Pod>::namespaced(server.client(), "shop");
+    let shared = Arc::clone(&cache);
     let _task = tokio::task::JoinSet::from_iter([async move {
         follow(api, "app=web", &shared).await;
     }]);
+
     let mut facts = Vec::new();
     for _ in 0..4 {
-        told.recv().await.unwrap();
-        let known = view.facts(&deployment("i:1", true));
-        let line = known.get().map_or_else(ToOwned::to_owned, |_| line(&known));
-        facts.push((start.elapsed().as_secs(), line));
+        changes.recv().await.unwrap();
+        let known = cache.facts(&deployment("i:1", true));
+        let summary = match known.get() {
+            Ok(_) => pod_names(&known),
+            Err(why) => why.to_owned(),
+        };
+        facts.push((start.elapsed().as_secs(), summary));
     }
+
     let refused = "list pods: the API server answered 403: pods is forbidden: User \"op\" cannot \
                    list resource \"pods\"";
     let expected = [(0, "a+"), (10, "a+ b+"), (20, refused), (30, "b+")];
-    let expected: Vec<_> = expected.map(|(time, line)| (time, line.to_owned())).into();
+    let expected: Vec<_> = expected.map(|(time, summary)| (time, summary.to_owned())).into();
     assert_eq!(facts, expected);
     assert_eq!(
-        view.limitation().as_deref(),
+        cache.limitation().as_deref(),
         Some("the operator has no right to watch pods, and lists them every 10 s")
     );
-    let asked = server.asked();
-    assert!(asked.iter().all(|it| it.query.contains(&"labelSelector=app%3Dweb".to_owned())));
-    let is_watch = |it: &&crate::cluster::fake::Asked| it.query.contains(&"watch=true".to_owned());
-    assert_eq!(asked.iter().filter(is_watch).count(), 1);
+
+    let requests = server.requests();
+    let count_with = |param: &str| {
+        requests.iter().filter(|request| request.query.contains(&param.to_owned())).count()
+    };
+    assert_eq!(count_with("labelSelector=app%3Dweb"), requests.len());
+    assert_eq!(count_with("watch=true"), 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn pods_that_may_not_even_be_listed_are_unknown() {
     let server = Server::answering([forbidden("list"), list(&[])]);
-    let (tell, mut told) = tokio::sync::mpsc::unbounded_channel();
-    let view = Arc::new(View::new(Clock::system(), "d-1", move || {
-        let _ = tell.send(());
+    let (sender, mut changes) = tokio::sync::mpsc::unbounded_channel();
+    let cache = Arc::new(PodCache::new(Clock::system(), "d-1", move || {
+        let _ = sender.send(());
     }));
-    view.listed(&read::<ReplicaSet>(&[]));
-    told.recv().await.unwrap();
-    let (api, shared) = (Api::<Pod>::namespaced(server.client(), "shop"), Arc::clone(&view));
+    cache.listed(&read::<ReplicaSet>(&[]));
+    changes.recv().await.unwrap();
+    let api = Api::<Pod>::namespaced(server.client(), "shop");
+    let shared = Arc::clone(&cache);
     let _task = tokio::task::JoinSet::from_iter([async move {
         follow(api, "app=web", &shared).await;
     }]);
-    told.recv().await.unwrap();
-    let facts = view.facts(&deployment("i:1", true));
+
+    changes.recv().await.unwrap();
+    let facts = cache.facts(&deployment("i:1", true));
     assert!(facts.get().unwrap_err().contains("cannot list resource"), "{facts:?}");
-    told.recv().await.unwrap();
-    assert_eq!(line(&view.facts(&deployment("i:1", true))), "", "the right was given meanwhile");
+    changes.recv().await.unwrap();
+    assert_eq!(
+        pod_names(&cache.facts(&deployment("i:1", true))),
+        "",
+        "the right was given meanwhile"
+    );
 }
 
 #[rstest]
-#[case::a_silent_watch(|_: &View| {}, |_: &View| {}, "b+")]
-#[case::an_older_event_comes_first(|view: &View| add(view, "9"), |_: &View| {}, "b+")]
-#[case::an_older_event_comes_late(|_: &View| {}, |view: &View| add(view, "9"), "b+")]
-#[case::a_newer_event_comes_first(|view: &View| add(view, "11"), |_: &View| {}, "a+ c+")]
-#[case::a_newer_event_follows(|_: &View| {}, |view: &View| add(view, "11"), "b+ c+")]
-#[case::the_watch_lists_again(|view: &View| view.listed::<Pod>(&[]), |_: &View| {}, "")]
+#[case::a_silent_watch(|_: &PodCache| {}, |_: &PodCache| {}, "b+")]
+#[case::an_older_event_comes_first(|cache: &PodCache| add(cache, "9"), |_: &PodCache| {}, "b+")]
+#[case::an_older_event_comes_late(|_: &PodCache| {}, |cache: &PodCache| add(cache, "9"), "b+")]
+#[case::a_newer_event_comes_first(|cache: &PodCache| add(cache, "11"), |_: &PodCache| {}, "a+ c+")]
+#[case::a_newer_event_follows(|_: &PodCache| {}, |cache: &PodCache| add(cache, "11"), "b+ c+")]
+#[case::the_watch_lists_again(|cache: &PodCache| cache.listed::<Pod>(&[]), |_: &PodCache| {}, "")]
 #[tokio::test]
 async fn a_refresh_and_the_watch_do_not_undo_each_other(
-    #[case] during: fn(&View),
-    #[case] after: fn(&View),
+    #[case] during: fn(&PodCache),
+    #[case] after: fn(&PodCache),
     #[case] expected: &str,
 ) {
-    let view = view_with(&[set("one", "1", "i:1")], &[pod("a", "one")]);
+    let cache = cache_with(&[set("one", "1", "i:1")], &[pod("a", "one")]);
     let list = json!({ "metadata": { "resourceVersion": "10" }, "items": [pod("b", "one")] });
     let answer = async {
-        during(&view);
+        during(&cache);
         serde_json::from_value(list)
     };
-    view.refresh::<Pod, _>(answer).await.unwrap();
-    after(&view);
-    assert_eq!(line(&view.facts(&deployment("i:1", true))), expected);
+    cache.refresh::<Pod, _>(answer).await.unwrap();
+    after(&cache);
+    assert_eq!(pod_names(&cache.facts(&deployment("i:1", true))), expected);
 }
 
-fn add(view: &View, version: &str) {
+fn add(cache: &PodCache, version: &str) {
     let mut added = pod("c", "one");
     added["metadata"]["resourceVersion"] = json!(version);
-    view.applied(&read::<Pod>(&[added])[0]);
+    cache.applied(&read::<Pod>(&[added])[0]);
 }

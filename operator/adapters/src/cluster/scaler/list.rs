@@ -32,32 +32,37 @@ impl Scalers {
     pub async fn claimed(&self, namespace: Option<&str>) -> Result<Vec<Found>, WriteError> {
         let path = Request::new(ScaledObject::url_path(&(), namespace));
         let mut params = ListParams::default().limit(PAGE_SIZE);
-        let mut found = Vec::new();
+        let mut claimed = Vec::new();
         loop {
             let request = path.list(&params);
             let page =
                 self.sender.send_opt::<ObjectList<ScaledObject>>("list ScaledObjects", request);
             // The path names no object, so 404 means that the CRD is not installed.
             let Some(page) = page.await? else { return Ok(Vec::new()) };
-            found.extend(page.items.iter().filter_map(|one| self.keys.found(one)));
+
+            claimed.extend(page.items.iter().filter_map(|object| self.keys.find_claim(object)));
             match page.metadata.continue_.filter(|token| !token.is_empty()) {
                 Some(token) => params = params.continue_token(&token),
-                None => return Ok(found),
+                None => return Ok(claimed),
             }
         }
     }
 }
 
 impl PauseKeys {
-    fn found(&self, object: &ScaledObject) -> Option<Found> {
+    fn find_claim(&self, object: &ScaledObject) -> Option<Found> {
         let metadata = &object.metadata;
         let namespace = metadata.namespace.clone().unwrap_or_default();
         let is_owned = self.owns_any(metadata);
         if let Some(claim) = self.claim(metadata) {
             return Some(Found { namespace, claim, is_owned, left_over: Vec::new() });
         }
+
         let left_over = self.left_over(metadata);
         let claim = self.facts(metadata)?;
-        (!left_over.is_empty()).then_some(Found { namespace, claim, is_owned: false, left_over })
+        if left_over.is_empty() {
+            return None;
+        }
+        Some(Found { namespace, claim, is_owned: false, left_over })
     }
 }

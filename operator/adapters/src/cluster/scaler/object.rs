@@ -1,4 +1,7 @@
 //! The pause annotations of a ScaledObject, and who owns them.
+//!
+//! Users pause KEDA with the same annotations as Belay. Belay must remove its own pauses and never
+//! theirs, so it tells them apart by their field manager.
 
 use std::{borrow::Cow, collections::BTreeMap};
 
@@ -15,6 +18,9 @@ use belay_ownership::{FieldPath, Identity, Ownership};
 use k8s_openapi::{NamespaceResourceScope, apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry};
 use kube::{Resource, api::ObjectMeta};
 use serde::{Deserialize, Serialize};
+
+/// Longer annotation values are truncated.
+const MAX_VALUE: usize = 100;
 
 pub(crate) const KINDS: [PauseKind; 4] =
     [PauseKind::Paused, PauseKind::ScaleIn, PauseKind::ScaleOut, PauseKind::Replicas];
@@ -89,8 +95,10 @@ impl PauseKeys {
 
     /// Whether `key` is one of KEDA's or Belay's pause annotations.
     pub fn is_pause_key(&self, key: &str) -> bool {
-        let keda = KINDS.iter().any(|kind| kind.key() == key);
-        keda || key == self.owner || key == self.expires || self.marks.iter().any(|it| it == key)
+        KINDS.iter().any(|kind| kind.key() == key)
+            || key == self.owner
+            || key == self.expires
+            || self.marks.iter().any(|mark| mark == key)
     }
 
     /// Returns the pause that Belay has claimed on a ScaledObject, or that an earlier operator
@@ -100,9 +108,9 @@ impl PauseKeys {
     /// who applies an old copy of the object writes them too, and only their manager can remove
     /// them.
     pub fn claim(&self, metadata: &ObjectMeta) -> Option<ClaimFacts> {
-        let owned = self.owned(metadata);
+        let owned_keys = self.owned_keys(metadata);
         let facts = self.facts(metadata)?;
-        (!owned.is_empty() || !facts.marks.is_empty()).then_some(facts)
+        if owned_keys.is_empty() && facts.marks.is_empty() { None } else { Some(facts) }
     }
 
     /// Reads the claim's annotations, whoever owns them.
@@ -110,12 +118,13 @@ impl PauseKeys {
         let annotations = metadata.annotations.as_ref()?;
         let marks: Vec<String> =
             self.marks.iter().filter(|mark| annotations.contains_key(*mark)).cloned().collect();
-        let owned = self.owned(metadata);
-        let is_ours = |key: &str| owned.iter().any(|one| one == key);
+        let owned_keys = self.owned_keys(metadata);
+        let is_ours = |key: &str| owned_keys.iter().any(|owned| owned == key);
         let mode = [PauseMode::Full, PauseMode::ScaleIn].into_iter().find(|mode| {
             let key = PauseKind::of(*mode).map(PauseKind::key);
             key.is_some_and(|key| is_ours(key) && annotations.contains_key(key))
         });
+
         Some(ClaimFacts {
             scaled_object: metadata.name.clone().unwrap_or_default(),
             uid: metadata.uid.clone().unwrap_or_default(),
@@ -129,7 +138,7 @@ impl PauseKeys {
 
     /// Whether our field manager owns any pause annotation.
     pub(super) fn owns_any(&self, metadata: &ObjectMeta) -> bool {
-        !self.owned(metadata).is_empty()
+        !self.owned_keys(metadata).is_empty()
     }
 
     /// Returns the claim annotations that remain although our field manager owns none of them.
@@ -139,8 +148,9 @@ impl PauseKeys {
         let Some(annotations) = &metadata.annotations else { return Vec::new() };
         let mut keys = vec![self.owner.as_str(), self.expires.as_str()];
         keys.retain(|key| annotations.contains_key(*key));
-        let is_nobodys = metadata.managed_fields.as_ref().is_none_or(Vec::is_empty);
-        if is_nobodys && !keys.is_empty() {
+
+        let has_no_managers = metadata.managed_fields.as_ref().is_none_or(Vec::is_empty);
+        if has_no_managers && !keys.is_empty() {
             let modes = [PauseKind::Paused, PauseKind::ScaleIn].map(PauseKind::key);
             keys.extend(modes.into_iter().filter(|key| annotations.contains_key(*key)));
         }
@@ -151,7 +161,7 @@ impl PauseKeys {
     ///
     /// Operators with another annotation prefix use the same manager name. If the entry owns only
     /// another prefix's `pause-owner`, the whole pause belongs to that operator.
-    fn owned(&self, metadata: &ObjectMeta) -> Vec<String> {
+    fn owned_keys(&self, metadata: &ObjectMeta) -> Vec<String> {
         let entries = metadata.managed_fields.as_deref().unwrap_or_default();
         // Few objects have an entry of our manager, so skip decoding the others.
         let is_ours = |entry: &&ManagedFieldsEntry| entry.manager.as_ref() == Some(&self.manager);
@@ -159,57 +169,62 @@ impl PauseKeys {
         if ours.is_empty() {
             return Vec::new();
         }
+
         let ownership = Ownership::decode(&ours);
         let Some(entry) = ownership.entry(&Identity::applier(&self.manager)) else {
             return Vec::new();
         };
-        let annotations = metadata.annotations.as_ref();
-        let is_owner = |key: &&String| {
-            key.strip_suffix(AnnotationKey::PauseOwner.as_str())
-                .is_some_and(|prefix| prefix.ends_with('/'))
-        };
-        let owners = annotations.into_iter().flatten().map(|(key, _)| key).filter(is_owner);
-        let mut owners = owners.filter(|key| entry.has(&path(key))).peekable();
-        if owners.peek().is_some() && !owners.any(|key| *key == self.owner) {
+
+        let annotation_keys = metadata.annotations.iter().flat_map(BTreeMap::keys);
+        let mut owner_keys = annotation_keys
+            .filter(|key| is_pause_owner_key(key) && entry.has(&annotation_path(key)))
+            .peekable();
+        if owner_keys.peek().is_some() && !owner_keys.any(|key| *key == self.owner) {
             return Vec::new();
         }
+
         let keda = KINDS.map(PauseKind::key);
         let keys = keda.into_iter().chain([self.owner.as_str(), self.expires.as_str()]);
-        keys.filter(|key| entry.has(&path(key))).map(ToOwned::to_owned).collect()
+        keys.filter(|key| entry.has(&annotation_path(key))).map(ToOwned::to_owned).collect()
     }
 
     /// Returns KEDA's pause annotations on a ScaledObject, with their ownership.
     pub(crate) fn pauses(&self, metadata: &ObjectMeta) -> Vec<PauseKey> {
-        let none = BTreeMap::new();
-        let annotations = metadata.annotations.as_ref().unwrap_or(&none);
+        let empty = BTreeMap::new();
+        let annotations = metadata.annotations.as_ref().unwrap_or(&empty);
         if !KINDS.iter().any(|kind| annotations.contains_key(kind.key())) {
             return Vec::new();
         }
+
         let entries = metadata.managed_fields.as_deref().unwrap_or_default();
         let ownership = Ownership::decode(entries);
-        let us = Identity::applier(&self.manager);
-        let pause = |kind: PauseKind| {
-            let value = belay_api::limits::clip(annotations.get(kind.key())?, MAX_VALUE);
-            let answer = ownership.at(&path(kind.key()));
-            let (ours, others): (Vec<_>, Vec<_>) =
-                answer.owners.iter().partition(|owner| *owner.entry.identity() == us);
-            let is_ours = !ours.is_empty();
-            // A manager whose entry cannot be decoded may own it too.
-            let may_be_others = !ownership.undecodable().is_empty();
-            Some(PauseKey {
+        let our_identity = Identity::applier(&self.manager);
+        // A manager whose entry cannot be decoded may own any annotation.
+        let has_unknown_owners = !ownership.undecodable().is_empty();
+
+        let mut pauses = Vec::new();
+        for kind in KINDS {
+            let Some(value) = annotations.get(kind.key()) else { continue };
+            let owners = ownership.at(&annotation_path(kind.key())).owners;
+            let is_ours = owners.iter().any(|owner| *owner.entry.identity() == our_identity);
+            let has_other_owner =
+                owners.iter().any(|owner| *owner.entry.identity() != our_identity);
+            pauses.push(PauseKey {
                 kind,
-                value,
+                value: belay_api::limits::clip(value, MAX_VALUE),
                 is_ours,
-                is_others: !is_ours || !others.is_empty() || may_be_others,
-            })
-        };
-        KINDS.into_iter().filter_map(pause).collect()
+                is_others: !is_ours || has_other_owner || has_unknown_owners,
+            });
+        }
+        pauses
     }
 }
 
-/// Longer annotation values are truncated.
-const MAX_VALUE: usize = 100;
+/// Whether `key` is the annotation `pause-owner`, with any prefix.
+fn is_pause_owner_key(key: &str) -> bool {
+    key.strip_suffix(AnnotationKey::PauseOwner.as_str()).is_some_and(|prefix| prefix.ends_with('/'))
+}
 
-fn path(key: &str) -> FieldPath {
+fn annotation_path(key: &str) -> FieldPath {
     FieldPath::of_fields(["metadata", "annotations", key])
 }

@@ -58,10 +58,12 @@ impl Scalers {
                     return Err(error);
                 };
                 // A 404 that names no object means that the CRD is not installed.
-                let is_served = status.details.as_ref().is_some_and(|it| !it.name.is_empty());
+                let is_served =
+                    status.details.as_ref().is_some_and(|details| !details.name.is_empty());
                 return Ok(if is_served { Scaler::Missing } else { Scaler::NoKeda });
             }
         };
+
         let hpa = match string_at(&object.status, "/hpaName") {
             Some(name) => self.read_hpa(namespace, &name).await?,
             None => None,
@@ -72,7 +74,11 @@ impl Scalers {
     async fn read_hpa(&self, namespace: &str, name: &str) -> Result<Option<HpaFacts>, WriteError> {
         let request = path::<HorizontalPodAutoscaler>(namespace).get(name, &GetParams::default());
         let attempt = format!("read HorizontalPodAutoscaler {namespace}/{name}");
-        Ok(self.sender.send_opt::<UntypedObject>(&attempt, request).await?.map(|hpa| HpaFacts {
+        let Some(hpa) = self.sender.send_opt::<UntypedObject>(&attempt, request).await? else {
+            return Ok(None);
+        };
+
+        Ok(Some(HpaFacts {
             min_replicas: hpa.spec.get("minReplicas").and_then(Value::as_i64),
             scale_down: string_at(&hpa.spec, "/behavior/scaleDown/selectPolicy"),
             generation: hpa.metadata.generation,
@@ -87,6 +93,7 @@ impl Scalers {
             .into_iter()
             .flatten()
             .any(|condition| condition["type"] == "Paused" && condition["status"] == "True");
+
         ScalerFacts {
             name: metadata.name.clone().unwrap_or_default(),
             uid: metadata.uid.clone().unwrap_or_default(),
@@ -121,5 +128,5 @@ fn scales_kind(spec: &Value) -> String {
 /// Returns the string at `pointer`, unless it is missing or empty.
 fn string_at(value: &Value, pointer: &str) -> Option<String> {
     let text = value.pointer(pointer)?.as_str()?;
-    (!text.is_empty()).then(|| belay_api::limits::clip(text, MAX_NAME))
+    if text.is_empty() { None } else { Some(belay_api::limits::clip(text, MAX_NAME)) }
 }

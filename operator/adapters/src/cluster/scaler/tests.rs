@@ -53,7 +53,7 @@ fn meta(value: Value) -> ObjectMeta {
 }
 
 #[test]
-fn a_claim_says_whose_it_is_until_when_and_how() {
+fn a_claim_has_its_target_expiry_and_mode() {
     let mut object = metadata(
         &[SCALE_IN, OWNER, EXPIRES],
         &[entry(US, "Apply", &[SCALE_IN, OWNER, EXPIRES]), entry("kubectl", "Update", &["team"])],
@@ -63,12 +63,13 @@ fn a_claim_says_whose_it_is_until_when_and_how() {
          \"since\":\"2026-01-01T00:00:00Z\"}"
     );
     object["annotations"][EXPIRES] = json!("2026-01-01T01:00:00Z");
-    let found = keys().claim(&meta(object)).unwrap();
-    assert_eq!(found.claim.unwrap().target, "web");
-    assert_eq!(found.expires, Some("2026-01-01T01:00:00Z".parse().unwrap()));
-    assert_eq!(found.mode, Some(PauseMode::ScaleIn));
+
+    let facts = keys().claim(&meta(object)).unwrap();
+    assert_eq!(facts.claim.unwrap().target, "web");
+    assert_eq!(facts.expires, Some("2026-01-01T01:00:00Z".parse().unwrap()));
+    assert_eq!(facts.mode, Some(PauseMode::ScaleIn));
     let object =
-        (found.scaled_object.as_str(), found.uid.as_str(), found.resource_version.as_str());
+        (facts.scaled_object.as_str(), facts.uid.as_str(), facts.resource_version.as_str());
     assert_eq!(object, ("web-scaler", "s-1", "12"));
 }
 
@@ -80,10 +81,16 @@ fn a_claim_says_whose_it_is_until_when_and_how() {
     &[SCALE_IN, OWNER], &[entry("kubectl", "Apply", &[SCALE_IN, OWNER])], false, None
 )]
 #[case::of_our_name_but_no_apply(&[SCALE_IN], &[entry(US, "Update", &[SCALE_IN])], false, None)]
-#[case::unreadable(&[SCALE_IN, OWNER], &[entry(US, "Apply", &[SCALE_IN, OWNER])], true, Some(PauseMode::ScaleIn))]
-#[case::owner_taken_away(&[SCALE_IN], &[entry(US, "Apply", &[SCALE_IN])], true, Some(PauseMode::ScaleIn))]
+#[case::unreadable(
+    &[SCALE_IN, OWNER], &[entry(US, "Apply", &[SCALE_IN, OWNER])], true, Some(PauseMode::ScaleIn)
+)]
+#[case::owner_taken_away(
+    &[SCALE_IN], &[entry(US, "Apply", &[SCALE_IN])], true, Some(PauseMode::ScaleIn)
+)]
 #[case::pause_taken_away(&[OWNER], &[entry(US, "Apply", &[OWNER])], true, None)]
-#[case::full(&[PAUSED, OWNER], &[entry(US, "Apply", &[PAUSED, OWNER])], true, Some(PauseMode::Full))]
+#[case::full(
+    &[PAUSED, OWNER], &[entry(US, "Apply", &[PAUSED, OWNER])], true, Some(PauseMode::Full)
+)]
 #[case::shared(
     &[SCALE_IN, OWNER],
     &[entry(US, "Apply", &[SCALE_IN, OWNER]), entry("kubectl", "Apply", &[SCALE_IN])],
@@ -100,20 +107,17 @@ fn a_claim_says_whose_it_is_until_when_and_how() {
 )]
 #[case::marks_of_an_earlier_operator(&[PAUSED, "old.example/paused-by"], &[], true, None)]
 #[test]
-fn what_our_manager_owns_is_a_claim(
+fn annotations_are_a_claim_only_if_our_manager_applied_them(
     #[case] annotations: &[&str],
     #[case] entries: &[Value],
     #[case] is_claim: bool,
     #[case] mode: Option<PauseMode>,
 ) {
-    let found = keys().claim(&meta(metadata(annotations, entries)));
-    assert_eq!(found.is_some(), is_claim);
-    let found = found.unwrap_or_else(|| {
-        keys().claim(&meta(metadata(&[OWNER], &[entry(US, "Apply", &[OWNER])]))).unwrap()
-    });
-    assert_eq!(found.mode, mode);
+    let facts = keys().claim(&meta(metadata(annotations, entries)));
+    assert_eq!(facts.is_some(), is_claim);
+    assert_eq!(facts.as_ref().and_then(|facts| facts.mode), mode);
     // "true" does not parse as a claim.
-    assert_eq!(found.claim, None);
+    assert_eq!(facts.and_then(|facts| facts.claim), None);
 }
 
 fn key(kind: PauseKind, is_ours: bool, is_others: bool) -> PauseKey {
@@ -131,20 +135,25 @@ fn key(kind: PauseKind, is_ours: bool, is_others: bool) -> PauseKey {
 #[case::perhaps_shared(
     &[
         entry(US, "Apply", &[SCALE_IN]),
-        json!({ "manager": "x", "operation": "Apply", "apiVersion": "v1", "fieldsType": "FieldsV2" }),
+        json!({
+            "manager": "x", "operation": "Apply", "apiVersion": "v1", "fieldsType": "FieldsV2",
+        }),
     ],
     key(PauseKind::ScaleIn, true, true)
 )]
 #[test]
-fn a_pause_has_owners(#[case] entries: &[Value], #[case] expected: PauseKey) {
+fn a_pause_reports_whether_we_or_others_own_it(
+    #[case] entries: &[Value],
+    #[case] expected: PauseKey,
+) {
     assert_eq!(keys().pauses(&meta(metadata(&[SCALE_IN, "team"], entries))), [expected]);
 }
 
 async fn read(answers: Vec<Answer>) -> (Result<Scaler, WriteError>, Vec<String>) {
     let server = Server::answering(answers);
     let scalers = Scalers::new(server.client(), Clock::system(), keys());
-    let found = scalers.read("shop", "web-scaler").await;
-    (found, server.lines())
+    let scaler = scalers.read("shop", "web-scaler").await;
+    (scaler, server.lines())
 }
 
 fn not_found(name: &str) -> Answer {
@@ -162,12 +171,15 @@ fn scaled_object() -> Value {
         },
         "status": {
             "hpaName": "keda-hpa-web",
-            "conditions": [{ "type": "Ready", "status": "True" }, { "type": "Paused", "status": "True" }],
+            "conditions": [
+                { "type": "Ready", "status": "True" },
+                { "type": "Paused", "status": "True" },
+            ],
         },
     })
 }
 
-fn found(scaler: Scaler) -> ScalerFacts {
+fn expect_facts(scaler: Scaler) -> ScalerFacts {
     match scaler {
         Scaler::Found(facts) => *facts,
         other => panic!("{other:?}"),
@@ -189,11 +201,12 @@ async fn the_scaled_object_is_read_and_then_the_hpa_that_it_names() {
             "GET /apis/autoscaling/v2/namespaces/shop/horizontalpodautoscalers/keda-hpa-web",
         ]
     );
-    let facts = found(scaler.unwrap());
+    let facts = expect_facts(scaler.unwrap());
     assert_eq!((facts.scales_kind.as_str(), facts.scales_name.as_str()), ("Deployment", "web"));
     assert_eq!(facts.pauses, [key(PauseKind::ScaleIn, true, false)]);
     assert!(facts.is_paused && !facts.deleting);
     assert_eq!(facts.scale_down.as_deref(), Some("Min"));
+
     let hpa = HpaFacts {
         min_replicas: Some(2),
         scale_down: Some("Disabled".to_owned()),
@@ -204,23 +217,26 @@ async fn the_scaled_object_is_read_and_then_the_hpa_that_it_names() {
 }
 
 #[tokio::test]
-async fn an_hpa_that_is_gone_is_absent_and_one_that_cannot_be_read_is_not() {
+async fn a_missing_hpa_is_absent_and_a_failed_read_is_an_error() {
     let (scaler, _) = read(vec![Answer::ok(&scaled_object()), not_found("keda-hpa-web")]).await;
-    assert_eq!(found(scaler.unwrap()).hpa, None);
-    let no = Answer::refusal(403, "Forbidden", "no", json!({ "name": "keda-hpa-web" }));
-    let (scaler, _) = read(vec![Answer::ok(&scaled_object()), no]).await;
+    assert_eq!(expect_facts(scaler.unwrap()).hpa, None);
+
+    let forbidden = Answer::refusal(403, "Forbidden", "no", json!({ "name": "keda-hpa-web" }));
+    let (scaler, _) = read(vec![Answer::ok(&scaled_object()), forbidden]).await;
     let error = scaler.unwrap_err();
     assert_eq!(error.class(), Class::Denied);
     assert_eq!(error.to_string(), "read HorizontalPodAutoscaler shop/keda-hpa-web");
 }
 
 #[tokio::test]
-async fn no_object_no_keda_and_no_answer_are_three_things() {
+async fn a_missing_object_a_missing_crd_and_a_failed_read_are_told_apart() {
     let (scaler, _) = read(vec![not_found("web-scaler")]).await;
     assert_eq!(scaler.unwrap(), Scaler::Missing);
+
     let page = Answer::Of(404, Vec::new(), "404 page not found\n".to_owned());
     let (scaler, _) = read(vec![page]).await;
     assert_eq!(scaler.unwrap(), Scaler::NoKeda);
+
     let (scaler, _) = read(vec![Answer::refusal(503, "", "later", json!({}))]).await;
     let error = scaler.unwrap_err();
     assert_eq!(error.class(), Class::Transient);
@@ -248,20 +264,20 @@ async fn no_object_no_keda_and_no_answer_are_three_things() {
     "Deployment", "web"
 )]
 #[tokio::test]
-async fn whatever_form_it_has_it_is_read(
+async fn a_scaled_object_of_any_shape_is_read(
     #[case] object: Value,
     #[case] kind: &str,
     #[case] name: &str,
 ) {
     let (scaler, lines) = read(vec![Answer::ok(&object)]).await;
-    let facts = found(scaler.unwrap());
+    let facts = expect_facts(scaler.unwrap());
     assert_eq!((facts.scales_kind.as_str(), facts.scales_name.as_str()), (kind, name));
     assert_eq!((facts.hpa, facts.claim, facts.pauses.len()), (None, None, 0));
     assert_eq!(lines.len(), 1);
 }
 
 #[test]
-fn only_annotations_of_pauses_matter() {
+fn only_pause_annotations_are_pause_keys() {
     let keys = keys();
     let ours = [SCALE_IN, PAUSED, OWNER, EXPIRES, "old.example/paused-by"];
     assert!(ours.iter().all(|key| keys.is_pause_key(key)));

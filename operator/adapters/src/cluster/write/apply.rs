@@ -7,7 +7,7 @@ use belay_api::{annotations::AnnotationKey, limits};
 use belay_connect::error_chain;
 use belay_engine::{
     observed::{Refusal, WorkloadFacts},
-    plan::{IntendedImage, Intent, Precondition},
+    plan::{Intent, Precondition},
     workload::{WorkloadKind, WorkloadObject},
 };
 use belay_ownership::{
@@ -44,7 +44,8 @@ impl Writer {
         }
     }
 
-    /// Uses a field manager of its own, so that the one of the images owns nothing else.
+    /// Sets or removes annotations of a workload. It uses another field manager than
+    /// [`Writer::apply`], so that the manager of the images owns nothing else.
     pub(super) async fn annotate_workload(
         &self,
         place: Place<'_>,
@@ -55,6 +56,7 @@ impl Writer {
     ) -> Result<Done, WriteError> {
         let attempt = format!("annotate {kind} {}/{name}", place.namespace);
         let kind = kind.parse().map_err(|error| WriteError::unsendable(&attempt, error))?;
+
         let patch = json!({ "metadata": {
             "uid": from.uid, "resourceVersion": from.resource_version, "annotations": annotations,
         }});
@@ -62,10 +64,12 @@ impl Writer {
         let params = PatchParams { field_manager, ..PatchParams::default() };
         let request =
             workload_path(kind, place.namespace).patch(name, &params, &Patch::Merge(&patch));
+
         let workload = self.sender.send::<WorkloadObject>(&attempt, request).await?;
         Ok(Done::Annotated(Box::new(workload)))
     }
 
+    /// Applies the images and the `release` annotation of `intent`.
     pub(super) async fn apply(
         &self,
         place: Place<'_>,
@@ -76,19 +80,24 @@ impl Writer {
             let attempt = format!("apply images in {}", place.namespace);
             return Err(WriteError::unsendable(&attempt, "there is no workload"));
         };
-        let what = if dry_run { "send a dry run of the images" } else { "apply images" };
-        let attempt = format!("{what} to {} {}/{}", workload.kind, place.namespace, workload.name);
+
+        let action = if dry_run { "send a dry run of the images" } else { "apply images" };
+        let attempt =
+            format!("{action} to {} {}/{}", workload.kind, place.namespace, workload.name);
         let kind: WorkloadKind =
             workload.kind.parse().map_err(|error| WriteError::unsendable(&attempt, error))?;
-        let key = self.settings.prefix.key(AnnotationKey::Release);
-        let body = body_of(place.namespace, kind, workload, intent, &key);
+
+        let release_key = self.settings.prefix.key(AnnotationKey::Release);
+        let body = apply_body(place.namespace, kind, workload, intent, &release_key);
         let params = PatchParams::apply(&self.settings.field_manager).validation_strict();
         let params = PatchParams { force: intent.force, dry_run, ..params };
         let path = workload_path(kind, place.namespace);
         let request = path.patch(&workload.name, &params, &Patch::Apply(&body));
+
         match self.sender.send::<WorkloadObject>(&attempt, request).await {
             Ok(workload) => {
-                let surprise = surprise(&workload, intent, &key, &self.settings.field_manager);
+                let manager = &self.settings.field_manager;
+                let surprise = unexpected_ownership(&workload, intent, &release_key, manager);
                 Ok(Done::Applied { workload: Box::new(workload), surprise })
             }
             Err(error) if error.status().is_some_and(would_create) => Err(error.into_conflict()),
@@ -99,25 +108,27 @@ impl Writer {
 
 /// Builds the apply body, with only the fields that Belay owns. The uid guards against a recreated
 /// workload of the same name, and the resourceVersion against changes since the plan was made.
-fn body_of(
+fn apply_body(
     namespace: &str,
     kind: WorkloadKind,
     workload: &WorkloadFacts,
     intent: &Intent,
-    key: &str,
+    release_key: &str,
 ) -> Value {
-    let containers = |is_init: bool| -> Vec<Value> {
-        let of_list = |image: &&IntendedImage| image.container.is_init == is_init;
-        let images = intent.images.iter().filter(of_list);
-        images.map(|image| json!({ "name": image.container.name, "image": image.image })).collect()
-    };
     let mut pod = Map::new();
-    for (list, items) in [("initContainers", containers(true)), ("containers", containers(false))] {
+    for (list, is_init) in [("initContainers", true), ("containers", false)] {
+        let items: Vec<Value> = intent
+            .images
+            .iter()
+            .filter(|image| image.container.is_init == is_init)
+            .map(|image| json!({ "name": image.container.name, "image": image.image }))
+            .collect();
         // Applying an empty list would take ownership of the list itself.
         if !items.is_empty() {
             pod.insert(list.to_owned(), Value::Array(items));
         }
     }
+
     let mut body = kind.with_pod_spec(pod.into());
     body["apiVersion"] = json!(workload.api_version);
     body["kind"] = json!(workload.kind);
@@ -126,7 +137,7 @@ fn body_of(
         "namespace": namespace,
         "uid": intent.from.uid,
         "resourceVersion": intent.from.resource_version,
-        "annotations": { key: intent.release },
+        "annotations": { release_key: intent.release },
     });
     body
 }
@@ -153,12 +164,14 @@ pub(super) fn would_create(status: &Status) -> bool {
 
 /// Returns the managers that an unforced apply conflicts with. A stale resourceVersion gives none.
 fn conflicting_managers(status: &Status) -> Vec<String> {
-    let of_conflict = causes(status).iter().filter(|cause| cause.reason == FIELD_MANAGER_CONFLICT);
-    let managers: BTreeSet<String> = of_conflict
+    let conflicts = causes(status).iter().filter(|cause| cause.reason == FIELD_MANAGER_CONFLICT);
+    let managers: BTreeSet<String> = conflicts
         .map(|cause| {
-            ReportedConflict::of_cause(&cause.reason, &cause.message, &cause.field)
+            match ReportedConflict::of_cause(&cause.reason, &cause.message, &cause.field) {
+                Some(conflict) => conflict.manager,
                 // The message has an unknown format, so treat it as a manager that is not ours.
-                .map_or_else(|| limits::clip(&cause.message, MAX_MESSAGE), |it| it.manager)
+                None => limits::clip(&cause.message, MAX_MESSAGE),
+            }
         })
         .collect();
     managers.into_iter().collect()
@@ -166,39 +179,44 @@ fn conflicting_managers(status: &Status) -> Vec<String> {
 
 /// Describes how our manager's `managedFields` entry differs from the applied fields. Extra fields
 /// would be removed by the next apply, and missing ones are not owned by Belay.
-fn surprise(
+fn unexpected_ownership(
     workload: &WorkloadObject,
     intent: &Intent,
-    key: &str,
+    release_key: &str,
     manager: &str,
 ) -> Option<String> {
     let entries = workload.metadata.managed_fields.as_deref().unwrap_or_default();
     let ownership = Ownership::decode(entries);
+
     let containers = intent.images.iter().flat_map(|image| {
         let container = workload.kind.container_path(&image.container);
         let field = |name| container.clone().join(Element::field(name));
         [field("name"), field("image"), container]
     });
-    let annotation = FieldPath::of_fields(["metadata", "annotations", key]);
-    let wanted: Vec<_> = containers.chain([annotation]).collect();
+    let annotation = FieldPath::of_fields(["metadata", "annotations", release_key]);
+    let applied: Vec<_> = containers.chain([annotation]).collect();
+
     let Some(entry) = ownership.entry(&Identity::applier(manager)) else {
-        let undecodable = ownership.undecodable().iter().find(|it| it.manager == manager);
+        let undecodable = ownership.undecodable().iter().find(|entry| entry.manager == manager);
         return Some(match undecodable {
-            Some(it) => format!("the entry of {manager} cannot be read: {}", it.problem),
+            Some(entry) => format!("the entry of {manager} cannot be read: {}", entry.problem),
             None => format!("there is no entry of {manager} in managedFields"),
         });
     };
-    let Difference { missing, extra } = entry.compare(&wanted);
-    let mut words = Vec::new();
+
+    let Difference { missing, extra } = entry.compare(&applied);
+    let mut differences = Vec::new();
     for (verb, paths) in [("also holds", extra), ("does not hold", missing)] {
         if !paths.is_empty() {
-            words.push(format!("{verb} {}", list(&paths)));
+            differences.push(format!("{verb} {}", join_paths(&paths)));
         }
     }
-    let words = words.join(" and ");
-    (!words.is_empty()).then(|| limits::clip(&format!("{manager} {words}"), MAX_MESSAGE))
+    if differences.is_empty() {
+        return None;
+    }
+    Some(limits::clip(&format!("{manager} {}", differences.join(" and ")), MAX_MESSAGE))
 }
 
-fn list(paths: &[FieldPath]) -> String {
+fn join_paths(paths: &[FieldPath]) -> String {
     paths.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }

@@ -16,7 +16,8 @@ use crate::cluster::{
 };
 
 impl Writer {
-    /// A refusal by a quota, RBAC or admission is [`Done::Refused`].
+    /// Creates or starts a Job. If a quota, RBAC or admission refuses it, the result is
+    /// [`Done::Refused`].
     pub(super) async fn write_job(
         &self,
         place: Place<'_>,
@@ -24,7 +25,8 @@ impl Writer {
     ) -> Result<Done, WriteError> {
         let written = match write {
             JobWrite::Create { job, template, images, release, release_uid } => {
-                // Read as JSON, to keep the fields of a newer Kubernetes.
+                // The CronJob is read as plain JSON, so that the Job keeps fields that Belay does
+                // not know.
                 let reading = attempt::<CronJob>("read", place.namespace, &template.name);
                 let request =
                     path::<CronJob>(place.namespace).get(&template.name, &GetParams::default());
@@ -32,6 +34,7 @@ impl Writer {
                 if cron_job["metadata"]["resourceVersion"] != template.resource_version {
                     return Err(WriteError::unsendable(&reading, "it has changed").into_conflict());
                 }
+
                 let owner = json!({
                     "apiVersion": Release::api_version(&()), "kind": Release::kind(&()),
                     "name": release, "uid": release_uid, "controller": true,
@@ -44,11 +47,16 @@ impl Writer {
                 self.merge::<Job>("start", place, job, &patch).await.map(drop)
             }
         };
-        written.map(|()| Done::Job).or_else(refused)
+
+        match written {
+            Ok(()) => Ok(Done::Job),
+            Err(error) => refused(error),
+        }
     }
 }
 
-/// The Job that the CronJob controller would make, but suspended and with the release's images.
+/// Builds the Job that the CronJob controller would create, but suspended and with the release's
+/// images.
 fn job_from(
     cron_job: &Value,
     name: &str,
@@ -57,16 +65,19 @@ fn job_from(
     prefix: &AnnotationPrefix,
 ) -> Value {
     let template = &cron_job["spec"]["jobTemplate"];
-    let map = |value: &Value| value.as_object().cloned().unwrap_or_default();
-    let mut labels = map(&template["metadata"]["labels"]);
+    let fields_of = |value: &Value| value.as_object().cloned().unwrap_or_default();
+    let mut labels = fields_of(&template["metadata"]["labels"]);
     labels.insert(prefix.key(AnnotationKey::Migration), "true".into());
-    let mut annotations = map(&template["metadata"]["annotations"]);
-    let names: Vec<_> = images.iter().map(|one| one.name.to_string()).collect();
+
+    let names: Vec<_> = images.iter().map(|container| container.name.to_string()).collect();
+    let mut annotations = fields_of(&template["metadata"]["annotations"]);
     annotations.insert(prefix.key(AnnotationKey::Container), names.join(",").into());
-    let mut spec = map(&template["spec"]);
+
+    let mut spec = fields_of(&template["spec"]);
     // A Job that deletes itself before Belay has seen its result would count as failed.
     spec.remove("ttlSecondsAfterFinished");
     spec.insert("suspend".to_owned(), true.into());
+
     let mut job = json!({
         "apiVersion": "batch/v1", "kind": "Job",
         "metadata": {
@@ -75,6 +86,7 @@ fn job_from(
         },
         "spec": spec,
     });
+
     for LiveContainer { name, image } in images {
         let list = job.pointer_mut(&format!("/spec/template/spec/{}", name.list()));
         let containers = list.and_then(Value::as_array_mut).into_iter().flatten();

@@ -177,9 +177,11 @@ impl Writer {
             }
             Step::DeletePod { name, uid } => self.delete::<Pod>(place, name, uid, None).await,
             Step::RecordSightings { uid, value } => {
-                // Only the leader writes it, so a change of the status need not void the write.
+                // Only the leader writes this annotation, so the patch needs no resourceVersion.
+                // With one, every change of the status would make it fail.
                 let key = self.settings.prefix.key(AnnotationKey::Sightings);
-                let patch = serde_json::json!({ "metadata": { "uid": uid, "annotations": { key: value } } });
+                let metadata = serde_json::json!({ "uid": uid, "annotations": { key: value } });
+                let patch = serde_json::json!({ "metadata": metadata });
                 self.merge("annotate", place, place.target, &patch).await.map(Done::Target)
             }
             Step::DeleteTarget { uid } => {

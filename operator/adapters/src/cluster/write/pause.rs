@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::{
     Done, Place, Writer,
     apply::{refused, would_create},
-    records::{guarded, metadata_patch},
+    records::{metadata_patch, object_with_preconditions},
 };
 use crate::cluster::{
     ScaledObject, WriteError,
@@ -31,6 +31,7 @@ impl Writer {
         let Some(key) = PauseKind::of(intent.mode).map(PauseKind::key) else {
             return Err(WriteError::unsendable(&attempt, "the mode none pauses nothing"));
         };
+
         let keys = &self.settings.pause;
         let annotations = json!({
             key: "true",
@@ -62,16 +63,17 @@ impl Writer {
         from: &Precondition,
         annotations: Option<Value>,
     ) -> Result<Done, WriteError> {
-        let mut body = guarded::<ScaledObject>(place, name, from);
+        let mut body = object_with_preconditions::<ScaledObject>(place, name, from);
         if let Some(annotations) = annotations {
             body["metadata"]["annotations"] = annotations;
         }
+
         let params = PatchParams::apply(&self.settings.pause.manager).validation_strict();
         let request =
             path::<ScaledObject>(place.namespace).patch(name, &params, &Patch::Apply(&body));
         match self.sender.send(attempt, request).await {
             Err(error) if error.status().is_some_and(would_create) => Err(error.into_conflict()),
-            answer => answer.map(Done::Paused),
+            result => result.map(Done::Paused),
         }
     }
 
@@ -100,8 +102,8 @@ impl Writer {
         keys: &[String],
     ) -> Result<ScaledObject, WriteError> {
         let attempt = attempt::<ScaledObject>("remove annotations of", place.namespace, name);
-        let gone: Value = keys.iter().map(|key| (key.clone(), Value::Null)).collect();
-        let patch = metadata_patch(from, "annotations", &gone);
+        let removals: Value = keys.iter().map(|key| (key.clone(), Value::Null)).collect();
+        let patch = metadata_patch(from, "annotations", &removals);
         let field_manager = Some(self.settings.pause.manager.clone());
         let params = PatchParams { field_manager, ..PatchParams::default() };
         let request =

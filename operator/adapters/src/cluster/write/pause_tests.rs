@@ -15,7 +15,7 @@ use crate::{
     Clock,
     cluster::{
         Class, PauseKeys,
-        fake::{Answer, Asked, Server},
+        fake::{Answer, RecordedRequest, Server},
     },
 };
 
@@ -35,12 +35,12 @@ fn writer(server: &Server) -> Writer {
 async fn act(
     answer: Answer,
     step: Step,
-) -> (Result<Done, crate::cluster::WriteError>, Option<Asked>) {
+) -> (Result<Done, crate::cluster::WriteError>, Option<RecordedRequest>) {
     let server = Server::answering([answer]);
     // A claim can outlive its workload.
     let place = Place { namespace: "shop", target: "web", workload: None };
     let done = writer(&server).act(place, &step).await;
-    (done, server.asked().into_iter().next())
+    (done, server.requests().into_iter().next())
 }
 
 fn from() -> Precondition {
@@ -82,13 +82,14 @@ fn metadata(annotations: Option<Value>) -> Value {
 #[case::full(PauseMode::Full, "autoscaling.keda.sh/paused")]
 #[tokio::test]
 async fn a_claim_is_three_annotations_and_never_forced(#[case] mode: PauseMode, #[case] key: &str) {
-    let (done, asked) = act(answer(), claim(mode)).await;
+    let (done, request) = act(answer(), claim(mode)).await;
     let Done::Paused(object) = done.unwrap() else { panic!("another kind") };
     assert_eq!(object.metadata.resource_version.as_deref(), Some("13"));
-    let asked = asked.unwrap();
-    assert_eq!(asked.line, SCALED_OBJECT);
-    assert_eq!(asked.content_type, "application/apply-patch+yaml");
-    assert_eq!(asked.query, ["fieldManager=pauser", "fieldValidation=Strict"]);
+    let request = request.unwrap();
+    assert_eq!(request.line, SCALED_OBJECT);
+    assert_eq!(request.content_type, "application/apply-patch+yaml");
+    assert_eq!(request.query, ["fieldManager=pauser", "fieldValidation=Strict"]);
+
     let owner = "{\"instance\":\"belay/op\",\"target\":\"web\",\"release\":\"web-1234567\",\
                  \"since\":\"2026-01-01T00:00:00Z\"}";
     let annotations = json!({
@@ -96,35 +97,37 @@ async fn a_claim_is_three_annotations_and_never_forced(#[case] mode: PauseMode, 
         "example.com/pause-owner": owner,
         "example.com/pause-expires": "2026-01-01T00:25:00Z",
     });
-    assert_eq!(asked.body, metadata(Some(annotations)));
+    assert_eq!(request.body, metadata(Some(annotations)));
 }
 
 #[tokio::test]
 async fn a_claim_that_pauses_nothing_is_not_sent() {
-    let (done, asked) = act(answer(), claim(PauseMode::None)).await;
+    let (done, request) = act(answer(), claim(PauseMode::None)).await;
     assert_eq!(done.unwrap_err().class(), Class::Bug);
-    assert_eq!(asked, None);
+    assert_eq!(request, None);
 }
 
 #[tokio::test]
-async fn a_drop_names_nothing_but_the_object_it_was_decided_from() {
+async fn dropping_a_pause_applies_only_the_preconditions() {
     let step = Step::DropPause { scaled_object: "web-scaler".to_owned(), from: from() };
-    let (done, asked) = act(answer(), step).await;
+    let (done, request) = act(answer(), step).await;
     assert!(matches!(done, Ok(Done::Paused(_))), "{done:?}");
-    let asked = asked.unwrap();
-    assert_eq!((asked.line.as_str(), &asked.body), (SCALED_OBJECT, &metadata(None)));
-    assert_eq!(asked.query, ["fieldManager=pauser", "fieldValidation=Strict"]);
+    let request = request.unwrap();
+    assert_eq!((request.line.as_str(), &request.body), (SCALED_OBJECT, &metadata(None)));
+    assert_eq!(request.query, ["fieldManager=pauser", "fieldValidation=Strict"]);
 }
 
 #[tokio::test]
-async fn an_earlier_operators_pause_goes_with_its_marks_and_nothing_else() {
+async fn removing_an_earlier_operators_pause_removes_its_marks_too() {
     let marks = vec!["old.example/by".to_owned()];
     let step = Step::RemovePause { scaled_object: "web-scaler".to_owned(), from: from(), marks };
-    let (done, asked) = act(answer(), step).await;
+
+    let (done, request) = act(answer(), step).await;
     assert!(matches!(done, Ok(Done::Paused(_))), "{done:?}");
-    let asked = asked.unwrap();
-    assert_eq!(asked.line, SCALED_OBJECT);
-    assert_eq!(asked.content_type, "application/merge-patch+json");
+    let request = request.unwrap();
+    assert_eq!(request.line, SCALED_OBJECT);
+    assert_eq!(request.content_type, "application/merge-patch+json");
+
     let expected = json!({ "metadata": {
         "uid": "s-1", "resourceVersion": "12",
         "annotations": {
@@ -134,12 +137,12 @@ async fn an_earlier_operators_pause_goes_with_its_marks_and_nothing_else() {
             "old.example/by": null,
         },
     } });
-    assert_eq!(asked.body, expected);
+    assert_eq!(request.body, expected);
 }
 
 #[rstest]
 #[case::policy(422, "Invalid", "no", json!({}), Some(Refusal::Denied { message: "no".into() }))]
-#[case::no_right(
+#[case::no_permission(
     403, "Forbidden", "cannot patch resource", json!({ "name": "web-scaler" }),
     Some(Refusal::Denied { message: "cannot patch resource".into() })
 )]
@@ -152,12 +155,12 @@ async fn an_earlier_operators_pause_goes_with_its_marks_and_nothing_else() {
     Some(Refusal::Conflict { managers: vec!["kubectl".into()] })
 )]
 #[case::stale(409, "Conflict", "modified", json!({ "name": "web-scaler" }), None)]
-#[case::made_anew(409, "Conflict", "uid mismatch", json!({ "name": "web-scaler" }), None)]
+#[case::recreated(409, "Conflict", "uid mismatch", json!({ "name": "web-scaler" }), None)]
 #[case::gone_and_no_right_to_create(
     403, "Forbidden", "User \"op\" cannot create resource \"scaledobjects\"", json!({}), None
 )]
 #[tokio::test]
-async fn a_refused_claim_is_an_answer_or_the_world_has_moved(
+async fn a_refused_claim_is_a_refusal_or_a_conflict(
     #[case] code: u16,
     #[case] reason: &str,
     #[case] message: &str,
@@ -176,7 +179,7 @@ async fn a_refused_claim_is_an_answer_or_the_world_has_moved(
 }
 
 #[tokio::test]
-async fn without_keda_a_write_may_go_well_later() {
+async fn a_write_without_keda_is_a_transient_error() {
     let answer = Answer::Of(404, Vec::new(), "404 page not found".to_owned());
     let step = Step::DropPause { scaled_object: "web-scaler".to_owned(), from: from() };
     let (done, _) = act(answer, step).await;

@@ -13,7 +13,11 @@ use crate::cluster::{
 };
 
 /// Returns an object skeleton with the kind, the name, and the preconditions in `from`.
-pub(super) fn guarded<K: Namespaced>(place: Place<'_>, name: &str, from: &Precondition) -> Value {
+pub(super) fn object_with_preconditions<K: Namespaced>(
+    place: Place<'_>,
+    name: &str,
+    from: &Precondition,
+) -> Value {
     json!({
         "apiVersion": K::api_version(&()),
         "kind": K::kind(&()),
@@ -28,7 +32,9 @@ pub(super) fn guarded<K: Namespaced>(place: Place<'_>, name: &str, from: &Precon
 
 /// Returns a merge patch of one metadata field, with the preconditions in `from`.
 pub(super) fn metadata_patch(from: &Precondition, field: &str, value: &Value) -> Value {
-    json!({ "metadata": { "uid": from.uid, "resourceVersion": from.resource_version, field: value } })
+    json!({
+        "metadata": { "uid": from.uid, "resourceVersion": from.resource_version, field: value },
+    })
 }
 
 fn post_params() -> PostParams {
@@ -45,6 +51,7 @@ impl Writer {
         self.post(place, object.meta().name.as_deref().unwrap_or_default(), object).await
     }
 
+    /// Like [`Writer::create`], for a body that need not have the type `K`, such as plain JSON.
     pub(super) async fn post<K: Namespaced>(
         &self,
         place: Place<'_>,
@@ -56,7 +63,9 @@ impl Writer {
         let request = path::<K>(place.namespace).create(&post_params(), body);
         match self.sender.send(&attempt, strict(request)).await {
             Ok(created) => Ok(Some(created)),
-            Err(error) if error.status().is_some_and(|it| it.reason == "AlreadyExists") => Ok(None),
+            Err(error) if error.status().is_some_and(|status| status.reason == "AlreadyExists") => {
+                Ok(None)
+            }
             Err(error) => Err(error),
         }
     }
@@ -74,9 +83,10 @@ impl Writer {
         status: &(impl Serialize + Sync),
     ) -> Result<Box<K>, WriteError> {
         let attempt = attempt::<K>("write the status of", place.namespace, name);
-        let mut object = guarded::<K>(place, name, from);
-        object["status"] =
-            serde_json::to_value(status).map_err(|it| WriteError::unsendable(&attempt, it))?;
+        let mut object = object_with_preconditions::<K>(place, name, from);
+        object["status"] = serde_json::to_value(status)
+            .map_err(|error| WriteError::unsendable(&attempt, error))?;
+
         let body = body(&attempt, &object)?;
         let params = post_params();
         let request = path::<K>(place.namespace).replace_subresource("status", name, &params, body);
@@ -97,15 +107,15 @@ impl Writer {
         self.merge("annotate", place, name, &patch).await
     }
 
-    /// Sends a merge patch. The patch must contain the uid and resourceVersion preconditions.
+    /// Sends a merge patch, which must contain its own preconditions. `action` names it in errors.
     pub(super) async fn merge<K: Namespaced>(
         &self,
-        what: &str,
+        action: &str,
         place: Place<'_>,
         name: &str,
         patch: &Value,
     ) -> Result<Box<K>, WriteError> {
-        let attempt = attempt::<K>(what, place.namespace, name);
+        let attempt = attempt::<K>(action, place.namespace, name);
         let field_manager = Some(STATUS_FIELD_MANAGER.to_owned());
         let params = PatchParams { field_manager, ..PatchParams::default() }.validation_strict();
         let request = path::<K>(place.namespace).patch(name, &params, &Patch::Merge(patch));
@@ -126,7 +136,8 @@ impl Writer {
             resource_version: resource_version.map(str::to_owned),
         });
         let request = path::<K>(place.namespace).delete(name, &params);
-        self.sender.send_opt::<IgnoredAny>(&attempt, request).await.map(|_| Done::Deleted)
+        self.sender.send_opt::<IgnoredAny>(&attempt, request).await?;
+        Ok(Done::Deleted)
     }
 }
 

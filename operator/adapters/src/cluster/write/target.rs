@@ -33,10 +33,11 @@ impl Writer {
         status: &TargetStatus,
     ) -> Result<Box<ReleaseTarget>, WriteError> {
         let name = place.target;
-        let what = || attempt::<ReleaseTarget>("write", place.namespace, name);
         let Some(workload) = place.workload else {
-            return Err(WriteError::unsendable(&what(), "there is no workload that could own it"));
+            let attempt = attempt::<ReleaseTarget>("write", place.namespace, name);
+            return Err(WriteError::unsendable(&attempt, "there is no workload that could own it"));
         };
+
         let from = match existing {
             None => precondition(&self.create_target(place, workload).await?.metadata),
             Some(existing) if is_owned_by(existing, workload) => precondition(&existing.metadata),
@@ -66,6 +67,7 @@ impl Writer {
             spec: TargetFields {},
             status: None,
         };
+
         self.create(place, &target).await?.ok_or_else(|| {
             let attempt = attempt::<ReleaseTarget>("create", place.namespace, place.target);
             let cause = Cause::Unsendable("it exists, although none was seen".to_owned());
@@ -74,7 +76,8 @@ impl Writer {
     }
 }
 
-/// Omits `blockOwnerDeletion`, which would need permissions on the workload's finalizers.
+/// Returns an owner reference to the workload. It omits `blockOwnerDeletion`, which would need
+/// permissions on the workload's finalizers.
 fn owner(workload: &WorkloadFacts) -> OwnerReference {
     OwnerReference {
         api_version: workload.api_version.clone(),

@@ -24,7 +24,7 @@ use crate::{
     Clock,
     cluster::{
         Class,
-        fake::{Answer, Asked, Server},
+        fake::{Answer, RecordedRequest, Server},
     },
 };
 
@@ -87,13 +87,13 @@ fn intent(force: bool) -> Intent {
     }
 }
 
-async fn act(answer: Answer, step: Step) -> (Result<Done, super::WriteError>, Asked) {
+async fn act(answer: Answer, step: Step) -> (Result<Done, super::WriteError>, RecordedRequest) {
     let server = Server::answering([answer]);
     let workload = workload();
     let done = writer(&server).act(place(&workload), &step).await;
-    let mut asked = server.asked();
-    assert_eq!(asked.len(), 1, "{asked:?}");
-    (done, asked.remove(0))
+    let mut requests = server.requests();
+    assert_eq!(requests.len(), 1, "{requests:?}");
+    (done, requests.remove(0))
 }
 
 fn release_answer() -> Value {
@@ -103,33 +103,35 @@ fn release_answer() -> Value {
 }
 
 #[tokio::test]
-async fn a_release_is_created_strictly_and_in_its_place() {
+async fn a_release_is_created_in_its_namespace_with_strict_validation() {
     let step = Step::CreateRelease(Box::new(release()));
-    let (done, asked) = act(Answer::of(201, &release_answer()), step).await;
-    assert_eq!(asked.line, format!("POST {RELEASES}"));
-    assert_eq!(asked.query, ["fieldManager=belay-operator-status", "fieldValidation=Strict"]);
-    assert_eq!(asked.body, serde_json::to_value(release()).unwrap());
+    let (done, request) = act(Answer::of(201, &release_answer()), step).await;
+    assert_eq!(request.line, format!("POST {RELEASES}"));
+    assert_eq!(request.query, ["fieldManager=belay-operator-status", "fieldValidation=Strict"]);
+    assert_eq!(request.body, serde_json::to_value(release()).unwrap());
     let Done::Release(created) = done.unwrap() else { panic!("another kind") };
     assert_eq!(created.metadata.resource_version.as_deref(), Some("13"));
 }
 
 #[tokio::test]
-async fn one_that_exists_is_no_error() {
+async fn creating_an_existing_release_is_no_error() {
     let answer = Answer::refusal(409, "AlreadyExists", "exists", json!({}));
     let (done, _) = act(answer, Step::CreateRelease(Box::new(release()))).await;
     assert_eq!(done.unwrap(), Done::Exists);
 }
 
 #[tokio::test]
-async fn a_status_is_replaced_as_a_whole_and_only_in_what_it_was_decided_from() {
+async fn a_status_is_replaced_whole_with_preconditions() {
     let status = ReleaseStatus { repository_id: Some(5), ..ReleaseStatus::default() };
     let expected = serde_json::to_value(&status).unwrap();
     let name = "web-target-1234567".to_owned();
     let step = Step::ReleaseStatus { name, from: from(), status: Box::new(status) };
-    let (done, asked) = act(Answer::ok(&release_answer()), step).await;
+
+    let (done, request) = act(Answer::ok(&release_answer()), step).await;
     assert!(matches!(done, Ok(Done::Release(_))), "{done:?}");
-    assert_eq!(asked.line, format!("PUT {RELEASES}/web-target-1234567/status"));
-    assert_eq!(asked.query, ["fieldManager=belay-operator-status", "fieldValidation=Strict"]);
+    assert_eq!(request.line, format!("PUT {RELEASES}/web-target-1234567/status"));
+    assert_eq!(request.query, ["fieldManager=belay-operator-status", "fieldValidation=Strict"]);
+
     let body = json!({
         "apiVersion": "belay.dev/v1alpha1", "kind": "Release",
         "metadata": {
@@ -138,7 +140,7 @@ async fn a_status_is_replaced_as_a_whole_and_only_in_what_it_was_decided_from() 
         },
         "status": expected,
     });
-    assert_eq!(asked.body, body);
+    assert_eq!(request.body, body);
 }
 
 #[tokio::test]
@@ -146,60 +148,62 @@ async fn a_stale_status_is_a_conflict_that_names_the_object() {
     let status = Box::new(RollbackStatus::default());
     let step = Step::RollbackStatus { name: "back".to_owned(), from: from(), status };
     let answer = Answer::refusal(409, "Conflict", "the object has been modified", json!({}));
-    let (done, asked) = act(answer, step).await;
+    let (done, request) = act(answer, step).await;
+
     let error = done.unwrap_err();
     assert_eq!(error.class(), Class::Conflict);
     assert_eq!(error.to_string(), "write the status of Rollback shop/back");
     assert!(error.source().unwrap().to_string().contains("has been modified"));
-    assert_eq!(asked.line.split('/').next_back(), Some("status"));
+    assert_eq!(request.line.split('/').next_back(), Some("status"));
 }
 
 #[tokio::test]
 async fn a_block_is_one_annotation_under_the_prefix() {
     let step = Step::BlockRelease { name: "r".to_owned(), from: from(), value: "{}".to_owned() };
-    let (done, asked) = act(Answer::ok(&release_answer()), step).await;
+    let (done, request) = act(Answer::ok(&release_answer()), step).await;
     assert!(matches!(done, Ok(Done::Release(_))), "{done:?}");
-    assert_eq!(asked.line, format!("PATCH {RELEASES}/r"));
-    assert_eq!(asked.content_type, "application/merge-patch+json");
+    assert_eq!(request.line, format!("PATCH {RELEASES}/r"));
+    assert_eq!(request.content_type, "application/merge-patch+json");
     let body = json!({ "metadata": {
         "uid": "r-1", "resourceVersion": "12", "annotations": { "example.com/blocked": "{}" },
     } });
-    assert_eq!(asked.body, body);
+    assert_eq!(request.body, body);
 }
 
 #[rstest]
 #[case::gone_now(Answer::ok(&json!({ "kind": "Status", "status": "Success" })))]
 #[case::gone_before(Answer::refusal(404, "NotFound", "", json!({ "name": "r" })))]
 #[tokio::test]
-async fn a_deleted_object_is_gone(#[case] answer: Answer) {
+async fn a_delete_has_preconditions_and_accepts_a_missing_object(#[case] answer: Answer) {
     let step = Step::DeleteRelease { name: "r".to_owned(), from: from() };
-    let (done, asked) = act(answer, step).await;
+    let (done, request) = act(answer, step).await;
     assert_eq!(done.unwrap(), Done::Deleted);
-    assert_eq!(asked.line, format!("DELETE {RELEASES}/r"));
-    assert_eq!(asked.body, json!({ "preconditions": { "uid": "r-1", "resourceVersion": "12" } }));
+    assert_eq!(request.line, format!("DELETE {RELEASES}/r"));
+    assert_eq!(request.body, json!({ "preconditions": { "uid": "r-1", "resourceVersion": "12" } }));
 }
 
 #[tokio::test]
 async fn a_target_is_deleted_by_its_uid_alone() {
     let step = Step::DeleteTarget { uid: "t-1".to_owned() };
-    let (done, asked) = act(Answer::ok(&json!({})), step).await;
+    let (done, request) = act(Answer::ok(&json!({})), step).await;
     assert_eq!(done.unwrap(), Done::Deleted);
-    assert_eq!(asked.line, format!("DELETE {TARGETS}/web-target"));
-    assert_eq!(asked.body, json!({ "preconditions": { "uid": "t-1" } }));
+    assert_eq!(request.line, format!("DELETE {TARGETS}/web-target"));
+    assert_eq!(request.body, json!({ "preconditions": { "uid": "t-1" } }));
 }
 
 #[rstest]
 #[case::unforced(false, &["fieldManager=mover", "fieldValidation=Strict"])]
 #[case::forced(true, &["fieldManager=mover", "fieldValidation=Strict", "force=true"])]
 #[tokio::test]
-async fn an_apply_holds_images_and_annotation_and_nothing_else(
+async fn an_apply_contains_only_the_images_and_the_annotation(
     #[case] force: bool,
     #[case] query: &[&str],
 ) {
-    let (_, asked) = act(Answer::ok(&applied(exactly())), Step::Apply(intent(force))).await;
-    assert_eq!(asked.line, format!("PATCH {DEPLOYMENTS}/web"));
-    assert_eq!(asked.content_type, "application/apply-patch+yaml");
-    assert_eq!(asked.query, query);
+    let (_, request) =
+        act(Answer::ok(&applied(intended_fields())), Step::Apply(intent(force))).await;
+    assert_eq!(request.line, format!("PATCH {DEPLOYMENTS}/web"));
+    assert_eq!(request.content_type, "application/apply-patch+yaml");
+    assert_eq!(request.query, query);
     let body = json!({
         "apiVersion": "apps/v1", "kind": "Deployment",
         "metadata": {
@@ -211,20 +215,20 @@ async fn an_apply_holds_images_and_annotation_and_nothing_else(
             "containers": [{ "name": "app", "image": "r/web:2" }],
         } } },
     });
-    assert_eq!(asked.body, body);
+    assert_eq!(request.body, body);
 }
 
 #[tokio::test]
-async fn no_list_is_named_that_has_no_image() {
+async fn an_apply_omits_an_empty_list_of_containers() {
     let mut intent = intent(false);
     intent.images.truncate(1);
-    let (_, asked) = act(Answer::ok(&applied(exactly())), Step::Apply(intent)).await;
-    let pod = &asked.body["spec"]["template"]["spec"];
+    let (_, request) = act(Answer::ok(&applied(intended_fields())), Step::Apply(intent)).await;
+    let pod = &request.body["spec"]["template"]["spec"];
     assert_eq!(*pod, json!({ "containers": [{ "name": "app", "image": "r/web:2" }] }));
 }
 
 /// The fields of the intent, in the format of `managedFields`.
-fn exactly() -> Value {
+fn intended_fields() -> Value {
     let item = json!({ ".": {}, "f:name": {}, "f:image": {} });
     json!({
         "f:metadata": { "f:annotations": { "f:example.com/release": {} } },
@@ -260,13 +264,13 @@ async fn surprise_in(answer: &Value) -> Option<String> {
 }
 
 #[tokio::test]
-async fn the_fields_of_the_intent_are_no_surprise() {
-    assert_eq!(surprise_in(&applied(exactly())).await, None);
+async fn owning_exactly_the_applied_fields_is_not_reported() {
+    assert_eq!(surprise_in(&applied(intended_fields())).await, None);
 }
 
 #[tokio::test]
-async fn each_field_more_or_less_is_a_surprise() {
-    let mut more = exactly();
+async fn extra_and_missing_owned_fields_are_reported() {
+    let mut more = intended_fields();
     more["f:spec"]["f:replicas"] = json!({});
     let text = surprise_in(&applied(more.clone())).await.unwrap();
     assert_eq!(text, "mover also holds .spec.replicas");
@@ -281,8 +285,8 @@ async fn each_field_more_or_less_is_a_surprise() {
 }
 
 #[tokio::test]
-async fn an_entry_that_is_missing_or_cannot_be_read_is_a_surprise() {
-    let updated = with_entries(vec![entry("mover", "Update", exactly())]);
+async fn a_missing_or_unreadable_managed_fields_entry_is_reported() {
+    let updated = with_entries(vec![entry("mover", "Update", intended_fields())]);
     let text = surprise_in(&updated).await.unwrap();
     assert_eq!(text, "there is no entry of mover in managedFields");
     let broken = applied(json!({ "f:spec": 5 }));
@@ -305,7 +309,7 @@ fn conflict_cause(message: &str) -> Value {
     ] }),
     Some(Refusal::Conflict { managers: vec!["argocd-controller".into(), "helm".into()] })
 )]
-#[case::in_words_of_a_later_version(
+#[case::unknown_message_format(
     409, "Conflict", "", json!({ "causes": [conflict_cause("someone else has it")] }),
     Some(Refusal::Conflict { managers: vec!["someone else has it".into()] })
 )]
@@ -313,7 +317,8 @@ fn conflict_cause(message: &str) -> Value {
     422, "Invalid", "deployments.apps \"web\" is forbidden: ValidatingAdmissionPolicy 'x' says no",
     json!({ "name": "web" }),
     Some(Refusal::Denied {
-        message: "deployments.apps \"web\" is forbidden: ValidatingAdmissionPolicy 'x' says no".into(),
+        message: "deployments.apps \"web\" is forbidden: ValidatingAdmissionPolicy 'x' says no"
+            .into(),
     })
 )]
 #[case::a_webhook(
@@ -324,13 +329,14 @@ fn conflict_cause(message: &str) -> Value {
     400, "", "admission webhook \"w\" denied the request: no", json!({}),
     Some(Refusal::Denied { message: "admission webhook \"w\" denied the request: no".into() })
 )]
-#[case::no_right(
+#[case::no_permission(
     403, "Forbidden", "User \"op\" cannot patch resource \"deployments\"", json!({ "name": "web" }),
     Some(Refusal::Denied { message: "User \"op\" cannot patch resource \"deployments\"".into() })
 )]
 #[case::stale(409, "Conflict", "the object has been modified", json!({ "name": "web" }), None)]
-#[case::made_anew(
-    422, "Invalid", "", json!({ "causes": [{ "field": "metadata.uid", "reason": "FieldValueInvalid" }] }),
+#[case::recreated(
+    422, "Invalid", "",
+    json!({ "causes": [{ "field": "metadata.uid", "reason": "FieldValueInvalid" }] }),
     None
 )]
 #[case::gone(404, "NotFound", "", json!({ "name": "web" }), None)]
@@ -338,7 +344,7 @@ fn conflict_cause(message: &str) -> Value {
     403, "Forbidden", "User \"op\" cannot create resource \"deployments\"", json!({}), None
 )]
 #[tokio::test]
-async fn a_refused_apply_is_an_answer_or_the_world_has_moved(
+async fn a_refused_apply_is_a_refusal_or_a_conflict(
     #[case] code: u16,
     #[case] reason: &str,
     #[case] message: &str,
@@ -361,7 +367,7 @@ async fn a_refused_apply_is_an_answer_or_the_world_has_moved(
 #[case::unavailable(503, "unavailable")]
 #[case::of_a_webhook_that_cannot_be_reached(500, "unavailable")]
 #[tokio::test]
-async fn an_apply_that_may_go_well_later_is_an_error(#[case] code: u16, #[case] category: &str) {
+async fn a_temporary_failure_of_an_apply_is_an_error(#[case] code: u16, #[case] category: &str) {
     let answer = Answer::refusal(code, "", "failed calling webhook", json!({}));
     let (done, _) = act(answer, Step::Apply(intent(false))).await;
     assert_eq!(done.unwrap_err().category(), category);
@@ -372,6 +378,7 @@ async fn without_a_workload_nothing_is_sent() {
     let server = Server::default();
     let place = Place { namespace: "shop", target: "web-target", workload: None };
     let writer = writer(&server);
+
     let error = writer.act(place, &Step::Apply(intent(false))).await.unwrap_err();
     assert_eq!(error.class(), Class::Bug);
     let status = TargetStatus::default();
@@ -397,33 +404,38 @@ fn target(owner_uid: &str, version: &str) -> Value {
 #[case::of_this_workload(Some("u-1"), &["PUT"])]
 #[case::of_an_earlier_workload(Some("u-0"), &["PATCH", "PUT"])]
 #[tokio::test]
-async fn a_target_is_made_the_workloads_before_its_status_is_written(
+async fn a_target_is_owned_by_its_workload_before_its_status_is_written(
     #[case] owner: Option<&str>,
     #[case] verbs: &[&str],
 ) {
     let versions = ["20", "21"];
-    let answers = verbs.iter().zip(versions).map(|(_, it)| Answer::ok(&target("u-1", it)));
+    let answers =
+        verbs.iter().zip(versions).map(|(_, version)| Answer::ok(&target("u-1", version)));
     let server = Server::answering(answers);
     let existing: Option<ReleaseTarget> =
         owner.map(|owner| serde_json::from_value(target(owner, "19")).unwrap());
     let status = TargetStatus { hold: Some("true".into()), ..TargetStatus::default() };
     let workload = workload();
+
     let written =
         writer(&server).write_target(place(&workload), existing.as_ref(), &status).await.unwrap();
-    let asked = server.asked();
-    let found: Vec<_> = asked.iter().filter_map(|it| it.line.split(' ').next()).collect();
-    assert_eq!(found, verbs);
+
+    let requests = server.requests();
+    let sent_verbs: Vec<_> =
+        requests.iter().filter_map(|request| request.line.split(' ').next()).collect();
+    assert_eq!(sent_verbs, verbs);
     let owner = json!([
         { "apiVersion": "apps/v1", "kind": "Deployment", "name": "web", "uid": "u-1" },
     ]);
-    let first = &asked[0].body["metadata"];
+    let first = &requests[0].body["metadata"];
     if verbs.len() > 1 {
         assert_eq!(first["ownerReferences"], owner);
     }
     if verbs[0] == "PATCH" {
         assert_eq!((&first["uid"], &first["resourceVersion"]), (&json!("t-1"), &json!("19")));
     }
-    let last = asked.last().unwrap();
+
+    let last = requests.last().unwrap();
     assert_eq!(last.line, format!("PUT {TARGETS}/web-target/status"));
     assert_eq!(last.query, ["fieldManager=belay-operator-status", "fieldValidation=Strict"]);
     let read = if verbs.len() > 1 { "20" } else { "19" };

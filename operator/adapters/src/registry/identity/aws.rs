@@ -16,7 +16,8 @@ use tower::BoxError;
 
 use super::{
     Token,
-    call::{Calls, element, form, no_token},
+    call::{TokenClient, element, form, no_token},
+    error::TokenError,
 };
 use crate::clock::after;
 
@@ -38,6 +39,7 @@ pub(super) struct Region {
 }
 
 impl Region {
+    /// Returns `None` unless `host` is an ECR registry.
     pub(super) fn of(host: &str) -> Option<Self> {
         let (account, name, api) = match host.split('.').collect::<Vec<_>>()[..] {
             [account, "dkr", ecr @ ("ecr" | "ecr-fips"), name, "amazonaws", "com"]
@@ -54,10 +56,11 @@ impl Region {
             }
             _ => return None,
         };
+
         // Check both labels, because anyone can create a bucket under `s3.amazonaws.com`.
         let is_region = matches!(name.as_bytes(), [b'a'..=b'z', b'a'..=b'z', b'-', ..]);
-        let is_account = account.len() == 12 && account.bytes().all(|one| one.is_ascii_digit());
-        (is_region && is_account).then(|| Self { name: name.to_owned(), api })
+        let is_account = account.len() == 12 && account.bytes().all(|byte| byte.is_ascii_digit());
+        if is_region && is_account { Some(Self { name: name.to_owned(), api }) } else { None }
     }
 }
 
@@ -65,68 +68,70 @@ fn domain(region: &str) -> &'static str {
     if region.starts_with("cn-") { "amazonaws.com.cn" } else { "amazonaws.com" }
 }
 
-pub(super) async fn token(calls: &Calls, region: &Region) -> Result<Token, String> {
+pub(super) async fn token(client: &TokenClient, region: &Region) -> Result<Token, TokenError> {
     // IRSA comes first, as in AWS's SDKs.
-    let keys = match calls.variable("AWS_CONTAINER_CREDENTIALS_FULL_URI") {
-        Ok(agent) if calls.variable("AWS_WEB_IDENTITY_TOKEN_FILE").is_err() => {
-            from_agent(calls, agent).await?
+    let keys = match client.variable("AWS_CONTAINER_CREDENTIALS_FULL_URI") {
+        Ok(agent) if client.variable("AWS_WEB_IDENTITY_TOKEN_FILE").is_err() => {
+            from_agent(client, agent).await?
         }
-        _ => from_sts(calls, region).await?,
+        _ => from_sts(client, region).await?,
     };
-    let url = calls.variable("AWS_ENDPOINT_URL_ECR").unwrap_or(&region.api);
-    let headers = signed(url, &region.name, keys, calls.clock.now())
-        .map_err(|error| format!("sign the request to {ECR}: {error}"))?;
-    let answer: Value = calls.json(ECR, calls.remote.post(url).headers(headers).body(BODY)).await?;
-    read(&answer["authorizationData"][0]).ok_or_else(|| no_token(ECR))
+
+    let url = client.variable("AWS_ENDPOINT_URL_ECR").unwrap_or(&region.api);
+    let headers = signed_headers(url, &region.name, keys, client.clock.now())
+        .map_err(|error| TokenError::Signature { service: ECR, error })?;
+    let answer: Value =
+        client.json(ECR, client.remote.post(url).headers(headers).body(BODY)).await?;
+    read_token(&answer["authorizationData"][0]).ok_or_else(|| no_token(ECR))
 }
 
-fn read(data: &Value) -> Option<Token> {
-    let login =
-        String::from_utf8(BASE64.decode(data["authorizationToken"].as_str()?.as_bytes()).ok()?)
-            .ok()?;
+fn read_token(data: &Value) -> Option<Token> {
+    let encoded = data["authorizationToken"].as_str()?;
+    let login = String::from_utf8(BASE64.decode(encoded.as_bytes()).ok()?).ok()?;
     let (username, password) = login.split_once(':')?;
     let expires = Duration::try_from_secs_f64(data["expiresAt"].as_f64()?).ok()?;
     Some(Token::new(username, password, after(Timestamp::UNIX_EPOCH, expires)))
 }
 
-async fn from_sts(calls: &Calls, registry: &Region) -> Result<Credentials, String> {
+async fn from_sts(client: &TokenClient, registry: &Region) -> Result<Credentials, TokenError> {
     // Prefer the cluster's region: an isolated network has a private endpoint only there.
-    let region = calls.variable("AWS_REGION").unwrap_or(&registry.name);
+    let region = client.variable("AWS_REGION").unwrap_or(&registry.name);
     let regional = format!("https://sts.{region}.{}", domain(region));
-    let token = calls.token_in("AWS_WEB_IDENTITY_TOKEN_FILE").await?;
+    let token = client.token_in("AWS_WEB_IDENTITY_TOKEN_FILE").await?;
+
     let request = form(
-        calls.remote.post(calls.variable("AWS_ENDPOINT_URL_STS").unwrap_or(&regional)),
+        client.remote.post(client.variable("AWS_ENDPOINT_URL_STS").unwrap_or(&regional)),
         &[
             ("Action", "AssumeRoleWithWebIdentity"),
             ("Version", "2011-06-15"),
-            ("RoleArn", calls.variable("AWS_ROLE_ARN")?),
+            ("RoleArn", client.variable("AWS_ROLE_ARN")?),
             ("RoleSessionName", "belay-operator"),
             ("WebIdentityToken", &token),
         ],
     );
-    let xml = calls.text(STS, request).await?;
+    let xml = client.text(STS, request).await?;
     keys(["AccessKeyId", "SecretAccessKey", "SessionToken"].map(|name| element(&xml, name)), STS)
 }
 
-async fn from_agent(calls: &Calls, url: &str) -> Result<Credentials, String> {
-    let token = calls.token_in("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE").await?;
+async fn from_agent(client: &TokenClient, url: &str) -> Result<Credentials, TokenError> {
+    let token = client.token_in("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE").await?;
     let mut token = HeaderValue::try_from(token)
-        .map_err(|_| format!("the pod's token for {AGENT} is not one line of text"))?;
+        .map_err(|_| TokenError::MalformedPodToken { service: AGENT })?;
     token.set_sensitive(true);
     let answer: Value =
-        calls.json(AGENT, calls.local.get(url).header(AUTHORIZATION, token)).await?;
+        client.json(AGENT, client.local.get(url).header(AUTHORIZATION, token)).await?;
     keys(["AccessKeyId", "SecretAccessKey", "Token"].map(|name| answer[name].as_str()), AGENT)
 }
 
-fn keys(parts: [Option<&str>; 3], service: &'static str) -> Result<Credentials, String> {
+fn keys(parts: [Option<&str>; 3], service: &'static str) -> Result<Credentials, TokenError> {
     // The signing crate panics on text that is not a valid header value.
     let parts =
-        parts.map(|part| part.filter(|text| text.bytes().all(|one| one.is_ascii_graphic())));
+        parts.map(|part| part.filter(|text| text.bytes().all(|byte| byte.is_ascii_graphic())));
     let [Some(id), Some(secret), Some(session)] = parts else { return Err(no_token(service)) };
     Ok(Credentials::new(id, secret, Some(session.to_owned()), None, service))
 }
 
-fn signed(
+fn signed_headers(
     url: &str,
     region: &str,
     keys: Credentials,
@@ -151,11 +156,14 @@ fn signed(
         HEADERS.into_iter(),
         SignableBody::Bytes(BODY.as_bytes()),
     )?;
-    let mut request = HEADERS
-        .into_iter()
-        .fold(http::Request::builder(), |request, (name, value)| request.header(name, value))
-        .body(())?;
-    sign(signable, &params.into())?.into_parts().0.apply_to_request_http1x(&mut request);
+
+    let mut request = http::Request::builder();
+    for (name, value) in HEADERS {
+        request = request.header(name, value);
+    }
+    let mut request = request.body(())?;
+    let (instructions, _signature) = sign(signable, &params.into())?.into_parts();
+    instructions.apply_to_request_http1x(&mut request);
     Ok(request.into_parts().0.headers)
 }
 
@@ -167,11 +175,12 @@ mod tests {
 
     /// The expected header was computed by botocore, AWS's SDK for Python.
     #[test]
-    fn the_signature_is_that_of_another_sdk() {
+    fn the_signature_matches_that_of_the_python_sdk() {
         let keys = keys([Some("id"), Some("secret"), Some("session")], STS).unwrap();
         let now = "2026-03-01T12:00:00Z".parse().unwrap();
         let headers =
-            signed("https://api.ecr.eu-west-1.amazonaws.com", "eu-west-1", keys, now).unwrap();
+            signed_headers("https://api.ecr.eu-west-1.amazonaws.com", "eu-west-1", keys, now)
+                .unwrap();
         assert_eq!(
             headers[AUTHORIZATION],
             "AWS4-HMAC-SHA256 Credential=id/20260301/eu-west-1/ecr/aws4_request, \
@@ -185,7 +194,7 @@ mod tests {
     #[case("dkr.ecr-fips.us-gov-west-1.amazonaws.com", "api.ecr-fips.us-gov-west-1.amazonaws.com")]
     #[case("dkr.ecr.cn-north-1.amazonaws.com.cn", "api.ecr.cn-north-1.amazonaws.com.cn")]
     #[case("dkr-ecr.us-east-1.on.aws", "ecr.us-east-1.api.aws")]
-    fn the_registry_names_its_api(#[case] registry: &str, #[case] api: &str) {
+    fn the_api_url_follows_from_the_registrys_host(#[case] registry: &str, #[case] api: &str) {
         assert_eq!(
             Region::of(&format!("123456789012.{registry}")).unwrap().api,
             format!("https://{api}")

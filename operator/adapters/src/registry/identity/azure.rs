@@ -1,14 +1,14 @@
 //! Gets an Azure Container Registry password. Entra ID exchanges the pod's token for an access
 //! token, and the registry exchanges that for a refresh token.
 
-use belay_connect::error_chain;
 use jiff::Timestamp;
 use jsonwebtoken::dangerous::insecure_decode;
 use serde_json::Value;
 
 use super::{
     Token,
-    call::{Calls, form, no_token},
+    call::{TokenClient, form, no_token},
+    error::TokenError,
 };
 use crate::registry::{Registry, Stage};
 
@@ -16,31 +16,36 @@ const ENTRA: &str = "Microsoft Entra ID";
 /// This user name tells the registry that the password is a refresh token.
 const USER: &str = "00000000-0000-0000-0000-000000000000";
 
+/// Whether `host` is an Azure Container Registry.
 pub(super) fn owns(host: &str) -> bool {
-    [".azurecr.io", ".azurecr.cn", ".azurecr.us"].iter().any(|end| host.ends_with(end))
+    [".azurecr.io", ".azurecr.cn", ".azurecr.us"].iter().any(|suffix| host.ends_with(suffix))
 }
 
-pub(super) async fn token(calls: &Calls, registry: &Registry, host: &str) -> Result<Token, String> {
-    let mut exchange = registry.base(host, Stage::Token).map_err(|error| error_chain(&error))?;
+pub(super) async fn token(
+    client: &TokenClient,
+    registry: &Registry,
+    host: &str,
+) -> Result<Token, TokenError> {
+    let mut exchange = registry.base(host, Stage::Token).map_err(TokenError::Registry)?;
     exchange.set_path("/oauth2/exchange");
-    let (authority, tenant) =
-        (calls.variable("AZURE_AUTHORITY_HOST")?, calls.variable("AZURE_TENANT_ID")?);
-    let assertion = calls.token_in("AZURE_FEDERATED_TOKEN_FILE").await?;
+
+    let authority = client.variable("AZURE_AUTHORITY_HOST")?.trim_end_matches('/');
+    let tenant = client.variable("AZURE_TENANT_ID")?;
+    let assertion = client.token_in("AZURE_FEDERATED_TOKEN_FILE").await?;
     let request = form(
-        calls
-            .remote
-            .post(format!("{}/{tenant}/oauth2/v2.0/token", authority.trim_end_matches('/'))),
+        client.remote.post(format!("{authority}/{tenant}/oauth2/v2.0/token")),
         &[
             ("grant_type", "client_credentials"),
-            ("client_id", calls.variable("AZURE_CLIENT_ID")?),
+            ("client_id", client.variable("AZURE_CLIENT_ID")?),
             ("client_assertion_type", "urn:ietf:params:oauth:client-assertion-type:jwt-bearer"),
             ("client_assertion", &assertion),
             // This scope grants access only to registries, unlike the Resource Manager's.
             ("scope", "https://containerregistry.azure.net/.default"),
         ],
     );
-    let answer: Value = calls.json(ENTRA, request).await?;
+    let answer: Value = client.json(ENTRA, request).await?;
     let access_token = answer["access_token"].as_str().ok_or_else(|| no_token(ENTRA))?;
+
     let request = form(
         registry.http.post(exchange),
         &[
@@ -50,13 +55,13 @@ pub(super) async fn token(calls: &Calls, registry: &Registry, host: &str) -> Res
             ("access_token", access_token),
         ],
     );
-    let answer: Value = calls.json(host, request).await?;
-    answer["refresh_token"].as_str().and_then(read).ok_or_else(|| no_token(host))
+    let answer: Value = client.json(host, request).await?;
+    answer["refresh_token"].as_str().and_then(read_token).ok_or_else(|| no_token(host))
 }
 
 /// Reads the expiry from the token, because the response has none. The registry verifies the
 /// signature, so Belay need not.
-fn read(token: &str) -> Option<Token> {
+fn read_token(token: &str) -> Option<Token> {
     let expires = insecure_decode::<Value>(token).ok()?.claims["exp"].as_i64()?;
     Some(Token::new(USER, token, Timestamp::from_second(expires).ok()?))
 }

@@ -2,17 +2,19 @@
 
 use std::time::Duration;
 
-use belay_connect::{Environment, error_chain};
+use belay_connect::Environment;
 use http::header::CONTENT_TYPE;
 use reqwest::{Client, RequestBuilder};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use super::error::TokenError;
 use crate::{Clock, body, credential_file, egress, registry::Settings};
 
 const MAX_BYTES: usize = 256 << 10;
 
-pub(super) struct Calls {
+/// The HTTP clients and the environment with which tokens are fetched.
+pub(super) struct TokenClient {
     /// For the node's agent or metadata server, which a proxy cannot reach.
     pub(super) local: Client,
     /// For the cloud's APIs. It skips the address check, because private endpoints have private
@@ -23,7 +25,7 @@ pub(super) struct Calls {
     timeout: Duration,
 }
 
-impl Calls {
+impl TokenClient {
     pub(super) fn new(
         environment: Environment,
         settings: &Settings,
@@ -37,54 +39,63 @@ impl Calls {
         })
     }
 
-    pub(super) fn variable(&self, name: &str) -> Result<&str, String> {
-        let value = self.environment.get(name).filter(|value| !value.is_empty());
-        value.map(String::as_str).ok_or_else(|| {
-            format!(
-                "the pod has no {name}; bind an identity to its ServiceAccount, then restart it"
-            )
-        })
-    }
-
-    /// Reads the token from the file that `variable` names. The kubelet rotates the file.
-    pub(super) async fn token_in(&self, variable: &str) -> Result<String, String> {
-        let path = self.variable(variable)?;
-        match credential_file::read(path.as_ref()).await {
-            Ok(text) if text.is_empty() => Err(format!("{variable} names the empty file {path}")),
-            Ok(text) => Ok(text),
-            Err(error) => Err(format!("read {path}, which {variable} names: {error}")),
+    /// Returns an environment variable of the pod. An empty one counts as missing.
+    pub(super) fn variable(&self, name: &'static str) -> Result<&str, TokenError> {
+        match self.environment.get(name) {
+            Some(value) if !value.is_empty() => Ok(value),
+            _ => Err(TokenError::NoVariable(name)),
         }
     }
 
+    /// Reads the token from the file that `variable` names. The kubelet rotates the file.
+    pub(super) async fn token_in(&self, variable: &'static str) -> Result<String, TokenError> {
+        let path = self.variable(variable)?;
+        match credential_file::read(path.as_ref()).await {
+            Ok(text) if text.is_empty() => {
+                Err(TokenError::EmptyFile { variable, path: path.to_owned() })
+            }
+            Ok(text) => Ok(text),
+            Err(error) => {
+                Err(TokenError::UnreadableFile { variable, path: path.to_owned(), error })
+            }
+        }
+    }
+
+    /// Sends a request and returns the body of a successful response. `service` names the server in
+    /// errors.
     pub(super) async fn text(
         &self,
         service: &str,
         request: RequestBuilder,
-    ) -> Result<String, String> {
-        let answer = request.timeout(self.timeout).send().await;
-        let answer = answer
-            .map_err(|error| format!("ask {service}: {}", error_chain(&error.without_url())))?;
-        let (head, body) = http::Response::from(answer).into_parts();
+    ) -> Result<String, TokenError> {
+        let response = request.timeout(self.timeout).send().await.map_err(|error| {
+            TokenError::Transport { service: service.to_owned(), error: error.without_url() }
+        })?;
+        let (head, body) = http::Response::from(response).into_parts();
         let bytes = body::read(body, MAX_BYTES).await.unwrap_or_default();
         let text = String::from_utf8_lossy(&bytes).into_owned();
         if head.status.is_success() {
             return Ok(text);
         }
-        let code = error_code(&text).map(|code| format!(" ({code})")).unwrap_or_default();
-        Err(format!("{service} answered {}{code}", head.status.as_u16()))
+
+        Err(TokenError::Refused {
+            service: service.to_owned(),
+            status: head.status.as_u16(),
+            code: error_code(&text),
+        })
     }
 
     pub(super) async fn json<T: DeserializeOwned>(
         &self,
         service: &str,
         request: RequestBuilder,
-    ) -> Result<T, String> {
+    ) -> Result<T, TokenError> {
         serde_json::from_str(&self.text(service, request).await?).map_err(|_| no_token(service))
     }
 }
 
-pub(super) fn no_token(service: &str) -> String {
-    format!("the answer of {service} holds no token")
+pub(super) fn no_token(service: &str) -> TokenError {
+    TokenError::NoToken { service: service.to_owned() }
 }
 
 pub(super) fn form(request: RequestBuilder, pairs: &[(&str, &str)]) -> RequestBuilder {
@@ -95,15 +106,21 @@ pub(super) fn form(request: RequestBuilder, pairs: &[(&str, &str)]) -> RequestBu
 /// Returns the text of an XML element. The elements that Belay reads contain only letters or
 /// base64, so no unescaping is needed.
 pub(super) fn element<'x>(xml: &'x str, name: &str) -> Option<&'x str> {
-    Some(xml.split_once(&format!("<{name}>"))?.1.split_once(&format!("</{name}>"))?.0.trim())
+    let (_, rest) = xml.split_once(&format!("<{name}>"))?;
+    let (text, _) = rest.split_once(&format!("</{name}>"))?;
+    Some(text.trim())
 }
 
 /// Extracts the code from an error response, such as `AccessDenied`.
 fn error_code(text: &str) -> Option<String> {
     let json: Value = serde_json::from_str(text).unwrap_or_default();
-    let named =
-        ["/__type", "/error", "/errors/0/code"].iter().find_map(|at| json.pointer(at)?.as_str());
-    let code = named.or_else(|| element(text, "Code"))?.rsplit('#').next()?;
-    (code.len() < 50 && code.bytes().all(|one| one.is_ascii_alphabetic() || one == b'_'))
-        .then(|| code.to_owned())
+    let in_json = ["/__type", "/error", "/errors/0/code"]
+        .iter()
+        .find_map(|pointer| json.pointer(pointer)?.as_str());
+    let code = in_json.or_else(|| element(text, "Code"))?.rsplit('#').next()?;
+
+    // Anything but a short word might quote a token.
+    let is_word =
+        code.len() < 50 && code.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'_');
+    is_word.then(|| code.to_owned())
 }

@@ -6,6 +6,7 @@
 mod aws;
 mod azure;
 mod call;
+mod error;
 mod google;
 
 use std::{
@@ -18,7 +19,7 @@ use std::{
 use belay_connect::Environment;
 use jiff::Timestamp;
 
-use self::call::Calls;
+use self::{call::TokenClient, error::TokenError};
 use super::{Image, PullCredential, Registry, Settings};
 use crate::clock::{after, between};
 
@@ -91,19 +92,21 @@ impl Token {
 }
 
 #[derive(Default)]
-struct Cached {
+struct CachedToken {
     token: Option<Token>,
     /// When the next exchange is due.
-    renew: Timestamp,
-    wait: Duration,
+    renew_at: Timestamp,
+    /// The delay after the last exchange, if that failed.
+    backoff: Duration,
+    /// Why the last exchange failed.
     problem: String,
 }
 
 /// Fetches and caches tokens.
 pub(super) struct Tokens {
     cloud: Cloud,
-    calls: Calls,
-    cached: Mutex<HashMap<Audience, Arc<tokio::sync::Mutex<Cached>>>>,
+    client: TokenClient,
+    cached: Mutex<HashMap<Audience, Arc<tokio::sync::Mutex<CachedToken>>>>,
 }
 
 impl Tokens {
@@ -113,7 +116,7 @@ impl Tokens {
     ) -> Result<Self, crate::egress::SetupError> {
         Ok(Self {
             cloud: identity.cloud,
-            calls: Calls::new(identity.environment.clone(), settings)?,
+            client: TokenClient::new(identity.environment.clone(), settings)?,
             cached: Mutex::default(),
         })
     }
@@ -127,24 +130,30 @@ impl Tokens {
     ) -> Result<Option<PullCredential>, String> {
         let Some(audience) = Audience::of(self.cloud, image.registry()) else { return Ok(None) };
         let mut cached = self.entry(&audience).lock_owned().await;
-        let now = || self.calls.clock.now();
-        if now() >= cached.renew {
+        let now = || self.client.clock.now();
+
+        if now() >= cached.renew_at {
             match self.exchange(registry, &audience).await {
                 Ok(token) => {
-                    let renew = after(now(), between(now(), token.expires) / 2);
-                    *cached = Cached { token: Some(token), renew, ..Cached::default() };
+                    let renew_at = after(now(), between(now(), token.expires) / 2);
+                    *cached =
+                        CachedToken { token: Some(token), renew_at, ..CachedToken::default() };
                 }
-                Err(problem) => {
+                Err(error) => {
+                    let problem = error.to_string();
                     tracing::warn!(
                         problem,
                         registry = image.registry(),
                         "get a token with the operator's cloud identity"
                     );
-                    cached.wait = (cached.wait * 2).clamp(Duration::from_secs(1), MAX_BACKOFF);
-                    (cached.renew, cached.problem) = (after(now(), cached.wait), problem);
+                    cached.backoff =
+                        (cached.backoff * 2).clamp(Duration::from_secs(1), MAX_BACKOFF);
+                    cached.renew_at = after(now(), cached.backoff);
+                    cached.problem = problem;
                 }
             }
         }
+
         match &cached.token {
             Some(token) if after(now(), MIN_LIFETIME) < token.expires => {
                 Ok(Some(token.credential.clone()))
@@ -156,25 +165,26 @@ impl Tokens {
         }
     }
 
-    fn entry(&self, audience: &Audience) -> Arc<tokio::sync::Mutex<Cached>> {
-        let mut all = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
-        if all.len() >= MAX_TOKENS {
-            all.clear();
+    fn entry(&self, audience: &Audience) -> Arc<tokio::sync::Mutex<CachedToken>> {
+        let mut tokens = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        if tokens.len() >= MAX_TOKENS {
+            tokens.clear();
         }
-        all.entry(audience.clone()).or_default().clone()
+        tokens.entry(audience.clone()).or_default().clone()
     }
 
-    async fn exchange(&self, registry: &Registry, audience: &Audience) -> Result<Token, String> {
+    async fn exchange(
+        &self,
+        registry: &Registry,
+        audience: &Audience,
+    ) -> Result<Token, TokenError> {
         let token = match audience {
-            Audience::Ecr(region) => aws::token(&self.calls, region).await,
-            Audience::Google => google::token(&self.calls).await,
-            Audience::Acr(host) => azure::token(&self.calls, registry, host).await,
+            Audience::Ecr(region) => aws::token(&self.client, region).await,
+            Audience::Google => google::token(&self.client).await,
+            Audience::Acr(host) => azure::token(&self.client, registry, host).await,
         }?;
-        if token.expires <= after(self.calls.clock.now(), 2 * MIN_LIFETIME) {
-            return Err(format!(
-                "the new token lasts only until {:.0}; check the API server's clock",
-                token.expires
-            ));
+        if token.expires <= after(self.client.clock.now(), 2 * MIN_LIFETIME) {
+            return Err(TokenError::ExpiresTooSoon(token.expires));
         }
         Ok(token)
     }

@@ -34,7 +34,9 @@ impl Leadership {
 
     /// Waits for a matching role. Returns `None` if the election ends first.
     pub async fn until(&self, is_wanted: impl FnMut(&Role) -> bool) -> Option<Role> {
-        self.0.clone().wait_for(is_wanted).await.ok().map(|role| role.clone())
+        let mut roles = self.0.clone();
+        let role = roles.wait_for(is_wanted).await.ok()?;
+        Some(role.clone())
     }
 
     /// Runs `work` while this process leads, and returns `None` once it does not. Leadership is
@@ -49,18 +51,21 @@ impl Leadership {
 
     /// Wraps `client` so that anything but a GET fails unless this process leads.
     pub fn fence(&self, client: Client) -> Client {
-        let (lead, namespace) = (self.clone(), client.default_namespace().to_owned());
+        let leadership = self.clone();
+        let namespace = client.default_namespace().to_owned();
         let send = move |request: Request<Body>| {
-            let (lead, client) = (lead.clone(), client.clone());
+            let leadership = leadership.clone();
+            let client = client.clone();
             async move {
-                let answer = if request.method() == Method::GET {
+                let response = if request.method() == Method::GET {
                     client.send(request).await
                 } else {
-                    lead.during(client.send(request))
+                    leadership
+                        .during(client.send(request))
                         .await
                         .ok_or("the operator's Lease was not renewed in time")?
                 };
-                answer.map_err(BoxError::from)
+                response.map_err(BoxError::from)
             }
         };
         Client::new(service_fn(send), namespace)
