@@ -29,8 +29,9 @@ impl Exit {
                  `release-pauses` has left no pause"
             }
             Self::Failed => {
-                "an error, printed to standard error: `run` cannot start or go on, `explain` cannot read \
-                 the repository, `release-pauses` has left pauses or cannot list them"
+                "an error, printed to standard error: `run` cannot start or go on, `explain` \
+                 cannot read the repository, `release-pauses` has left pauses or cannot list \
+                 them"
             }
             Self::Usage => "an option or a variable is unknown, or has a value that cannot be read",
         }

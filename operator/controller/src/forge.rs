@@ -1,5 +1,5 @@
-//! Converts what the GitHub poller has read, which all targets share, into what one target is allowed to
-//! see.
+//! Converts what the GitHub poller has read, which all targets share, into what one target is
+//! allowed to see.
 
 use belay_adapters::forge::{Unknown, View};
 use belay_engine::{
@@ -7,23 +7,25 @@ use belay_engine::{
     selection::ReleaseQuery,
 };
 
+/// What one target may learn about a repository.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RepoAccess {
     /// Whether the repository is allowed if it is private. A public one always is.
-    pub(crate) private: bool,
+    pub(crate) may_be_private: bool,
     /// Whether GitHub is read without a credential.
     pub(crate) is_anonymous: bool,
 }
 
-/// Returns `None` until the poller has read everything that the query asks for.
-pub(crate) fn fact(
+/// Returns the source's answer for one target. It is `None` until the poller has read everything
+/// that the query asks for.
+pub(crate) fn source_fact(
     view: &View,
     query: &ReleaseQuery,
     access: RepoAccess,
 ) -> Option<Fact<SourceAnswer>> {
     let read = view.reading.at;
     let answer = match &view.reading.identity {
-        Ok(identity) if identity.private && !access.private => Ok(SourceAnswer::NotAllowed),
+        Ok(identity) if identity.private && !access.may_be_private => Ok(SourceAnswer::NotAllowed),
         Ok(identity) => view.reading.versions(&query.wants)?.map(|releases| SourceAnswer::Found {
             repository_id: Some(i64::try_from(identity.id).unwrap_or(i64::MAX)),
             releases,
@@ -32,11 +34,14 @@ pub(crate) fn fact(
         }),
         Err(unknown) => Err(unknown),
     };
+
     Some(match answer {
         Ok(answer) => Fact::known(answer, read),
-        // Answer as for a private repository that is not allowed. Otherwise a tenant could find out which
-        // private repositories exist.
-        Err(Unknown::Hidden) if !access.private => Fact::known(SourceAnswer::NotAllowed, read),
+        // Answer as for a private repository that is not allowed. Otherwise a tenant could find out
+        // which private repositories exist.
+        Err(Unknown::Hidden) if !access.may_be_private => {
+            Fact::known(SourceAnswer::NotAllowed, read)
+        }
         Err(Unknown::Hidden) => Fact::known(SourceAnswer::NotFound, read),
         Err(Unknown::Throttled { until }) => {
             Fact::known(SourceAnswer::Throttled { until: *until }, read)
@@ -46,8 +51,8 @@ pub(crate) fn fact(
                 SourceAnswer::Denied { is_anonymous: access.is_anonymous, status: *status };
             Fact::known(answer, read)
         }
-        // Any other status comes from something between Belay and GitHub, such as a proxy, and may be
-        // temporary.
+        // Any other status comes from something between Belay and GitHub, such as a proxy, and may
+        // be temporary.
         Err(Unknown::Denied { status }) => {
             let why = format!("GitHub refuses the request for {} ({status})", query.repo);
             Fact::Unknown { why, read }

@@ -20,6 +20,9 @@ use crate::{
     stores::Workload,
 };
 
+/// The operating system and the architecture of a node.
+type NodePlatform = (String, String);
+
 /// The clients and the configuration for image checks.
 pub(crate) struct Images {
     pub(crate) client: kube::Client,
@@ -36,9 +39,9 @@ pub(crate) struct ImageCheck {
     pub(crate) workload: Arc<Workload>,
     pub(crate) image: String,
     /// The images that Belay applied and that an admission webhook then rewrote to the live images.
-    pub(crate) asked_before: Vec<String>,
+    pub(crate) applied_images: Vec<String>,
     /// The platforms of the nodes that the workload's pods can run on.
-    pub(crate) platforms: BTreeSet<(String, String)>,
+    pub(crate) platforms: BTreeSet<NodePlatform>,
     /// Whether the image's date and details are needed.
     pub(crate) with_date: bool,
 }
@@ -61,24 +64,24 @@ impl PullIdentity {
     }
 }
 
-/// Logs why a host was refused. The reason is kept out of the status, because it would tell a tenant about
-/// the operator's network.
-pub(crate) fn refused_host(host: &str, why: &Refusal) {
-    let list =
+/// Logs why a host was refused. The reason is kept out of the status, because it would tell a
+/// tenant about the operator's network.
+pub(crate) fn log_refused_host(host: &str, why: &Refusal) {
+    let option =
         if matches!(why, Refusal::Notifications { .. }) { "registry.allow" } else { "allowHosts" };
     let is_local = matches!(host.split(':').next(), Some("localhost" | "127.0.0.1"));
-    let mirror = if is_local {
+    let mirror_hint = if is_local {
         "; a registry that has this name only on the nodes, as in kind, needs registry.mirrors"
     } else {
         ""
     };
-    tracing::warn!("{why}; to permit that, add {host} to {list}{mirror}");
+    tracing::warn!("{why}; to permit that, add {host} to {option}{mirror_hint}");
 }
 
 impl Images {
-    /// Returns the lock that makes digest checks run one at a time, because all of them are due at once when
-    /// the operator starts. Each registry has its own lock, so a registry that hangs does not delay the
-    /// others.
+    /// Returns the lock that makes digest checks run one at a time, because all of them are due at
+    /// once when the operator starts. Each registry has its own lock, so a registry that hangs does
+    /// not delay the others.
     pub(crate) fn lock_for(&self, image: &str) -> Arc<tokio::sync::Mutex<()>> {
         let registry = Image::parse(image).map(|image| image.registry().to_owned());
         let mut locks = self.locks.lock().unwrap_or_else(PoisonError::into_inner);
@@ -87,7 +90,7 @@ impl Images {
     }
 
     /// Checks the image. An error gives an unknown fact.
-    pub(crate) async fn ask(&self, check: &ImageCheck, clock: &ServerClock) -> Fact<ImageAnswer> {
+    pub(crate) async fn check(&self, check: &ImageCheck, clock: &ServerClock) -> Fact<ImageAnswer> {
         let answer = self.answer(check).await;
         let now = clock.now();
         match answer {
@@ -102,8 +105,9 @@ impl Images {
     /// Whether the allow-list permits contacting the registry about this image or repository.
     pub(crate) fn permits(&self, check: &ImageCheck) -> bool {
         let containers = &check.workload.facts.containers;
-        let live = containers.iter().map(|one| &one.live.image).chain(&check.asked_before);
-        let live: Vec<Image> = live.filter_map(|one| Image::parse(one).ok()).collect();
+        let live =
+            containers.iter().map(|container| &container.live.image).chain(&check.applied_images);
+        let live: Vec<Image> = live.filter_map(|image| Image::parse(image).ok()).collect();
         Image::parse(&check.image).is_ok_and(|image| {
             self.allow.may_ask(
                 image.registry(),
@@ -113,21 +117,21 @@ impl Images {
         })
     }
 
-    /// `asked` is the image on the host that Belay will contact. That may be a mirror, which needs its own
-    /// credentials.
+    /// Returns the credentials for a workload. `contacted` is the image on the host that Belay will
+    /// contact. That may be a mirror, which needs its own credentials.
     pub(crate) async fn credentials(
         &self,
         identity: &PullIdentity,
-        asked: &Image,
+        contacted: &Image,
     ) -> Result<Credentials, String> {
         let PullIdentity { namespace, pull_secrets, service_account } = identity;
         let pod = if self.config.read_pull_secrets {
             let keyring = keyring(&self.client, namespace, pull_secrets, service_account).await;
-            keyring.map_err(|error| error_chain(&error))?.lookup(asked)
+            keyring.map_err(|error| error_chain(&error))?.lookup(contacted)
         } else {
             Vec::new()
         };
-        Ok(Credentials { pod, as_operator: self.allow.shares_credentials(namespace, asked) })
+        Ok(Credentials { pod, as_operator: self.allow.shares_credentials(namespace, contacted) })
     }
 
     async fn answer(&self, check: &ImageCheck) -> Result<ImageAnswer, String> {
@@ -139,21 +143,23 @@ impl Images {
             );
             return Ok(ImageAnswer::NotAllowed);
         }
-        let asked = self.config.asked(&image);
-        let credentials = self.credentials(&PullIdentity::of(&check.workload), &asked).await?;
-        let checked = self.registry.check_with(&asked, credentials).await?;
+
+        let contacted = self.config.asked(&image);
+        let credentials = self.credentials(&PullIdentity::of(&check.workload), &contacted).await?;
+        let checked = self.registry.check_with(&contacted, credentials).await?;
         let answer = match checked.head {
             Ok(Head::Found { digest, access, .. }) => {
-                self.describe(check, &asked, digest, &access).await
+                self.describe(check, &contacted, digest, &access).await
             }
             Ok(Head::Missing) => Ok(ImageAnswer::Missing),
             Err(RegistryError::Denied { .. }) => Ok(ImageAnswer::Denied { secret: checked.secret }),
             Err(error) => Err(error),
         };
+
         match answer {
             Ok(answer) => Ok(answer),
             Err(RegistryError::NotAllowed { host, why, .. }) => {
-                refused_host(&host, &why);
+                log_refused_host(&host, &why);
                 Ok(ImageAnswer::NotAllowed)
             }
             Err(RegistryError::Throttled { until, anonymous, .. }) => {
@@ -163,8 +169,8 @@ impl Images {
         }
     }
 
-    /// For an image that exists, reads the platforms, the date and the labels, as far as the check needs
-    /// them.
+    /// For an image that exists, reads the platforms, the date and the labels, as far as the check
+    /// needs them.
     async fn describe(
         &self,
         check: &ImageCheck,
@@ -181,7 +187,7 @@ impl Images {
                 Err(error) => return Err(error),
             }
         }
-        let (found, built) = match content {
+        let (platforms, built) = match content {
             Some(Content::Image { platforms, built }) => (platforms, built),
             Some(Content::Other { is_chart }) => return Ok(ImageAnswer::NoImage { is_chart }),
             None => {
@@ -193,38 +199,48 @@ impl Images {
                 });
             }
         };
-        let nodes: Vec<_> = check.platforms.iter().filter(|_| with_platforms).collect();
+
+        let nodes: Vec<_> =
+            if with_platforms { check.platforms.iter().collect() } else { Vec::new() };
         let mut members = self.registry.members(image, &digest, access).await?;
         let is_index = !members.is_empty();
         members.retain(|member| nodes.is_empty() || nodes.iter().any(|node| runs_on(member, node)));
+
+        // A mirror may hold only the platforms that the cluster uses. If the nodes' platforms are
+        // unknown, one manifest that exists is enough.
         let mut present = Vec::new();
         for member in &members {
-            // A mirror may hold only the platforms that the cluster uses. If the nodes' platforms are
-            // unknown, one manifest that exists is enough.
-            if nodes.is_empty() && !present.is_empty() {
-                break;
-            }
             if self.registry.has_member(image, member, access).await? {
                 present.push(member);
+                if nodes.is_empty() {
+                    break;
+                }
             }
         }
-        if let Some(first) = members.first().filter(|_| present.is_empty()) {
+        if present.is_empty()
+            && let Some(first) = members.first()
+        {
             return Ok(ImageAnswer::ManifestMissing { manifest: first.digest.clone() });
         }
-        let is_missing = |node: &&&(String, String)| {
+
+        let is_supported = |node: &NodePlatform| {
             if is_index {
-                !present.iter().any(|member| runs_on(member, node))
+                present.iter().any(|member| runs_on(member, node))
             } else {
-                !found.is_empty() && !found.iter().any(|platform| is_platform_of(platform, node))
+                platforms.is_empty()
+                    || platforms.iter().any(|platform| is_platform_of(platform, node))
             }
         };
-        let missing = nodes.iter().filter(is_missing);
+        let missing = nodes.iter().filter(|node| !is_supported(node));
         let missing_platforms =
             missing.map(|(os, architecture)| format!("{os}/{architecture}")).collect();
+
         let mut details = None;
         if check.with_date {
             let mut for_nodes: Vec<_> = members.into_iter().map(|member| member.digest).collect();
-            for_nodes.extend((!is_index).then(|| digest.clone()));
+            if !is_index {
+                for_nodes.push(digest.clone());
+            }
             let labels = self.registry.details(image, &digest, access).await?;
             details = Some(ImageDetails { for_nodes, ..labels }.into());
         }
@@ -232,11 +248,11 @@ impl Images {
     }
 }
 
-fn runs_on(member: &Member, node: &(String, String)) -> bool {
+fn runs_on(member: &Member, node: &NodePlatform) -> bool {
     member.platform.as_ref().is_none_or(|platform| is_platform_of(platform, node))
 }
 
-fn is_platform_of(platform: &Platform, (os, architecture): &(String, String)) -> bool {
+fn is_platform_of(platform: &Platform, (os, architecture): &NodePlatform) -> bool {
     platform.os == *os && platform.architecture == *architecture
 }
 

@@ -10,11 +10,11 @@ use kube::api::ObjectMeta;
 pub(crate) enum Key {
     /// A target, whether a workload or a pipeline deploys it. All rollouts run under this key.
     Target(TargetId),
-    /// A workload whose target name is invalid or belongs to another workload, or whose former ReleaseTarget
-    /// must be deleted.
+    /// A workload whose target name is invalid or belongs to another workload, or whose former
+    /// ReleaseTarget must be deleted.
     Workload(WorkloadId),
-    /// A ScaledObject that has a pause claim, when the claim names no target and no workload names the
-    /// ScaledObject.
+    /// A ScaledObject that has a pause claim, when the claim names no target and no workload names
+    /// the ScaledObject.
     ScaledObject(NamespacedName),
 }
 
@@ -58,16 +58,17 @@ impl NamespacedName {
     }
 
     pub(crate) fn of(metadata: &ObjectMeta) -> Self {
-        let [namespace, name] = [&metadata.namespace, &metadata.name].map(Option::as_deref);
-        Self::new(namespace.unwrap_or_default(), name.unwrap_or_default())
+        let namespace = metadata.namespace.as_deref().unwrap_or_default();
+        let name = metadata.name.as_deref().unwrap_or_default();
+        Self::new(namespace, name)
     }
 
-    /// The inverse of `Display`.
+    /// Parses `NAMESPACE/NAME`, as `Display` writes it.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         text.split_once('/').map(|(namespace, name)| Self::new(namespace, name))
     }
 
-    /// Another name in the same namespace.
+    /// Returns another name in the same namespace.
     pub(crate) fn sibling(&self, name: &str) -> Self {
         Self { namespace: self.namespace.clone(), name: name.into() }
     }
@@ -91,7 +92,7 @@ impl WorkloadId {
         Self { namespace: id.namespace, kind, name: id.name }
     }
 
-    /// Another name in the same namespace.
+    /// Returns another name in the same namespace.
     pub(crate) fn sibling(&self, name: &str) -> NamespacedName {
         NamespacedName { namespace: self.namespace.clone(), name: name.into() }
     }

@@ -1,4 +1,4 @@
-//! The operator: follows the GitHub releases of annotated workloads.
+//! The operator, which follows the GitHub releases or registry tags of annotated workloads.
 //!
 //! Start reading at `reconcile`: observe, plan, act, report. The engine plans and does no I/O; the
 //! adapters read and write.

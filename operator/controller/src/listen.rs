@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn both_families_reach_one_listener() {
+    async fn ipv4_and_ipv6_reach_the_same_listener() {
         let listener = listen("[::]:0".parse().unwrap()).await.unwrap();
         let address = listener.local_addr().unwrap();
         for host in ["::1", "127.0.0.1"] {
@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn without_ipv6_it_listens_on_ipv4() {
+    async fn a_host_without_ipv6_listens_on_ipv4() {
         let listener = listen_on_all(Err(io::ErrorKind::Unsupported.into()), 0).await.unwrap();
         TcpStream::connect(("127.0.0.1", listener.local_addr().unwrap().port())).await.unwrap();
     }

@@ -1,7 +1,7 @@
 //! Slow reads that run in the background, so that no reconcile waits for them.
 //!
-//! A request that is already pending is not started again. When its answer arrives, the answer is stored and
-//! the key is queued, unless the request was cancelled in the meantime.
+//! A request that is already pending is not started again. When its answer arrives, the answer is
+//! stored and the key is queued, unless the request was cancelled in the meantime.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -11,8 +11,8 @@ pub(crate) struct Lookups<Request, Answer> {
     answers: Vec<(Request, Answer)>,
 }
 
-/// Identifies one run of a request. Tickets are unique in the process, so a late answer cannot be mistaken
-/// for that of a request made after the state was reset.
+/// Identifies one run of a request. Tickets are unique in the process, so a late answer cannot be
+/// mistaken for that of a request made after the state was reset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Ticket(u64);
 
@@ -29,7 +29,9 @@ impl<Request: PartialEq, Answer> Lookups<Request, Answer> {
         if self.pending.iter().any(|(pending, _)| *pending == request) {
             return None;
         }
+
         let ticket = Ticket(NEXT.fetch_add(1, Ordering::Relaxed));
+        // Each of thousands of targets has several lookups, so none keeps spare capacity.
         self.pending.reserve_exact(1);
         self.pending.push((request, ticket));
         Some(ticket)
@@ -37,11 +39,12 @@ impl<Request: PartialEq, Answer> Lookups<Request, Answer> {
 
     /// Stores the answer. Returns false if the request was cancelled.
     pub(crate) fn finish(&mut self, ticket: Ticket, answer: Answer) -> bool {
-        let Some(index) = self.pending.iter().position(|(_, one)| *one == ticket) else {
+        let Some(index) = self.pending.iter().position(|(_, pending)| *pending == ticket) else {
             return false;
         };
         let (request, _) = self.pending.swap_remove(index);
         self.pending.shrink_to_fit();
+
         self.answers.retain(|(answered, _)| *answered != request);
         self.answers.reserve_exact(1);
         self.answers.push((request, answer));
@@ -49,7 +52,7 @@ impl<Request: PartialEq, Answer> Lookups<Request, Answer> {
     }
 
     pub(crate) fn is_pending(&self, ticket: Ticket) -> bool {
-        self.pending.iter().any(|(_, one)| *one == ticket)
+        self.pending.iter().any(|(_, pending)| *pending == ticket)
     }
 
     pub(crate) fn is_busy(&self) -> bool {
@@ -64,7 +67,7 @@ impl<Request: PartialEq, Answer> Lookups<Request, Answer> {
         self.answers.iter().find(|(answered, _)| answered == request).map(|(_, answer)| answer)
     }
 
-    /// Oldest first.
+    /// Returns the answers, oldest first.
     pub(crate) fn answers(&self) -> &[(Request, Answer)] {
         &self.answers
     }
@@ -97,9 +100,11 @@ mod tests {
     #[test]
     fn a_request_runs_once_at_a_time_and_keeps_its_latest_answer() {
         let mut lookups = Lookups::default();
-        let (web, api) = (lookups.start("web").unwrap(), lookups.start("api").unwrap());
+        let web = lookups.start("web").unwrap();
+        let api = lookups.start("api").unwrap();
         assert_eq!(lookups.start("web"), None);
         assert!(lookups.finish(web, 1) && lookups.finish(api, 2) && !lookups.is_busy());
+
         let again = lookups.start("web").unwrap();
         assert_eq!(lookups.get(&"web"), Some(&1), "the old answer stays until the new one comes");
         assert!(lookups.finish(again, 3));
@@ -114,6 +119,7 @@ mod tests {
         lookups.clear();
         let replaced = lookups.start("web").unwrap();
         assert!(!lookups.finish(before_a_write, 1) && lookups.is_pending(replaced));
+
         lookups.cancel_others(&"api");
         let current = lookups.start("api").unwrap();
         assert!(!lookups.finish(replaced, 2) && lookups.finish(current, 3));

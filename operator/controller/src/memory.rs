@@ -34,14 +34,14 @@ const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 const MAX_RETRY_DELAY: Duration = Duration::from_mins(5);
 
 #[derive(Default)]
-pub(crate) struct Memory(Mutex<HashMap<Key, Box<State>>>);
+pub(crate) struct Memory(Mutex<HashMap<Key, Box<KeyState>>>);
 
 #[derive(Default)]
-pub(crate) struct State {
-    // This field and the next three belong to the target, so they are kept when its workload is replaced.
+pub(crate) struct KeyState {
+    // The next four fields belong to the target, so they are kept when its workload is replaced.
     pub(crate) templates: Lookups<Vec<TemplateQuery>, Result<Templates, TemplatesUnknown>>,
     pub(crate) analysis_error: Option<AnalysisError>,
-    /// The answer is `None` if the operator lost the lead during the call.
+    /// The answer is `None` if the operator lost its Lease during the call.
     pub(crate) driver: Lookups<DriverCall, Option<(Request, Answer, Timestamp)>>,
     pub(crate) unreported: Unreported,
 
@@ -55,13 +55,13 @@ pub(crate) struct State {
     pub(crate) images: Lookups<String, Fact<ImageAnswer>>,
     /// Registry answers by image, for checks that ask only for the digest.
     pub(crate) heads: Lookups<String, Fact<ImageAnswer>>,
-    /// By the name of the ScaledObject.
+    /// The reads of the workload's ScaledObject, by its name.
     pub(crate) scaler: Lookups<String, ScalerRead>,
     pub(crate) migration: Lookups<Query, Fact<Found>>,
     /// The last write of a migration's Job, if it was refused.
     pub(crate) job_refused: Option<Box<RefusedJob>>,
-    /// The pull secrets, ServiceAccount and placement that `images` were checked with.
-    checked_with: Option<(Vec<String>, String, Placement)>,
+    /// What `images` were checked with.
+    checked_with: Option<CheckInputs>,
     /// Tracks pending dry runs only. Their results are stored in `dry_run` or `refused`.
     pub(crate) dry_runs: Lookups<Box<Intent>, ()>,
     /// The last dry run, if it was accepted and no apply has followed.
@@ -72,27 +72,50 @@ pub(crate) struct State {
     pub(crate) denied: Vec<Refused>,
     /// The last write of a pause, if it was refused.
     pub(crate) pause_refused: Option<PauseRefused>,
-    /// The open watch of the pods. `JumpGuard` keeps the clock from jumping meanwhile.
-    pub(crate) pods: Option<(PodsOf, PodWatch, JumpGuard)>,
+    /// The open watch of the pods.
+    pub(crate) pods: Option<WatchedPods>,
     /// Whether an event has said that the pods cannot be watched.
     pub(crate) limitation_recorded: bool,
-    /// When the last pause that was proven to work was claimed, so that the metrics count each pause once.
+    /// When the last pause that was proven to work was claimed, so that the metrics count each
+    /// pause once.
     pub(crate) proven: Option<Timestamp>,
-    /// Whether the last reconcile ran before all Releases were listed, and the API server answered its
-    /// write. The next reconcile then need not list the target's Releases again.
+    /// Whether the last reconcile ran before all Releases were listed, and the API server answered
+    /// its write. The next reconcile then need not list the target's Releases again.
     pub(crate) continues_warm_up: bool,
     /// The notices of the last reconcile, so that each is sent once.
     pub(crate) recorded: Vec<Notice>,
-    /// When to retry the failed write, and the current backoff delay.
-    retry: Option<(Instant, Duration)>,
-    /// The last status that the API server stored differently from how it was sent. Sending the same status
-    /// again would have the same result, so it is skipped.
+    retry: Option<Backoff>,
+    /// The last status that the API server stored differently from how it was sent. Sending the
+    /// same status again would have the same result, so it is skipped.
     pub(crate) altered_status: Option<Box<TargetStatus>>,
 }
 
-/// Releases and Rollbacks as they were before the operator wrote their status, for comparison afterwards.
-/// The stores cannot provide that, because the watch may deliver the new version before the response to the
-/// write arrives, or the response may be lost.
+/// The parts of a workload on which the result of an image check depends.
+#[derive(PartialEq)]
+struct CheckInputs {
+    pull_secrets: Vec<String>,
+    service_account: String,
+    placement: Placement,
+}
+
+/// An open watch of a workload's pods.
+pub(crate) struct WatchedPods {
+    pub(crate) pods_of: PodsOf,
+    pub(crate) watch: PodWatch,
+    /// Keeps the clock from jumping while the rollout is judged.
+    pub(crate) _jump_guard: JumpGuard,
+}
+
+/// The wait after a failed write.
+#[derive(Clone, Copy)]
+struct Backoff {
+    retry_at: Instant,
+    delay: Duration,
+}
+
+/// Releases and Rollbacks as they were before the operator wrote their status, for comparison
+/// afterwards. The stores cannot provide that, because the watch may deliver the new version before
+/// the response to the write arrives, or the response may be lost.
 #[derive(Default, Clone)]
 pub(crate) struct Unreported {
     pub(crate) releases: BTreeMap<String, Arc<Release>>,
@@ -112,9 +135,10 @@ pub(crate) struct ScalerRead {
 }
 
 impl ScalerRead {
-    /// The result, unless the watch saw the ScaledObject change after the read had started.
+    /// Returns the result, unless the watch saw the ScaledObject change after the read had started.
     pub(crate) fn unless_changed(&self, changed: Option<Instant>) -> Option<&Fact<Scaler>> {
-        changed.is_none_or(|changed| changed <= self.started).then_some(&self.found)
+        let is_stale = changed.is_some_and(|changed| changed > self.started);
+        if is_stale { None } else { Some(&self.found) }
     }
 }
 
@@ -127,6 +151,7 @@ pub(crate) struct AnalysisError {
     pub(crate) is_not_installed: bool,
 }
 
+/// Why the driver of a Rollback is called.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DriverCall {
     Deploy,
@@ -135,24 +160,24 @@ pub(crate) enum DriverCall {
 }
 
 impl Memory {
-    fn all(&self) -> MutexGuard<'_, HashMap<Key, Box<State>>> {
+    fn states(&self) -> MutexGuard<'_, HashMap<Key, Box<KeyState>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Works on the state of a key, and creates it if there is none.
-    pub(crate) fn of<T>(&self, key: &Key, work: impl FnOnce(&mut State) -> T) -> T {
-        work(self.all().entry(key.clone()).or_default())
+    pub(crate) fn of<T>(&self, key: &Key, work: impl FnOnce(&mut KeyState) -> T) -> T {
+        work(self.states().entry(key.clone()).or_default())
     }
 
     /// Works on the state of a key, if there is one.
-    pub(crate) fn with<T>(&self, key: &Key, work: impl FnOnce(&mut State) -> T) -> Option<T> {
-        self.all().get_mut(key).map(|state| work(state))
+    pub(crate) fn with<T>(&self, key: &Key, work: impl FnOnce(&mut KeyState) -> T) -> Option<T> {
+        self.states().get_mut(key).map(|state| work(state))
     }
 
     /// Frees the state of a key that has no workload and nothing else to remember.
     pub(crate) fn prune(&self, key: &Key) {
-        let mut all = self.all();
-        let is_empty = all.get(key).is_some_and(|state| {
+        let mut states = self.states();
+        let is_empty = states.get(key).is_some_and(|state| {
             state.workload.is_none()
                 && state.templates.is_empty()
                 && state.analysis_error.is_none()
@@ -160,20 +185,21 @@ impl Memory {
                 && state.unreported.is_empty()
         });
         if is_empty {
-            all.remove(key);
+            states.remove(key);
         }
     }
 
     /// Whether this key already watches pods, or fewer than `limit` others do.
     pub(crate) fn may_watch_pods(&self, key: &Key, limit: usize) -> bool {
-        let all = self.all();
-        all.get(key).is_some_and(|state| state.pods.is_some())
-            || all.values().filter(|state| state.pods.is_some()).count() < limit
+        let states = self.states();
+        states.get(key).is_some_and(|state| state.pods.is_some())
+            || states.values().filter(|state| state.pods.is_some()).count() < limit
     }
 }
 
-impl State {
-    /// Forgets what was learned about another workload, or with other pull secrets or node constraints.
+impl KeyState {
+    /// Forgets what was learned about another workload, or with other pull secrets or node
+    /// constraints.
     pub(crate) fn set_workload(&mut self, workload: Option<&Workload>) {
         let id = workload.map(|workload| &workload.id);
         if id.is_none() || id != self.workload.as_ref() {
@@ -184,41 +210,43 @@ impl State {
                 analysis_error,
                 driver,
                 unreported,
-                // Kept so that `Operator::follow` can tell the poller to stop reading for this target.
+                // Kept so that `Operator::follow` can tell the poller to stop reading for this
+                // target.
                 followed,
                 workload: id.cloned(),
                 ..Self::default()
             };
         }
+
         let Some(workload) = workload else { return };
-        let checked_with = Some((
-            workload.pull_secrets.clone(),
-            workload.service_account.clone(),
-            workload.placement.clone(),
-        ));
+        let checked_with = Some(CheckInputs {
+            pull_secrets: workload.pull_secrets.clone(),
+            service_account: workload.service_account.clone(),
+            placement: workload.placement.clone(),
+        });
         if self.checked_with != checked_with {
-            // An image check that failed may pass with other credentials or nodes, so keep only those that
-            // passed.
-            self.images.retain_answers(|_, answer| {
-                matches!(
-                    answer.value(),
-                    Some(ImageAnswer::Present { missing_platforms, .. }) if missing_platforms.is_empty()
-                )
+            // An image check that failed may pass with other credentials or nodes, so keep only
+            // those that passed.
+            self.images.retain_answers(|_, answer| match answer.value() {
+                Some(ImageAnswer::Present { missing_platforms, .. }) => {
+                    missing_platforms.is_empty()
+                }
+                _ => false,
             });
             self.checked_with = checked_with;
         }
     }
 
-    /// Counts a failed write and returns the delay before the next attempt. An early attempt, caused by a
-    /// watch event, does not double the delay. Otherwise the many events of one rollout would turn an outage
-    /// of seconds into a wait of minutes.
+    /// Counts a failed write and returns the delay before the next attempt. An early attempt,
+    /// caused by a watch event, does not double the delay. Otherwise the many events of one rollout
+    /// would turn an outage of seconds into a wait of minutes.
     pub(crate) fn failed(&mut self, now: Instant) -> Duration {
         let delay = match self.retry {
-            Some((due, _)) if now < due => return due - now,
-            Some((_, delay)) => (delay * 2).min(MAX_RETRY_DELAY),
+            Some(Backoff { retry_at, .. }) if now < retry_at => return retry_at - now,
+            Some(Backoff { delay, .. }) => (delay * 2).min(MAX_RETRY_DELAY),
             None => MIN_RETRY_DELAY,
         };
-        self.retry = Some((now + delay, delay));
+        self.retry = Some(Backoff { retry_at: now + delay, delay });
         delay
     }
 
@@ -233,8 +261,8 @@ impl State {
         self.dry_run = None;
     }
 
-    /// Stores an accepted dry run. An earlier conflict is not forgotten, because the plan forces the apply
-    /// only if it knows of that conflict.
+    /// Stores an accepted dry run. An earlier conflict is not forgotten, because the plan forces
+    /// the apply only if it knows of that conflict.
     pub(crate) fn accept(&mut self, intent: Intent, at: Timestamp) {
         self.refused.take_if(|refused| {
             refused.attempt.is_none() && !matches!(refused.cause, Refusal::Conflict { .. })
@@ -245,23 +273,25 @@ impl State {
 
     /// Stores a refused write of a pause, and counts how often in a row it was refused.
     pub(crate) fn refuse_pause(&mut self, new: PauseRefused) {
-        let is_same = |old: &&PauseRefused| {
-            old.scaled_object == new.scaled_object && old.is_drop == new.is_drop
+        let times = match &self.pause_refused {
+            Some(old) if old.scaled_object == new.scaled_object && old.is_drop == new.is_drop => {
+                old.times
+            }
+            _ => 0,
         };
-        let times = self.pause_refused.as_ref().filter(is_same).map_or(0, |old| old.times);
         self.pause_refused = Some(PauseRefused { times: times.saturating_add(1), ..new });
     }
 
     /// Returns the notices that the last reconcile did not have.
     pub(crate) fn new_events(&mut self, notices: Vec<Notice>) -> Vec<Notice> {
         let new_events =
-            notices.iter().filter(|one| !self.recorded.contains(one)).cloned().collect();
+            notices.iter().filter(|notice| !self.recorded.contains(notice)).cloned().collect();
         self.recorded = notices;
         new_events
     }
 }
 
-/// Zero if `until` has passed.
+/// Returns the time from `now` to `until`, or zero if that has passed.
 pub(crate) fn wait_until(now: Timestamp, until: Timestamp) -> Duration {
     Duration::try_from(until.duration_since(now)).unwrap_or_default()
 }
@@ -271,8 +301,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_wait_doubles_only_once_it_has_passed() {
-        let (mut state, start) = (State::default(), Instant::now());
+    fn the_retry_delay_doubles_only_once_it_has_passed() {
+        let mut state = KeyState::default();
+        let start = Instant::now();
         let waits = [0, 0, 0, 1, 2, 3, 7, 8, 15, 31, 63, 127, 255, 511]
             .map(|second| state.failed(start + Duration::from_secs(second)).as_secs());
         assert_eq!(waits, [1, 1, 1, 2, 1, 4, 8, 7, 16, 32, 64, 128, 256, 300]);

@@ -1,4 +1,7 @@
-//! The annotations of namespaces. The operator may only `get` a namespace, so it polls them.
+//! Reads the annotations of namespaces, such as a freeze.
+//!
+//! The operator may only `get` a namespace, so it polls them. A failed read must not end a freeze,
+//! so the last known freeze stays until a read succeeds.
 
 use std::{
     collections::HashMap,
@@ -10,13 +13,13 @@ use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_connect::error_chain;
 use belay_engine::{hold::HoldRecord, observed::ReleaseLimit};
 use k8s_openapi::api::core::v1::Namespace;
-use kube::{Api, Client};
+use kube::{Api, Client, api::ObjectMeta};
 use tokio::time::{Instant, interval};
 
 use crate::{queue::Queue, stores::Stores};
 
-/// How long a namespace stays cached. This matters only for namespaces that are not polled, because all of
-/// their targets are deployed by pipelines.
+/// How long a namespace stays cached. This matters only for namespaces that are not polled, because
+/// all of their targets are deployed by pipelines.
 const CACHE_TTL: Duration = Duration::from_mins(5);
 /// A poll only keeps the status current. Belay reads the namespace again before each update.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
@@ -27,7 +30,7 @@ const BETWEEN_REQUESTS: Duration = Duration::from_millis(200);
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct NamespaceSettings {
     pub(crate) release_limit: ReleaseLimit,
-    /// While the namespace cannot be read, the last known value.
+    /// Whether updates are held. While the namespace cannot be read, this is the last known value.
     pub(crate) is_frozen: bool,
     pub(crate) frozen_by: Option<HoldRecord>,
     /// Whether the last read was answered with 403.
@@ -35,9 +38,30 @@ pub(crate) struct NamespaceSettings {
 }
 
 impl NamespaceSettings {
+    fn of(metadata: ObjectMeta, prefix: &AnnotationPrefix) -> Self {
+        let frozen_by = HoldRecord::of_namespace(&metadata, prefix);
+        let mut annotations = metadata.annotations.unwrap_or_default();
+        let release_limit = annotations.remove(&prefix.key(AnnotationKey::ReleaseLimit));
+        let hold = annotations.remove(&prefix.key(AnnotationKey::Hold));
+
+        Self {
+            release_limit: release_limit.map_or(ReleaseLimit::Unset, ReleaseLimit::Set),
+            // Any value but `false` is a freeze, because someone who misspells `true` still wants
+            // one.
+            is_frozen: hold.is_some_and(|value| value != "false"),
+            frozen_by,
+            is_forbidden: false,
+        }
+    }
+
     pub(crate) fn is_unknown(&self) -> bool {
         matches!(self.release_limit, ReleaseLimit::Unknown { .. })
     }
+}
+
+struct CachedSettings {
+    read_at: Instant,
+    settings: NamespaceSettings,
 }
 
 pub(crate) struct Namespaces {
@@ -45,7 +69,7 @@ pub(crate) struct Namespaces {
     prefix: AnnotationPrefix,
     stores: Arc<Stores>,
     queue: Queue,
-    known: Mutex<HashMap<String, (Instant, NamespaceSettings)>>,
+    known: Mutex<HashMap<String, CachedSettings>>,
 }
 
 impl Namespaces {
@@ -58,48 +82,39 @@ impl Namespaces {
         Self { api: Api::all(client), prefix, stores, queue, known: Mutex::default() }
     }
 
-    fn known(&self) -> MutexGuard<'_, HashMap<String, (Instant, NamespaceSettings)>> {
+    fn known(&self) -> MutexGuard<'_, HashMap<String, CachedSettings>> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn cached(&self, namespace: &str) -> Option<NamespaceSettings> {
         let known = self.known();
-        let (_, settings) = known.get(namespace).filter(|(read, _)| read.elapsed() < CACHE_TTL)?;
-        Some(settings.clone())
+        let cached = known.get(namespace).filter(|cached| cached.read_at.elapsed() < CACHE_TTL)?;
+        Some(cached.settings.clone())
     }
 
-    /// Asks the API server, and queues the namespace's targets if a freeze has begun or ended. Without
-    /// permission to read the namespace, its last known settings apply, or else the defaults.
+    /// Asks the API server, and queues the namespace's targets if a freeze has begun or ended.
+    /// Without permission to read the namespace, its last known settings apply, or else the
+    /// defaults.
     pub(crate) async fn read(&self, namespace: &str) -> NamespaceSettings {
         let answer = self.api.get_metadata_opt(namespace).await;
+
         let mut known = self.known();
-        let was_frozen = known.get(namespace).is_some_and(|(_, old)| old.is_frozen);
-        let was_frozen_by = known.get(namespace).and_then(|(_, old)| old.frozen_by.clone());
+        let last = known.get(namespace).map(|cached| &cached.settings);
+        let was_frozen = last.is_some_and(|last| last.is_frozen);
+        let was_frozen_by = last.and_then(|last| last.frozen_by.clone());
         let settings = match answer {
-            Ok(found) => {
-                let metadata = found.map(|found| found.metadata).unwrap_or_default();
-                let frozen_by = HoldRecord::of_namespace(&metadata, &self.prefix);
-                let mut all = metadata.annotations.unwrap_or_default();
-                let mut take = |key| all.remove(&self.prefix.key(key));
-                NamespaceSettings {
-                    release_limit: take(AnnotationKey::ReleaseLimit)
-                        .map_or(ReleaseLimit::Unset, ReleaseLimit::Set),
-                    // Any value but `false` is a freeze, because someone who misspells `true` still wants
-                    // one.
-                    is_frozen: take(AnnotationKey::Hold).is_some_and(|value| value != "false"),
-                    frozen_by,
-                    is_forbidden: false,
-                }
+            Ok(object) => {
+                let metadata = object.map(|object| object.metadata).unwrap_or_default();
+                NamespaceSettings::of(metadata, &self.prefix)
             }
-            Err(kube::Error::Api(status)) if status.code == 403 => {
-                forbidden(namespace, known.get(namespace).map(|(_, last)| last))
-            }
+            Err(kube::Error::Api(status)) if status.code == 403 => forbidden(namespace, last),
             Err(error) => {
                 let why = error_chain(&error);
                 tracing::warn!(
                     namespace,
                     error = why,
-                    "read the namespace; until that works, no update starts and no Release is deleted"
+                    "read the namespace; until that works, no update starts and no Release is \
+                     deleted"
                 );
                 NamespaceSettings {
                     release_limit: ReleaseLimit::Unknown { why },
@@ -109,21 +124,27 @@ impl Namespaces {
                 }
             }
         };
-        known.insert(namespace.to_owned(), (Instant::now(), settings.clone()));
+        let cached = CachedSettings { read_at: Instant::now(), settings: settings.clone() };
+        known.insert(namespace.to_owned(), cached);
         drop(known);
+
         if settings.is_frozen != was_frozen || settings.frozen_by != was_frozen_by {
-            self.stores.keys_in(namespace).iter().for_each(|key| self.queue.enqueue(key));
+            for key in self.stores.keys_in(namespace) {
+                self.queue.enqueue(&key);
+            }
         }
         settings
     }
 
     /// Polls the namespaces that have followed workloads. Never returns.
     pub(crate) async fn poll(&self) {
-        let [mut rounds, mut requests] = [POLL_INTERVAL, BETWEEN_REQUESTS].map(interval);
+        let mut rounds = interval(POLL_INTERVAL);
+        let mut requests = interval(BETWEEN_REQUESTS);
         for timer in [&mut rounds, &mut requests] {
             timer.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
             timer.tick().await;
         }
+
         loop {
             rounds.tick().await;
             for namespace in self.stores.namespaces() {
@@ -135,20 +156,23 @@ impl Namespaces {
     }
 }
 
-/// An API server that is starting may answer 403, which must not end a freeze. The log says once
-/// what the missing permission means, and not at every poll.
+/// Returns the settings of a namespace whose read was answered with 403. An API server that is
+/// starting may do that, which must not end a freeze. The log says once what the missing permission
+/// means, and not at every poll.
 fn forbidden(namespace: &str, last: Option<&NamespaceSettings>) -> NamespaceSettings {
     let mut settings = last.cloned().unwrap_or_default();
     if !settings.is_forbidden {
         let effect = if settings.is_frozen { "its freeze stays" } else { "a freeze is ignored" };
         tracing::warn!(
             namespace,
-            "may not read the namespace, so {effect}; grant the operator `get` on it, as the chart does"
+            "may not read the namespace, so {effect}; grant the operator `get` on it, as the chart \
+             does"
         );
     }
     settings.is_forbidden = true;
 
-    // An installation that may never read namespaces must not wait for that.
+    // Updates wait while the settings are unknown. In an installation that has no permission to
+    // read namespaces, they would wait forever.
     if settings.is_unknown() {
         settings.release_limit = ReleaseLimit::Unset;
     }

@@ -20,7 +20,7 @@ use crate::{
     images::Images,
     key::Key,
     lookups::{Lookups, Ticket},
-    memory::{Memory, State},
+    memory::{KeyState, Memory},
     metrics::Metrics,
     namespaces::Namespaces,
     queue::Queue,
@@ -30,6 +30,7 @@ use crate::{
     turns::Turns,
 };
 
+/// What all reconciles share. The modules in `reconcile` add its methods.
 pub(crate) struct Operator {
     pub(crate) settings: Settings,
     pub(crate) client: kube::Client,
@@ -70,7 +71,7 @@ impl Operator {
     pub(crate) fn look_up<Request, Answer, Read>(
         self: &Arc<Self>,
         key: &Key,
-        lookups: fn(&mut State) -> &mut Lookups<Request, Answer>,
+        lookups: fn(&mut KeyState) -> &mut Lookups<Request, Answer>,
         request: Request,
         read: impl FnOnce(Arc<Self>, Ticket) -> Read + Send + 'static,
     ) where
@@ -81,19 +82,24 @@ impl Operator {
         let Some(ticket) = self.memory.of(key, |state| lookups(state).start(request)) else {
             return;
         };
-        let (this, key) = (self.clone(), key.clone());
+
+        let this = self.clone();
+        let key = key.clone();
         let task = async move {
             let answer = read(this.clone(), ticket).await;
-            if this.memory.with(&key, |state| lookups(state).finish(ticket, answer)) == Some(true) {
+            let is_stored = this.memory.with(&key, |state| lookups(state).finish(ticket, answer));
+            if is_stored == Some(true) {
                 this.queue.enqueue(&key);
             }
         };
         self.spawn(task.in_current_span());
     }
 
+    /// Runs `work` in the background until it ends or the operator stops.
     pub(crate) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
         let Some(background) = self.background.upgrade() else { return };
         let mut background = background.lock().unwrap_or_else(PoisonError::into_inner);
+        // Free the tasks that have ended.
         while background.try_join_next().is_some() {}
         background.spawn(work);
     }

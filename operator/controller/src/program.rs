@@ -21,9 +21,9 @@ use crate::{
 };
 
 /// Threads for DNS lookups and file reads. A lookup that hangs occupies one.
-const BLOCKING: usize = 8;
+const MAX_BLOCKING_THREADS: usize = 8;
 /// The stack size of each thread, in bytes.
-const STACK: usize = 1 << 20;
+const STACK_SIZE: usize = 1 << 20;
 
 pub fn main() -> ExitCode {
     run_command().into()
@@ -32,46 +32,48 @@ pub fn main() -> ExitCode {
 fn run_command() -> Exit {
     let cli = match Cli::parse_from(std::env::args_os()) {
         Ok(cli) => cli,
-        Err(error) => return usage(&error),
+        Err(error) => return report_usage(&error),
     };
-    let done = match cli.command {
+
+    let result = match cli.command {
         Command::Run(arguments) => match Config::of(&arguments) {
             Ok(config) => run(&arguments, config),
-            Err(error) => return usage(&Cli::usage_error("run", error)),
+            Err(error) => return report_usage(&Cli::usage_error("run", error)),
         },
         Command::Explain(arguments) => run_explain(&arguments),
         Command::ReleasePauses(arguments) => run_release_pauses(&arguments),
         Command::Replay(arguments) => return run_replay(&arguments),
     };
-    match done {
+
+    match result {
         Ok(()) => Exit::Done,
-        Err(error) => failed(&error),
+        Err(error) => report_failure(&error),
     }
 }
 
-fn usage(error: &clap::Error) -> Exit {
+fn report_usage(error: &clap::Error) -> Exit {
     // If the output is closed, there is nowhere to report to.
     let _ = error.print();
     if error.use_stderr() { Exit::Usage } else { Exit::Done }
 }
 
-fn failed(error: &anyhow::Error) -> Exit {
+fn report_failure(error: &anyhow::Error) -> Exit {
     let _ = writeln!(io::stderr(), "error: {error:#}");
     Exit::Failed
 }
 
 fn run(arguments: &Run, config: Config) -> Result<()> {
-    log(&arguments.log);
-    tls();
+    install_logger(&arguments.log);
+    install_tls_provider();
     raise_open_file_limit();
     runtime()?.block_on(async {
-        let stop = signal()?;
+        let stop = stop_signal()?;
         Box::pin(start::run(config, stop)).await
     })
 }
 
 fn run_explain(arguments: &Explain) -> Result<()> {
-    tls();
+    install_tls_provider();
     let explanation = runtime()?.block_on(explain(arguments, Clock::system()))?;
     let text = match arguments.output {
         Output::Table => explanation.table(),
@@ -81,10 +83,10 @@ fn run_explain(arguments: &Explain) -> Result<()> {
 }
 
 fn run_release_pauses(arguments: &ReleasePauses) -> Result<()> {
-    log(&arguments.log);
-    tls();
+    install_logger(&arguments.log);
+    install_tls_provider();
     runtime()?.block_on(async {
-        let stop = signal()?;
+        let stop = stop_signal()?;
         let mut out = io::stdout();
         tokio::select! {
             result = start::release_pauses(arguments, &mut out) => result,
@@ -103,13 +105,14 @@ fn run_replay(arguments: &Replay) -> Exit {
         print(&(serde_json::to_string_pretty(&replayed.computed)? + "\n"))?;
         Ok(replayed.agreement)
     });
-    let (word, exit) = match shown {
+
+    let (summary, exit) = match shown {
         Ok(Agreement::Same) => ("the same as recorded", Exit::Done),
         Ok(Agreement::NothingRecorded) => ("no plan was recorded", Exit::Done),
         Ok(Agreement::Different) => ("DIFFERENT from what was recorded", Exit::Failed),
-        Err(error) => return failed(&error),
+        Err(error) => return report_failure(&error),
     };
-    let _ = writeln!(io::stderr(), "{word}");
+    let _ = writeln!(io::stderr(), "{summary}");
     exit
 }
 
@@ -136,38 +139,39 @@ fn raise_open_file_limit() {
 #[cfg(not(unix))]
 fn raise_open_file_limit() {}
 
-/// All tasks share one thread. The operator mostly waits, and plans one target at a time anyway. More
-/// threads would spend CPU time waking each other, and the C library gives each its own heap arena.
+/// Builds a runtime in which all tasks share one thread. The operator mostly waits, and plans one
+/// target at a time anyway. More threads would spend CPU time waking each other, and the C library
+/// gives each its own heap arena.
 fn runtime() -> Result<Runtime> {
     Builder::new_current_thread()
-        .max_blocking_threads(BLOCKING)
-        .thread_stack_size(STACK)
+        .max_blocking_threads(MAX_BLOCKING_THREADS)
+        .thread_stack_size(STACK_SIZE)
         .enable_all()
         .build()
         .context("start the runtime")
 }
 
 /// Installs the process-wide TLS provider.
-fn tls() {
+fn install_tls_provider() {
     // An error means that it is already installed. No other provider is compiled in.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
 }
 
-fn log(arguments: &LogArguments) {
+fn install_logger(arguments: &LogArguments) {
     // The filter was validated with the command line.
     let filter =
         EnvFilter::try_new(&arguments.log_filter).unwrap_or_else(|_| EnvFilter::new("info"));
-    let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr);
+    let subscriber = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr);
     // An error means that a subscriber is already installed.
     let _ = match arguments.log_format {
-        LogFormat::Text => lines.with_ansi(io::stderr().is_terminal()).try_init(),
-        LogFormat::Json => lines.json().flatten_event(true).try_init(),
+        LogFormat::Text => subscriber.with_ansi(io::stderr().is_terminal()).try_init(),
+        LogFormat::Json => subscriber.json().flatten_event(true).try_init(),
     };
 }
 
 /// Returns a future that completes on SIGTERM or SIGINT.
 #[cfg(unix)]
-fn signal() -> Result<impl Future<Output = ()>> {
+fn stop_signal() -> Result<impl Future<Output = ()>> {
     use tokio::signal::unix::{SignalKind, signal};
 
     let mut terminate = signal(SignalKind::terminate()).context("wait for SIGTERM")?;
@@ -184,7 +188,7 @@ fn signal() -> Result<impl Future<Output = ()>> {
 /// Returns a future that completes on Ctrl-C.
 #[cfg(not(unix))]
 #[expect(clippy::unnecessary_wraps, reason = "elsewhere it can fail")]
-fn signal() -> Result<impl Future<Output = ()>> {
+fn stop_signal() -> Result<impl Future<Output = ()>> {
     Ok(async {
         // Without a console there is no Ctrl-C, so run until killed.
         if tokio::signal::ctrl_c().await.is_err() {

@@ -1,4 +1,8 @@
 //! The work queue. Each key has at most one reconcile at a time.
+//!
+//! When the operator starts, thousands of keys are due at once, and a rollback must not wait behind
+//! them. Keys that are due therefore run by their [`Priority`], and then in the order of their
+//! arrival.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -19,7 +23,7 @@ use crate::key::Key;
 
 /// Longer delays are cut to this, because timers stop while a machine sleeps.
 const MAX_REQUEUE: Duration = Duration::from_mins(15);
-const PULSE_INTERVAL: Duration = Duration::from_secs(10);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
 /// Longer than the timeouts of all requests of one reconcile together, because a restart does not
 /// help against an API server that is down.
 const HUNG_AFTER: Duration = Duration::from_mins(5);
@@ -27,38 +31,49 @@ const HUNG_AFTER: Duration = Duration::from_mins(5);
 /// Among the keys that are due, a variant that is listed earlier is reconciled first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Priority {
+    /// The target or its group has a Rollback that has not ended.
     Rollback,
     /// The target may need a rollback soon.
     Rollout,
-    /// A routine reconcile of a target whose Releases are still unpacked. At the end of a long line, they would
-    /// have to be unpacked again, which costs more than the reconcile.
+    /// A routine reconcile of a target whose Releases are still unpacked. After a long wait they
+    /// would have to be unpacked again, which costs more than the reconcile.
     Unpacked,
     Routine,
 }
 
-/// The keys that are due, ordered by priority and then by waiting time. kube's scheduler could hold them
-/// instead, but it releases keys in no particular order, so busy keys could starve the others.
+/// The keys that are due, ordered by priority and then by waiting time. kube's scheduler could hold
+/// them instead, but it releases keys in no particular order, so busy keys could starve the others.
 #[derive(Default)]
-struct Line {
-    order: BTreeMap<(Priority, u64), Key>,
-    places: HashMap<Key, (Priority, u64)>,
-    joined: u64,
+struct DueKeys {
+    order: BTreeMap<Position, Key>,
+    positions: HashMap<Key, Position>,
+    arrivals: u64,
 }
 
-impl Line {
-    /// Adds a key. A key that is already waiting keeps its place, unless the new priority is more urgent.
-    fn join(&mut self, key: Key, priority: Priority) {
-        self.joined += 1;
-        let new = (priority, self.joined);
-        let place = self.places.entry(key.clone()).or_insert(new);
-        self.order.remove(place);
-        *place = new.min(*place);
-        self.order.insert(*place, key);
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Position {
+    priority: Priority,
+    /// Counts up with each key that is added.
+    arrival: u64,
+}
+
+impl DueKeys {
+    /// Adds a key. A key that is already waiting keeps its place, unless the new priority is more
+    /// urgent.
+    fn add(&mut self, key: Key, priority: Priority) {
+        self.arrivals += 1;
+        let new = Position { priority, arrival: self.arrivals };
+        let position = self.positions.entry(key.clone()).or_insert(new);
+        self.order.remove(position);
+        *position = new.min(*position);
+        self.order.insert(*position, key);
     }
 
+    /// Removes and returns the first key that is not being reconciled.
     fn take_first(&mut self, busy: &HashMap<Key, Instant>) -> Option<Key> {
         let key = self.order.values().find(|key| !busy.contains_key(key))?;
-        self.order.remove(&self.places.remove(key)?)
+        let position = self.positions.remove(key)?;
+        self.order.remove(&position)
     }
 }
 
@@ -85,30 +100,39 @@ impl Queue {
     }
 }
 
-/// The work loop's sign of life: the start and key of its oldest reconcile, or else the time of its
-/// last turn. It is empty until the loop starts.
+/// Shows whether the work loop still makes progress. It is empty until the loop starts.
 #[derive(Default)]
-pub(crate) struct Pulse(Mutex<Option<(Instant, Option<Key>)>>);
+pub(crate) struct Heartbeat(Mutex<Option<Beat>>);
 
-impl Pulse {
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Beat {
+    /// When the oldest running reconcile started. If none runs, this is the time of the beat.
+    since: Instant,
+    /// The key of that reconcile.
+    key: Option<Key>,
+}
+
+impl Heartbeat {
     fn beat(&self, busy: &HashMap<Key, Instant>) {
-        let oldest = busy.iter().map(|(key, started)| (*started, Some(key.clone()))).min();
-        let sign = oldest.unwrap_or((Instant::now(), None));
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(sign);
+        let running =
+            busy.iter().map(|(key, started)| Beat { since: *started, key: Some(key.clone()) });
+        let beat = running.min().unwrap_or(Beat { since: Instant::now(), key: None });
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(beat);
     }
 
-    /// The error says what hangs.
+    /// Fails with a message that says what hangs, if anything does.
     pub(crate) fn check(&self) -> Result<(), String> {
-        let sign = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let Some((since, key)) = sign else { return Ok(()) };
+        let beat = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let Some(Beat { since, key }) = beat else { return Ok(()) };
         if since.elapsed() < HUNG_AFTER {
             return Ok(());
         }
-        let what = match key {
+
+        let subject = match key {
             Some(key) => format!("the reconcile of {key}"),
             None => "the work loop".to_owned(),
         };
-        Err(format!("{what} has hung for {} s; restart the operator", since.elapsed().as_secs()))
+        Err(format!("{subject} has hung for {} s; restart the operator", since.elapsed().as_secs()))
     }
 }
 
@@ -117,7 +141,7 @@ impl Pulse {
 pub(crate) async fn run<F, P>(
     requests: Requests,
     concurrency: usize,
-    pulse: &Pulse,
+    heartbeat: &Heartbeat,
     stop: impl Future<Output = ()>,
     priority: impl Fn(&Key) -> Priority,
     reconcile: F,
@@ -128,16 +152,17 @@ pub(crate) async fn run<F, P>(
     let requests = stream::unfold(requests, |mut requests| async move {
         requests.recv().await.map(|request| (request, requests))
     });
-    let mut due = std::pin::pin!(scheduler(requests));
+    let mut scheduled = std::pin::pin!(scheduler(requests));
     let mut stop = std::pin::pin!(stop);
     let mut running: JoinSet<Key> = JoinSet::new();
     let mut busy: HashMap<Key, Instant> = HashMap::new();
-    let mut beats = tokio::time::interval(PULSE_INTERVAL);
+    let mut beats = tokio::time::interval(HEARTBEAT_INTERVAL);
     beats.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut line = Line::default();
+    let mut due_keys = DueKeys::default();
+
     loop {
         while busy.len() < concurrency.max(1)
-            && let Some(key) = line.take_first(&busy)
+            && let Some(key) = due_keys.take_first(&busy)
         {
             busy.insert(key.clone(), Instant::now());
             let work = reconcile(key.clone());
@@ -149,22 +174,24 @@ pub(crate) async fn run<F, P>(
                 key
             });
         }
+
         tokio::select! {
             biased;
             () = &mut stop => break,
-            _ = beats.tick() => pulse.beat(&busy),
+            _ = beats.tick() => heartbeat.beat(&busy),
             Some(ended) = running.join_next(), if !running.is_empty() => {
                 if let Ok(key) = ended {
                     busy.remove(&key);
                 }
             }
-            key = due.next() => {
+            key = scheduled.next() => {
                 let Some(key) = key else { break };
                 let priority = priority(&key);
-                line.join(key, priority);
+                due_keys.add(key, priority);
             }
         }
     }
+
     while running.join_next().await.is_some() {}
 }
 
@@ -187,99 +214,105 @@ mod tests {
     }
 
     /// A queue whose reconciles report their start and then wait for a permit.
-    struct Watched {
-        begun: mpsc::UnboundedReceiver<Key>,
-        go: Arc<Semaphore>,
+    struct TestQueue {
+        started: mpsc::UnboundedReceiver<Key>,
+        permits: Arc<Semaphore>,
         concurrency: Arc<AtomicUsize>,
         stop: oneshot::Sender<()>,
         run: tokio::task::JoinHandle<()>,
         queue: Queue,
     }
 
-    fn watched(concurrency: usize) -> Watched {
+    fn test_queue(concurrency: usize) -> TestQueue {
         let (queue, requests) = channel();
-        let (begin, begun) = mpsc::unbounded_channel();
+        let (report_start, started) = mpsc::unbounded_channel();
         let (stop, stopped) = oneshot::channel::<()>();
-        let (go, running) = (Arc::new(Semaphore::new(0)), Arc::new(AtomicUsize::new(0)));
-        let (gate, count) = (go.clone(), running.clone());
+        let permits = Arc::new(Semaphore::new(0));
+        let running = Arc::new(AtomicUsize::new(0));
+        let shared_permits = permits.clone();
+        let shared_running = running.clone();
         let run = tokio::spawn(async move {
             let stop = async { drop(stopped.await) };
             run(
                 requests,
                 concurrency,
-                &Pulse::default(),
+                &Heartbeat::default(),
                 stop,
                 |_| Priority::Routine,
                 |key: Key| {
-                    let (begin, gate, count) = (begin.clone(), gate.clone(), count.clone());
+                    let report_start = report_start.clone();
+                    let permits = shared_permits.clone();
+                    let running = shared_running.clone();
                     async move {
-                        count.fetch_add(1, Ordering::SeqCst);
-                        begin.send(key.clone()).unwrap();
-                        gate.acquire().await.unwrap().forget();
-                        count.fetch_sub(1, Ordering::SeqCst);
+                        running.fetch_add(1, Ordering::SeqCst);
+                        report_start.send(key.clone()).unwrap();
+                        permits.acquire().await.unwrap().forget();
+                        running.fetch_sub(1, Ordering::SeqCst);
                         assert_ne!(key.to_string(), "target shop/bad", "a bug");
                     }
                 },
             )
             .await;
         });
-        Watched { begun, go, concurrency: running, stop, run, queue }
+        TestQueue { started, permits, concurrency: running, stop, run, queue }
     }
 
     #[tokio::test]
-    async fn one_workload_has_one_pass_at_a_time() {
-        let mut watched = watched(8);
-        watched.queue.enqueue(&key("web"));
-        assert_eq!(watched.begun.recv().await, Some(key("web")));
-        // These two are one, and wait for the first.
-        watched.queue.enqueue(&key("web"));
-        watched.queue.enqueue(&key("web"));
-        watched.queue.enqueue(&key("api"));
-        assert_eq!(watched.begun.recv().await, Some(key("api")), "others do not wait");
-        watched.go.add_permits(1);
-        assert_eq!(watched.begun.recv().await, Some(key("web")));
-        watched.go.add_permits(2);
-        watched.stop.send(()).unwrap();
-        watched.run.await.unwrap();
-        assert_eq!(watched.begun.recv().await, None, "it was looked at twice and no more");
+    async fn a_key_has_one_reconcile_at_a_time() {
+        let mut test_queue = test_queue(8);
+        test_queue.queue.enqueue(&key("web"));
+        assert_eq!(test_queue.started.recv().await, Some(key("web")));
+        // These two requests are merged, and wait for the running reconcile.
+        test_queue.queue.enqueue(&key("web"));
+        test_queue.queue.enqueue(&key("web"));
+        test_queue.queue.enqueue(&key("api"));
+        assert_eq!(test_queue.started.recv().await, Some(key("api")), "others do not wait");
+
+        test_queue.permits.add_permits(1);
+        assert_eq!(test_queue.started.recv().await, Some(key("web")));
+
+        test_queue.permits.add_permits(2);
+        test_queue.stop.send(()).unwrap();
+        test_queue.run.await.unwrap();
+        assert_eq!(test_queue.started.recv().await, None, "it was looked at twice and no more");
     }
 
     #[tokio::test]
-    async fn no_more_passes_run_at_once_than_permitted() {
-        let mut watched = watched(2);
+    async fn no_more_reconciles_run_at_once_than_permitted() {
+        let mut test_queue = test_queue(2);
         for name in ["a", "b", "c", "d"] {
-            watched.queue.enqueue(&key(name));
+            test_queue.queue.enqueue(&key(name));
         }
         for _ in 0..4 {
-            watched.begun.recv().await.unwrap();
-            assert!(watched.concurrency.load(Ordering::SeqCst) <= 2);
-            watched.go.add_permits(1);
+            test_queue.started.recv().await.unwrap();
+            assert!(test_queue.concurrency.load(Ordering::SeqCst) <= 2);
+            test_queue.permits.add_permits(1);
         }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_asks_again_waits_behind_those_that_have_waited_longer() {
-        let mut watched = watched(1);
-        watched.queue.enqueue(&key("busy"));
-        watched.begun.recv().await.unwrap();
+    async fn a_key_that_is_queued_again_waits_behind_the_others() {
+        let mut test_queue = test_queue(1);
+        test_queue.queue.enqueue(&key("busy"));
+        test_queue.started.recv().await.unwrap();
         for number in 0..20 {
-            watched.queue.enqueue(&key(&format!("w{number}")));
+            test_queue.queue.enqueue(&key(&format!("w{number}")));
         }
         let mut seen = HashSet::new();
         for _ in 0..20 {
-            // All that have asked are in the line.
+            // Let the scheduler release all keys that are due.
             tokio::time::advance(Duration::from_millis(5)).await;
             tokio::time::advance(Duration::from_millis(5)).await;
-            watched.go.add_permits(1);
-            let begun = watched.begun.recv().await.unwrap();
-            watched.queue.enqueue(&begun);
-            assert!(seen.insert(begun.clone()), "{begun} had a pass before others");
+            test_queue.permits.add_permits(1);
+            let started = test_queue.started.recv().await.unwrap();
+            test_queue.queue.enqueue(&started);
+            assert!(seen.insert(started.clone()), "{started} had a pass before others");
         }
     }
 
     #[test]
     fn an_urgent_key_overtakes_those_that_wait() {
-        let mut line = Line::default();
+        let mut due_keys = DueKeys::default();
         for (name, priority) in [
             ("a", Priority::Routine),
             ("b", Priority::Routine),
@@ -289,45 +322,46 @@ mod tests {
             ("c", Priority::Routine),
             ("a", Priority::Routine),
         ] {
-            line.join(key(name), priority);
+            due_keys.add(key(name), priority);
         }
-        let order: Vec<_> = std::iter::from_fn(|| line.take_first(&HashMap::new())).collect();
+        let order: Vec<_> = std::iter::from_fn(|| due_keys.take_first(&HashMap::new())).collect();
         assert_eq!(order, ["d", "c", "a", "b"].map(key));
     }
 
     #[tokio::test]
-    async fn a_pass_that_panics_stops_no_other() {
-        let mut watched = watched(1);
-        watched.queue.enqueue(&key("bad"));
-        watched.begun.recv().await.unwrap();
-        watched.queue.enqueue(&key("good"));
-        watched.go.add_permits(2);
-        assert_eq!(watched.begun.recv().await, Some(key("good")));
+    async fn a_reconcile_that_panics_does_not_stop_the_queue() {
+        let mut test_queue = test_queue(1);
+        test_queue.queue.enqueue(&key("bad"));
+        test_queue.started.recv().await.unwrap();
+        test_queue.queue.enqueue(&key("good"));
+        test_queue.permits.add_permits(2);
+        assert_eq!(test_queue.started.recv().await, Some(key("good")));
     }
 
     #[tokio::test]
-    async fn a_pass_that_has_begun_ends_before_the_queue_does() {
-        let mut watched = watched(1);
-        watched.queue.enqueue(&key("web"));
-        watched.begun.recv().await.unwrap();
-        watched.stop.send(()).unwrap();
-        watched.go.add_permits(1);
-        watched.run.await.unwrap();
-        assert_eq!(watched.concurrency.load(Ordering::SeqCst), 0);
+    async fn the_queue_waits_for_running_reconciles_when_it_stops() {
+        let mut test_queue = test_queue(1);
+        test_queue.queue.enqueue(&key("web"));
+        test_queue.started.recv().await.unwrap();
+        test_queue.stop.send(()).unwrap();
+        test_queue.permits.add_permits(1);
+        test_queue.run.await.unwrap();
+        assert_eq!(test_queue.concurrency.load(Ordering::SeqCst), 0);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn of_two_times_the_earlier_counts() {
-        let mut watched = watched(1);
-        let begun = Instant::now();
-        watched.queue.enqueue_after(&key("web"), Duration::from_mins(1));
-        watched.queue.enqueue_after(&key("web"), Duration::from_secs(5));
-        watched.begun.recv().await.unwrap();
-        assert!(begun.elapsed() < Duration::from_secs(6));
+    async fn a_key_that_is_queued_twice_runs_at_the_earlier_time() {
+        let mut test_queue = test_queue(1);
+        let start = Instant::now();
+        test_queue.queue.enqueue_after(&key("web"), Duration::from_mins(1));
+        test_queue.queue.enqueue_after(&key("web"), Duration::from_secs(5));
+
+        test_queue.started.recv().await.unwrap();
+        assert!(start.elapsed() < Duration::from_secs(6));
         // A long delay is cut.
-        watched.queue.enqueue_after(&key("api"), Duration::from_hours(24));
-        watched.go.add_permits(1);
-        watched.begun.recv().await.unwrap();
-        assert!(begun.elapsed() < MAX_REQUEUE + Duration::from_mins(1));
+        test_queue.queue.enqueue_after(&key("api"), Duration::from_hours(24));
+        test_queue.permits.add_permits(1);
+        test_queue.started.recv().await.unwrap();
+        assert!(start.elapsed() < MAX_REQUEUE + Duration::from_mins(1));
     }
 }

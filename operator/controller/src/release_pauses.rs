@@ -46,26 +46,29 @@ pub(crate) async fn release_pauses(
     task: &Task,
     out: &mut (dyn Write + Send),
 ) -> Result<()> {
-    let end = Instant::now() + task.timeout;
+    let deadline = Instant::now() + task.timeout;
     if let Some((namespace, name)) = &task.stop {
         let stopper = Stopper::new(client.clone(), clock.clock());
-        stop(&stopper, namespace, name, end).await?;
+        stop(&stopper, namespace, name, deadline).await?;
     }
+
     let scalers = Scalers::new(client.clone(), clock.clock(), task.writer.pause.clone());
     let writer = Writer::new(client, clock.clock(), task.writer.clone());
+
     loop {
-        let round = round(&scalers, &writer, task, out).await?;
+        let round = release_all(&scalers, &writer, task, out).await?;
         let is_clear = round.left.is_empty() && round.list_error.is_none();
         if is_clear && round.released == 0 {
             return Ok(());
         }
         // Only a round that finds nothing proves that no pause remains.
-        let wait = match round.until {
+        let wait = match round.throttled_until {
             _ if is_clear => Duration::ZERO,
             Some(until) => wait_until(clock.now(), until).max(RETRY_DELAY),
             None => RETRY_DELAY,
         };
-        if Instant::now() + wait >= end {
+
+        if Instant::now() + wait >= deadline {
             return Err(failure(&round));
         }
         #[expect(
@@ -85,41 +88,43 @@ struct Round {
     /// Why the ScaledObjects could not be listed.
     list_error: Option<String>,
     /// The end of a delay that the API server asked for.
-    until: Option<Timestamp>,
+    throttled_until: Option<Timestamp>,
 }
 
 impl Round {
-    fn note(&mut self, error: &WriteError) {
+    fn note_throttling(&mut self, error: &WriteError) {
         if let Class::Throttled { until } = error.class() {
-            self.until = self.until.max(Some(until));
+            self.throttled_until = self.throttled_until.max(Some(until));
         }
     }
 }
 
-async fn round(
+/// Lists the pauses once, and tries to remove each.
+async fn release_all(
     scalers: &Scalers,
     writer: &Writer,
     task: &Task,
     out: &mut (dyn Write + Send),
 ) -> Result<Round> {
     let mut round = Round::default();
-    let found = match scalers.claimed(task.namespace.as_deref()).await {
-        Ok(found) => found,
+    let pauses = match scalers.claimed(task.namespace.as_deref()).await {
+        Ok(pauses) => pauses,
         Err(error) => {
-            round.note(&error);
+            round.note_throttling(&error);
             round.list_error = Some(error_chain(&error));
             return Ok(round);
         }
     };
-    for one in found {
-        let name = format!("{}/{}", one.namespace, one.claim.scaled_object);
-        match release(writer, &one).await {
+
+    for pause in pauses {
+        let name = format!("{}/{}", pause.namespace, pause.claim.scaled_object);
+        match release(writer, &pause).await {
             Ok(()) => {
                 round.released += 1;
-                writeln!(out, "{name}: {}", describe(&one)).context("write the result")?;
+                writeln!(out, "{name}: {}", describe(&pause)).context("write the result")?;
             }
             Err(error) => {
-                round.note(&error);
+                round.note_throttling(&error);
                 round.left.insert(name, error_chain(&error));
             }
         }
@@ -127,14 +132,15 @@ async fn round(
     Ok(round)
 }
 
-/// Removes one part of a pause per call: first the fields that Belay's field manager owns, then an earlier
-/// operator's marks, then Belay's annotations that another manager owns.
+/// Removes one part of a pause per call: first the fields that Belay's field manager owns, then an
+/// earlier operator's marks, then Belay's annotations that another manager owns.
 async fn release(writer: &Writer, found: &Found) -> Result<(), WriteError> {
     let claim = &found.claim;
     let place = Place { namespace: &found.namespace, target: "", workload: None };
     let scaled_object = claim.scaled_object.clone();
     let from =
         Precondition { uid: claim.uid.clone(), resource_version: claim.resource_version.clone() };
+
     if found.is_owned {
         writer.act(place, &Step::DropPause { scaled_object, from }).await?;
     } else if !claim.marks.is_empty() {
@@ -171,7 +177,8 @@ fn failure(round: &Round) -> anyhow::Error {
     }
     if round.left.is_empty() {
         return anyhow::anyhow!(
-            "pauses are claimed again as soon as they are dropped: stop the operator first with --stop"
+            "pauses are claimed again as soon as they are dropped: stop the operator first with \
+             --stop"
         );
     }
     let left: Vec<_> = round.left.iter().map(|(name, why)| format!("{name} ({why})")).collect();
@@ -183,11 +190,11 @@ fn failure(round: &Round) -> anyhow::Error {
 }
 
 /// Scales an operator to zero, and waits until it has stopped.
-async fn stop(stopper: &Stopper, namespace: &str, name: &str, end: Instant) -> Result<()> {
+async fn stop(stopper: &Stopper, namespace: &str, name: &str, deadline: Instant) -> Result<()> {
     let pods = loop {
         match stopper.scale_to_zero(namespace, name).await {
             Ok(pods) => break pods,
-            Err(error) if Instant::now() + RETRY_DELAY >= end => {
+            Err(error) if Instant::now() + RETRY_DELAY >= deadline => {
                 bail!("stop the operator before its pauses are dropped: {}", error_chain(&error));
             }
             Err(error) => {
@@ -200,25 +207,27 @@ async fn stop(stopper: &Stopper, namespace: &str, name: &str, end: Instant) -> R
             }
         }
     };
-    // With several pods, a standby may take over the Lease just before it stops too. So the Lease must stay
-    // free for a while.
+
+    // With several pods, a standby may take over the Lease just before it stops too. So the Lease
+    // must stay free for a while.
     let grace = if pods > 1 { 2 * belay_adapters::cluster::LEASE_RETRY } else { Duration::ZERO };
-    let mut held = Instant::now();
-    let deadline = (Instant::now() + STOP_TIMEOUT).min(end - RETRY_DELAY);
+    let mut last_held = Instant::now();
+    let give_up_at = (Instant::now() + STOP_TIMEOUT).min(deadline - RETRY_DELAY);
     loop {
-        let said = match stopper.is_held(namespace, name).await {
-            Ok(false) if held.elapsed() >= grace => return Ok(()),
+        let state = match stopper.is_held(namespace, name).await {
+            Ok(false) if last_held.elapsed() >= grace => return Ok(()),
             Ok(false) => "a standby may still take over".to_owned(),
             Ok(true) => {
-                held = Instant::now();
+                last_held = Instant::now();
                 "it holds its Lease".to_owned()
             }
             Err(error) => error_chain(&error),
         };
-        if Instant::now() >= deadline {
-            // A killed operator never releases its Lease. If the operator is in fact still running, the
-            // following rounds find any pause that it claims.
-            tracing::warn!(said, "the operator has not said that it stopped; going on");
+
+        if Instant::now() >= give_up_at {
+            // A killed operator never releases its Lease. If the operator is in fact still running,
+            // the following rounds find any pause that it claims.
+            tracing::warn!(said = state, "the operator has not said that it stopped; going on");
             return Ok(());
         }
         #[expect(

@@ -62,10 +62,11 @@ impl DebugFile {
 pub fn replay(text: &str) -> Result<Replayed, ReplayError> {
     let file: DebugFile = serde_json::from_str(text).map_err(ReplayError::Read)?;
     let DebugFile { observed, settings, now, plan: recorded } = file;
+
     // Compare the serialized plans, in which an empty map equals a missing one.
-    let printed = |plan: &Plan| serde_json::to_value(plan).map_err(ReplayError::Print);
-    let computed = printed(&plan(&observed, &settings, now))?;
-    let agreement = match recorded.as_ref().map(printed).transpose()? {
+    let to_json = |plan: &Plan| serde_json::to_value(plan).map_err(ReplayError::Print);
+    let computed = to_json(&plan(&observed, &settings, now))?;
+    let agreement = match recorded.as_ref().map(to_json).transpose()? {
         None => Agreement::NothingRecorded,
         Some(recorded) if recorded == computed => Agreement::Same,
         Some(_) => Agreement::Different,

@@ -1,4 +1,4 @@
-//! The life of the operator: check the CRDs, take the Lease, start the watches, reconcile.
+//! Runs the operator: it checks the CRDs, takes the Lease, starts the watches and reconciles.
 
 use std::{
     fmt::Debug,
@@ -17,8 +17,7 @@ use belay_adapters::{
     notify::{self, Notifier},
     registry::Registry,
 };
-use belay_api::annotations::AnnotationKey;
-use belay_api::{AutomatedRollbackPolicy, ReleaseTarget, Rollback};
+use belay_api::{AutomatedRollbackPolicy, ReleaseTarget, Rollback, annotations::AnnotationKey};
 use belay_connect::error_chain;
 use belay_engine::{
     analysis::activation_label, plan::plan, settings::Settings, slim::Node, workload::WorkloadKind,
@@ -34,7 +33,7 @@ use tokio::{
 };
 
 use crate::{
-    admin::Inspect,
+    admin::{Hint, Inspect},
     config::{Allow, AnalysisConfig, RegistryConfig},
     images::Images,
     key::{Key, NamespacedName, TargetId},
@@ -54,7 +53,7 @@ use crate::{
 
 /// Poll interval while the CRDs do not match this version.
 const SCHEMA_POLL_INTERVAL: Duration = Duration::from_secs(10);
-/// Concurrent background lists.
+/// How many lists may run in the background at a time.
 const MAX_LISTS: usize = 8;
 
 /// The operator's clients and configuration.
@@ -90,7 +89,7 @@ pub struct Options {
     /// How long another installation's Lease must go unrenewed before this one takes its targets
     /// over.
     pub absence: Duration,
-    /// Concurrent reconciles.
+    /// How many reconciles may run at a time.
     pub concurrency: usize,
     pub metrics: Arc<Metrics>,
 }
@@ -101,9 +100,9 @@ pub struct Handle(Arc<Shared>);
 
 struct Shared {
     operator: Mutex<Option<Arc<Operator>>>,
-    /// Why it is not ready; `None` once it is.
+    /// Why the operator is not ready. It is `None` once it is.
     unready: Mutex<Option<String>>,
-    pulse: queue::Pulse,
+    heartbeat: queue::Heartbeat,
 }
 
 impl Default for Handle {
@@ -112,20 +111,26 @@ impl Default for Handle {
         Self(Arc::new(Shared {
             operator: Mutex::new(None),
             unready,
-            pulse: queue::Pulse::default(),
+            heartbeat: queue::Heartbeat::default(),
         }))
     }
 }
 
 impl Handle {
-    fn unready(&self, why: Option<String>) {
-        *self.0.unready.lock().unwrap_or_else(PoisonError::into_inner) = why;
+    fn set_unready(&self, why: String) {
+        *self.0.unready.lock().unwrap_or_else(PoisonError::into_inner) = Some(why);
+    }
+
+    fn set_ready(&self) {
+        *self.0.unready.lock().unwrap_or_else(PoisonError::into_inner) = None;
+    }
+
+    fn set_operator(&self, operator: Option<Arc<Operator>>) {
+        *self.0.operator.lock().unwrap_or_else(PoisonError::into_inner) = operator;
     }
 
     /// Polls the repository that a webhook has named.
-    pub fn hint(&self, hint: &crate::admin::Hint) {
-        use crate::admin::Hint;
-
+    pub fn hint(&self, hint: &Hint) {
         let Some(operator) = self.operator() else { return };
         match hint {
             Hint::Github(repo) => operator.poller.hint(repo),
@@ -146,7 +151,7 @@ impl Debug for Handle {
 
 impl Inspect for Handle {
     fn alive(&self) -> Result<(), String> {
-        self.0.pulse.check()
+        self.0.heartbeat.check()
     }
 
     fn ready(&self) -> Result<(), String> {
@@ -160,12 +165,13 @@ impl Inspect for Handle {
         let operator = self.operator()?;
         let key = operator.stores.find(&NamespacedName::new(namespace, name))?;
         let mut snapshot = operator.stores.snapshot(&key);
-        let request = operator.request(&key, &snapshot);
-        let observed = match operator.observe(&key, &mut snapshot, &Prefetched::default(), &request)
-        {
+        let request = operator.source_request(&key, &snapshot);
+        let observation = operator.observe(&key, &mut snapshot, &Prefetched::default(), &request);
+        let observed = match observation {
             Observation::Workload { observed, .. } => *observed,
             Observation::Pipeline(..) | Observation::Nothing => return None,
         };
+
         let now = operator.clock.now();
         let plan = plan(&observed, &operator.settings, now);
         let settings = operator.settings.clone();
@@ -189,23 +195,13 @@ pub async fn operate(
         () = &mut stop => return Ok(()),
         () = wait_for_crds(&parts.client, &parts.settings, &handle) => {}
     }
+
     let instance = parts.settings.instance.clone();
-    let (namespace, name) = instance.split_once('/').unwrap_or_default();
-    let interval = belay_api::Duration::from_secs(parts.poll.interval.as_secs().max(1));
-    let annotations = [
-        (AnnotationKey::PollInterval, interval.to_string()),
-        (AnnotationKey::Build, belay_connect::build::name()),
-    ];
-    let terms = LeaseSettings {
-        annotations: annotations.map(|(key, value)| (parts.settings.prefix.key(key), value)).into(),
-        namespace: namespace.to_owned(),
-        name: name.to_owned(),
-        holder: parts.options.holder.clone(),
-        duration: parts.options.lease,
-    };
-    let election = Election::start(parts.client.clone(), parts.clock.clock(), terms);
+    let election =
+        Election::start(parts.client.clone(), parts.clock.clock(), lease_settings(&parts));
     let lead = election.lead();
-    handle.unready(Some(format!("reading the Lease {instance}")));
+    handle.set_unready(format!("reading the Lease {instance}"));
+
     let work = async {
         tokio::select! {
             () = &mut stop => Ok(()),
@@ -215,29 +211,52 @@ pub async fn operate(
     let outcome = tokio::select! {
         outcome = work => outcome,
         role = lead.until(|role| matches!(role, Role::Replaced { .. })) => Err(match role {
-            Some(Role::Replaced { by }) => anyhow!("{by} has taken the Lease {instance}; after a restart this replica stands by"),
+            Some(Role::Replaced { by }) => {
+                anyhow!(
+                    "{by} has taken the Lease {instance}; after a restart this replica stands by"
+                )
+            }
             _ => anyhow!("the leader election ended, which it never should"),
         }),
     };
-    handle.unready(Some("shutting down".to_owned()));
-    *handle.0.operator.lock().unwrap_or_else(PoisonError::into_inner) = None;
+
+    handle.set_unready("shutting down".to_owned());
+    handle.set_operator(None);
     if let Err(error) = election.release().await {
         tracing::warn!(error = error_chain(&error), "give the Lease back; it expires by itself");
     }
     outcome
 }
 
-/// Waits until this replica leads. A standby watches and polls nothing, but reports that it is ready,
-/// because otherwise a rolling update of the operator would never complete.
+fn lease_settings(parts: &Parts) -> LeaseSettings {
+    let (namespace, name) = parts.settings.instance.split_once('/').unwrap_or_default();
+    let interval = belay_api::Duration::from_secs(parts.poll.interval.as_secs().max(1));
+    let annotations = [
+        (AnnotationKey::PollInterval, interval.to_string()),
+        (AnnotationKey::Build, belay_connect::build::name()),
+    ];
+
+    LeaseSettings {
+        annotations: annotations.map(|(key, value)| (parts.settings.prefix.key(key), value)).into(),
+        namespace: namespace.to_owned(),
+        name: name.to_owned(),
+        holder: parts.options.holder.clone(),
+        duration: parts.options.lease,
+    }
+}
+
+/// Waits until this replica leads. A standby watches and polls nothing, but reports that it is
+/// ready, because otherwise a rolling update of the operator would never complete.
 async fn stand_by(lead: &Leadership, handle: &Handle) -> Option<Role> {
     if lead.until(|role| *role != Role::Unknown).await? == Role::Standby {
         tracing::info!("another replica leads; standing by");
-        handle.unready(None);
+        handle.set_ready();
     }
     lead.until(|role| matches!(role, Role::Leader { .. })).await
 }
 
-/// The leader's work.
+/// Does the leader's work until `stop`: it builds the [`Operator`], starts the watches and the
+/// pollers, and reconciles.
 async fn follow(
     parts: Parts,
     lead: Leadership,
@@ -248,24 +267,9 @@ async fn follow(
     let client = lead.fence(client);
     let (queue, requests) = queue::channel();
     let stores = stores(&settings, &queue);
-    let poller = {
-        let queue = queue.clone();
-        Arc::new(Poller::new(forge, poll, move |_, followers| {
-            for target in followers.iter().filter_map(|one| TargetId::parse(one)) {
-                queue.enqueue(&Key::Target(target));
-            }
-        }))
-    };
-    let writer = Writer::new(
-        client.clone(),
-        clock.clock(),
-        WriterSettings {
-            prefix: settings.prefix.clone(),
-            field_manager: settings.field_manager.clone(),
-            pause: PauseKeys::of(&settings),
-            ..WriterSettings::default()
-        },
-    );
+
+    let poller = Arc::new(poller(forge, poll, queue.clone()));
+    let writer = Writer::new(client.clone(), clock.clock(), writer_settings(&settings));
     let images = Arc::new(Images {
         client: client.clone(),
         registry,
@@ -274,6 +278,7 @@ async fn follow(
         allow: options.allow.clone(),
     });
     let tags = Arc::new(TagLists::new(images.clone(), clock.clone(), queue.clone(), poll.interval));
+
     let background = Arc::default();
     let notifier = options.notify.map(|settings| {
         let metrics = options.metrics.clone();
@@ -286,6 +291,7 @@ async fn follow(
         Events::new(client.clone(), &settings.field_manager, &settings.instance);
     let namespaces =
         Namespaces::new(client.clone(), settings.prefix.clone(), stores.clone(), queue.clone());
+
     let operator = Arc::new(Operator {
         events,
         leases: LeaseObserver::new(client.clone()).at_least(options.absence),
@@ -316,24 +322,23 @@ async fn follow(
         stores: stores.clone(),
         client: client.clone(),
     });
-    let (waiting, due) = (Arc::downgrade(&operator), queue.clone());
-    stores.when_freed(move || {
-        for target in waiting.upgrade().iter().flat_map(|operator| operator.slots.waiting()) {
-            due.enqueue(&Key::Target(target));
-        }
-    });
-    *handle.0.operator.lock().unwrap_or_else(PoisonError::into_inner) = Some(operator.clone());
+
+    wake_waiting_targets_when_freed(&operator);
+    handle.set_operator(Some(operator.clone()));
+
     let mut tasks = JoinSet::new();
-    let ((starting, mut started), (listing, mut listed)) = (mpsc::channel(1), mpsc::channel(1));
+    let (starting, mut started) = mpsc::channel(1);
+    let (listing, mut listed) = mpsc::channel(1);
     tasks.spawn(sweep(stores.clone(), queue));
     let watches =
         Watches { client, only: options.only, stores, tasks: &mut tasks, starting, listing };
     start_watches(watches, &operator);
     tasks.spawn(async move { poller.run(std::future::pending()).await });
-    handle.unready(Some("reading the cluster".to_owned()));
+
+    handle.set_unready("reading the cluster".to_owned());
     let ready = async {
         listed.recv().await;
-        handle.unready(None);
+        handle.set_ready();
         tracing::info!(targets = operator.stores.workload_count(), "following");
         std::future::pending::<()>().await;
     };
@@ -343,19 +348,53 @@ async fn follow(
             _ = started.recv() => {}
         }
         let priority = |key: &Key| operator.stores.queue_priority(key);
-        queue::run(requests, options.concurrency, &handle.0.pulse, stop, priority, |key| {
+        queue::run(requests, options.concurrency, &handle.0.heartbeat, stop, priority, |key| {
             operator.clone().reconcile(key)
         })
         .await;
     };
+
     tokio::select! {
         biased;
         () = ready => Ok(()),
         () = reconciles => Ok(()),
         () = publish => Ok(()),
         () = operator.namespaces.poll() => Ok(()),
-        Some(ended) = tasks.join_next() => Err(anyhow!("a watch ended, which it never should: {ended:?}")),
+        Some(ended) = tasks.join_next() => {
+            Err(anyhow!("a watch ended, which it never should: {ended:?}"))
+        }
     }
+}
+
+/// Builds a poller that queues each target whose repository has changed.
+fn poller(forge: Forge, settings: PollerSettings, queue: queue::Queue) -> Poller {
+    Poller::new(forge, settings, move |_, followers| {
+        for target in followers.iter().filter_map(|follower| TargetId::parse(follower)) {
+            queue.enqueue(&Key::Target(target));
+        }
+    })
+}
+
+fn writer_settings(settings: &Settings) -> WriterSettings {
+    WriterSettings {
+        prefix: settings.prefix.clone(),
+        field_manager: settings.field_manager.clone(),
+        pause: PauseKeys::of(settings),
+        ..WriterSettings::default()
+    }
+}
+
+/// Makes the stores queue the targets that wait for others whenever a rollout ends.
+fn wake_waiting_targets_when_freed(operator: &Arc<Operator>) {
+    // The operator owns the stores, so a strong reference would keep both alive forever.
+    let weak = Arc::downgrade(operator);
+    let queue = operator.queue.clone();
+    operator.stores.when_freed(move || {
+        let Some(operator) = weak.upgrade() else { return };
+        for target in operator.slots.waiting() {
+            queue.enqueue(&Key::Target(target));
+        }
+    });
 }
 
 fn stores(settings: &Settings, queue: &queue::Queue) -> Arc<Stores> {
@@ -364,19 +403,20 @@ fn stores(settings: &Settings, queue: &queue::Queue) -> Arc<Stores> {
     Arc::new(Stores::new(settings.prefix.clone(), PauseKeys::of(settings), enqueue))
 }
 
-/// Nothing is written while the CRDs in the cluster are older than this operator.
+/// Waits until the CRDs in the cluster are at least as new as this operator. Nothing is written
+/// before that.
 async fn wait_for_crds(client: &kube::Client, settings: &Settings, handle: &Handle) {
-    let mut recorded: Option<String> = None;
+    let mut logged: Option<String> = None;
     let mut ticks = tokio::time::interval(SCHEMA_POLL_INTERVAL);
     loop {
         ticks.tick().await;
         let Err(problem) = check_crds(client, &settings.prefix).await else { return };
         let why = error_chain(&problem);
-        if recorded.as_ref() != Some(&why) {
+        if logged.as_ref() != Some(&why) {
             tracing::error!(problem = why, "the CRDs do not match; nothing is written");
         }
-        handle.unready(Some(why.clone()));
-        recorded = Some(why);
+        handle.set_unready(why.clone());
+        logged = Some(why);
     }
 }
 
@@ -386,6 +426,7 @@ fn start_watches(mut watches: Watches<'_>, operator: &Operator) {
     watches.start(watches.api::<WatchedRelease>(), None);
     watches.start(watches.api::<Rollback>(), None);
     watches.start(watches.api::<ReleaseTarget>(), None);
+
     for kind in &operator.settings.kinds {
         match kind {
             WorkloadKind::Deployment => watch_workloads::<Deployment>(&mut watches),
@@ -395,9 +436,10 @@ fn start_watches(mut watches: Watches<'_>, operator: &Operator) {
             WorkloadKind::DaemonSet => {}
         }
     }
+
     if operator.analysis.is_some() {
-        watches
-            .start(watches.api::<AnalysisRun>(), Some(activation_label(&operator.settings.prefix)));
+        let label = activation_label(&operator.settings.prefix);
+        watches.start(watches.api::<AnalysisRun>(), Some(label));
     }
     if operator.images.config.check_platforms {
         watches.start(Api::<Node>::all(watches.client.clone()), None);
@@ -411,13 +453,15 @@ where
     watches.start(watches.api::<WatchedWorkload<K>>(), None);
 }
 
-/// Once an hour, queues every key that has a pause claim. The claim of an operator that is gone causes no
-/// watch event when it expires.
+/// Once an hour, queues every key that has a pause claim. The claim of an operator that is gone
+/// causes no watch event when it expires.
 async fn sweep(stores: Arc<Stores>, queue: queue::Queue) {
     let mut sweeps = tokio::time::interval(Duration::from_hours(1));
     loop {
         sweeps.tick().await;
-        stores.keys_with_claims().iter().for_each(|key| queue.enqueue(key));
+        for key in stores.keys_with_claims() {
+            queue.enqueue(&key);
+        }
     }
 }
 
@@ -439,6 +483,7 @@ mod tests {
         time::pause();
         time::timeout(Duration::from_mins(6), work).await.unwrap_err();
         time::resume();
+
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let mut answer = String::new();
@@ -455,6 +500,7 @@ mod tests {
     async fn the_operator_is_alive_unless_its_work_hangs() {
         let handle = Handle::default();
         assert_eq!(health_after(pending(), &handle).await, "200 ok", "a standby has no loop");
+
         let (queue, requests) = queue::channel();
         let permits = Arc::new(Semaphore::new(0));
         let reconcile = |_| {
@@ -463,7 +509,7 @@ mod tests {
         };
         let priority = |_: &Key| queue::Priority::Routine;
         let mut work =
-            Box::pin(queue::run(requests, 2, &handle.0.pulse, pending(), priority, reconcile));
+            Box::pin(queue::run(requests, 2, &handle.0.heartbeat, pending(), priority, reconcile));
         assert_eq!(health_after(&mut work, &handle).await, "200 ok", "it is idle");
 
         queue.enqueue(&Key::Target(TargetId::new("shop", "web")));

@@ -1,4 +1,8 @@
 //! Polls a target's ScaledObject and its HPA until they change.
+//!
+//! After Belay has paused a ScaledObject, the plan waits until KEDA has acted on the pause. The
+//! operator does not watch HPAs, so it polls in the background and queues the target when something
+//! changes.
 
 use std::{sync::Arc, time::Duration};
 
@@ -21,10 +25,10 @@ const INTERVAL_STEP: Duration = Duration::from_millis(100);
 const MAX_INTERVAL: Duration = Duration::from_secs(1);
 /// How long to poll for a change before the same result is reported again.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The timeout for HPAs without a `generation`, where only time can prove that a pause took hold.
+/// The timeout for HPAs without a `generation`, where only time can prove that a pause took effect.
 const TIMEOUT_WITHOUT_GENERATION: Duration = Duration::from_secs(1);
-/// If the plan asks again although it has a result younger than this, it is waiting for a change, so the
-/// poll goes on until one occurs. An older result is simply read again.
+/// If the plan asks again although it has a result younger than this, it is waiting for a change,
+/// so the poll goes on until one occurs. An older result is simply read again.
 const FRESH: SignedDuration = SignedDuration::from_secs(5);
 
 impl Operator {
@@ -41,13 +45,13 @@ impl Operator {
         let known =
             self.scaler(key, workload).filter(|known| now.duration_since(known.read()) < FRESH);
         self.memory.of(key, |state| state.scaler.cancel_others(&name));
-        let (own_key, request) = (key.clone(), name.clone());
-        self.look_up(
-            key,
-            |state| &mut state.scaler,
-            request,
-            move |this, ticket| async move { this.poll_scaler(&own_key, &name, known, ticket).await },
-        );
+
+        let own_key = key.clone();
+        let own_name = name.clone();
+        let read = move |this: Arc<Self>, ticket| async move {
+            this.poll_scaler(&own_key, &own_name, known, ticket).await
+        };
+        self.look_up(key, |state| &mut state.scaler, name, read);
     }
 
     /// Returns the first result that differs from `known`, or the last one at the timeout.
@@ -58,16 +62,18 @@ impl Operator {
         known: Option<Fact<Scaler>>,
         ticket: Ticket,
     ) -> ScalerRead {
-        let (first, mut interval) = (Instant::now(), Duration::ZERO);
+        let first_started = Instant::now();
+        let mut interval = Duration::ZERO;
         loop {
             let started = Instant::now();
             let (found, min_delay) = self.read_scaler(key.namespace(), name).await;
             if known.as_ref().is_none_or(|known| known.get() != found.get())
-                || first.elapsed() >= timeout(&found)
+                || first_started.elapsed() >= timeout(&found)
                 || self.memory.with(key, |state| state.scaler.is_pending(ticket)) != Some(true)
             {
                 return ScalerRead { found, started };
             }
+
             interval = interval.saturating_add(INTERVAL_STEP).min(MAX_INTERVAL).max(min_delay);
             #[expect(
                 clippy::disallowed_methods,
@@ -77,7 +83,7 @@ impl Operator {
         }
     }
 
-    /// One read, and the minimum delay before the next.
+    /// Reads the ScaledObject once. Also returns the minimum delay before the next read.
     async fn read_scaler(&self, namespace: &str, name: &str) -> (Fact<Scaler>, Duration) {
         let read = self.scalers.read(namespace, name).await;
         let now = self.clock.now();

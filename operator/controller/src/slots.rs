@@ -1,4 +1,7 @@
-//! Which targets are starting a rollout, and which wait for others.
+//! Tracks which targets are starting a rollout, and which wait for others.
+//!
+//! Only a limited number of rollouts may run at once. A rollout shows in a Release only some writes
+//! after it was decided, so without this list many targets could take the same free slot.
 
 use std::{
     collections::{HashSet, VecDeque},
@@ -10,56 +13,62 @@ use belay_engine::plan::{Demand, Slot};
 use crate::key::TargetId;
 
 #[derive(Default)]
-pub(crate) struct Slots(Mutex<Inner>);
+pub(crate) struct Slots(Mutex<SlotState>);
 
 #[derive(Default)]
-struct Inner {
+struct SlotState {
     /// Targets whose rollout is decided but does not show in a Release yet.
     starting: HashSet<TargetId>,
-    /// The targets that wait for a rollout slot. Only the first is woken, and it wakes the next when it
-    /// leaves the line. Waking all of them after each rollout would take a number of reconciles that grows
-    /// with the square of the number of targets.
-    line: VecDeque<TargetId>,
-    in_line: HashSet<TargetId>,
+    /// The targets that wait for a rollout slot, in the order of their arrival. Only the first is
+    /// woken, and it wakes the next when it stops waiting. Waking all of them after each rollout
+    /// would take a number of reconciles that grows with the square of the number of targets.
+    waiting_order: VecDeque<TargetId>,
+    /// The same targets, for quick lookup.
+    waiting_for_slot: HashSet<TargetId>,
+    /// The targets that wait until a version has succeeded on another target.
     waiting_for_success: HashSet<TargetId>,
 }
 
 impl Slots {
-    fn inner(&self) -> MutexGuard<'_, Inner> {
+    fn state(&self) -> MutexGuard<'_, SlotState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records whether the target's plan holds or waits for a slot. Returns the waiting target to wake, if a
-    /// slot may have become free for it.
+    /// Records whether the target's plan holds or waits for a slot. Returns the waiting target to
+    /// wake, if a slot may have become free for it.
     pub(crate) fn update(&self, target: &TargetId, demand: Demand) -> Option<TargetId> {
-        let mut inner = self.inner();
-        let held = inner.starting.remove(target);
-        let holds = demand.slot == Slot::Hold || demand.slot == Slot::Keep && held;
+        let mut state = self.state();
+        let held = state.starting.remove(target);
+        let holds = demand.slot == Slot::Hold || (demand.slot == Slot::Keep && held);
         if holds {
-            inner.starting.insert(target.clone());
+            state.starting.insert(target.clone());
         }
+
         if demand.waits_for_success {
-            inner.waiting_for_success.insert(target.clone());
+            state.waiting_for_success.insert(target.clone());
         } else {
-            inner.waiting_for_success.remove(target);
+            state.waiting_for_success.remove(target);
         }
-        let leaves_line = !demand.waits_for_slot && inner.in_line.remove(target);
-        if leaves_line {
-            inner.line.retain(|other| other != target);
-        } else if demand.waits_for_slot && inner.in_line.insert(target.clone()) {
-            inner.line.push_back(target.clone());
+
+        let stops_waiting = !demand.waits_for_slot && state.waiting_for_slot.remove(target);
+        if stops_waiting {
+            state.waiting_order.retain(|other| other != target);
+        } else if demand.waits_for_slot && state.waiting_for_slot.insert(target.clone()) {
+            state.waiting_order.push_back(target.clone());
         }
-        inner.line.front().filter(|_| held && !holds || leaves_line).cloned()
+
+        let frees_slot = held && !holds;
+        if frees_slot || stops_waiting { state.waiting_order.front().cloned() } else { None }
     }
 
     pub(crate) fn starting(&self) -> Vec<TargetId> {
-        self.inner().starting.iter().cloned().collect()
+        self.state().starting.iter().cloned().collect()
     }
 
     /// The targets to reconcile when a rollout has ended.
     pub(crate) fn waiting(&self) -> Vec<TargetId> {
-        let inner = self.inner();
-        inner.line.front().into_iter().chain(&inner.waiting_for_success).cloned().collect()
+        let state = self.state();
+        state.waiting_order.front().into_iter().chain(&state.waiting_for_success).cloned().collect()
     }
 }
 
@@ -81,8 +90,9 @@ mod tests {
     }
 
     #[test]
-    fn those_in_line_are_woken_one_by_one_in_their_order() {
-        let (slots, idle) = (Slots::default(), Demand::default());
+    fn waiting_targets_are_woken_one_by_one_in_order() {
+        let slots = Slots::default();
+        let idle = Demand::default();
         let waits = Demand { waits_for_slot: true, ..idle };
         for (name, demand, woken, after_a_rollout) in [
             ("c", waits, None, &["c"][..]),

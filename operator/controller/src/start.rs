@@ -23,10 +23,10 @@ use crate::{
 
 /// The Lease duration: how long a standby waits for a leader that is gone.
 const LEASE_DURATION: Duration = Duration::from_secs(15);
-/// Another installation counts as gone once its Lease has not been renewed for this long. That is longer
-/// than it needs to recover from the loss of a node.
+/// Another installation counts as gone once its Lease has not been renewed for this long. That is
+/// longer than it needs to recover from the loss of a node.
 const TAKEOVER_DELAY: Duration = Duration::from_mins(5);
-/// Concurrent reconciles. Each has at most one request to the API server open.
+/// How many reconciles may run at a time. Each has at most one request to the API server open.
 const MAX_RECONCILES: usize = 16;
 
 /// Runs the operator until `stop` completes, or until a fatal error.
@@ -41,27 +41,46 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> anyhow::Resu
         health = %health.local_addr()?, admin = %admin.local_addr()?,
         version = env!("CARGO_PKG_VERSION"), commit = belay_connect::build::commit(), "serving",
     );
+
     let metrics = Arc::new(Metrics::new());
     let handle = Handle::default();
     let sampled = handle.clone();
     metrics.sample_with(move || sampled.sample());
     let parts = parts(&config, metrics.clone())?;
-    let (ended, end) = watch::channel(());
-    let over = |mut end: watch::Receiver<()>| async move {
-        // The sender is dropped when the operator has stopped.
-        let _ = end.changed().await;
+
+    // The servers stop when `running` is dropped, which happens once the operator has stopped.
+    let (running, stopped) = watch::channel(());
+    let when_stopped = |mut stopped: watch::Receiver<()>| async move {
+        let _ = stopped.changed().await;
     };
     let webhook = OptionFuture::from(webhook.map(|(listener, secrets)| {
         let handle = handle.clone();
-        serve_webhook(listener, secrets, move |hint| handle.hint(&hint), over(end.clone()))
+        serve_webhook(
+            listener,
+            secrets,
+            move |hint| handle.hint(&hint),
+            when_stopped(stopped.clone()),
+        )
     }));
     let inspect = Arc::new(handle.clone());
-    let health =
-        serve_health(health, inspect.clone(), metrics, Bounds::default(), over(end.clone()));
-    let admin = serve_admin(admin, inspect, config.admin_access(), Bounds::default(), over(end));
+    let health = serve_health(
+        health,
+        inspect.clone(),
+        metrics,
+        Bounds::default(),
+        when_stopped(stopped.clone()),
+    );
+    let admin = serve_admin(
+        admin,
+        inspect,
+        config.admin_access(),
+        Bounds::default(),
+        when_stopped(stopped),
+    );
+
     let operator = async move {
         let outcome = operate(parts, handle, stop).await;
-        drop(ended);
+        drop(running);
         outcome
     };
     let (outcome, ..) = tokio::join!(operator, health, admin, webhook);
@@ -88,6 +107,7 @@ pub(crate) async fn release_pauses(
         stop: arguments.stop.clone(),
         timeout: arguments.timeout.into(),
     };
+
     let clock = ServerClock::new();
     let client = connect(&clock)?;
     release_pauses::release_pauses(client, clock, &task, out).await
@@ -96,10 +116,10 @@ pub(crate) async fn release_pauses(
 fn connect(clock: &ServerClock) -> anyhow::Result<kube::Client> {
     let endpoint =
         belay_connect::resolve(&belay_connect::Overrides::default(), &belay_connect::environment());
-    let access = endpoint
+    let config = endpoint
         .context("find the API server in KUBECONFIG, or by this pod's ServiceAccount")?
         .config;
-    cluster::client(&access, clock).context("set up the client of the API server")
+    cluster::client(&config, clock).context("set up the client of the API server")
 }
 
 async fn bind(option: &str, address: SocketAddr) -> anyhow::Result<TcpListener> {
@@ -153,13 +173,14 @@ impl Handle {
             forge: ForgeSample::of(&operator.poller, operator.clock.now()),
             ..Sample::default()
         };
+
         let now = operator.clock.now();
-        for held in operator.stores.claims() {
-            let claim = held.claim.as_ref();
-            let is_ours = claim.is_some_and(|one| one.instance == operator.settings.instance);
+        for pause in operator.stores.claims() {
+            let claim = pause.claim.as_ref();
+            let is_ours = claim.is_some_and(|claim| claim.instance == operator.settings.instance);
             sample.pauses += u64::from(is_ours);
-            let is_over = held.expires.is_some_and(|expires| expires <= now);
-            sample.pauses_overdue += u64::from(is_over);
+            let is_overdue = pause.expires.is_some_and(|expires| expires <= now);
+            sample.pauses_overdue += u64::from(is_overdue);
         }
         sample
     }

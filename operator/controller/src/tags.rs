@@ -1,6 +1,6 @@
-//! Polls the tags of image repositories. Each repository has one task, which lists the tags or reads the
-//! digest of a fixed tag. It does so once for each distinct set of credentials, so a tenant sees only what
-//! its own credentials allow.
+//! Polls the tags of image repositories. Each repository has one task, which lists the tags or
+//! reads the digest of a fixed tag. It does so once for each distinct set of credentials, so a
+//! tenant sees only what its own credentials allow.
 
 mod hints;
 
@@ -28,23 +28,24 @@ use tokio::{
 
 use self::hints::Hints;
 use crate::{
-    images::{Images, PullIdentity, refused_host},
+    images::{Images, PullIdentity, log_refused_host},
     key::{Key, TargetId},
     queue::Queue,
 };
 
-/// Lists in progress per registry. A registry that hangs delays no other.
+/// How many lists may be in progress for each registry. A registry that hangs delays no other.
 const CONCURRENT_LISTS: usize = 4;
-/// The delay before a list, so that targets which subscribe at about the same time, as when the operator
-/// starts, share one request.
+/// The delay before a list, so that targets which subscribe at about the same time, as when the
+/// operator starts, share one request.
 const DEBOUNCE: Duration = Duration::from_millis(250);
-/// The most polls that are skipped after a request has failed. Skipping keeps a wrong password from locking
-/// the account.
+/// The most polls that are skipped after a request has failed. Skipping keeps a wrong password from
+/// locking the account.
 const MAX_SKIPPED: u32 = 4;
-/// If a list has not finished after this long, including its wait for a slot, the previous result counts as
-/// out of date.
+/// If a list has not finished after this long, including its wait for a slot, the previous result
+/// counts as out of date.
 const OVERDUE: Duration = Duration::from_mins(5);
 
+/// What a target wants to know about an image repository, and whose credentials are used.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct TagRequest {
     pub(crate) query: TagQuery,
@@ -56,31 +57,42 @@ pub(crate) struct TagLists {
     clock: ServerClock,
     queue: Queue,
     interval: Duration,
-    state: Mutex<State>,
+    state: Mutex<Subscriptions>,
 }
 
 #[derive(Default)]
-struct State {
+struct Subscriptions {
+    /// The repository of each target.
     followed: HashMap<TargetId, Repository>,
     /// Each entry has a task, which removes the entry when it ends.
-    repositories: HashMap<Repository, Polled>,
+    repositories: HashMap<Repository, PolledRepository>,
+    /// The slots for lists, by the registry's host.
     registries: HashMap<String, Arc<Semaphore>>,
 }
 
 #[derive(Default)]
-struct Polled {
+struct PolledRepository {
     subscriptions: Vec<Subscription>,
     wake: Arc<Notify>,
     hints: Hints,
 }
 
+/// A request and its answer, which all targets with the same request share.
 struct Subscription {
     request: TagRequest,
     targets: BTreeSet<TargetId>,
     answer: Option<Fact<SourceAnswer>>,
     last_read: Option<Timestamp>,
+    /// The number of consecutive polls that failed.
     failures: u32,
     polls_to_skip: u32,
+}
+
+/// The result of a poll, before it is stored with its time.
+enum Answer {
+    Known(SourceAnswer),
+    /// The poll failed. The text says why, for users.
+    Unknown(String),
 }
 
 impl TagLists {
@@ -93,7 +105,7 @@ impl TagLists {
         Self { images, clock, queue, interval, state: Mutex::default() }
     }
 
-    /// `None` until the first list has ended.
+    /// Returns the answer to a request, or `None` until the first list has ended.
     pub(crate) fn answer(&self, request: &TagRequest) -> Option<Fact<SourceAnswer>> {
         self.state().subscription(request)?.answer.clone()
     }
@@ -106,7 +118,7 @@ impl TagLists {
         self.state().followed.contains_key(target)
     }
 
-    /// Polls one repository now, or all.
+    /// Asks for a poll of one repository, or of all for `None`.
     pub(crate) fn hint(&self, only: Option<&Repository>) {
         let now = Instant::now();
         for (repository, polled) in &mut self.state().repositories {
@@ -121,22 +133,24 @@ impl TagLists {
         self.state().repositories.get(repository)?.hints.due
     }
 
-    /// Replaces the target's subscription. Returns the repository if it is new, so that the caller starts a
-    /// task to poll it.
+    /// Replaces the target's subscription. Returns the repository if it is new, so that the caller
+    /// starts a task to poll it.
     fn subscribe(&self, target: &TargetId, request: Option<TagRequest>) -> Option<Repository> {
         let mut state = self.state();
         let current = request.as_ref().and_then(|request| state.subscription(request));
         if current.is_some_and(|current| current.targets.contains(target)) {
             return None;
         }
+
         if let Some(before) = state.followed.remove(target)
             && let Some(polled) = state.repositories.get_mut(&before)
         {
-            polled.subscriptions.retain_mut(|one| {
-                one.targets.remove(target);
-                !one.targets.is_empty()
+            polled.subscriptions.retain_mut(|subscription| {
+                subscription.targets.remove(target);
+                !subscription.targets.is_empty()
             });
         }
+
         let request = request?;
         let repository = request.query.repository.clone();
         state.followed.insert(target.clone(), repository.clone());
@@ -144,6 +158,7 @@ impl TagLists {
             shared.targets.insert(target.clone());
             return None;
         }
+
         let is_new = !state.repositories.contains_key(&repository);
         let polled = state.repositories.entry(repository.clone()).or_default();
         let targets = [target.clone()].into();
@@ -160,12 +175,13 @@ impl TagLists {
         is_new.then_some(repository)
     }
 
-    /// Returns the requests that are due. Without a regular poll or a hint, those are only the requests that
-    /// have no answer yet. Returns `None` if nobody follows the repository any more, which ends its task.
+    /// Returns the requests that are due. Without a regular poll or a hint, those are only the
+    /// requests that have no answer yet. Returns `None` if nobody follows the repository any more,
+    /// which ends its task.
     fn due(
         &self,
         repository: &Repository,
-        is_poll: bool,
+        is_regular_poll: bool,
     ) -> Option<(Vec<TagRequest>, Arc<Notify>)> {
         let mut state = self.state();
         let polled = state.repositories.get_mut(repository)?;
@@ -173,17 +189,21 @@ impl TagLists {
             state.repositories.remove(repository);
             return None;
         }
-        let is_hinted = polled.hints.take(Instant::now(), is_poll);
+
+        let is_hinted = polled.hints.take(Instant::now(), is_regular_poll);
         let mut due = Vec::new();
-        for one in &mut polled.subscriptions {
-            // Ignore hints after access was denied, so that they do not retry a wrong password more often
-            // than polls do.
-            let answer = one.answer.as_ref().and_then(Fact::value);
+        for subscription in &mut polled.subscriptions {
+            // Ignore hints after access was denied, so that they do not retry a wrong password more
+            // often than polls do.
+            let answer = subscription.answer.as_ref().and_then(Fact::value);
             let obeys_hint = is_hinted && !matches!(answer, Some(SourceAnswer::Denied { .. }));
-            if one.answer.is_none() || obeys_hint || (is_poll && one.polls_to_skip == 0) {
-                due.push(one.request.clone());
-            } else if is_poll {
-                one.polls_to_skip -= 1;
+            if subscription.answer.is_none()
+                || obeys_hint
+                || (is_regular_poll && subscription.polls_to_skip == 0)
+            {
+                due.push(subscription.request.clone());
+            } else if is_regular_poll {
+                subscription.polls_to_skip -= 1;
             }
         }
         Some((due, polled.wake.clone()))
@@ -192,27 +212,36 @@ impl TagLists {
     /// Stores an answer. If it differs from the previous one, returns the targets to queue.
     fn store(&self, request: &TagRequest, answer: Fact<SourceAnswer>) -> BTreeSet<TargetId> {
         let mut state = self.state();
-        let Some(one) = state.subscription(request) else { return BTreeSet::new() };
+        let Some(subscription) = state.subscription(request) else { return BTreeSet::new() };
+
         // Throttling needs no backoff here, because the adapter sends nothing until it ends.
         let is_failure = !matches!(
             answer.value(),
             Some(SourceAnswer::Found { .. } | SourceAnswer::Throttled { .. })
         );
-        one.polls_to_skip = if is_failure { one.failures.min(MAX_SKIPPED) } else { 0 };
-        one.failures = if is_failure { one.failures.saturating_add(1) } else { 0 };
-        if matches!(answer.value(), Some(SourceAnswer::Found { .. })) {
-            one.last_read = Some(answer.read());
+        if is_failure {
+            subscription.polls_to_skip = subscription.failures.min(MAX_SKIPPED);
+            subscription.failures = subscription.failures.saturating_add(1);
+        } else {
+            subscription.polls_to_skip = 0;
+            subscription.failures = 0;
         }
-        let is_same = one.answer.as_ref().is_some_and(|before| before.get() == answer.get());
-        one.answer = Some(answer);
+        if matches!(answer.value(), Some(SourceAnswer::Found { .. })) {
+            subscription.last_read = Some(answer.read());
+        }
+
+        let is_same =
+            subscription.answer.as_ref().is_some_and(|before| before.get() == answer.get());
+        subscription.answer = Some(answer);
         if is_same {
             return BTreeSet::new();
         }
-        let targets = one.targets.clone();
+
+        let targets = subscription.targets.clone();
         if let Some(polled) = state.repositories.get_mut(&request.query.repository)
             && !is_failure
         {
-            polled.hints.found_news();
+            polled.hints.found_change();
         }
         targets
     }
@@ -224,27 +253,28 @@ impl TagLists {
         registries.entry(registry.to_owned()).or_insert_with(new).clone()
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, Subscriptions> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl State {
+impl Subscriptions {
     fn subscription(&mut self, request: &TagRequest) -> Option<&mut Subscription> {
         let polled = self.repositories.get_mut(&request.query.repository)?;
-        polled.subscriptions.iter_mut().find(|one| one.request == *request)
+        polled.subscriptions.iter_mut().find(|subscription| subscription.request == *request)
     }
 }
 
 impl TagLists {
-    /// Sets what a target follows. The target is queued whenever the answer changes. If nobody followed the
-    /// repository before, returns the task that polls it, which the caller must run.
+    /// Sets what a target follows. The target is queued whenever the answer changes. If nobody
+    /// followed the repository before, returns the task that polls it, which the caller must run.
     pub(crate) fn follow(
         self: &Arc<Self>,
         target: &TargetId,
         request: Option<TagRequest>,
     ) -> Option<impl Future<Output = ()> + use<>> {
-        Some(self.clone().poll_tags(self.subscribe(target, request)?))
+        let repository = self.subscribe(target, request)?;
+        Some(self.clone().poll_tags(repository))
     }
 
     #[expect(
@@ -255,14 +285,14 @@ impl TagLists {
         let mut next_poll = Instant::now();
         loop {
             sleep(DEBOUNCE).await;
-            let is_poll = Instant::now() >= next_poll;
-            let Some((requests, wake)) = self.due(&repository, is_poll) else { return };
+            let is_regular_poll = Instant::now() >= next_poll;
+            let Some((requests, wake)) = self.due(&repository, is_regular_poll) else { return };
             if !requests.is_empty() {
                 let slots = self.slots(repository.host());
                 let started = self.clock.now();
                 let mut list = std::pin::pin!(async {
                     let _slot = slots.acquire().await;
-                    // Boxed, so that the tasks stay small while they wait.
+                    // The future is boxed, so that the tasks stay small while they wait.
                     Box::pin(self.list_tags(&repository, requests.clone())).await;
                 });
                 if timeout(OVERDUE, &mut list).await.is_err() {
@@ -270,7 +300,8 @@ impl TagLists {
                     list.await;
                 }
             }
-            if is_poll {
+
+            if is_regular_poll {
                 next_poll = Instant::now() + self.interval;
             }
             let next = self.hint_due(&repository).map_or(next_poll, |due| due.min(next_poll));
@@ -278,37 +309,26 @@ impl TagLists {
         }
     }
 
-    /// Replaces the tag lists that were read before `started` with an error, so that no plan relies on them.
+    /// Replaces the tag lists that were read before `started` with an error, so that no plan relies
+    /// on them.
     fn report_overdue(&self, requests: &[TagRequest], started: Timestamp) {
         let is_outdated = |request: &&TagRequest| {
             let answer = self.answer(request).filter(|answer| answer.read() <= started);
-            answer.is_some_and(|it| matches!(it.value(), Some(SourceAnswer::Found { .. })))
+            answer.is_some_and(|answer| matches!(answer.value(), Some(SourceAnswer::Found { .. })))
         };
         let outdated: Vec<_> = requests.iter().filter(is_outdated).cloned().collect();
         let why = "the registry is so slow that the list has not ended within five minutes";
-        self.answer_all(&outdated, &Err(why.to_owned()));
+        self.answer_all(&outdated, &Answer::Unknown(why.to_owned()));
     }
 
+    /// Answers the requests for one repository, with one poll for each distinct set of credentials.
     async fn list_tags(&self, repository: &Repository, requests: Vec<TagRequest>) {
         let image = match Image::parse(repository.spelled()) {
             Ok(image) => self.images.config.asked(&image),
-            Err(error) => return self.answer_all(&requests, &Err(error_chain(&error))),
+            Err(error) => return self.answer_all(&requests, &Answer::Unknown(error_chain(&error))),
         };
-        let mut lists: Vec<(Credentials, Vec<TagRequest>)> = Vec::new();
-        let mut by_identity: HashMap<PullIdentity, Vec<TagRequest>> = HashMap::new();
-        for request in requests {
-            by_identity.entry(request.identity.clone()).or_default().push(request);
-        }
-        for (identity, requests) in by_identity {
-            match self.images.credentials(&identity, &image).await {
-                Ok(credentials) => match lists.iter_mut().find(|list| list.0 == credentials) {
-                    Some((_, shared)) => shared.extend(requests),
-                    None => lists.push((credentials, requests)),
-                },
-                Err(why) => self.answer_all(&requests, &Err(why)),
-            }
-        }
-        for (credentials, requests) in lists {
+
+        for (credentials, requests) in self.group_by_credentials(&image, requests).await {
             let mut by_tag: BTreeMap<Option<String>, Vec<TagRequest>> = BTreeMap::new();
             for request in requests {
                 by_tag.entry(request.query.fixed_tag.clone()).or_default().push(request);
@@ -325,6 +345,32 @@ impl TagLists {
         }
     }
 
+    /// Groups the requests that have the same credentials. A request whose credentials cannot be
+    /// read gets that error as its answer, and is left out.
+    async fn group_by_credentials(
+        &self,
+        image: &Image,
+        requests: Vec<TagRequest>,
+    ) -> Vec<(Credentials, Vec<TagRequest>)> {
+        let mut by_identity: HashMap<PullIdentity, Vec<TagRequest>> = HashMap::new();
+        for request in requests {
+            by_identity.entry(request.identity.clone()).or_default().push(request);
+        }
+
+        let mut groups: Vec<(Credentials, Vec<TagRequest>)> = Vec::new();
+        for (identity, requests) in by_identity {
+            match self.images.credentials(&identity, image).await {
+                Ok(credentials) => match groups.iter_mut().find(|(other, _)| *other == credentials)
+                {
+                    Some((_, shared)) => shared.extend(requests),
+                    None => groups.push((credentials, requests)),
+                },
+                Err(why) => self.answer_all(&requests, &Answer::Unknown(why)),
+            }
+        }
+        groups
+    }
+
     async fn poll_list(&self, image: &Image, credentials: Credentials, requests: &[TagRequest]) {
         let mut filters = Vec::new();
         for TagRequest { query, .. } in requests {
@@ -332,16 +378,18 @@ impl TagLists {
                 filters.push(query.filter.clone());
             }
         }
-        let shortlists = match found(self.images.registry.tags(image, credentials, &filters).await)
-        {
+
+        let tried = self.images.registry.tags(image, credentials, &filters).await;
+        let shortlists = match value_or_answer(tried) {
             Ok(shortlists) => shortlists,
             Err(answer) => return self.answer_all(requests, &answer),
         };
+
         for request in requests {
-            let mut all = filters.iter().zip(&shortlists);
-            let own = all.find(|(filter, _)| **filter == request.query.filter);
+            let mut by_filter = filters.iter().zip(&shortlists);
+            let own = by_filter.find(|(filter, _)| **filter == request.query.filter);
             let own = own.map(|(_, shortlist)| shortlist.clone()).unwrap_or_default();
-            self.answer_all(std::slice::from_ref(request), &Ok(SourceAnswer::tags(own)));
+            self.answer_all(std::slice::from_ref(request), &Answer::Known(SourceAnswer::tags(own)));
         }
     }
 
@@ -353,30 +401,33 @@ impl TagLists {
         requests: &[TagRequest],
     ) {
         let image = repository.with_tag(tag);
-        let digest = match found(self.images.registry.poll_digest(&image, credentials).await) {
-            Ok(digest) => digest,
-            Err(answer) => return self.answer_all(requests, &answer),
-        };
+        let digest =
+            match value_or_answer(self.images.registry.poll_digest(&image, credentials).await) {
+                Ok(digest) => digest,
+                Err(answer) => return self.answer_all(requests, &answer),
+            };
+
         let now = self.clock.now();
         for request in requests {
-            let since = self.answer(request).and_then(|before| match before.value()? {
-                SourceAnswer::Found { releases, .. } => {
-                    releases.pinned().filter(|(_, pin)| pin.digest == digest).map(|it| it.1.since)
-                }
-                _ => None,
+            // An unchanged digest keeps the time at which it was first seen.
+            let since = self.answer(request).and_then(|before| {
+                let SourceAnswer::Found { releases, .. } = before.value()? else { return None };
+                let (_, pin) = releases.pinned()?;
+                (pin.digest == digest).then_some(pin.since)
             });
             let pin = Pin { digest: digest.clone(), since: since.unwrap_or(now) };
             let answer = SourceAnswer::tags(Versions::of_fixed_tag(tag, pin));
-            self.answer_all(std::slice::from_ref(request), &Ok(answer));
+            self.answer_all(std::slice::from_ref(request), &Answer::Known(answer));
         }
     }
 
-    fn answer_all(&self, requests: &[TagRequest], answer: &Result<SourceAnswer, String>) {
+    /// Stores the same answer for several requests, and queues the targets for which it is new.
+    fn answer_all(&self, requests: &[TagRequest], answer: &Answer) {
         let read = self.clock.now();
         for request in requests {
             let fact = match answer {
-                Ok(answer) => Fact::known(answer.clone(), read),
-                Err(why) => {
+                Answer::Known(answer) => Fact::known(answer.clone(), read),
+                Answer::Unknown(why) => {
                     let why = match &request.query {
                         TagQuery { repository, fixed_tag: Some(tag), .. } => {
                             format!("read {repository}:{tag}: {why}")
@@ -394,21 +445,23 @@ impl TagLists {
     }
 }
 
-/// Returns what the registry found, or else the answer for all targets that share the request. That answer
-/// never names a Secret, because the same credential may have another name in another namespace.
-fn found<T>(tried: Result<Tried<T>, String>) -> Result<T, Result<SourceAnswer, String>> {
-    let Tried { found, secret } = tried.map_err(Err)?;
-    Err(match found {
-        Ok(Some(found)) => return Ok(found),
-        Ok(None) => Ok(SourceAnswer::NotFound),
+/// Returns what the registry found, or else the answer for all targets that share the request. That
+/// answer never names a Secret, because the same credential may have another name in another
+/// namespace.
+fn value_or_answer<T>(tried: Result<Tried<T>, String>) -> Result<T, Answer> {
+    let Tried { found, secret } = tried.map_err(Answer::Unknown)?;
+    let answer = match found {
+        Ok(Some(value)) => return Ok(value),
+        Ok(None) => SourceAnswer::NotFound,
         Err(RegistryError::Denied { status, .. }) => {
-            Ok(SourceAnswer::Denied { is_anonymous: secret.is_none(), status })
+            SourceAnswer::Denied { is_anonymous: secret.is_none(), status }
         }
         Err(RegistryError::NotAllowed { host, why, .. }) => {
-            refused_host(&host, &why);
-            Ok(SourceAnswer::NotAllowed)
+            log_refused_host(&host, &why);
+            SourceAnswer::NotAllowed
         }
-        Err(RegistryError::Throttled { until, .. }) => Ok(SourceAnswer::Throttled { until }),
-        Err(error) => Err(error_chain(&error)),
-    })
+        Err(RegistryError::Throttled { until, .. }) => SourceAnswer::Throttled { until },
+        Err(error) => return Err(Answer::Unknown(error_chain(&error))),
+    };
+    Err(Answer::Known(answer))
 }

@@ -17,26 +17,26 @@ const TURNS: usize = 2;
 pub(crate) struct Turns(Mutex<VecDeque<Key>>);
 
 impl Turns {
-    fn line(&self) -> MutexGuard<'_, VecDeque<Key>> {
+    fn waiting(&self) -> MutexGuard<'_, VecDeque<Key>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Joins the line, and returns whether it is this key's turn.
+    /// Adds the key to those that wait, and returns whether it is its turn.
     pub(crate) fn ask(&self, key: &Key) -> bool {
-        let mut line = self.line();
-        let position = line.iter().position(|one| one == key).unwrap_or_else(|| {
-            line.push_back(key.clone());
-            line.len() - 1
+        let mut waiting = self.waiting();
+        let position = waiting.iter().position(|other| other == key).unwrap_or_else(|| {
+            waiting.push_back(key.clone());
+            waiting.len() - 1
         });
         position < TURNS
     }
 
     /// Ends the key's turn, if it has one, and returns the key whose turn begins.
     pub(crate) fn finish(&self, key: &Key) -> Option<Key> {
-        let mut line = self.line();
-        let position = line.iter().take(TURNS).position(|one| one == key)?;
-        line.remove(position);
-        line.get(TURNS - 1).cloned()
+        let mut waiting = self.waiting();
+        let position = waiting.iter().take(TURNS).position(|other| other == key)?;
+        waiting.remove(position);
+        waiting.get(TURNS - 1).cloned()
     }
 }
 

@@ -24,19 +24,19 @@ const MAX_FAILURES: u32 = 3;
 
 pub(crate) struct Watches<'a> {
     pub(crate) client: kube::Client,
-    /// The one namespace that is followed.
+    /// The only namespace that is followed, or `None` for all.
     pub(crate) only: Option<String>,
     pub(crate) stores: Arc<Stores>,
     pub(crate) tasks: &'a mut JoinSet<()>,
-    /// Each watch holds a clone of this sender until it has read enough for reconciles to start. The channel
-    /// closes when the last clone is dropped.
+    /// Each watch holds a clone of this sender until it has read enough for reconciles to start.
+    /// The channel closes when the last clone is dropped.
     pub(crate) starting: mpsc::Sender<()>,
     /// Like `starting`, but each watch holds its clone until its first list is complete.
     pub(crate) listing: mpsc::Sender<()>,
 }
 
 impl Watches<'_> {
-    /// A kind in the namespaces that are followed.
+    /// Returns the API of a kind in the namespaces that are followed.
     pub(crate) fn api<K: Cached<Scope = NamespaceResourceScope>>(&self) -> Api<K> {
         match &self.only {
             Some(namespace) => Api::namespaced(self.client.clone(), namespace),
@@ -44,6 +44,7 @@ impl Watches<'_> {
         }
     }
 
+    /// Spawns a watch. `labels` is a label selector.
     pub(crate) fn start<K: Cached + Clone + DeserializeOwned + Debug + Send + 'static>(
         &mut self,
         api: Api<K>,
@@ -71,22 +72,32 @@ struct Feed {
     stores: Arc<Stores>,
     starting: Option<mpsc::Sender<()>>,
     listing: Option<mpsc::Sender<()>>,
-    /// The objects that were in the store when the current list started. Only these are removed if the list
-    /// lacks them, because any other may be newer than the list.
+    /// The objects that were in the store when the current list started. Only these are removed if
+    /// the list lacks them, because any other may be newer than the list.
     before_list: Vec<NamespacedName>,
     received: u32,
     failures: u32,
-    /// The status that was logged last.
+    /// The HTTP status of the last refusal that was logged.
     refused: Option<u16>,
+}
+
+impl Feed {
+    /// Lets reconciles start and the operator become ready, as far as this kind is concerned.
+    fn stop_delaying_startup(&mut self) {
+        self.starting = None;
+        self.listing = None;
+    }
 }
 
 impl<K: Cached> Cache<K> for Feed {
     fn put(&mut self, object: K) {
         object.put(&self.stores);
         self.received = self.received.saturating_add(1);
-        // Let reconciles start early only once a full page has arrived. A shorter list is about to end
-        // anyway.
-        self.starting.take_if(|_| K::WARMS_UP && self.received >= K::PAGE_SIZE);
+        // Let reconciles start early only once a full page has arrived. A shorter list is about to
+        // end anyway.
+        if K::WARMS_UP && self.received >= K::PAGE_SIZE {
+            self.starting = None;
+        }
     }
 
     fn list_started(&mut self) {
@@ -104,29 +115,42 @@ impl<K: Cached> Cache<K> for Feed {
             }
         }
         K::listed(&self.stores);
-        (self.starting, self.listing, self.refused) = (None, None, None);
+
+        self.stop_delaying_startup();
+        self.refused = None;
     }
 
     async fn failed(&mut self, error: Error) -> Recovery {
         let (Some(effect), Some(code @ (403 | 404))) = (K::IF_MISSING, status(&error)) else {
-            tracing::warn!(kind = %K::kind(&()), error = error_chain(&error), "watch; it is tried again");
+            tracing::warn!(
+                kind = %K::kind(&()),
+                error = error_chain(&error),
+                "watch; it is tried again"
+            );
             self.failures = self.failures.saturating_add(1);
             if K::IF_MISSING.is_some() && self.failures >= MAX_FAILURES {
-                (self.starting, self.listing) = (None, None);
+                self.stop_delaying_startup();
             }
             return Recovery::Resume;
         };
-        let resource = format!("{}.{}", K::plural(&()), K::group(&()));
-        match code {
-            _ if self.refused == Some(code) => {}
-            404 => tracing::info!("the cluster has no {resource}: {effect}"),
-            _ => tracing::warn!("{effect}: grant list and watch of {resource}, as the chart does"),
+
+        // An optional kind is missing or forbidden.
+        if self.refused != Some(code) {
+            let resource = format!("{}.{}", K::plural(&()), K::group(&()));
+            if code == 404 {
+                tracing::info!("the cluster has no {resource}: {effect}");
+            } else {
+                tracing::warn!("{effect}: grant list and watch of {resource}, as the chart does");
+            }
         }
         if code == 404 {
+            // Its objects went with its CRD, so treat this as an empty list.
             Cache::<K>::list_started(self);
             Cache::<K>::retain(self, &Names::new());
         }
-        (self.starting, self.listing, self.refused) = (None, None, Some(code));
+        self.stop_delaying_startup();
+        self.refused = Some(code);
+
         #[expect(
             clippy::disallowed_methods,
             reason = "the wait for a kind that the cluster does not have"

@@ -34,25 +34,31 @@ impl Access {
             Self::Loopback => return Ok(()),
             Self::Token(path) => path,
         };
+
         let sent = bearer(headers).ok_or(Denied::Token)?;
-        let wanted = credential_file::read(path).await.map_err(|error| {
+        let expected = credential_file::read(path).await.map_err(|error| {
             tracing::error!(?path, %error, "read the token of the debug pages");
             Denied::Unreadable
         })?;
-        if wanted.is_empty() || wanted.len() > MAX_TOKEN_BYTES {
+        if expected.is_empty() || expected.len() > MAX_TOKEN_BYTES {
             tracing::error!(?path, "read the token of the debug pages: it is empty or too long");
             return Err(Denied::Unreadable);
         }
-        verify_slices_are_equal(sent, wanted.as_bytes()).map_err(|_| Denied::Token)
+
+        verify_slices_are_equal(sent, expected.as_bytes()).map_err(|_| Denied::Token)
     }
 }
 
 /// Returns the bearer token, if there is exactly one `Authorization` header.
 fn bearer(headers: &HeaderMap) -> Option<&[u8]> {
-    let mut all = headers.get_all(header::AUTHORIZATION).iter();
-    let (Some(only), None) = (all.next(), all.next()) else { return None };
+    let mut values = headers.get_all(header::AUTHORIZATION).iter();
+    let only = values.next()?;
+    if values.next().is_some() {
+        return None;
+    }
+
     let (scheme, token) = only.as_bytes().split_at_checked("Bearer ".len())?;
-    scheme.eq_ignore_ascii_case(b"Bearer ").then_some(token.trim_ascii())
+    if scheme.eq_ignore_ascii_case(b"Bearer ") { Some(token.trim_ascii()) } else { None }
 }
 
 #[cfg(test)]
@@ -80,7 +86,7 @@ mod tests {
     #[case(&["s3cret"], Err(Denied::Token))]
     #[case::two(&["Bearer wrong", "Bearer s3cret"], Err(Denied::Token))]
     #[tokio::test]
-    async fn only_the_token_of_the_file_lets_in(
+    async fn only_the_token_in_the_file_is_accepted(
         #[case] sent: &[&str],
         #[case] expected: Result<(), Denied>,
     ) {
@@ -94,7 +100,7 @@ mod tests {
     #[case::empty(Some("\n"))]
     #[case::gone(None)]
     #[tokio::test]
-    async fn a_file_without_a_token_lets_nobody_in(#[case] content: Option<&str>) {
+    async fn an_empty_or_missing_token_file_denies_everyone(#[case] content: Option<&str>) {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("token");
         if let Some(content) = content {
@@ -105,7 +111,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_token_that_was_changed_counts_at_once() {
+    async fn a_rotated_token_applies_at_once() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let access = Access::Token(file.path().to_owned());
         for token in ["one", "two"] {

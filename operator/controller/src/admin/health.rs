@@ -6,30 +6,30 @@ use http::{StatusCode, request::Parts};
 
 use super::{
     Inspect,
-    answer::{self, Sent},
+    answer::{self, HttpResponse},
     server,
 };
 use crate::metrics::Metrics;
 
-pub(super) struct Pages {
+pub(super) struct HealthPages {
     pub(super) inspect: Arc<dyn Inspect>,
     pub(super) metrics: Arc<Metrics>,
 }
 
-impl server::Pages for Pages {
-    async fn get(&self, request: &Parts) -> Sent {
+impl server::Pages for HealthPages {
+    async fn get(&self, request: &Parts) -> HttpResponse {
         match request.uri.path() {
-            "/healthz" => verdict(self.inspect.alive()),
-            "/readyz" => verdict(self.inspect.ready()),
+            "/healthz" => probe_response(self.inspect.alive()),
+            "/readyz" => probe_response(self.inspect.ready()),
             "/metrics" => answer::body(StatusCode::OK, Metrics::CONTENT_TYPE, self.metrics.text()),
             _ => answer::missing(),
         }
     }
 }
 
-fn verdict(good: Result<(), String>) -> Sent {
-    match good {
-        Ok(()) => answer::line(StatusCode::OK, "ok"),
-        Err(why) => answer::line(StatusCode::SERVICE_UNAVAILABLE, &why),
+fn probe_response(check: Result<(), String>) -> HttpResponse {
+    match check {
+        Ok(()) => answer::text(StatusCode::OK, "ok"),
+        Err(why) => answer::text(StatusCode::SERVICE_UNAVAILABLE, &why),
     }
 }

@@ -39,7 +39,7 @@ pub async fn serve_health(
     bounds: Bounds,
     stop: impl Future<Output = ()>,
 ) {
-    let pages = health::Pages { inspect, metrics };
+    let pages = health::HealthPages { inspect, metrics };
     server::serve(listener, pages, bounds, stop).await;
 }
 
@@ -52,11 +52,11 @@ pub async fn serve_admin(
     bounds: Bounds,
     stop: impl Future<Output = ()>,
 ) {
-    server::serve(listener, debug::Pages { inspect, access }, bounds, stop).await;
+    server::serve(listener, debug::DebugPages { inspect, access }, bounds, stop).await;
 }
 
-/// Receives webhooks until `stop` completes. Calls `hint` for each signed release event of GitHub, and
-/// for each request to `/registry/SECRET` that may report a push.
+/// Receives webhooks until `stop` completes. Calls `hint` for each signed release event of GitHub,
+/// and for each request to `/registry/SECRET` that may report a push.
 pub async fn serve_webhook(
     listener: TcpListener,
     secret_file: PathBuf,

@@ -13,7 +13,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::answer::{self, Sent};
+use super::answer::{self, HttpResponse};
 
 /// The size limit of a request's head, in bytes.
 const MAX_HEAD_BYTES: usize = 16 << 10;
@@ -40,26 +40,28 @@ impl Default for Bounds {
     }
 }
 
+/// Produces the response to any request.
 pub(super) trait Handler: Send + Sync + 'static {
-    fn answer(&self, request: Request<Incoming>) -> impl Future<Output = Sent> + Send;
+    fn answer(&self, request: Request<Incoming>) -> impl Future<Output = HttpResponse> + Send;
 }
 
 /// A handler that serves only `GET` and `HEAD`, and reads no body.
 pub(super) trait Pages: Send + Sync + 'static {
-    fn get(&self, request: &Parts) -> impl Future<Output = Sent> + Send;
+    fn get(&self, request: &Parts) -> impl Future<Output = HttpResponse> + Send;
 }
 
 /// Serves until `stop` completes.
-pub(super) async fn serve<P: Handler>(
+pub(super) async fn serve<H: Handler>(
     listener: TcpListener,
-    pages: P,
+    handler: H,
     bounds: Bounds,
     stop: impl Future<Output = ()>,
 ) {
-    let pages = Arc::new(pages);
+    let handler = Arc::new(handler);
     let mut stop = pin!(stop);
     let mut connections = JoinSet::new();
     let mut open = VecDeque::<AbortHandle>::new();
+
     loop {
         let accepted = tokio::select! {
             () = &mut stop => return,
@@ -76,23 +78,24 @@ pub(super) async fn serve<P: Handler>(
                 continue;
             }
         };
+
         open.retain(|connection| !connection.is_finished());
         while open.len() >= bounds.connections.max(1) {
             if let Some(oldest) = open.pop_front() {
                 oldest.abort();
             }
         }
-        let connection = connection(stream, Arc::clone(&pages), bounds);
+        let connection = serve_connection(stream, Arc::clone(&handler), bounds);
         open.push_back(connections.spawn(connection));
     }
 }
 
-async fn connection<P: Handler>(stream: TcpStream, pages: Arc<P>, bounds: Bounds) {
+async fn serve_connection<H: Handler>(stream: TcpStream, handler: Arc<H>, bounds: Bounds) {
     // Turn off Nagle's algorithm, which would delay small responses.
     let _ = stream.set_nodelay(true);
     let service = service_fn(move |request: Request<Incoming>| {
-        let pages = Arc::clone(&pages);
-        async move { Ok::<_, Infallible>(pages.answer(request).await) }
+        let handler = Arc::clone(&handler);
+        async move { Ok::<_, Infallible>(handler.answer(request).await) }
     });
     let served = http1::Builder::new()
         .timer(TokioTimer::new())
@@ -101,6 +104,7 @@ async fn connection<P: Handler>(stream: TcpStream, pages: Arc<P>, bounds: Bounds
         .max_buf_size(MAX_HEAD_BYTES)
         .max_headers(MAX_HEADERS)
         .serve_connection(TokioIo::new(stream), service);
+
     match timeout(bounds.connection, served).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => tracing::debug!(%error, "serve a connection"),
@@ -109,12 +113,12 @@ async fn connection<P: Handler>(stream: TcpStream, pages: Arc<P>, bounds: Bounds
 }
 
 impl<P: Pages> Handler for P {
-    async fn answer(&self, request: Request<Incoming>) -> Sent {
+    async fn answer(&self, request: Request<Incoming>) -> HttpResponse {
         let (head, _) = request.into_parts();
         if head.method == Method::GET || head.method == Method::HEAD {
             return self.get(&head).await;
         }
-        let refused = answer::line(StatusCode::METHOD_NOT_ALLOWED, "only GET is served here");
-        answer::with(refused, header::ALLOW, "GET, HEAD")
+        let refused = answer::text(StatusCode::METHOD_NOT_ALLOWED, "only GET is served here");
+        answer::with_header(refused, header::ALLOW, "GET, HEAD")
     }
 }

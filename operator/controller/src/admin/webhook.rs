@@ -1,4 +1,7 @@
-//! Receives the webhooks of GitHub and of registries. A delivery is only a hint to poll now.
+//! Receives the webhooks of GitHub and of registries.
+//!
+//! A delivery is only a hint to poll now. Belay takes no version from it, so a forged or repeated
+//! delivery cannot deploy anything.
 
 use std::path::PathBuf;
 
@@ -6,20 +9,21 @@ use aws_lc_rs::hmac;
 use belay_adapters::{credential_file, forge::RepoSlug};
 use belay_engine::image::{ImageRef, Repository};
 use data_encoding::HEXLOWER;
-use http::{Method, Request, StatusCode};
+use http::{Method, Request, StatusCode, request::Parts};
 use http_body_util::{BodyExt as _, Limited};
 use hyper::body::{Body as _, Incoming};
 use serde::Deserialize;
 
 use super::{
-    answer::{self, Sent},
+    answer::{self, HttpResponse},
     server::Handler,
 };
 
 const MAX_BYTES: usize = 1 << 20;
 const SIGNATURE: &str = "x-hub-signature-256";
-/// The path continues with the secret, because many registries can neither sign a request nor set a header.
-/// It may then name a repository, because Harbor removes the query string from a webhook's URL.
+/// The path continues with the secret, because many registries can neither sign a request nor set a
+/// header. It may then name a repository, because Harbor removes the query string from a webhook's
+/// URL.
 const REGISTRY_PATH: &str = "/registry/";
 
 /// What to poll now.
@@ -30,20 +34,34 @@ pub enum Hint {
     Registry(Option<Repository>),
 }
 
-/// GitHub shows the response next to each delivery, so the message explains what is wrong.
-type Refusal = (StatusCode, &'static str);
-const UNSIGNED: Refusal =
-    (StatusCode::UNAUTHORIZED, "the signature does not match the operator's webhook secret");
-const TOO_LARGE: Refusal =
-    (StatusCode::PAYLOAD_TOO_LARGE, "the body is incomplete or larger than 1 MiB");
-const NO_SECRET: Refusal =
-    (StatusCode::SERVICE_UNAVAILABLE, "the operator's webhook secret is empty or cannot be read");
-const WRONG_PATH: Refusal =
-    (StatusCode::UNAUTHORIZED, "the path after /registry/ is not a webhook secret");
-const NO_REPOSITORY: Refusal = (
-    StatusCode::BAD_REQUEST,
-    "name the repository as /HOST/PATH after the secret, or as repository=HOST/PATH",
-);
+/// Why a request is refused. GitHub shows the response next to each delivery, so the message
+/// explains what is wrong.
+#[derive(Debug, Clone, Copy)]
+struct Refusal {
+    status: StatusCode,
+    why: &'static str,
+}
+
+const UNSIGNED: Refusal = Refusal {
+    status: StatusCode::UNAUTHORIZED,
+    why: "the signature does not match the operator's webhook secret",
+};
+const TOO_LARGE: Refusal = Refusal {
+    status: StatusCode::PAYLOAD_TOO_LARGE,
+    why: "the body is incomplete or larger than 1 MiB",
+};
+const NO_SECRET: Refusal = Refusal {
+    status: StatusCode::SERVICE_UNAVAILABLE,
+    why: "the operator's webhook secret is empty or cannot be read",
+};
+const WRONG_PATH: Refusal = Refusal {
+    status: StatusCode::UNAUTHORIZED,
+    why: "the path after /registry/ is not a webhook secret",
+};
+const NO_REPOSITORY: Refusal = Refusal {
+    status: StatusCode::BAD_REQUEST,
+    why: "name the repository as /HOST/PATH after the secret, or as repository=HOST/PATH",
+};
 
 pub(super) struct Receiver<F> {
     pub(super) secret_file: PathBuf,
@@ -51,22 +69,24 @@ pub(super) struct Receiver<F> {
 }
 
 impl<F: Fn(Hint) + Send + Sync + 'static> Handler for Receiver<F> {
-    async fn answer(&self, request: Request<Incoming>) -> Sent {
+    async fn answer(&self, request: Request<Incoming>) -> HttpResponse {
         match (request.method(), request.uri().path()) {
             (&Method::POST, _) => {}
-            // Health checks. Load balancers, such as GKE's, send no traffic to a port that fails them.
-            (&Method::GET | &Method::HEAD, "/") => return answer::line(StatusCode::OK, "ok"),
+            // This is a health check. Load balancers, such as GKE's, send no traffic to a port that
+            // fails it.
+            (&Method::GET | &Method::HEAD, "/") => return answer::text(StatusCode::OK, "ok"),
             _ => return answer::missing(),
         }
+
         let is_delivery = request.headers().contains_key("x-github-delivery");
         match self.receive(request).await {
             // The response does not reveal whether the repository is followed.
-            Ok(()) => answer::line(StatusCode::ACCEPTED, "accepted"),
-            Err((status, why)) => {
+            Ok(()) => answer::text(StatusCode::ACCEPTED, "accepted"),
+            Err(Refusal { status, why }) => {
                 if is_delivery {
                     tracing::warn!(why, "a webhook delivery was refused");
                 }
-                answer::line(status, why)
+                answer::text(status, why)
             }
         }
     }
@@ -77,18 +97,34 @@ impl<F: Fn(Hint) + Sync> Receiver<F> {
         let (head, body) = request.into_parts();
         if let Some(rest) = head.uri.path().strip_prefix(REGISTRY_PATH) {
             if let Some(path) = self.after_secret(rest).await? {
-                let repository = image_repository(path, head.uri.query())?;
-                let body = Limited::new(body, MAX_BYTES).collect().await;
-                if !body.is_ok_and(|body| moves_no_tag(&body.to_bytes())) {
-                    (self.hint)(Hint::Registry(repository));
-                }
-                return Ok(());
+                return self.receive_from_registry(path, head.uri.query(), body).await;
             }
-            // A signed request is checked below as one from GitHub, which may be configured with any path.
+            // A signed request is checked below as one from GitHub, which may be configured with
+            // any path.
             if !head.headers.contains_key(SIGNATURE) {
                 return Err(WRONG_PATH);
             }
         }
+
+        self.receive_from_github(&head, body).await
+    }
+
+    /// Handles a request whose path had the secret. `path` is what follows the secret.
+    async fn receive_from_registry(
+        &self,
+        path: &str,
+        query: Option<&str>,
+        body: Incoming,
+    ) -> Result<(), Refusal> {
+        let repository = image_repository(path, query)?;
+        let body = Limited::new(body, MAX_BYTES).collect().await;
+        if !body.is_ok_and(|body| moves_no_tag(&body.to_bytes())) {
+            (self.hint)(Hint::Registry(repository));
+        }
+        Ok(())
+    }
+
+    async fn receive_from_github(&self, head: &Parts, body: Incoming) -> Result<(), Refusal> {
         let digits =
             head.headers.get(SIGNATURE).and_then(|value| value.as_bytes().strip_prefix(b"sha256="));
         let signature = digits.and_then(|digits| HEXLOWER.decode(digits).ok()).ok_or(UNSIGNED)?;
@@ -99,25 +135,20 @@ impl<F: Fn(Hint) + Sync> Receiver<F> {
         if !self.is_signed(&body, &signature).await? {
             return Err(UNSIGNED);
         }
+
         if head.headers.get("x-github-event").is_some_and(|event| event == "release")
-            && let Some(repo) = repository(&body)
+            && let Some(repo) = github_repository(&body)
         {
             (self.hint)(Hint::Github(repo));
         }
         Ok(())
     }
 
-    /// If `path` starts with one of the secrets, returns the rest of the path. A secret may contain slashes.
+    /// If `path` starts with one of the secrets, returns the rest of the path. A secret may contain
+    /// slashes.
     async fn after_secret<'p>(&self, path: &'p str) -> Result<Option<&'p str>, Refusal> {
-        let rest = |secret: &String| {
-            let (guess, rest) = path.split_at_checked(secret.len())?;
-            // Compare signatures instead of the texts, so that the time taken does not reveal how much of a
-            // guess is right.
-            let guess = hmac::sign(&key(guess), REGISTRY_PATH.as_bytes());
-            hmac::verify(&key(secret), REGISTRY_PATH.as_bytes(), guess.as_ref()).ok()?;
-            if rest.is_empty() { Some(rest) } else { rest.strip_prefix('/') }
-        };
-        Ok(self.secrets().await?.iter().find_map(rest))
+        let secrets = self.secrets().await?;
+        Ok(secrets.iter().find_map(|secret| strip_secret(path, secret)))
     }
 
     async fn is_signed(&self, message: &[u8], signature: &[u8]) -> Result<bool, Refusal> {
@@ -134,12 +165,24 @@ impl<F: Fn(Hint) + Sync> Receiver<F> {
     }
 }
 
+/// Returns what follows `secret` in `path`, if the path starts with it.
+fn strip_secret<'p>(path: &'p str, secret: &str) -> Option<&'p str> {
+    let (guess, rest) = path.split_at_checked(secret.len())?;
+
+    // Compare signatures instead of the texts, so that the time taken does not reveal how much of a
+    // guess is right.
+    let guess = hmac::sign(&key(guess), REGISTRY_PATH.as_bytes());
+    hmac::verify(&key(secret), REGISTRY_PATH.as_bytes(), guess.as_ref()).ok()?;
+
+    if rest.is_empty() { Some(rest) } else { rest.strip_prefix('/') }
+}
+
 fn key(secret: &str) -> hmac::Key {
     hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes())
 }
 
-/// Reads the repository from the parameter `repository`, or else from the path after the secret. It may be
-/// spelled as an image or as the annotation `repo`.
+/// Reads the repository from the parameter `repository`, or else from the path after the secret. It
+/// may be spelled as an image or as the annotation `repo`.
 fn image_repository(path: &str, query: Option<&str>) -> Result<Option<Repository>, Refusal> {
     let text = match form_urlencoded::parse(query.unwrap_or_default().as_bytes()).next() {
         Some((name, value)) if name == "repository" => value,
@@ -147,14 +190,16 @@ fn image_repository(path: &str, query: Option<&str>) -> Result<Option<Repository
         None if path.is_empty() => return Ok(None),
         None => path.trim_end_matches('/').into(),
     };
-    let image = text.trim_start_matches("oci://").parse::<ImageRef>().ok();
-    let image = image.filter(|it| it.repository().has_host());
-    Ok(Some(image.ok_or(NO_REPOSITORY)?.repository().clone()))
+
+    match text.trim_start_matches("oci://").parse::<ImageRef>() {
+        Ok(image) if image.repository().has_host() => Ok(Some(image.repository().clone())),
+        _ => Err(NO_REPOSITORY),
+    }
 }
 
-/// Whether a registry's webhook reports only pulls, or uploads that have no tag yet. The Distribution
-/// registry reports each of Belay's polls as a pull, so polling again in response would loop forever. A body
-/// in an unknown format is treated as a push.
+/// Whether a registry's webhook reports only pulls, or uploads that have no tag yet. The
+/// Distribution registry reports each of Belay's polls as a pull, so polling again in response
+/// would loop forever. A body in an unknown format is treated as a push.
 fn moves_no_tag(body: &[u8]) -> bool {
     #[derive(Deserialize)]
     struct Delivery {
@@ -175,16 +220,17 @@ fn moves_no_tag(body: &[u8]) -> bool {
         digest: Option<String>,
         tag: Option<String>,
     }
+
     let Ok(Delivery { events, kind }) = serde_json::from_slice(body) else { return false };
-    let is_idle = |Event { action, target }: &Event| {
+    let is_without_new_tag = |Event { action, target }: &Event| {
         action == "pull" || (target.digest.is_some() && target.tag.is_none())
     };
-    events.is_some_and(|events| !events.is_empty() && events.iter().all(is_idle))
+    events.is_some_and(|events| !events.is_empty() && events.iter().all(is_without_new_tag))
         || matches!(kind.as_deref(), Some("PULL_ARTIFACT" | "harbor.artifact.pulled"))
 }
 
 /// Extracts the repository from a JSON body, or from the form encoding that GitHub uses by default.
-fn repository(body: &[u8]) -> Option<RepoSlug> {
+fn github_repository(body: &[u8]) -> Option<RepoSlug> {
     #[derive(Deserialize)]
     struct Payload {
         repository: Named,

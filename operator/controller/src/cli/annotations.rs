@@ -16,16 +16,16 @@ impl AnnotationFlags {
 
     /// Returns the values as annotations with this prefix.
     pub fn under(&self, prefix: &AnnotationPrefix) -> BTreeMap<String, String> {
-        let pairs = options().filter_map(|one| Some((prefix.key(one), self.get(one)?.to_owned())));
-        pairs.collect()
+        options().filter_map(|key| Some((prefix.key(key), self.get(key)?.to_owned()))).collect()
     }
 }
 
-/// `repo` is the command's positional argument, and the others need a cluster.
+/// The annotations that are offered as options. `repo` is left out because it is the command's
+/// positional argument, and the others that are left out need a cluster.
 fn options() -> impl Iterator<Item = AnnotationKey> {
     use AnnotationKey::{Approval, Before, FailFast, Group, Repo, Window};
     AnnotationKey::of_workloads()
-        .filter(|one| ![Repo, Approval, Window, FailFast, Group, Before].contains(one))
+        .filter(|key| ![Repo, Approval, Window, FailFast, Group, Before].contains(key))
 }
 
 fn option(annotation: AnnotationKey) -> Arg {

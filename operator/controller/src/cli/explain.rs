@@ -1,4 +1,4 @@
-//! `belay-operator explain`
+//! The options of `belay-operator explain`.
 
 use std::path::PathBuf;
 
@@ -10,7 +10,8 @@ use super::{AnnotationFlags, GithubArguments, InvalidValue};
 
 #[derive(Debug, Args)]
 pub struct Explain {
-    /// The GitHub repository, or oci://HOST/PATH[:TAG] for an image repository, as in the annotation repo
+    /// The GitHub repository, or oci://HOST/PATH[:TAG] for an image repository, as in the
+    /// annotation repo
     #[arg(value_name = "OWNER/NAME", value_parser = repository)]
     pub repository: Source,
 

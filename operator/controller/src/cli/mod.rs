@@ -30,8 +30,8 @@ pub use self::{
     values::InvalidValue,
 };
 
-/// Updates annotated workloads to the newest GitHub release or registry tag, watches each rollout, and
-/// rolls back if it fails.
+/// Updates annotated workloads to the newest GitHub release or registry tag, watches each rollout,
+/// and rolls back if it fails.
 ///
 /// An option's environment variable, if it has one, is shown next to it. Exit codes: 0 success;
 /// 1 failed; 2 wrong usage.
@@ -155,8 +155,8 @@ impl Cli {
 /// Treats an empty environment variable as unset, because manifests often contain them.
 fn without_empty_variable(argument: Arg) -> Arg {
     let is_empty = |name: &OsStr| env::var_os(name).is_some_and(|value| value.is_empty());
-    let unset = argument.get_env().is_some_and(is_empty);
-    if unset { argument.env(Resettable::Reset) } else { argument }
+    let is_unset = argument.get_env().is_some_and(is_empty);
+    if is_unset { argument.env(Resettable::Reset) } else { argument }
 }
 
 #[cfg(test)]

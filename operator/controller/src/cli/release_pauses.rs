@@ -1,4 +1,4 @@
-//! `belay-operator release-pauses`
+//! The options of `belay-operator release-pauses`.
 
 use belay_api::{AnnotationPrefix, Duration};
 use clap::Args;
@@ -25,8 +25,8 @@ pub struct ReleasePauses {
     )]
     pub migrate_pause_mark: Vec<String>,
 
-    /// First scale this operator Deployment to zero and wait until it releases its Lease, so that it
-    /// cannot pause again
+    /// First scale this operator Deployment to zero and wait until it releases its Lease, so that
+    /// it cannot pause again
     #[arg(long, value_name = "NS/NAME", value_parser = values::namespaced_name)]
     pub stop: Option<(String, String)>,
 

@@ -26,7 +26,7 @@ fn explain(words: &str) -> Result<Explain, clap::Error> {
 
 fn release_pauses(words: &str) -> Result<ReleasePauses, clap::Error> {
     match command(&format!("release-pauses {words}"))? {
-        Command::ReleasePauses(read) => Ok(*read),
+        Command::ReleasePauses(arguments) => Ok(*arguments),
         other => panic!("{other:?}"),
     }
 }
@@ -43,14 +43,14 @@ fn the_command_is_consistent() {
 fn every_option_has_a_variable() {
     let mut command = Cli::command();
     command.build();
-    for command in command.get_subcommands().filter(|one| !one.is_hide_set()) {
+    for command in command.get_subcommands().filter(|command| !command.is_hide_set()) {
         for argument in command.get_arguments() {
             let long = argument.get_long().unwrap_or_default();
             let is_annotation = argument.get_help_heading() == Some("Annotations");
             let about_output = ["", "help", "version", "output", "running"].contains(&long);
-            let is_done_once = command.get_name() == "release-pauses"
+            let is_one_off = command.get_name() == "release-pauses"
                 && ["namespace", "stop", "timeout"].contains(&long);
-            if is_annotation || about_output || is_done_once {
+            if is_annotation || about_output || is_one_off {
                 assert_eq!(argument.get_env(), None, "{long}");
                 continue;
             }
@@ -85,8 +85,8 @@ fn the_defaults_are_the_released_ones() {
 #[case("--check-platforms=false --read-pull-secrets true", [true, false, false])]
 fn switches_may_have_a_value(#[case] words: &str, #[case] expected: [bool; 3]) {
     let run = run(words).unwrap();
-    let found = [run.read_pull_secrets, run.allow_image_check_skip, run.check_platforms];
-    assert_eq!(found, expected);
+    let switches = [run.read_pull_secrets, run.allow_image_check_skip, run.check_platforms];
+    assert_eq!(switches, expected);
 }
 
 #[test]
@@ -95,12 +95,12 @@ fn lists_are_repeatable_or_separated_by_commas() {
                  docker.io/acme --allow-host 10.0.0.1:5000,http://reg.corp:80 \
                  --registry-mirror docker.io=mirror.corp,ghcr.io=mirror.corp:5000";
     let run = run(words).unwrap();
-    let print = |it: &dyn std::fmt::Display| it.to_string();
-    let repos: Vec<_> = run.allow_repo.iter().map(|it| print(it)).collect();
+
+    let repos: Vec<_> = run.allow_repo.iter().map(ToString::to_string).collect();
     assert_eq!(repos, ["a=acme/web", "b=acme/*", "c=x/y"]);
-    let registries: Vec<_> = run.allow_registry.iter().map(|it| print(it)).collect();
+    let registries: Vec<_> = run.allow_registry.iter().map(ToString::to_string).collect();
     assert_eq!(registries, ["ghcr.io", "docker.io/acme"]);
-    let hosts: Vec<_> = run.allow_host.iter().map(|it| print(it)).collect();
+    let hosts: Vec<_> = run.allow_host.iter().map(ToString::to_string).collect();
     assert_eq!(hosts, ["10.0.0.1:5000", "http://reg.corp:80"]);
     let mirror = |from: &str, to: &str| (from.to_owned(), to.to_owned());
     let mirrors = [mirror("docker.io", "mirror.corp"), mirror("ghcr.io", "mirror.corp:5000")];
@@ -158,20 +158,22 @@ fn there_is_no_default_command_and_no_default_namespace() {
 fn annotations_are_options_of_explain() {
     let words = "--range ^1 --prereleases --tag-pattern web/v{version} --bake=5m --digest=false";
     let flags = explain(words).unwrap().annotations;
-    let found = |one| flags.get(one).unwrap_or("-").to_owned();
+    let value_of = |key| flags.get(key).unwrap_or("-").to_owned();
     let keys = [Key::Range, Key::Prereleases, Key::TagPattern, Key::Bake, Key::Digest, Key::Hold];
-    assert_eq!(keys.map(found), ["^1", "true", "web/v{version}", "5m", "false", "-"]);
+    assert_eq!(keys.map(value_of), ["^1", "true", "web/v{version}", "5m", "false", "-"]);
 }
 
 #[test]
-fn what_releases_pauses_is_read() {
+fn the_options_of_release_pauses_are_parsed() {
     let words = "--stop belay/op --namespace shop --timeout 5s --migrate-pause-mark old.example/by";
     let given = release_pauses(words).unwrap();
     assert_eq!(given.stop, Some(("belay".to_owned(), "op".to_owned())));
     assert_eq!((given.namespace.as_deref(), given.timeout.as_secs()), (Some("shop"), 5));
     assert_eq!(given.migrate_pause_mark, ["old.example/by"]);
+
     let default = release_pauses("").unwrap();
     assert_eq!((default.stop, default.namespace, default.timeout.as_secs()), (None, None, 60));
+
     for wrong in ["op", "/op", "belay/", "Belay/op"] {
         let error = release_pauses(&format!("--stop {wrong}")).unwrap_err();
         assert!(error.use_stderr(), "{wrong}");
@@ -185,7 +187,7 @@ fn what_releases_pauses_is_read() {
 #[case("explain acme/web --running a:b")]
 #[case("explain acme/web --repo acme/api")]
 #[case("explain acme/web --output yaml")]
-fn what_cannot_be_explained_is_an_error_of_usage(#[case] words: &str) {
+fn invalid_arguments_of_explain_are_usage_errors(#[case] words: &str) {
     assert!(command(words).unwrap_err().use_stderr());
 }
 

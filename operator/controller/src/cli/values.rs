@@ -21,17 +21,19 @@ impl InvalidValue {
     }
 }
 
-type Value<T> = Result<T, InvalidValue>;
+type Parsed<T> = Result<T, InvalidValue>;
 
 /// The range of the poll interval, in seconds.
 const INTERVALS: std::ops::RangeInclusive<u64> = 1..=86_400;
 
-pub(super) fn workload_kind(text: &str) -> Value<WorkloadKind> {
-    let kind = text.parse().ok().filter(|kind| WorkloadKind::FOLLOWABLE.contains(kind));
-    kind.ok_or_else(|| InvalidValue::new("expected Deployment, StatefulSet or CronJob"))
+pub(super) fn workload_kind(text: &str) -> Parsed<WorkloadKind> {
+    match text.parse() {
+        Ok(kind) if WorkloadKind::FOLLOWABLE.contains(&kind) => Ok(kind),
+        _ => Err(InvalidValue::new("expected Deployment, StatefulSet or CronJob")),
+    }
 }
 
-pub(super) fn namespace(text: &str) -> Value<String> {
+pub(super) fn namespace(text: &str) -> Parsed<String> {
     // A namespace is a single DNS label.
     if text.len() <= 63 && is_dns1123_subdomain(text) && !text.contains('.') {
         return Ok(text.to_owned());
@@ -40,13 +42,13 @@ pub(super) fn namespace(text: &str) -> Value<String> {
     Err(InvalidValue::new(rule))
 }
 
-pub(super) fn namespaced_name(text: &str) -> Value<(String, String)> {
-    let (of, name) =
+pub(super) fn namespaced_name(text: &str) -> Parsed<(String, String)> {
+    let (namespace_text, name) =
         text.split_once('/').ok_or_else(|| InvalidValue::new("expected NAMESPACE/NAME"))?;
-    Ok((namespace(of)?, object_name(name)?))
+    Ok((namespace(namespace_text)?, object_name(name)?))
 }
 
-pub(super) fn object_name(text: &str) -> Value<String> {
+pub(super) fn object_name(text: &str) -> Parsed<String> {
     if is_dns1123_subdomain(text) {
         return Ok(text.to_owned());
     }
@@ -56,14 +58,15 @@ pub(super) fn object_name(text: &str) -> Value<String> {
 }
 
 /// Parses the name of Belay's own field manager.
-pub(super) fn own_manager(text: &str) -> Value<String> {
+pub(super) fn own_manager(text: &str) -> Parsed<String> {
     use belay_api::names;
 
-    let own: BTreeSet<_> =
+    let reserved: BTreeSet<_> =
         [names::PAUSE_FIELD_MANAGER, names::STATUS_FIELD_MANAGER, names::PLUGIN_FIELD_MANAGER]
             .into();
+
     let name = manager(text)?;
-    if own.contains(name.as_str()) {
+    if reserved.contains(name.as_str()) {
         return Err(InvalidValue::new("another part of Belay writes under this name"));
     }
     if name == "helm" {
@@ -73,13 +76,14 @@ pub(super) fn own_manager(text: &str) -> Value<String> {
 }
 
 /// Parses the name of a field manager, which must not be kubectl's or a GitOps controller's.
-pub(super) fn manager(text: &str) -> Value<String> {
+pub(super) fn manager(text: &str) -> Parsed<String> {
     let is_printable = |c: char| c.is_ascii_graphic();
     if text.is_empty() || text.len() > limits::FIELD_MANAGER || !text.chars().all(is_printable) {
         let rule =
             "expected the name of a field manager: at most 128 visible characters without spaces";
         return Err(InvalidValue::new(rule));
     }
+
     if is_kubectl(text) {
         return Err(InvalidValue::new("names that begin with kubectl belong to manual edits"));
     }
@@ -90,22 +94,24 @@ pub(super) fn manager(text: &str) -> Value<String> {
 }
 
 /// Parses a full annotation key that belongs to neither KEDA nor Kubernetes.
-pub(super) fn annotation_key(text: &str) -> Value<String> {
+pub(super) fn annotation_key(text: &str) -> Parsed<String> {
     let rule = || InvalidValue::new("expected the whole key of an annotation: PREFIX/NAME");
     let (prefix, name) = text.split_once('/').ok_or_else(rule)?;
+
     let is_word = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-    let is_edge = |c: Option<char>| c.is_some_and(|c| c.is_ascii_alphanumeric());
+    let is_alphanumeric = |c: Option<char>| c.is_some_and(|c| c.is_ascii_alphanumeric());
     let is_name = name.len() <= 63
         && name.chars().all(is_word)
-        && is_edge(name.chars().next())
-        && is_edge(name.chars().next_back());
+        && is_alphanumeric(name.chars().next())
+        && is_alphanumeric(name.chars().next_back());
     if !is_name || !is_dns1123_subdomain(prefix) {
         return Err(rule());
     }
-    let is_foreign = ["keda.sh", "kubernetes.io", "k8s.io"]
+
+    let is_reserved = ["keda.sh", "kubernetes.io", "k8s.io"]
         .iter()
         .any(|domain| prefix == *domain || prefix.ends_with(&format!(".{domain}")));
-    if is_foreign {
+    if is_reserved {
         let why = "a KEDA or Kubernetes annotation cannot be a mark: it also appears on objects \
                    that no operator has paused";
         return Err(InvalidValue::new(why));
@@ -113,7 +119,8 @@ pub(super) fn annotation_key(text: &str) -> Value<String> {
     Ok(text.to_owned())
 }
 
-pub(super) fn api(text: &str) -> Value<Url> {
+/// Parses the base URL of an API.
+pub(super) fn api(text: &str) -> Parsed<Url> {
     let url: Url = text
         .parse()
         .map_err(|_| InvalidValue::new("expected a URL such as https://api.github.com"))?;
@@ -129,11 +136,11 @@ pub(super) fn api(text: &str) -> Value<Url> {
     Ok(url)
 }
 
-pub(super) fn duration(text: &str) -> Value<Duration> {
+pub(super) fn duration(text: &str) -> Parsed<Duration> {
     text.parse().map_err(|_| InvalidValue::new("expected a duration such as 90s, 30m or 1h30m"))
 }
 
-pub(super) fn interval(text: &str) -> Value<Duration> {
+pub(super) fn interval(text: &str) -> Parsed<Duration> {
     let interval = duration(text)?;
     if INTERVALS.contains(&interval.as_secs()) {
         return Ok(interval);
@@ -150,25 +157,31 @@ pub(crate) fn registry_host(text: &str) -> Option<String> {
 }
 
 /// Parses `HOST=HOST[/PATH]`.
-pub(super) fn mirror(text: &str) -> Value<(String, String)> {
-    let both = text.split_once('=').and_then(|(registry, mirror)| {
-        let (host, path) = mirror.split_at(mirror.find('/').unwrap_or(mirror.len()));
-        let mirror = registry_host(host)? + path;
-        Image::parse(&format!("{mirror}/a")).ok()?;
-        Some((registry_host(registry)?, mirror))
-    });
-    match both {
+pub(super) fn mirror(text: &str) -> Parsed<(String, String)> {
+    match split_mirror(text) {
         Some((registry, mirror)) if registry == mirror => {
             Err(InvalidValue::new("a registry cannot be its own mirror"))
         }
-        Some(both) => Ok(both),
+        Some(pair) => Ok(pair),
         None => Err(InvalidValue::new(
-            "expected HOST[:PORT]=HOST[:PORT][/PATH], the registry as images name it and its mirror",
+            "expected HOST[:PORT]=HOST[:PORT][/PATH], the registry as images name it and its \
+             mirror",
         )),
     }
 }
 
-pub(super) fn log_filter(text: &str) -> Value<String> {
+/// Returns the registry and its mirror, both with normalized hosts.
+fn split_mirror(text: &str) -> Option<(String, String)> {
+    let (registry, mirror) = text.split_once('=')?;
+    let (host, path) = mirror.split_at(mirror.find('/').unwrap_or(mirror.len()));
+    let mirror = registry_host(host)? + path;
+
+    // The path is valid if an image can be named below it.
+    Image::parse(&format!("{mirror}/a")).ok()?;
+    Some((registry_host(registry)?, mirror))
+}
+
+pub(super) fn log_filter(text: &str) -> Parsed<String> {
     match tracing_subscriber::EnvFilter::try_new(text) {
         Ok(_) => Ok(text.to_owned()),
         Err(_) => Err(InvalidValue::new(
@@ -209,8 +222,11 @@ mod tests {
     #[case("kubectl-release", false)]
     #[case("two words", false)]
     #[case("", false)]
-    fn belay_writes_under_a_name_of_its_own(#[case] name: &str, #[case] good: bool) {
-        assert_eq!(own_manager(name).is_ok(), good);
+    fn the_field_manager_must_not_be_that_of_another_tool(
+        #[case] name: &str,
+        #[case] is_valid: bool,
+    ) {
+        assert_eq!(own_manager(name).is_ok(), is_valid);
     }
 
     #[rstest]
@@ -219,7 +235,7 @@ mod tests {
     #[case("0s", false)]
     #[case("24h1s", false)]
     #[case("60", false)]
-    fn an_interval_has_bounds(#[case] text: &str, #[case] good: bool) {
-        assert_eq!(interval(text).is_ok(), good);
+    fn an_interval_has_bounds(#[case] text: &str, #[case] is_valid: bool) {
+        assert_eq!(interval(text).is_ok(), is_valid);
     }
 }

@@ -1,4 +1,7 @@
 //! The administrator's limits on what tenants can request with annotations.
+//!
+//! The operator's credentials can read more than any one team should. Without these rules, whoever
+//! may annotate a workload could use them to read another team's private repository or images.
 
 use std::{fmt, str::FromStr};
 
@@ -20,9 +23,9 @@ pub struct Allow {
 }
 
 impl Allow {
-    /// `shared_credential` says whether several tenants share one GitHub credential, which can see more than
-    /// each of them should. In that case, and whenever `repos` is not empty, a private repository can be
-    /// followed only if a rule allows it.
+    /// `shared_credential` says whether several tenants share one GitHub credential, which can see
+    /// more than each of them should. In that case, and whenever `repos` is not empty, a private
+    /// repository can be followed only if a rule allows it.
     pub fn new(
         shared_credential: bool,
         repos: Vec<RepoRule>,
@@ -64,15 +67,19 @@ impl Allow {
         namespace: &str,
         repos: impl Iterator<Item = &'r str>,
     ) -> Option<Vec<String>> {
+        if self.deployments.is_empty() {
+            return None;
+        }
         let allowed =
             repos.filter(|repo| self.deployments.iter().any(|rule| rule.covers(namespace, repo)));
-        (!self.deployments.is_empty()).then(|| allowed.map(str::to_owned).collect())
+        Some(allowed.map(str::to_owned).collect())
     }
 
     /// Whether a namespace's workloads may follow the repository `OWNER/NAME`. A public one is
     /// always allowed, because anyone can read it.
     pub fn may_follow(&self, namespace: &str, repo: &str, private: bool) -> bool {
-        !private || !self.private_by_rule || self.repos.iter().any(|it| it.covers(namespace, repo))
+        let needs_rule = private && self.private_by_rule;
+        !needs_rule || self.repos.iter().any(|rule| rule.covers(namespace, repo))
     }
 
     /// Whether Belay may query `repository` on `registry`, both spelled as in [`Image`]. Without
@@ -85,9 +92,9 @@ impl Allow {
         live: impl IntoIterator<Item = &'a str>,
     ) -> bool {
         if self.registries.is_empty() {
-            return live.into_iter().any(|it| it == registry);
+            return live.into_iter().any(|live_registry| live_registry == registry);
         }
-        self.registries.iter().any(|it| it.covers(registry, repository))
+        self.registries.iter().any(|rule| rule.covers(registry, repository))
     }
 
     /// Whether there are registry rules. Without them, the registries of the live images are
@@ -101,7 +108,7 @@ impl Allow {
     pub fn may_run(&self, image: &str) -> bool {
         self.registries.is_empty()
             || Image::parse(image).is_ok_and(|image| {
-                self.registries.iter().any(|it| it.covers(image.registry(), image.repository()))
+                self.registries.iter().any(|rule| rule.covers(image.registry(), image.repository()))
             })
     }
 }
@@ -119,9 +126,11 @@ impl RepoRule {
     fn covers(&self, namespace: &str, repo: &str) -> bool {
         // GitHub's names are case-insensitive, and namespaces are always lower case.
         let options = MatchOptions { case_sensitive: false, ..MatchOptions::default() };
-        let fits = |pattern: &Pattern, text| pattern.matches_with(text, options);
+        let matches = |pattern: &Pattern, text| pattern.matches_with(text, options);
         repo.split_once('/').is_some_and(|(owner, name)| {
-            fits(&self.namespace, namespace) && fits(&self.owner, owner) && fits(&self.name, name)
+            matches(&self.namespace, namespace)
+                && matches(&self.owner, owner)
+                && matches(&self.name, name)
         })
     }
 }
@@ -153,8 +162,8 @@ impl fmt::Display for RepoRule {
 fn pattern(text: &str) -> Option<Pattern> {
     let is_known = |c: char| c.is_ascii_alphanumeric() || "-_.*?".contains(c);
     // Reject `**`, which the glob library treats as a recursive match.
-    let good = !text.is_empty() && text.chars().all(is_known) && !text.contains("**");
-    Pattern::new(text).ok().filter(|_| good)
+    let is_valid = !text.is_empty() && text.chars().all(is_known) && !text.contains("**");
+    if is_valid { Pattern::new(text).ok() } else { None }
 }
 
 /// A rule of `--registry-credentials-for`. The host has no wildcards, because anyone can create a
@@ -169,14 +178,14 @@ impl FromStr for CredentialRule {
     type Err = InvalidValue;
 
     fn from_str(text: &str) -> Result<Self, InvalidValue> {
-        let rule = text.split_once('=').and_then(|(namespace, images)| {
-            Some(Self {
-                namespace: pattern(namespace)?,
-                images: images.strip_suffix("/*").unwrap_or(images).parse().ok()?,
-            })
-        });
-        rule.ok_or_else(|| {
+        let invalid = || {
             InvalidValue::new("expected NAMESPACE=HOST[/PATH]; only the namespace may have * and ?")
+        };
+        let (namespace, images) = text.split_once('=').ok_or_else(invalid)?;
+        let images = images.strip_suffix("/*").unwrap_or(images);
+        Ok(Self {
+            namespace: pattern(namespace).ok_or_else(invalid)?,
+            images: images.parse().map_err(|_| invalid())?,
         })
     }
 }
@@ -190,11 +199,11 @@ pub struct RegistryRule {
 
 impl RegistryRule {
     fn covers(&self, registry: &str, repository: &str) -> bool {
-        let below = |path: &String| {
+        let is_below = |path: &String| {
             let rest = repository.strip_prefix(path.as_str());
             rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
         };
-        self.registry == registry && self.path.as_ref().is_none_or(below)
+        self.registry == registry && self.path.as_ref().is_none_or(is_below)
     }
 }
 
@@ -207,6 +216,7 @@ impl FromStr for RegistryRule {
                 "expected HOST[:PORT][/PATH], the registry and a path as images name them",
             )
         };
+
         let (host, path) = match text.split_once('/') {
             Some((host, path)) => (host, Some(path)),
             None => (text, None),
@@ -266,7 +276,7 @@ mod tests {
     // Once there are rules, they apply to a single tenant too.
     #[case::one_tenant_with_rules(false, &["shop=acme/web"], "shop", "acme/api", true, false)]
     #[case::no_repository(true, &["*=*/*"], "shop", "acme", true, false)]
-    fn a_repository_may_be_followed(
+    fn a_private_repository_may_need_a_rule(
         #[case] shared: bool,
         #[case] listed: &[&str],
         #[case] namespace: &str,
@@ -295,7 +305,7 @@ mod tests {
     #[case::capitals(&["GHCR.io"], "ghcr.io/acme/web", &[], true)]
     #[case::port(&["registry.corp:5000"], "registry.corp:5000/web", &[], true)]
     #[case::no_port(&["registry.corp"], "registry.corp:5000/web", &[], false)]
-    fn a_registry_may_be_asked(
+    fn only_listed_or_live_registries_may_be_queried(
         #[case] listed: &[&str],
         #[case] image: &str,
         #[case] live: &[&str],
@@ -314,7 +324,11 @@ mod tests {
     #[case::path(&["ghcr.io/acme"], "ghcr.io/acme/web:1", true)]
     #[case::other_path(&["ghcr.io/acme"], "ghcr.io/evil/web:1", false)]
     #[case::no_image(&["ghcr.io"], "[::1]:5000/web", false)]
-    fn an_image_may_be_run(#[case] listed: &[&str], #[case] image: &str, #[case] expected: bool) {
+    fn only_images_from_listed_registries_may_run(
+        #[case] listed: &[&str],
+        #[case] image: &str,
+        #[case] expected: bool,
+    ) {
         let allow = Allow::new(true, Vec::new(), rules(listed));
         assert_eq!(allow.may_run(image), expected);
     }
@@ -330,7 +344,7 @@ mod tests {
     #[case("shop=acme/[a-z]")]
     #[case("shop=acme/web ")]
     #[case("")]
-    fn what_is_no_rule_about_repositories_is_refused(#[case] text: &str) {
+    fn an_invalid_repository_rule_is_refused(#[case] text: &str) {
         text.parse::<RepoRule>().unwrap_err();
     }
 
@@ -344,7 +358,7 @@ mod tests {
     #[case("ghcr.io/Acme")]
     #[case("ghcr.io/acme:1")]
     #[case("ghcr.io/*")]
-    fn what_is_no_rule_about_registries_is_refused(#[case] text: &str) {
+    fn an_invalid_registry_rule_is_refused(#[case] text: &str) {
         text.parse::<RegistryRule>().unwrap_err();
     }
 

@@ -18,6 +18,7 @@ pub struct AnalysisConfig {
     pub instance_id: Option<String>,
 }
 
+/// Builds the client of Argo CD, if one is configured.
 pub(super) fn argocd(
     run: &Run,
     hosts: &HostPolicy,
@@ -29,10 +30,12 @@ pub(super) fn argocd(
     if url.scheme() != "https" && !is_loopback(url) && hosts.check(url).is_err() {
         return Err(ConfigError::PlainArgoCd);
     }
-    let tls = |source| ConfigError::Tls { what: "Argo CD", source };
+
+    let tls_error = |source| ConfigError::Tls { what: "Argo CD", source };
     let ca = certificates("--argocd-ca-file", run.argocd_ca_file.as_deref())?;
-    let http = egress::builder(&ca, proxy).map_err(|error| tls(error.into()))?;
-    let http = http.build().map_err(|error| tls(error.into()))?;
+    let http = egress::builder(&ca, proxy).map_err(|error| tls_error(error.into()))?;
+    let http = http.build().map_err(|error| tls_error(error.into()))?;
+
     // Strip any password, because the URL appears in the status of Rollbacks.
     let url = url.origin().ascii_serialization() + url.path().trim_end_matches('/');
     Ok(Some(ArgoCd { url, token_file, http }))

@@ -46,28 +46,31 @@ impl ForgeConfig {
         if base.scheme() != "https" && !is_loopback(&base) && hosts.check(&base).is_err() {
             return Err(ConfigError::PlainForge { url: base.to_string() });
         }
-        let credential = match github.github_app_id.zip(github.github_app_key_file.clone()) {
-            Some((app, key_file)) => Credential::App(AppKey {
+
+        let credential = match (github.github_app_id, &github.github_app_key_file) {
+            (Some(app), Some(key_file)) => Credential::App(AppKey {
                 app,
                 installation: github.github_app_installation_id,
-                key_file,
+                key_file: key_file.clone(),
             }),
-            None => github
-                .github_token_file
-                .clone()
-                .map_or(Credential::Anonymous, Credential::TokenFile),
+            _ => match &github.github_token_file {
+                Some(file) => Credential::TokenFile(file.clone()),
+                None => Credential::Anonymous,
+            },
         };
         Ok(Self { base, credential, ca_file: github.github_ca_file.clone(), interval, proxy: None })
     }
 
     /// Builds the client. It fails if the certificates cannot be used.
     pub fn client(&self, clock: Clock) -> Result<Client, ConfigError> {
-        let tls = |source| ConfigError::Tls { what: "GitHub", source };
+        let tls_error = |source| ConfigError::Tls { what: "GitHub", source };
         let ca = certificates("--github-ca-file", self.ca_file.as_deref())?;
-        let http = egress::builder(&ca, self.proxy.as_ref()).map_err(|error| tls(error.into()))?;
-        let http = http.build().map_err(|error| tls(error.into()))?;
+        let http =
+            egress::builder(&ca, self.proxy.as_ref()).map_err(|error| tls_error(error.into()))?;
+        let http = http.build().map_err(|error| tls_error(error.into()))?;
+
         let settings = Settings::new(self.base.clone(), self.credential.clone(), http);
-        Client::new(Settings { clock, ..settings }).map_err(|error| tls(error.into()))
+        Client::new(Settings { clock, ..settings }).map_err(|error| tls_error(error.into()))
     }
 }
 
@@ -90,10 +93,11 @@ pub(super) fn certificates(
         Ok(pem) => pem,
         Err(source) => return Err(ConfigError::Certificates { option, path, source }),
     };
+
     match CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>() {
-        Ok(found) if !found.is_empty() => Ok(found),
-        // The usual cause is that the wrong key of a Secret was mounted, so the error must not quote the
-        // file.
+        Ok(certificates) if !certificates.is_empty() => Ok(certificates),
+        // The usual cause is that the wrong key of a Secret was mounted, so the error must not
+        // quote the file.
         Ok(_) | Err(_) => Err(ConfigError::NoCertificate { option, path }),
     }
 }

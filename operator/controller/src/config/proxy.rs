@@ -5,20 +5,22 @@ use belay_adapters::{credential_file, egress::Proxy};
 use super::ConfigError;
 use crate::cli::Run;
 
-/// Parses the URL here, because clap's error would print a password in it.
+/// Builds the proxy, if one is configured. The URL is parsed here and not by clap, whose error
+/// would print a password in it.
 pub(super) fn proxy(run: &Run) -> Result<Option<Proxy>, ConfigError> {
     let Some(url) = &run.proxy else { return Ok(None) };
-    let url = url
-        .parse::<reqwest::Url>()
-        .ok()
-        .filter(|url| matches!(url.scheme(), "http" | "https") && !url.authority().contains('@'));
-    let url = url.ok_or(ConfigError::ProxyUrl)?;
-    let text =
-        run.proxy_credentials_file.as_deref().map(credential_file::read_blocking).transpose();
-    let text = text.map_err(|error| ConfigError::ProxyLogin(error.to_string()))?;
-    let login = text.as_ref().map(|text| {
-        let login = text.split_once(':');
-        login.ok_or_else(|| ConfigError::ProxyLogin("expected USER:PASSWORD".to_owned()))
-    });
-    Ok(Some(Proxy::new(&url, &run.no_proxy, login.transpose()?)))
+    let url: reqwest::Url = url.parse().map_err(|_| ConfigError::ProxyUrl)?;
+    if !matches!(url.scheme(), "http" | "https") || url.authority().contains('@') {
+        return Err(ConfigError::ProxyUrl);
+    }
+
+    let Some(file) = &run.proxy_credentials_file else {
+        return Ok(Some(Proxy::new(&url, &run.no_proxy, None)));
+    };
+    let text = credential_file::read_blocking(file)
+        .map_err(|error| ConfigError::ProxyLogin(error.to_string()))?;
+    let Some(login) = text.split_once(':') else {
+        return Err(ConfigError::ProxyLogin("expected USER:PASSWORD".to_owned()));
+    };
+    Ok(Some(Proxy::new(&url, &run.no_proxy, Some(login))))
 }

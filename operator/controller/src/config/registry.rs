@@ -34,8 +34,9 @@ impl RegistryConfig {
     pub(super) fn of(run: &Run, proxy: Option<Proxy>) -> Result<Self, ConfigError> {
         let mut mirrors = BTreeMap::new();
         for (registry, mirror) in &run.registry_mirror {
-            let before = mirrors.insert(registry.clone(), mirror.clone());
-            if let Some(first) = before.filter(|first| first != mirror) {
+            if let Some(first) = mirrors.insert(registry.clone(), mirror.clone())
+                && first != *mirror
+            {
                 return Err(ConfigError::TwoMirrors {
                     registry: registry.clone(),
                     first,
@@ -43,6 +44,7 @@ impl RegistryConfig {
                 });
             }
         }
+
         let cloud = match run.registry_identity {
             IdentityKind::None => None,
             IdentityKind::Aws => Some(Cloud::Aws),
@@ -87,15 +89,18 @@ fn hosts(run: &Run) -> Result<HostPolicy, ConfigError> {
     let trusted = run.registry_credentials_for.iter().map(|rule| rule.images.registry.as_str());
     let listed = trusted.clone().filter_map(|host| host.parse().ok());
     let mut hosts = HostPolicy::new(run.allow_host.iter().cloned().chain(listed));
+
     let mirrors = run.registry_mirror.iter().filter_map(|(_, mirror)| mirror.split('/').next());
-    let named = run.allow_registry.iter().map(|rule| rule.registry.as_str()).chain(mirrors);
-    let named: Vec<_> = named.chain(trusted).filter_map(|host| host.parse().ok()).collect();
+    let registries = run.allow_registry.iter().map(|rule| rule.registry.as_str()).chain(mirrors);
+    let registries: Vec<_> =
+        registries.chain(trusted).filter_map(|host| host.parse().ok()).collect();
     if run.proxy.is_some() {
-        if named.is_empty() && hosts == HostPolicy::default() {
+        if registries.is_empty() && hosts == HostPolicy::default() {
             return Err(ConfigError::ProxyWithoutHosts);
         }
-        hosts = hosts.closed(named.clone());
+        hosts = hosts.closed(registries.clone());
     }
+
     let webhooks = run.notify_dir.iter().map(|folder| folder.join("url"));
-    Ok(hosts.without_webhooks(webhooks.collect(), named))
+    Ok(hosts.without_webhooks(webhooks.collect(), registries))
 }

@@ -24,55 +24,61 @@ use crate::cli;
 pub async fn explain(arguments: &cli::Explain, clock: Clock) -> Result<Explanation> {
     let settings = subject::settings();
     let workload = subject::workload(arguments, &settings);
-    let wanted = match workload.parse_annotations(&settings) {
+    let target_settings = match workload.parse_annotations(&settings) {
         ParsedAnnotations::Followed { settings, .. } => *settings,
         ParsedAnnotations::Problems(problems) => {
-            bail!("read the annotations: {}", subject::words(&problems, &settings))
+            bail!("read the annotations: {}", subject::describe_problems(&problems, &settings))
         }
         ParsedAnnotations::NotFollowed => bail!("read the annotations: the repository is missing"),
     };
-    let query = |latest| Query::of(&workload, [], &settings, |_| latest, clock.now());
+
+    let query_with = |latest| Query::of(&workload, [], &settings, |_| latest, clock.now());
     let (repository, versions) =
-        match query(None).context("read the annotations: they name no repository")? {
+        match query_with(None).context("read the annotations: they name no repository")? {
             Query::Releases(first) => {
-                let second = |answered: &PollResult| query(answered.latest_version());
+                let second = |polled: &PollResult| query_with(polled.latest_version());
                 read::releases(arguments, first, second, clock.clone()).await?
             }
             Query::Tags(query) => read::tags(arguments, query, clock.clone()).await?,
         };
+
     let running = arguments.running.as_deref();
-    let judged = judge(&wanted, versions, running, clock.now());
-    Ok(Explanation::of(repository, &wanted, running, judged))
+    let selected = select_version(&target_settings, versions, running, clock.now());
+    Ok(Explanation::of(repository, &target_settings, running, selected))
 }
 
 /// The result of the selection.
-struct Judged {
+struct Selected {
     candidates: Vec<Candidate>,
     /// The index of the chosen candidate.
     choice: Option<usize>,
     /// When a waiting candidate becomes eligible.
-    wake: Option<Timestamp>,
+    eligible_at: Option<Timestamp>,
     /// The number of releases that were read.
     read: usize,
     /// Whether GitHub has more releases.
     truncated: bool,
+    /// Why nothing is chosen although a version may be newer.
     unclear: Option<String>,
 }
 
-fn judge(
+fn select_version(
     settings: &TargetSettings,
     mut releases: Versions,
     running: Option<&str>,
     now: Timestamp,
-) -> Judged {
+) -> Selected {
     let read = releases.items.len();
-    // Registry tags have no publication dates, so without a running version none would count as newer. With
-    // a range, every version in it counts as an update, so use the range `*`.
+
+    // Registry tags have no publication dates, so without a running version none would count as
+    // newer. With a range, every version in it counts as an update, so use the range `*`.
     let mut settings = settings.clone();
-    if matches!(settings.repo, Source::Registry(_)) && running.is_none() && settings.range.is_none()
-    {
-        (settings.range, settings.prereleases) = ("*".parse().ok(), false);
+    let is_registry = matches!(settings.repo, Source::Registry(_));
+    if is_registry && running.is_none() && settings.range.is_none() {
+        settings.range = "*".parse().ok();
+        settings.prereleases = false;
     }
+
     let running = match running {
         Some(tag) => Running { release_tag: None, image_tag: Some(tag) },
         None => older_than_all(&mut releases),
@@ -91,12 +97,13 @@ fn judge(
         now,
     };
     let selection = select(&settings, &context);
+
     let chosen = selection.chosen().map(|candidate| candidate.tag.clone());
     let Selection { mut candidates, free, unclear, .. } = selection;
-    let wake = free.map(|(_, time)| time);
-    candidates.retain(|one| one.tag != PLACEHOLDER_TAG);
-    let choice = candidates.iter().position(|one| Some(&one.tag) == chosen.as_ref());
-    Judged { candidates, choice, wake, read, truncated: releases.truncated, unclear }
+    let eligible_at = free.map(|(_, time)| time);
+    candidates.retain(|candidate| candidate.tag != PLACEHOLDER_TAG);
+    let choice = candidates.iter().position(|candidate| Some(&candidate.tag) == chosen.as_ref());
+    Selected { candidates, choice, eligible_at, read, truncated: releases.truncated, unclear }
 }
 
 /// The tag of the placeholder release. No real tag is empty.

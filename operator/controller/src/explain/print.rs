@@ -6,7 +6,7 @@ use belay_api::target::Gate;
 use belay_engine::{Timestamp, annotations::TargetSettings};
 use serde::Serialize;
 
-use super::Judged;
+use super::Selected;
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -62,16 +62,16 @@ pub struct Explained {
     pub chosen: bool,
 }
 
-const HEAD: [&str; 6] = ["", "TAG", "PUBLISHED", "IMAGE TAG", "GATE", "WHY"];
+const HEADER: [&str; 6] = ["", "TAG", "PUBLISHED", "IMAGE TAG", "GATE", "WHY"];
 
 impl Explanation {
     pub(super) fn of(
         repository: Repository,
         settings: &TargetSettings,
         running: Option<&str>,
-        judged: Judged,
+        selected: Selected,
     ) -> Self {
-        let Judged { candidates, choice, wake, read, truncated, unclear } = judged;
+        let Selected { candidates, choice, eligible_at, read, truncated, unclear } = selected;
         let candidates: Vec<_> = candidates
             .into_iter()
             .enumerate()
@@ -90,9 +90,12 @@ impl Explanation {
             follows: follows(settings),
             read,
             truncated,
-            chosen: candidates.iter().find(|one| one.chosen).map(|one| one.tag.clone()),
+            chosen: candidates
+                .iter()
+                .find(|candidate| candidate.chosen)
+                .map(|candidate| candidate.tag.clone()),
             candidates,
-            again: wake,
+            again: eligible_at,
             unclear,
         }
     }
@@ -103,49 +106,41 @@ impl Explanation {
         let Repository { name, id, private, renamed, anonymous, registry } = &self.repository;
         let kind = if *private { "private" } else { "public" };
         let renamed = if *renamed { ", asked for under an old name" } else { "" };
-        let asked = if *anonymous { ", read without a token" } else { "" };
+        let without_token = if *anonymous { ", read without a token" } else { "" };
         let running =
             self.running.as_deref().unwrap_or("not given, so every release counts as newer");
+
         // Writing to a String cannot fail.
         let _ = match (registry, anonymous) {
             (true, true) => {
                 writeln!(text, "repository  {name} (tags, listed without a credential)")
             }
             (true, false) => writeln!(text, "repository  {name} (tags)"),
-            (false, _) => writeln!(text, "repository  {name} ({kind}, id {id}{renamed}{asked})"),
+            (false, _) => {
+                writeln!(text, "repository  {name} ({kind}, id {id}{renamed}{without_token})")
+            }
         };
         let _ = writeln!(text, "follows     {}", self.follows);
         let _ = writeln!(text, "running     {running}");
+
         if !self.candidates.is_empty() {
             text.push('\n');
             self.rows(&mut text);
         }
         let _ = writeln!(text, "\n{}", self.outcome());
-        plain(&text)
+        without_control_characters(&text)
     }
 
     fn rows(&self, text: &mut String) {
-        let mut rows = vec![HEAD.map(str::to_owned)];
-        rows.extend(self.candidates.iter().map(|one| {
-            let published = one.published.map_or("-".to_owned(), |time| time.to_string());
-            let image_tag = if one.image_tag.is_empty() { "-" } else { &one.image_tag };
-            let gate = one.gate.map_or("free".to_owned(), |gate| gate.to_string());
-            let mark = if one.chosen { "*" } else { "" };
-            let message = if one.chosen { "the operator would take it" } else { &one.message };
-            [
-                mark.to_owned(),
-                one.tag.clone(),
-                published,
-                image_tag.to_owned(),
-                gate,
-                message.to_owned(),
-            ]
-        }));
+        let mut rows = vec![HEADER.map(str::to_owned)];
+        rows.extend(self.candidates.iter().map(Explained::row));
+
         let width = |column: usize| {
             let cells = rows.iter().filter_map(|row| row.get(column));
             cells.map(|cell| cell.chars().count()).max().unwrap_or_default()
         };
         let widths = [width(0), width(1), width(2), width(3), width(4), 0];
+
         for row in &rows {
             let cells = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}"));
             let line = cells.collect::<Vec<_>>().join("  ");
@@ -163,6 +158,7 @@ impl Explanation {
             (None, true) => "There is no candidate: the repository has no such release.".to_owned(),
             (None, false) => "Nothing would be rolled out.".to_owned(),
         };
+
         if let Some(time) = self.again {
             let _ = write!(text, " That changes by itself at {time}.");
         }
@@ -179,6 +175,26 @@ impl Explanation {
     }
 }
 
+impl Explained {
+    /// The cells of this candidate, in the order of [`HEADER`].
+    fn row(&self) -> [String; 6] {
+        let mark = if self.chosen { "*" } else { "" };
+        let published = self.published.map_or("-".to_owned(), |time| time.to_string());
+        let image_tag = if self.image_tag.is_empty() { "-" } else { &self.image_tag };
+        let gate = self.gate.map_or("free".to_owned(), |gate| gate.to_string());
+        let message = if self.chosen { "the operator would take it" } else { &self.message };
+        [
+            mark.to_owned(),
+            self.tag.clone(),
+            published,
+            image_tag.to_owned(),
+            gate,
+            message.to_owned(),
+        ]
+    }
+}
+
+/// Describes which releases the settings follow.
 fn follows(settings: &TargetSettings) -> String {
     let noun = if settings.repo.is_registry() { "tag" } else { "release" };
     let mut text = match &settings.range {
@@ -191,6 +207,6 @@ fn follows(settings: &TargetSettings) -> String {
 }
 
 /// Replaces control characters, because the text comes from a server and goes to a terminal.
-fn plain(text: &str) -> String {
+fn without_control_characters(text: &str) -> String {
     text.chars().map(|c| if c.is_control() && c != '\n' { '\u{fffd}' } else { c }).collect()
 }

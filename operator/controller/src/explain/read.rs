@@ -15,11 +15,11 @@ use super::print::Repository;
 use crate::{
     cli,
     config::{ForgeConfig, RegistryConfig},
-    forge::{RepoAccess, fact},
+    forge::{RepoAccess, source_fact},
 };
 
-/// Reads GitHub's releases. `query_after` takes the first answer, which has the latest release, and returns
-/// the query again. If that query asks for more, GitHub is read a second time.
+/// Reads GitHub's releases. `query_after` takes the first answer, which has the latest release, and
+/// returns the query again. If that query asks for more, GitHub is read a second time.
 pub(super) async fn releases(
     arguments: &cli::Explain,
     first: ReleaseQuery,
@@ -31,7 +31,9 @@ pub(super) async fn releases(
             .and_then(|config| config.client(clock))
             .context("prepare to ask GitHub")?;
     let is_anonymous = client.is_anonymous();
-    let (github, mut query) = (Forge::new(client), first);
+
+    let github = Forge::new(client);
+    let mut query = first;
     let mut reading = github.read(&query.repo, &query.wants).await;
     if let Some(Query::Releases(second)) = query_after(&reading)
         && second != query
@@ -39,10 +41,11 @@ pub(super) async fn releases(
         query = second;
         reading = github.read(&query.repo, &query.wants).await;
     }
+
     let repo = &query.repo;
-    let access = RepoAccess { private: true, is_anonymous };
+    let access = RepoAccess { may_be_private: true, is_anonymous };
     let view = View { next: reading.at, reading, is_low: false };
-    match (fact(&view, &query, access), view.reading.identity) {
+    match (source_fact(&view, &query, access), view.reading.identity) {
         (Some(Fact::Known { value: SourceAnswer::Found { releases, .. }, .. }), Ok(identity)) => {
             let repository = Repository {
                 name: identity.full_name,
@@ -58,20 +61,22 @@ pub(super) async fn releases(
             bail!("read {repo}: GitHub asks not to be called before {until}")
         }
         (Some(Fact::Known { value: SourceAnswer::Denied { status, .. }, .. }), _) => bail!(
-            "read {repo}: GitHub refuses the credential for {repo} ({status}); check the token or App"
+            "read {repo}: GitHub refuses the credential for {repo} ({status}); check the token or \
+             App"
         ),
         (Some(Fact::Unknown { why, .. }), _) => bail!("read {repo}: {why}"),
         _ => {
-            let whom = if is_anonymous {
+            let audience = if is_anonymous {
                 "to those without a token; a private one needs --github-token-file"
             } else {
                 "to this token"
             };
-            bail!("read {repo}: GitHub shows no repository of this name {whom}")
+            bail!("read {repo}: GitHub shows no repository of this name {audience}")
         }
     }
 }
 
+/// Lists a registry's tags, or reads the digest of a fixed tag.
 pub(super) async fn tags(
     arguments: &cli::Explain,
     TagQuery { repository, filter, fixed_tag }: TagQuery,
@@ -87,6 +92,7 @@ pub(super) async fn tags(
     };
     let registry = config.client(clock.clone()).context("prepare to ask the registry")?;
     let image = Image::parse(repository.spelled())?;
+
     let credentials = Credentials { pod: Vec::new(), as_operator: true };
     let (found, secret) = if let Some(tag) = &fixed_tag {
         let tried = registry.poll_digest(&image.with_tag(tag), credentials).await;
@@ -98,13 +104,14 @@ pub(super) async fn tags(
         let Tried { found, secret } = tried.map_err(anyhow::Error::msg)?;
         (found.map(|lists| lists?.pop()), secret)
     };
+
     let anonymous = secret.is_none();
     let hint = if anonymous { " without --registry-credentials-file" } else { "" };
     let attempt = || format!("list {repository}{hint}");
-    let what = if fixed_tag.is_some() { "tag" } else { "repository" };
+    let missing = if fixed_tag.is_some() { "tag" } else { "repository" };
     let versions = found.with_context(attempt)?;
     let versions =
-        versions.context(format!("the registry has no such {what}")).with_context(attempt)?;
+        versions.context(format!("the registry has no such {missing}")).with_context(attempt)?;
     let name = repository.to_string();
     Ok((Repository { name, anonymous, registry: true, ..Repository::default() }, versions))
 }

@@ -26,20 +26,23 @@ pub(super) fn workload(arguments: &cli::Explain, settings: &Settings) -> Workloa
     let mut annotations = arguments.annotations.under(prefix);
     let repo = arguments.repository.to_string();
     annotations.insert(prefix.key(AnnotationKey::Repo), repo);
+
     let image = arguments.annotations.get(AnnotationKey::Image).unwrap_or(PLACEHOLDER_IMAGE);
     let image = match &arguments.running {
         Some(tag) => format!("{image}:{tag}"),
         None => image.to_owned(),
     };
+
     let container = |name: &str| json!({ "name": name, "image": image });
     // Create every named container. The annotation parser reports invalid names.
-    let named = arguments.annotations.get(AnnotationKey::Container).unwrap_or("app");
+    let names = arguments.annotations.get(AnnotationKey::Container).unwrap_or("app");
     let (init, ordinary): (Vec<_>, Vec<_>) =
-        named.split(',').map(str::trim).partition(|name| name.starts_with("init:"));
+        names.split(',').map(str::trim).partition(|name| name.starts_with("init:"));
     let init = init.iter().filter_map(|name| name.strip_prefix("init:"));
     let init: Vec<_> = init.map(container).collect();
     let ordinary: Vec<_> = ordinary.into_iter().map(container).collect();
     let pod = json!({ "initContainers": init, "containers": ordinary });
+
     let metadata = ObjectMeta {
         name: Some("explained".to_owned()),
         annotations: Some(annotations),
@@ -52,7 +55,7 @@ pub(super) fn workload(arguments: &cli::Explain, settings: &Settings) -> Workloa
 }
 
 /// Formats problems with the names of options instead of annotation keys.
-pub(super) fn words(problems: &[Problem], settings: &Settings) -> String {
+pub(super) fn describe_problems(problems: &[Problem], settings: &Settings) -> String {
     let option = |problem: &Problem| {
         let name = settings.prefix.strip(&problem.key).unwrap_or(&problem.key);
         let option = format!("--{name}");

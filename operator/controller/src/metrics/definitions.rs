@@ -62,7 +62,7 @@ const fn histogram(
     Definition { name, kind: Kind::Histogram, labels, help }
 }
 
-const ROLLBACK: &[&str] = &["status", "namespace", "driver", "initiator_type"];
+const ROLLBACK_LABELS: &[&str] = &["status", "namespace", "driver", "initiator_type"];
 
 pub(super) const RECONCILES: Definition =
     counter("belay_reconcile_total", &["outcome"], "Reconciles, by outcome");
@@ -82,14 +82,14 @@ pub(super) const RELEASES: Definition = counter(
     "Activations of Releases that ended or got a verdict",
 );
 pub(super) const ROLLBACKS: Definition =
-    counter("belay_rollback_terminal_total", ROLLBACK, "Finished Rollbacks");
+    counter("belay_rollback_terminal_total", ROLLBACK_LABELS, "Finished Rollbacks");
 pub(super) const ROLLBACK_DURATION: Definition = histogram(
     "belay_rollback_completion_duration_seconds",
-    ROLLBACK,
+    ROLLBACK_LABELS,
     "Time from the start of a Rollback to its end",
 );
 pub(super) const ROLLBACK_RETRIES: Definition =
-    histogram("belay_rollback_retry_count", ROLLBACK, "Retries of each finished Rollback");
+    histogram("belay_rollback_retry_count", ROLLBACK_LABELS, "Retries of each finished Rollback");
 pub(super) const REGISTRY_REQUESTS: Definition =
     counter("belay_registry_checks_total", &["category"], "Image checks, by result");
 pub(super) const TUGS_OF_WAR: Definition = counter(
@@ -153,7 +153,8 @@ pub(super) const STALLED_BY_NAMESPACE: Definition = gauge(
 pub(super) const REVERTED: Definition = gauge(
     "belay_targets_reverted",
     &[],
-    "Targets that run an older image which Helm or a person put back, while the newer release is blocked",
+    "Targets that run an older image which Helm or a person put back, while the newer release is \
+     blocked",
 );
 pub(super) const FORGE_POLLS: Definition =
     counter("belay_forge_polls_total", &[], "Polls of repositories");

@@ -25,9 +25,9 @@ pub(super) struct RollbackLabels {
 
 /// The namespaces that have their own label value.
 #[derive(Debug, Default)]
-pub(super) struct Namespaces(Mutex<BTreeSet<String>>);
+pub(super) struct NamespaceLabels(Mutex<BTreeSet<String>>);
 
-impl Namespaces {
+impl NamespaceLabels {
     pub(super) fn label(&self, namespace: &str) -> String {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if !known.contains(namespace) {
@@ -45,8 +45,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_so_many_namespaces_are_told_apart() {
-        let namespaces = Namespaces::default();
+    fn namespaces_beyond_the_limit_share_one_label() {
+        let namespaces = NamespaceLabels::default();
         for number in 0..MAX_NAMESPACES {
             let name = format!("n{number}");
             assert_eq!(namespaces.label(&name), name);

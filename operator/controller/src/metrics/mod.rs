@@ -38,19 +38,20 @@ pub use self::{
     sample::{ForgeSample, Sample},
 };
 use self::{
-    labels::{Labels, Namespaces, RollbackLabels},
+    labels::{Labels, NamespaceLabels, RollbackLabels},
     sample::Sampler,
 };
 
-/// From a reconcile of cached data to one that waits for a slow API server.
+/// The buckets range from a reconcile of cached data to one that waits for a slow API server.
 const RECONCILE_SECONDS: [f64; 9] = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1.0, 5.0, 30.0];
-/// 5 s to 1 h.
+/// The buckets range from five seconds to one hour.
 const COMPLETION_SECONDS: [f64; 9] = [5.0, 15.0, 30.0, 60.0, 120.0, 300.0, 600.0, 1800.0, 3600.0];
 /// The operator stops waiting for a pause to take effect after 30 s.
 const PROOF_SECONDS: [f64; 8] = [0.1, 0.25, 0.5, 1.0, 2.0, 5.0, 10.0, 30.0];
-/// A Rollback has at most three attempts, so two retries.
+/// A Rollback has at most three attempts, and thus two retries.
 const RETRIES: [f64; 4] = [0.0, 1.0, 2.0, 3.0];
 
+/// All metrics of the operator.
 pub struct Metrics {
     registry: Registry,
     reconciles: Family<Labels<1>, Counter>,
@@ -66,7 +67,7 @@ pub struct Metrics {
     tugs_of_war: Counter,
     pause_proofs: Family<Labels<1>, Counter>,
     pause_proof_duration: Histogram,
-    namespaces: Namespaces,
+    namespaces: NamespaceLabels,
     sampler: Arc<OnceLock<Sampler>>,
 }
 
@@ -100,7 +101,7 @@ impl Metrics {
             tugs_of_war: Counter::default(),
             pause_proofs: Family::default(),
             pause_proof_duration: Buckets(&PROOF_SECONDS).new_metric(),
-            namespaces: Namespaces::default(),
+            namespaces: NamespaceLabels::default(),
             sampler: Arc::default(),
         };
         metrics.register();
@@ -123,7 +124,7 @@ impl Metrics {
         add(registry, &definitions::PAUSE_PROOF_SECONDS, self.pause_proof_duration.clone());
         let version = [("version", env!("CARGO_PKG_VERSION"))];
         add(registry, &definitions::BUILD, Info::new(version));
-        registry.register_collector(Box::new(sample::Collected(Arc::clone(&self.sampler))));
+        registry.register_collector(Box::new(sample::SampleCollector(Arc::clone(&self.sampler))));
     }
 
     /// Sets the function that samples the gauges at scrape time. Only the first call has an effect.
@@ -172,6 +173,7 @@ impl Metrics {
         self.tugs_of_war.inc();
     }
 
+    /// Records that events for a webhook were delivered or dropped.
     pub fn notified(&self, webhook: &str, outcome: notify::Outcome, events: usize) {
         let labels = [("webhook", webhook.to_owned()), ("outcome", outcome.as_str().to_owned())];
         self.notifications.get_or_create(&labels).inc_by(events as u64);

@@ -60,37 +60,40 @@ impl fmt::Debug for Sampler {
 
 /// Encodes a sample as metrics. Until a sampler is set they are absent, not zero.
 #[derive(Debug)]
-pub(super) struct Collected(pub(super) Arc<OnceLock<Sampler>>);
+pub(super) struct SampleCollector(pub(super) Arc<OnceLock<Sampler>>);
 
-impl Collector for Collected {
+impl Collector for SampleCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let Some(Sampler(sample)) = self.0.get() else { return Ok(()) };
         let Sample { leads, targets, statuses, rollbacks, pauses, pauses_overdue, forge } =
             sample();
+
         let mut series: Vec<_> =
             statuses.iter().map(Arc::as_ref).filter_map(TargetSeries::of).collect();
         series.sort_unstable();
         let reverted = series.iter().map(|target| u64::from(target.is_reverted)).sum();
-        let mut out = Out(&mut encoder);
-        out.gauge(&definitions::LEADER, leads.into())?;
-        out.gauge(&definitions::TARGETS, targets)?;
-        out.family(&definitions::TARGET, series.iter().map(|target| (target.labels(), 1)))?;
-        out.stalled(&series)?;
-        out.rollback_failures(&rollbacks)?;
-        out.gauge(&definitions::REVERTED, reverted)?;
-        out.gauge(&definitions::PAUSES, pauses)?;
-        out.gauge(&definitions::PAUSES_OVERDUE, pauses_overdue)?;
+
+        let mut writer = MetricWriter(&mut encoder);
+        writer.gauge(&definitions::LEADER, leads.into())?;
+        writer.gauge(&definitions::TARGETS, targets)?;
+        writer.family(&definitions::TARGET, series.iter().map(|target| (target.labels(), 1)))?;
+        writer.stalled(&series)?;
+        writer.rollback_failures(&rollbacks)?;
+        writer.gauge(&definitions::REVERTED, reverted)?;
+        writer.gauge(&definitions::PAUSES, pauses)?;
+        writer.gauge(&definitions::PAUSES_OVERDUE, pauses_overdue)?;
+
         let Totals { readings, requests, not_modified, last_success } = forge.totals;
-        out.counter(&definitions::FORGE_POLLS, readings)?;
-        out.counter(&definitions::FORGE_REQUESTS, requests)?;
-        out.counter(&definitions::FORGE_NOT_MODIFIED, not_modified)?;
+        writer.counter(&definitions::FORGE_POLLS, readings)?;
+        writer.counter(&definitions::FORGE_REQUESTS, requests)?;
+        writer.counter(&definitions::FORGE_NOT_MODIFIED, not_modified)?;
         if let Some(quota) = forge.quota {
-            out.gauge(&definitions::FORGE_LIMIT, quota.limit)?;
-            out.gauge(&definitions::FORGE_REMAINING, quota.remaining)?;
-            out.gauge(&definitions::FORGE_RESET, seconds(quota.reset))?;
+            writer.gauge(&definitions::FORGE_LIMIT, quota.limit)?;
+            writer.gauge(&definitions::FORGE_REMAINING, quota.remaining)?;
+            writer.gauge(&definitions::FORGE_RESET, seconds(quota.reset))?;
         }
         if let Some(time) = last_success {
-            out.gauge(&definitions::FORGE_SUCCESS, seconds(time))?;
+            writer.gauge(&definitions::FORGE_SUCCESS, seconds(time))?;
         }
         Ok(())
     }
@@ -100,9 +103,9 @@ fn seconds(time: Timestamp) -> u64 {
     u64::try_from(time.as_second()).unwrap_or_default()
 }
 
-struct Out<'e, 'r>(&'e mut DescriptorEncoder<'r>);
+struct MetricWriter<'e, 'r>(&'e mut DescriptorEncoder<'r>);
 
-impl Out<'_, '_> {
+impl MetricWriter<'_, '_> {
     fn gauge(&mut self, definition: &Definition, value: u64) -> fmt::Result {
         let gauge = ConstGauge::new(value);
         let help = format!("{}.", definition.help);
@@ -131,17 +134,20 @@ impl Out<'_, '_> {
         Ok(())
     }
 
-    /// Emits every reason, so that an alert sees a series go from 0 to 1 instead of appearing.
+    /// Emits the counts of stalled targets. Every reason has a series, so that an alert sees it go
+    /// from 0 to 1 instead of appearing.
     fn stalled(&mut self, targets: &[TargetSeries<'_>]) -> fmt::Result {
         let mut counts = BTreeMap::<_, u64>::new();
         for target in targets.iter().filter(|target| !target.stalled.is_empty()) {
             *counts.entry((target.namespace, target.stalled)).or_default() += 1;
         }
+
         let by_reason = StalledReason::ALL.iter().map(|reason| {
             let matching = counts.iter().filter(|((_, stalled), _)| *stalled == reason.as_str());
             ([("reason", reason.as_str())], matching.map(|(_, count)| count).sum())
         });
         self.family(&definitions::STALLED, by_reason)?;
+
         let by_namespace = counts.iter().map(|(&(namespace, reason), &count)| {
             ([("namespace", namespace), ("reason", reason)], count)
         });

@@ -11,7 +11,8 @@ use belay_api::{
 use belay_engine::{history::is_system, reverted::reverted};
 use jiff::Timestamp;
 
-/// The series of one target. What does not apply is empty, which Prometheus treats as absent.
+/// The labels of one target's series. A label that does not apply is empty, which Prometheus treats
+/// as absent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct TargetSeries<'a> {
     pub(super) namespace: &'a str,
@@ -27,13 +28,13 @@ pub(super) struct TargetSeries<'a> {
 }
 
 impl<'a> TargetSeries<'a> {
-    /// `None` until the target has a status.
+    /// Returns `None` until the target has a status.
     pub(super) fn of(target: &'a ReleaseTarget) -> Option<Self> {
         let status = target.status.as_ref()?;
         let name = target.metadata.name.as_deref()?;
         let version = status.current.as_ref().and_then(|current| current.tag.as_deref());
         let stalled = find(&status.conditions, "Stalled").filter(|stall| stall.status == "True");
-        let next = next(status);
+        let next = next_candidate(status);
         Some(Self {
             namespace: target.metadata.namespace.as_deref()?,
             target: name,
@@ -61,8 +62,9 @@ impl<'a> TargetSeries<'a> {
     }
 }
 
-/// The version that waits for a person, or else the best one that the target's settings select.
-fn next(status: &TargetStatus) -> Option<&CandidateStatus> {
+/// Returns the version that waits for a person, or else the best one that the target's settings
+/// select.
+fn next_candidate(status: &TargetStatus) -> Option<&CandidateStatus> {
     let needs_person = |candidate: &&CandidateStatus| {
         candidate.known_gate().is_some_and(|gate| gate.attention() == Attention::Requested)
     };
@@ -78,7 +80,7 @@ fn next(status: &TargetStatus) -> Option<&CandidateStatus> {
 pub(super) fn last_failures(rollbacks: &[Arc<Rollback>]) -> BTreeMap<(&str, &str), Timestamp> {
     let mut failures = BTreeMap::new();
     for rollback in rollbacks {
-        let Some(time) = failure(rollback) else { continue };
+        let Some(time) = failure_time(rollback) else { continue };
         let namespace = rollback.metadata.namespace.as_deref().unwrap_or_default();
         let target = rollback.spec.to_release_ref.target.as_str();
         let last = failures.entry((namespace, target)).or_insert(time);
@@ -87,7 +89,7 @@ pub(super) fn last_failures(rollbacks: &[Arc<Rollback>]) -> BTreeMap<(&str, &str
     failures
 }
 
-fn failure(rollback: &Rollback) -> Option<Timestamp> {
+fn failure_time(rollback: &Rollback) -> Option<Timestamp> {
     let status = rollback.status.as_ref()?;
     let result = find(&status.conditions, "Succeeded")?;
     let has_failed = match result.reason.parse().ok()? {
@@ -96,5 +98,8 @@ fn failure(rollback: &Rollback) -> Option<Timestamp> {
         SucceededReason::Rejected => is_system(rollback),
         _ => false,
     };
-    has_failed.then_some(status.completion_time.as_ref().unwrap_or(&result.last_transition_time).0)
+    if !has_failed {
+        return None;
+    }
+    Some(status.completion_time.as_ref().unwrap_or(&result.last_transition_time).0)
 }

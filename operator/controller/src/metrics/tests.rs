@@ -63,7 +63,7 @@ fn rollback(initiator: &str, result: &str, day: u8) -> Arc<Rollback> {
 }
 
 /// Returns metrics in which every metric has at least one series.
-fn full() -> Metrics {
+fn all_metrics() -> Metrics {
     let metrics = Metrics::new();
     metrics.reconciled("settled", Duration::from_millis(2));
     metrics.wrote("Release", "conflict");
@@ -127,20 +127,20 @@ fn series(text: &str) -> BTreeMap<String, BTreeSet<String>> {
 }
 
 #[test]
-fn what_is_read_is_what_is_defined() {
+fn the_exposed_names_and_labels_match_the_definitions() {
     let defined: BTreeMap<String, BTreeSet<String>> = ALL
         .iter()
-        .map(|one| {
-            (one.name.to_owned(), one.labels.iter().map(|label| (*label).to_owned()).collect())
+        .map(|Definition { name, labels, .. }| {
+            ((*name).to_owned(), labels.iter().map(|label| (*label).to_owned()).collect())
         })
         .collect();
     assert_eq!(defined.len(), ALL.len(), "a name is listed twice");
-    assert_eq!(series(&full().text()), defined);
+    assert_eq!(series(&all_metrics().text()), defined);
 }
 
 #[test]
-fn types_and_meanings_are_those_of_the_definitions() {
-    let text = full().text();
+fn the_exposed_types_and_help_texts_match_the_definitions() {
+    let text = all_metrics().text();
     for Definition { name, kind, help, .. } in ALL {
         let lines = format!("# HELP {name} {help}.\n# TYPE {name} {}\n", kind.as_str());
         assert!(text.contains(&lines), "{lines} is not in\n{text}");
@@ -148,8 +148,8 @@ fn types_and_meanings_are_those_of_the_definitions() {
 }
 
 #[test]
-fn values_are_those_that_were_told() {
-    let text = full().text();
+fn the_exposed_values_are_the_recorded_ones() {
+    let text = all_metrics().text();
     for line in [
         "belay_rollback_terminal_total{status=\"DeploymentSucceeded\",namespace=\"shop\",\
          driver=\"native\",initiator_type=\"user\"} 1",
@@ -178,13 +178,13 @@ fn values_are_those_that_were_told() {
         "belay_write_total{kind=\"Release\",outcome=\"conflict\"} 1",
         concat!("belay_build_info{version=\"", env!("CARGO_PKG_VERSION"), "\"} 1"),
     ] {
-        assert!(text.lines().any(|one| one == line), "{line} is not in\n{text}");
+        assert!(text.lines().any(|exposed| exposed == line), "{line} is not in\n{text}");
     }
 }
 
 #[test]
-fn the_completion_of_a_rollback_is_told_from_5_seconds_to_an_hour() {
-    let text = full().text();
+fn the_buckets_of_a_rollbacks_duration_range_from_5_seconds_to_an_hour() {
+    let text = all_metrics().text();
     let bounds: Vec<_> = text
         .lines()
         .filter_map(|line| line.strip_prefix("belay_rollback_completion_duration_seconds_bucket"))
@@ -195,7 +195,7 @@ fn the_completion_of_a_rollback_is_told_from_5_seconds_to_an_hour() {
 }
 
 #[test]
-fn what_is_not_known_is_absent_and_not_zero() {
+fn unknown_values_are_absent_and_not_zero() {
     let metrics = Metrics::new();
     assert!(!metrics.text().contains("belay_targets"));
     metrics.sample_with(Sample::default);
@@ -206,8 +206,8 @@ fn what_is_not_known_is_absent_and_not_zero() {
 }
 
 #[test]
-fn names_and_labels_are_prometheus_own_spelling() {
-    let is_word = |text: &str| text.bytes().all(|b| b.is_ascii_lowercase() || b == b'_');
+fn names_and_labels_follow_prometheus_conventions() {
+    let is_word = |text: &str| text.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_');
     for Definition { name, labels, kind, help } in ALL {
         assert!(name.starts_with("belay_") && is_word(name), "{name}");
         assert_eq!(*kind == Kind::Counter, name.ends_with("_total"), "{name}");

@@ -25,6 +25,7 @@ impl Operator {
     ) -> Automation {
         let Some(target) = &snapshot.id else { return Automation::default() };
         let (policies, runs) = self.stores.automation(target);
+
         let analysis = self.analysis.as_ref().map(|config| {
             let error = self.memory.with(key, |state| {
                 state.analysis_error.take_if(|error| error.retry_at <= self.clock.now());
@@ -39,30 +40,38 @@ impl Operator {
                 templates: prefetched.templates.clone(),
             }
         });
+
         let migration = self.memory.with(key, |state| MigrationFacts {
             answer: state.migration.answers().last().cloned(),
             refused: state.job_refused.as_deref().cloned(),
         });
-        let (migration, dry_runs) = (migration.unwrap_or_default(), self.dry_runs(target));
+        let migration = migration.unwrap_or_default();
+        let dry_runs = self.dry_runs(target);
         let denied = self.memory.with(key, |state| state.denied.clone()).unwrap_or_default();
         Automation { policies, analysis, migration, dry_runs, denied }
     }
 
     pub(super) fn look_up_migration(self: &Arc<Self>, key: &Key, query: &Query) {
         self.memory.of(key, |state| state.migration.cancel_others(query));
-        let (namespace, own_query) = (key.namespace().to_owned(), query.clone());
+
+        let namespace = key.namespace().to_owned();
+        let own_query = query.clone();
         let read = move |this: Arc<Self>, _| async move {
             let _permit = this.lists.acquire().await;
-            let found =
+            let result =
                 read_migration(&this.client, &namespace, &own_query, &this.settings.prefix).await;
             let read = this.clock.now();
-            found.map_or_else(|why| Fact::Unknown { why, read }, |found| Fact::known(found, read))
+            match result {
+                Ok(found) => Fact::known(found, read),
+                Err(why) => Fact::Unknown { why, read },
+            }
         };
         self.look_up(key, |state| &mut state.migration, query.clone(), read);
     }
 
     pub(super) fn look_up_templates(self: &Arc<Self>, key: &Key, queries: &[TemplateQuery]) {
-        let (namespace, own_queries) = (key.namespace().to_owned(), queries.to_vec());
+        let namespace = key.namespace().to_owned();
+        let own_queries = queries.to_vec();
         let read = move |this: Arc<Self>, _| async move {
             let _permit = this.lists.acquire().await;
             analysis_templates(&this.client, &namespace, own_queries).await
@@ -70,7 +79,8 @@ impl Operator {
         self.look_up(key, |state| &mut state.templates, queries.to_vec(), read);
     }
 
-    /// Templates are not watched, so each list serves only one reconcile.
+    /// Takes the listed templates out of the memory. They are not watched, so each list serves only
+    /// one reconcile.
     pub(super) fn take_templates(&self, key: &Key) -> Option<Templates> {
         match self.memory.with(key, |state| state.templates.take())?? {
             Ok(templates) => Some(templates),

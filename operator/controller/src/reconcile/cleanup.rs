@@ -26,23 +26,31 @@ const RETRY_DELAY: Duration = Duration::from_secs(15);
 const PAGE_SIZE: u32 = 100;
 
 impl Operator {
+    /// Returns a step that deletes a former ReleaseTarget or ends an abandoned pause, if one is
+    /// needed.
     pub(super) fn cleanup_step(
         &self,
         snapshot: &Snapshot,
         prefetched: &Prefetched,
     ) -> Option<Step> {
         if let Some(live) = &prefetched.live_workload {
-            let current = live.target.as_ref().filter(|_| live.is_followed);
+            let current = if live.is_followed { live.target.as_ref() } else { None };
             return snapshot
                 .former
                 .iter()
                 .filter(|record| record.metadata.name.as_deref() != current.map(TargetName::as_str))
                 .find_map(|record| self.unfollow(record, live));
         }
-        if let Some(record) = snapshot.former.iter().find(|one| self.is_of_dropped_kind(one)) {
+
+        if let Some(record) = snapshot.former.iter().find(|record| self.is_of_dropped_kind(record))
+        {
             return Some(Step::DeleteTarget { uid: record_of(record, &self.settings.prefix).uid });
         }
-        let mut abandoned = snapshot.claims.iter().filter(|_| snapshot.workload.is_none());
+
+        if snapshot.workload.is_some() {
+            return None;
+        }
+        let mut abandoned = snapshot.claims.iter();
         abandoned.find_map(|claim| end_unfollowed_claim(claim, &self.settings, self.clock.now()))
     }
 
@@ -53,23 +61,25 @@ impl Operator {
         unfollow(&record, &live.facts, &releases, &self.settings, self.clock.now())
     }
 
-    /// Whether this operator kept the ReleaseTarget for a kind that it no longer follows. Its status
-    /// would otherwise stay Ready forever.
+    /// Whether this operator kept the ReleaseTarget for a kind that it no longer follows. Its
+    /// status would otherwise stay Ready forever.
     fn is_of_dropped_kind(&self, record: &ReleaseTarget) -> bool {
         let Some(status) = &record.status else { return false };
-        let kind = status.workload.as_ref().and_then(|one| one.kind.parse().ok());
+        let kind = status.workload.as_ref().and_then(|workload| workload.kind.parse().ok());
         status.instance.as_ref() == Some(&self.settings.instance)
             && kind.is_some_and(|kind: WorkloadKind| !self.settings.kinds.contains(&kind))
     }
 
-    /// Reads the workload that a former ReleaseTarget names. Returns `None` if the workload is gone, in
-    /// which case the garbage collector deletes the ReleaseTarget.
+    /// Reads the workload that a former ReleaseTarget names. Returns `None` if the workload is
+    /// gone, in which case the garbage collector deletes the ReleaseTarget.
     pub(super) async fn read_workload(&self, id: &WorkloadId) -> Option<Workload> {
         // The operator has no permission for other kinds.
         let kind = *self.settings.kinds.get(&id.kind)?;
         match self.reader.workload(kind, &id.namespace, &id.name).await {
-            Ok(found) => Some(Workload::any(&found?, &self.settings.prefix))
-                .filter(|workload| !workload.facts.deleting),
+            Ok(object) => {
+                let workload = Workload::any(&object?, &self.settings.prefix);
+                if workload.facts.deleting { None } else { Some(workload) }
+            }
             Err(error) => {
                 tracing::warn!(error = error_chain(&error), "read {id}");
                 self.queue.enqueue_after(&Key::Workload(id.clone()), RETRY_DELAY);
@@ -93,17 +103,18 @@ impl Operator {
     }
 
     async fn has_workload(&self, key: &Key) -> Result<bool, WriteError> {
-        let matches = |workload: Workload| match key {
+        let belongs_to_key = |workload: Workload| match key {
             Key::Target(id) => workload.target.is_some_and(|name| *name.as_str() == *id.name),
             Key::ScaledObject(id) => workload.scaled_object.as_deref() == Some(&*id.name),
             Key::Workload(id) => workload.id == *id,
         };
+
         for &kind in &self.settings.kinds {
             let mut page = ListParams::default().limit(PAGE_SIZE);
             loop {
                 let list = self.reader.workloads(kind, key.namespace(), &page).await?;
                 let followed = |object| Workload::of(&object, &self.settings.prefix);
-                if list.items.into_iter().filter_map(followed).any(matches) {
+                if list.items.into_iter().filter_map(followed).any(belongs_to_key) {
                     return Ok(true);
                 }
                 match list.metadata.continue_.filter(|token| !token.is_empty()) {

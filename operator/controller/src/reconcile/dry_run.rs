@@ -11,26 +11,39 @@ use crate::{
 };
 
 impl Operator {
-    /// The result is stored for `target`, even if another member of its group asked for the dry run.
+    /// Starts a dry run. The result is stored for `target`, even if another member of its group
+    /// asked for it.
     pub(super) fn dry_run(self: &Arc<Self>, target: TargetId, intent: &Intent) {
         let Some(workload) = self.stores.workload(&target) else { return };
-        let (key, own_intent) = (Key::Target(target.clone()), intent.clone());
+        let key = Key::Target(target.clone());
+
         let own_key = key.clone();
+        let own_intent = intent.clone();
         let send = move |this: Arc<Self>, ticket| async move {
-            let (namespace, facts) = (&*target.namespace, Some(&workload.facts));
-            let place = Place { namespace, target: &target.name, workload: facts };
+            let place = Place {
+                namespace: &target.namespace,
+                target: &target.name,
+                workload: Some(&workload.facts),
+            };
             let answer = match this.forbidden_image(&own_intent) {
                 Some(cause) => Err(cause),
                 None => this.writer.dry_run(place, &own_intent).await,
             };
+
             let now = this.clock.now();
-            this.memory.with(&own_key, |state| match answer {
-                _ if !state.dry_runs.is_pending(ticket) => {}
-                Ok(()) => state.accept(own_intent, now),
-                Err(cause) => state.refuse(&own_intent, cause, now),
+            this.memory.with(&own_key, |state| {
+                // Another dry run may have replaced this one in the meantime.
+                if !state.dry_runs.is_pending(ticket) {
+                    return;
+                }
+                match answer {
+                    Ok(()) => state.accept(own_intent, now),
+                    Err(cause) => state.refuse(&own_intent, cause, now),
+                }
             });
             this.stores.wake_peers(&workload);
         };
+
         let request = Box::new(intent.clone());
         self.memory.of(&key, |state| state.dry_runs.cancel_others(&request));
         self.look_up(&key, |state| &mut state.dry_runs, request, send);

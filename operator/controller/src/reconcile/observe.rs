@@ -1,4 +1,4 @@
-//! Observe: all facts about one target, from the stores, the poller and the lookups.
+//! Collects all facts about one target from the stores, the pollers and the lookups.
 
 use std::mem::take;
 
@@ -24,6 +24,7 @@ use crate::{
 pub(crate) enum Observation {
     Workload {
         observed: Box<Observed>,
+        /// Whether the source has not given its first answer yet.
         is_source_pending: bool,
     },
     Pipeline(TargetName, Box<PipelineFacts>),
@@ -47,22 +48,30 @@ pub(super) fn record_of(target: &ReleaseTarget, prefix: &AnnotationPrefix) -> Ta
     TargetRecord {
         uid: target.metadata.uid.clone().unwrap_or_default(),
         status: target.status.clone().unwrap_or_default(),
-        sightings: target.metadata.annotations.as_ref().and_then(|all| all.get(&key)).cloned(),
+        sightings: target
+            .metadata
+            .annotations
+            .as_ref()
+            .and_then(|annotations| annotations.get(&key))
+            .cloned(),
     }
 }
 
 impl Operator {
+    /// Makes the few reads from the API server that a plan cannot do without.
     pub(super) async fn prefetch(&self, key: &Key, is_warming_up: bool) -> Prefetched {
         let outline = self.stores.outline(key);
         let mut prefetched =
             Prefetched { templates: self.take_templates(key), ..Prefetched::default() };
+
         if let Key::Workload(id) = key
             && !outline.former.is_empty()
         {
             prefetched.live_workload = self.read_workload(id).await;
         }
-        // A pipeline's target with only one Release does not need the namespace's release limit, because
-        // that Release is never deleted.
+
+        // A pipeline's target with only one Release does not need the namespace's release limit,
+        // because that Release is never deleted.
         let has_releases = outline.id.as_ref().is_some_and(|id| self.stores.release_count(id) > 1);
         match self.namespaces.cached(key.namespace()) {
             Some(cached) => prefetched.namespace = cached,
@@ -74,9 +83,12 @@ impl Operator {
         if is_warming_up {
             prefetched.namespace.release_limit = warmup::release_limit();
         }
-        let record = outline.record.as_ref().filter(|_| outline.workload.is_some());
-        let instance = record.and_then(|record| record.status.as_ref()?.instance.as_ref());
-        if let Some(other) = instance.filter(|other| **other != self.settings.instance)
+
+        let instance =
+            outline.record.as_ref().and_then(|record| record.status.as_ref()?.instance.as_ref());
+        if outline.workload.is_some()
+            && let Some(other) = instance
+            && *other != self.settings.instance
             && self.leases.state(other).await.is_held()
         {
             prefetched.held_lease = Some(other.clone());
@@ -84,7 +96,8 @@ impl Operator {
         prefetched
     }
 
-    /// Builds the input of the plan. The facts about other targets are moved out of `snapshot`, not copied.
+    /// Builds the input of the plan. The facts about other targets are moved out of `snapshot`, not
+    /// copied.
     pub(crate) fn observe(
         &self,
         key: &Key,
@@ -102,16 +115,17 @@ impl Operator {
             };
             return Observation::Workload { observed: Box::new(observed), is_source_pending };
         }
-        // A target that has a ReleaseTarget is not deployed by a pipeline. Either its workload was just
-        // deleted and the ReleaseTarget will follow, or it belongs to an operator with another annotation
-        // prefix.
-        match key.target().filter(|_| snapshot.record.is_none()).map(|id| id.name.parse()) {
-            Some(Ok(name)) => {
-                let facts = self.observe_pipeline(key, snapshot, prefetched);
-                Observation::Pipeline(name, Box::new(facts))
-            }
-            Some(Err(_)) | None => Observation::Nothing,
+
+        // A target that has a ReleaseTarget is not deployed by a pipeline. Either its workload was
+        // just deleted and the ReleaseTarget will follow, or it belongs to an operator with another
+        // annotation prefix.
+        if snapshot.record.is_some() {
+            return Observation::Nothing;
         }
+        let Some(name) = key.target().and_then(|id| id.name.parse().ok()) else {
+            return Observation::Nothing;
+        };
+        Observation::Pipeline(name, Box::new(self.observe_pipeline(key, snapshot, prefetched)))
     }
 
     fn observe_workload(
@@ -131,14 +145,18 @@ impl Operator {
         let scaler = self.scaler(key, workload);
         let automation = self.automation(key, snapshot, prefetched);
         let releases = snapshot.releases.clone();
-        let rollbacks = snapshot.rollbacks.iter().map(|one| (**one).clone()).collect();
+        let rollbacks = snapshot.rollbacks.iter().map(|rollback| (**rollback).clone()).collect();
+
         self.memory.of(key, |state| {
-            let watch = state.pods.as_ref().map(|(_, watch, _)| watch);
+            let watch = state.pods.as_ref().map(|pods| &pods.watch);
             Observed {
                 namespace: key.namespace().to_owned(),
                 workload: Fact::known(Some(workload.facts.clone()), now),
                 target: Fact::known(
-                    snapshot.record.as_deref().map(|one| record_of(one, &self.settings.prefix)),
+                    snapshot
+                        .record
+                        .as_deref()
+                        .map(|record| record_of(record, &self.settings.prefix)),
                     now,
                 ),
                 releases: Fact::known(releases, now),
@@ -170,9 +188,11 @@ impl Operator {
         let mut rolling = take(&mut snapshot.rolling_elsewhere);
         let starting = self.slots.starting().into_iter();
         rolling.extend(
-            starting
-                .filter(|one| Some(one) != snapshot.id.as_ref() && self.stores.is_followed(one)),
+            starting.filter(|other| {
+                Some(other) != snapshot.id.as_ref() && self.stores.is_followed(other)
+            }),
         );
+
         Neighbours {
             duplicate_of: snapshot.duplicate_of.clone(),
             scaled_object_of: snapshot.scaled_object_of.clone(),

@@ -19,13 +19,15 @@ impl Operator {
         prefetched: &Prefetched,
     ) -> PipelineFacts {
         let automation = self.automation(key, snapshot, prefetched);
-        let revisions = snapshot.releases.iter().flat_map(|one| &one.config().revisions);
-        let sources = revisions.filter_map(|one| one.source.as_deref());
+
+        let revisions = snapshot.releases.iter().flat_map(|release| &release.config().revisions);
+        let sources = revisions.filter_map(|revision| revision.source.as_deref());
         let github = self.allow.deployable(key.namespace(), sources);
+
         let all_ended = snapshot
             .rollbacks
             .iter()
-            .all(|one| one.status.as_ref().is_some_and(RollbackStatus::is_terminal));
+            .all(|rollback| rollback.status.as_ref().is_some_and(RollbackStatus::is_terminal));
         let [deployment, probe] = self.memory.of(key, |state| {
             state.driver.retain_answers(|call, _| match call {
                 DriverCall::Deploy => !all_ended,
@@ -33,10 +35,11 @@ impl Operator {
             });
             [DriverCall::Deploy, DriverCall::Probe].map(|call| state.driver.get(&call)?.clone())
         });
+
         PipelineFacts {
             namespace: key.namespace().to_owned(),
-            releases: snapshot.releases.iter().map(|one| (**one).clone()).collect(),
-            rollbacks: snapshot.rollbacks.iter().map(|one| (**one).clone()).collect(),
+            releases: snapshot.releases.iter().map(|release| (**release).clone()).collect(),
+            rollbacks: snapshot.rollbacks.iter().map(|rollback| (**rollback).clone()).collect(),
             automation,
             release_limit: prefetched.namespace.release_limit.clone(),
             drivers: Drivers { github, argocd: self.argocd.is_some(), probe },
@@ -51,6 +54,7 @@ impl Operator {
         if !is_configured || self.memory.of(key, |state| state.driver.is_busy()) {
             return;
         }
+
         let call = if request.is_probe() { DriverCall::Probe } else { DriverCall::Deploy };
         let namespace = key.namespace().to_owned();
         let read = move |this: Arc<Self>, _| async move {
@@ -59,11 +63,13 @@ impl Operator {
                 allowed.is_some_and(|repos| !repos.is_empty())
             };
             let answer = match &request.deployment {
-                Deployment::Github(one) => {
-                    this.lead.during(this.poller.forge().deploy(one, &request, may_deploy)).await
+                Deployment::Github(deployment) => {
+                    this.lead
+                        .during(this.poller.forge().deploy(deployment, &request, may_deploy))
+                        .await
                 }
-                Deployment::Argocd(one) => {
-                    this.lead.during(this.argocd.as_ref()?.deploy(one, &request)).await
+                Deployment::Argocd(deployment) => {
+                    this.lead.during(this.argocd.as_ref()?.deploy(deployment, &request)).await
                 }
             };
             Some((request, answer?, this.clock.now()))

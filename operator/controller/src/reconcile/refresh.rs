@@ -1,5 +1,8 @@
-//! No verdict, apply or migration comes from old news. A watch can be silent for a minute before
-//! that shows, so the facts behind such a step are read again first.
+//! Reads the facts behind a verdict, an apply or a migration again before that step is carried out.
+//!
+//! A watch can be broken for a minute before the operator notices. In that time the stores may show
+//! healthy pods that have crashed, or lack a Rollback that someone has just created. These steps
+//! cannot be undone, so they must not rest on such facts.
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,6 +21,7 @@ use belay_engine::{
 };
 
 use super::{
+    Planned,
     act::Outcome,
     observe::{Observation, Prefetched},
 };
@@ -32,22 +36,23 @@ const RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// What is read again before a step, besides the pods that the plan has seen.
 #[derive(Debug, PartialEq, Eq)]
-struct Evidence<'s> {
+struct RequiredReads<'s> {
     workload: bool,
     /// The Release that is about to run, which a person may have rejected or blocked.
     release: Option<&'s str>,
     rollbacks: bool,
 }
 
-impl<'s> Evidence<'s> {
+impl<'s> RequiredReads<'s> {
+    /// Returns `None` if the plan's step may rest on the stores.
     fn of(plan: &'s Plan, snapshot: &Snapshot) -> Option<Self> {
-        let verdict = Self { workload: true, release: None, rollbacks: false };
+        let for_verdict = Self { workload: true, release: None, rollbacks: false };
         match plan.step.as_ref()? {
             Step::ReleaseStatus { name, status, .. } => {
                 let stored = release_in(snapshot, name)?.status.as_ref()?;
-                is_verdict(stored, status).then_some(verdict)
+                is_verdict(stored, status).then_some(for_verdict)
             }
-            Step::RollbackStatus { status, .. } => status.is_terminal().then_some(verdict),
+            Step::RollbackStatus { status, .. } => status.is_terminal().then_some(for_verdict),
             // The apply's own precondition covers the workload.
             Step::Apply(intent) => {
                 Some(Self { workload: false, release: Some(&intent.release), rollbacks: true })
@@ -64,7 +69,8 @@ impl<'s> Evidence<'s> {
     }
 }
 
-/// A change of `Available` counts too, because a policy may roll back on it.
+/// Whether the planned status gives a new verdict. A change of `Available` counts too, because a
+/// policy may roll back on it.
 fn is_verdict(stored: &ReleaseStatus, planned: &ReleaseStatus) -> bool {
     let verdict = |status: &ReleaseStatus| status.activations.last()?.verdict.clone();
     let available =
@@ -77,6 +83,7 @@ fn release_in<'s>(snapshot: &'s Snapshot, name: &str) -> Option<&'s Arc<Release>
     snapshot.releases.iter().find(|release| history::name(release) == name)
 }
 
+/// Why the facts behind a step could not be confirmed.
 #[derive(Debug, thiserror::Error)]
 enum Unconfirmed {
     #[error(transparent)]
@@ -86,30 +93,36 @@ enum Unconfirmed {
 }
 
 impl Operator {
-    /// Plans, and plans once more if the evidence for the step was out of date. The second plan
-    /// needs no further reads, so pods that keep changing cannot put a verdict off.
-    pub(super) async fn decide_afresh(
+    /// Plans, and plans once more if the facts behind the step were out of date. The second plan
+    /// needs no further reads, so pods that keep changing cannot postpone a verdict.
+    pub(super) async fn plan_with_fresh_facts(
         self: &Arc<Self>,
         key: &Key,
         prefetched: &Prefetched,
-    ) -> Result<(Snapshot, Observation, Plan), Outcome> {
-        let first = self.decide(key, prefetched)?;
-        let (snapshot, Observation::Workload { observed, .. }, plan) = &first else {
+    ) -> Result<Planned, Outcome> {
+        let first = self.observe_and_plan(key, prefetched)?;
+        let Planned { snapshot, observation: Observation::Workload { observed, .. }, plan } =
+            &first
+        else {
             return Ok(first);
         };
-        let Some(evidence) = Evidence::of(plan, snapshot) else { return Ok(first) };
-        // Boxed, so that the many reconciles without such a step stay small.
-        let refreshed = Box::pin(self.refresh(key, snapshot, observed, &evidence)).await;
+        let Some(reads) = RequiredReads::of(plan, snapshot) else { return Ok(first) };
+
+        // The future is boxed, so that the many reconciles without such a step stay small.
+        let refreshed = Box::pin(self.refresh(key, snapshot, observed, &reads)).await;
         let was_stale = refreshed.map_err(|error| self.postpone(key, &error))?;
         if !was_stale {
             return Ok(first);
         }
-        let (snapshot, observation, plan) = self.decide(key, prefetched)?;
-        if Evidence::of(&plan, &snapshot).is_some_and(|needed| needed != evidence) {
+
+        let second = self.observe_and_plan(key, prefetched)?;
+        let second_reads = RequiredReads::of(&second.plan, &second.snapshot);
+        if second_reads.is_some_and(|needed| needed != reads) {
+            // The new step rests on facts that were not read again.
             self.queue.enqueue(key);
             return Err(Outcome::Nothing);
         }
-        Ok((snapshot, observation, plan))
+        Ok(second)
     }
 
     fn postpone(&self, key: &Key, error: &Unconfirmed) -> Outcome {
@@ -124,23 +137,23 @@ impl Operator {
         Outcome::Failed
     }
 
-    /// Reads the evidence into the caches. Returns whether the plan saw other facts.
+    /// Reads the facts into the caches. Returns whether the plan saw other facts.
     async fn refresh(
         &self,
         key: &Key,
         snapshot: &Snapshot,
         observed: &Observed,
-        evidence: &Evidence<'_>,
+        reads: &RequiredReads<'_>,
     ) -> Result<bool, Unconfirmed> {
         let Some(workload) = &snapshot.workload else { return Ok(false) };
         let mut was_stale = self.refresh_pods(key, workload, observed).await?;
-        if evidence.workload {
+        if reads.workload {
             was_stale |= self.refresh_workload(key, workload).await?;
         }
-        if let Some(release) = evidence.release.and_then(|name| release_in(snapshot, name)) {
+        if let Some(release) = reads.release.and_then(|name| release_in(snapshot, name)) {
             was_stale |= self.refresh_release(key.namespace(), release).await?;
         }
-        if evidence.rollbacks {
+        if reads.rollbacks {
             was_stale |= self.refresh_rollbacks(snapshot).await?;
         }
         Ok(was_stale)
@@ -154,14 +167,16 @@ impl Operator {
     ) -> Result<bool, WriteError> {
         let Some(seen) = observed.pods.value() else { return Ok(false) };
         let refresh = self.memory.of(key, |state| {
-            state.pods.as_ref().map(|(of, watch, _)| watch.refresh(&self.reader, of))
+            let pods = state.pods.as_ref()?;
+            Some(pods.watch.refresh(&self.reader, &pods.pods_of))
         });
         if let Some(refresh) = refresh {
             refresh.await?;
         }
+
         let live = self
             .memory
-            .of(key, |state| state.pods.as_ref().map(|(_, watch, _)| watch.facts(&workload.facts)));
+            .of(key, |state| state.pods.as_ref().map(|pods| pods.watch.facts(&workload.facts)));
         Ok(live.is_none_or(|live| live.value() != Some(seen)))
     }
 
@@ -169,9 +184,11 @@ impl Operator {
         let id = &seen.id;
         let live = self.reader.workload(id.kind, &id.namespace, &id.name).await?;
         let live = live.ok_or_else(|| Unconfirmed::Gone(id.clone()))?;
+
         if live.metadata.resource_version.as_ref() == Some(&seen.facts.resource_version) {
             return Ok(false);
         }
+
         // The watch may have reported a deletion in the meantime.
         let cached = self.stores.outline(key).workload;
         if cached.is_some_and(|cached| cached.facts.uid == seen.facts.uid) {
@@ -187,6 +204,7 @@ impl Operator {
         if live.as_ref().is_some_and(|live| live.metadata.resource_version == *version) {
             return Ok(false);
         }
+
         let cached = self.stores.release(namespace, name);
         if cached.is_some_and(|cached| cached.metadata.uid == seen.metadata.uid) {
             match live {
@@ -200,6 +218,7 @@ impl Operator {
     async fn refresh_rollbacks(&self, snapshot: &Snapshot) -> Result<bool, WriteError> {
         let Some(target) = &snapshot.id else { return Ok(false) };
         let live = self.reader.rollbacks(&target.namespace, &target.name).await?;
+
         let mut was_stale = false;
         for seen in &snapshot.rollbacks {
             if live.iter().all(|rollback| rollback.metadata.name != seen.metadata.name) {

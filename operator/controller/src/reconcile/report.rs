@@ -1,4 +1,4 @@
-//! Report: the ReleaseTarget's status, then events for what changed.
+//! Writes the ReleaseTarget's status, and then sends events for what has changed.
 
 use std::time::Duration;
 
@@ -23,12 +23,13 @@ use super::{
 };
 use crate::{key::Key, operator::Operator, stores::Snapshot};
 
-/// How long a status write waits for the source's first answer. When the operator starts, every source is
-/// briefly unknown, and reporting that would cost two writes for each target.
+/// How long a status write waits for the source's first answer. When the operator starts, every
+/// source is briefly unknown, and reporting that would cost two writes for each target.
 const PENDING_GRACE: Duration = Duration::from_secs(10);
 
 impl Operator {
-    /// `acted` is the outcome of the plan's step. Only a plan without a step writes the status.
+    /// Reports the result of a reconcile. `acted` is the outcome of the plan's step. Only a plan
+    /// without a step writes the status.
     pub(super) async fn report(
         &self,
         key: &Key,
@@ -38,23 +39,28 @@ impl Operator {
         acted: Outcome,
     ) -> Outcome {
         if let Observation::Pipeline(_, facts) = observation {
-            // There is no workload and no ReleaseTarget, so events go to the object that was written.
+            // There is no workload and no ReleaseTarget, so events go to the object that was
+            // written.
             let regarding = match &plan.step {
                 Some(Step::RollbackStatus { name, .. }) => reference(&facts.rollbacks, name),
                 Some(Step::ReleaseStatus { name, .. }) => reference(&facts.releases, name),
                 _ => None,
             };
-            if let (Outcome::Written, Some(regarding)) = (acted, regarding) {
-                log(&plan.notices);
+            if acted == Outcome::Written
+                && let Some(regarding) = regarding
+            {
+                log_events(&plan.notices);
                 self.events.queue(regarding, plan.notices);
             }
             return acted;
         }
+
         let place = place(key, snapshot);
         self.record_limitation(key, place.workload);
         let record = snapshot.record.as_deref();
         let stored = record.and_then(|record| record.status.as_ref());
         let is_in_grace = self.is_in_grace(key, observation);
+
         match (&plan.step, &plan.status) {
             (Some(step), _) if acted == Outcome::Written => {
                 if matches!(step, Step::Apply(_)) {
@@ -62,6 +68,7 @@ impl Operator {
                 }
                 self.record_events(key, place.workload, plan.notices);
             }
+            // The status can wait for the source's first answer.
             (None, Some(new))
                 if is_in_grace && stored.is_some_and(|old| !cannot_wait(old, new)) => {}
             (None, Some(status)) => {
@@ -78,15 +85,18 @@ impl Operator {
         acted
     }
 
-    /// Whether the target is still within `PENDING_GRACE` of waiting for its source's first answer. If so,
-    /// queues the key for the end of that time.
+    /// Whether the target is still within `PENDING_GRACE` of waiting for its source's first answer.
+    /// If so, queues the key for the end of that time.
     fn is_in_grace(&self, key: &Key, observation: &Observation) -> bool {
         let is_pending =
             matches!(observation, Observation::Workload { is_source_pending: true, .. });
         let since = self.memory.of(key, |state| {
-            let since = &mut state.source_pending_since;
-            *since = is_pending.then(|| since.unwrap_or_else(Instant::now));
-            *since
+            if is_pending {
+                Some(*state.source_pending_since.get_or_insert_with(Instant::now))
+            } else {
+                state.source_pending_since = None;
+                None
+            }
         });
         let Some(left) = since.and_then(|since| PENDING_GRACE.checked_sub(since.elapsed())) else {
             return false;
@@ -98,10 +108,12 @@ impl Operator {
     /// Reports once that the pods are polled because they cannot be watched.
     fn record_limitation(&self, key: &Key, workload: Option<&WorkloadFacts>) {
         let limitation = self.memory.of(key, |state| {
-            let limitation = state.pods.as_ref().and_then(|(_, watch, _)| watch.limitation());
-            let is_new = limitation.is_some() && !state.limitation_recorded;
-            state.limitation_recorded |= is_new;
-            limitation.filter(|_| is_new)
+            let limitation = state.pods.as_ref()?.watch.limitation()?;
+            if state.limitation_recorded {
+                return None;
+            }
+            state.limitation_recorded = true;
+            Some(limitation)
         });
         if let (Some(message), Some(workload)) = (limitation, workload) {
             let notice = Notice::of(EventReason::PodsNotWatched, message);
@@ -120,11 +132,10 @@ impl Operator {
         messages: &Messages,
     ) -> Outcome {
         let old = record.and_then(|record| record.status.as_ref());
-        let is_foreign = || {
-            let owner = old.and_then(|old| old.workload.as_ref());
-            owner.is_some_and(|owner| Some(&owner.uid) != place.workload.map(|one| &one.uid))
-        };
-        if old == Some(status) && !is_foreign() {
+        let owner = old.and_then(|old| old.workload.as_ref());
+        let own_uid = place.workload.map(|workload| &workload.uid);
+        let has_other_owner = owner.is_some_and(|owner| Some(&owner.uid) != own_uid);
+        if old == Some(status) && !has_other_owner {
             self.memory.of(key, |state| {
                 state.succeeded();
                 state.recorded = notices;
@@ -140,6 +151,7 @@ impl Operator {
             self.record_events(key, place.workload, transitions(None, status));
             return Outcome::Nothing;
         }
+
         match self.writer.write_target(place, record, status).await {
             Ok(written) => {
                 self.metrics.wrote("target", "ok");
@@ -166,24 +178,27 @@ impl Operator {
     ) {
         let new_events = self.memory.of(key, |state| state.new_events(notices));
         self.count_events(&new_events);
-        log(&new_events);
+        log_events(&new_events);
         let Some(workload) = workload else { return };
         self.events.queue(regarding(key.namespace(), workload), new_events);
     }
 }
 
-fn log(notices: &[Notice]) {
+fn log_events(notices: &[Notice]) {
     for notice in notices {
         tracing::info!(reason = notice.reason, note = notice.message, "event");
     }
 }
 
-fn reference<K: Resource<DynamicType = ()>>(all: &[K], name: &str) -> Option<ObjectReference> {
-    all.iter().find(|one| one.meta().name.as_deref() == Some(name)).map(|one| one.object_ref(&()))
+fn reference<K: Resource<DynamicType = ()>>(objects: &[K], name: &str) -> Option<ObjectReference> {
+    objects
+        .iter()
+        .find(|object| object.meta().name.as_deref() == Some(name))
+        .map(|object| object.object_ref(&()))
 }
 
-/// Whether the status must be written without waiting for the source: it has a new stall, another operator
-/// instance or another running version.
+/// Whether the status must be written without waiting for the source: it has a new stall, another
+/// operator instance or another running version.
 fn cannot_wait(old: &TargetStatus, new: &TargetStatus) -> bool {
     let stall = |status: &TargetStatus| Some(find(&status.conditions, "Stalled")?.reason.clone());
     let is_newly_stalled = stall(new).is_some_and(|reason| Some(reason) != stall(old));

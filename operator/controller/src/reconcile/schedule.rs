@@ -14,7 +14,7 @@ use crate::{
     images::{self, ImageCheck},
     key::{Key, TargetId},
     lookups::Lookups,
-    memory::wait_until,
+    memory::{WatchedPods, wait_until},
     operator::Operator,
     stores::Snapshot,
 };
@@ -38,6 +38,7 @@ impl Operator {
             self.queue.enqueue_after(key, LEASE_CHECK_INTERVAL);
         }
         self.watch_pods(key, snapshot, plan.pods);
+
         for lookup in &plan.lookups {
             match lookup {
                 Lookup::Image(image) => self.look_up_image(key, snapshot, image),
@@ -55,12 +56,14 @@ impl Operator {
                 Lookup::Deployment(request) => self.call_driver(key, (**request).clone()),
             }
         }
+
         if let Some(wake) = plan.wake {
             self.queue.enqueue_after(key, wait_until(self.clock.now(), wake).max(MIN_REQUEUE));
         }
     }
 
-    /// Updates the key's memory for its current workload, and tells the pollers which source to read for it.
+    /// Updates the key's memory for its current workload, and tells the pollers which source to
+    /// read for it.
     pub(super) fn follow(
         self: &Arc<Self>,
         key: &Key,
@@ -68,6 +71,7 @@ impl Operator {
         request: &SourceRequest,
     ) {
         self.memory.of(key, |state| state.set_workload(snapshot.workload.as_deref()));
+
         let Some(target) = key.target() else { return };
         let (followed, tags) = match request {
             SourceRequest::Releases(query, _) => (Some(query.clone()), None),
@@ -77,32 +81,45 @@ impl Operator {
         if let Some(poll) = self.tags.follow(target, tags) {
             self.spawn(poll);
         }
-        let is_new = self.memory.of(key, |state| {
-            let is_new = state.followed != followed;
+
+        let has_changed = self.memory.of(key, |state| {
+            let has_changed = state.followed != followed;
             state.followed.clone_from(&followed);
-            is_new
+            has_changed
         });
+        if !has_changed {
+            return;
+        }
         match followed {
-            Some(followed) if is_new => self.poller.follow(&target.to_string(), followed),
-            None if is_new => self.poller.unfollow(&target.to_string()),
-            Some(_) | None => {}
+            Some(followed) => self.poller.follow(&target.to_string(), followed),
+            None => self.poller.unfollow(&target.to_string()),
         }
     }
 
     /// Opens or closes the watch of the workload's pods.
     fn watch_pods(&self, key: &Key, snapshot: &Snapshot, wanted: bool) {
-        let pods = snapshot.workload.as_ref().and_then(|workload| workload.pods.as_ref());
-        let Some(pods) = pods.filter(|_| wanted) else {
-            self.memory.with(key, |state| state.pods = None);
-            return;
-        };
-        self.memory.of(key, |state| {
-            if state.pods.as_ref().is_none_or(|(watched, ..)| watched != pods) {
-                let (queue, own_key) = (self.queue.clone(), key.clone());
-                let enqueue = move || queue.enqueue(&own_key);
-                let watch = PodWatch::open(&self.client, self.clock.clock(), pods, enqueue);
-                state.pods = Some((pods.clone(), watch, self.clock.steady()));
+        let pods_of = snapshot.workload.as_ref().and_then(|workload| workload.pods.as_ref());
+        let pods_of = match pods_of {
+            Some(pods_of) if wanted => pods_of,
+            _ => {
+                self.memory.with(key, |state| state.pods = None);
+                return;
             }
+        };
+
+        self.memory.of(key, |state| {
+            if state.pods.as_ref().is_some_and(|watched| watched.pods_of == *pods_of) {
+                return;
+            }
+            let queue = self.queue.clone();
+            let own_key = key.clone();
+            let enqueue = move || queue.enqueue(&own_key);
+            let watch = PodWatch::open(&self.client, self.clock.clock(), pods_of, enqueue);
+            state.pods = Some(WatchedPods {
+                pods_of: pods_of.clone(),
+                watch,
+                _jump_guard: self.clock.steady(),
+            });
         });
     }
 
@@ -111,8 +128,9 @@ impl Operator {
         check.platforms = self.stores.platforms(&check.workload.placement);
         check.with_date = key.target().is_some_and(|target| self.tags.is_followed_by(target));
         self.memory.of(key, |state| self.drop_old_answers(&mut state.images, image));
+
         let read = move |this: Arc<Self>, _| async move {
-            let answer = this.images.ask(&check, &this.clock).await;
+            let answer = this.images.check(&check, &this.clock).await;
             this.metrics.registry_asked(images::category(&answer));
             answer
         };
@@ -122,10 +140,11 @@ impl Operator {
     fn look_up_head(self: &Arc<Self>, key: &Key, snapshot: &Snapshot, image: &str) {
         let Some(check) = image_check(snapshot, image) else { return };
         self.memory.of(key, |state| self.drop_old_answers(&mut state.heads, image));
+
         let read = move |this: Arc<Self>, _| async move {
             let _turn = this.images.lock_for(&check.image).lock_owned().await;
-            // Boxed, so that the many tasks that wait for their turn stay small.
-            let answer = Box::pin(this.images.ask(&check, &this.clock)).await;
+            // The future is boxed, so that the many tasks that wait for their turn stay small.
+            let answer = Box::pin(this.images.check(&check, &this.clock)).await;
             this.metrics.registry_asked(images::category(&answer));
             answer
         };
@@ -134,8 +153,8 @@ impl Operator {
 
     fn drop_old_answers(&self, lookups: &mut Lookups<String, Fact<ImageAnswer>>, renewed: &str) {
         let now = self.clock.now();
-        lookups.retain_answers(|of, answer| {
-            of == renewed || now.duration_since(answer.read()) < IMAGE_ANSWER_TTL
+        lookups.retain_answers(|image, answer| {
+            image == renewed || now.duration_since(answer.read()) < IMAGE_ANSWER_TTL
         });
     }
 }
@@ -143,13 +162,14 @@ impl Operator {
 /// Builds a check without platforms, which needs only a HEAD request.
 pub(super) fn image_check(snapshot: &Snapshot, image: &str) -> Option<ImageCheck> {
     let workload = snapshot.workload.clone()?;
-    // An admission webhook may have rewritten Belay's images to another registry. The registry that Belay
-    // wrote must stay allowed.
+    // An admission webhook may have rewritten Belay's images to another registry. The registry that
+    // Belay wrote must stay allowed.
     let is_live = |stored: &String| {
         workload.facts.containers.iter().any(|container| container.live.image == *stored)
     };
+
     let statuses = snapshot.releases.iter().filter_map(|release| release.status.as_ref());
-    let asked_before = statuses
+    let applied_images = statuses
         .flat_map(|status| &status.images)
         .filter(|image| image.stored.as_ref().is_some_and(is_live))
         .map(|image| image.asked.clone())
@@ -157,7 +177,7 @@ pub(super) fn image_check(snapshot: &Snapshot, image: &str) -> Option<ImageCheck
     Some(ImageCheck {
         workload,
         image: image.to_owned(),
-        asked_before,
+        applied_images,
         platforms: BTreeSet::new(),
         with_date: false,
     })

@@ -5,26 +5,27 @@ use belay_api::{
     target::{EventReason, StalledReason, TargetStatus},
 };
 use belay_engine::plan::Notice;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
+/// Returns the event for a change of the condition `Stalled`, if it has changed.
 pub(super) fn transitions(old: Option<&TargetStatus>, new: &TargetStatus) -> Vec<Notice> {
-    let stalled = |status: &TargetStatus| {
-        find(&status.conditions, "Stalled")
-            .filter(|condition| condition.status == "True")
-            .map(|condition| (condition.reason.clone(), condition.message.clone()))
-    };
-    let (before, after) = (old.and_then(stalled), stalled(new));
-    match (before, after) {
-        (Some((old, _)), Some((new, _))) if old == new => Vec::new(),
-        (_, Some((reason, message))) => {
-            let reason = reason.parse::<StalledReason>();
-            reason.map(|reason| Notice::stalled(reason, message)).into_iter().collect()
-        }
-        (Some((old, _)), None) => {
-            let message = format!("not stalled any more (was {old})");
+    match (old.and_then(stall), stall(new)) {
+        (Some(before), Some(after)) if before.reason == after.reason => Vec::new(),
+        (_, Some(after)) => match after.reason.parse::<StalledReason>() {
+            Ok(reason) => vec![Notice::stalled(reason, after.message.clone())],
+            Err(_) => Vec::new(),
+        },
+        (Some(before), None) => {
+            let message = format!("not stalled any more (was {})", before.reason);
             vec![Notice::of(EventReason::Resumed, message)]
         }
         (None, None) => Vec::new(),
     }
+}
+
+/// Returns the condition `Stalled`, if it is true.
+fn stall(status: &TargetStatus) -> Option<&Condition> {
+    find(&status.conditions, "Stalled").filter(|condition| condition.status == "True")
 }
 
 #[cfg(test)]
@@ -54,13 +55,13 @@ mod tests {
     #[case::over(Some(("True", "Broken")), Some(("False", "None")), Some((false, "Resumed")))]
     #[case::gone(Some(("True", "Broken")), None, Some((false, "Resumed")))]
     #[case::never(Some(("False", "None")), None, None)]
-    fn an_event_tells_of_each_transition(
+    fn each_change_of_a_stall_gives_one_event(
         #[case] old: Option<(&str, &str)>,
         #[case] new: Option<(&str, &str)>,
         #[case] expected: Option<(bool, &str)>,
     ) {
         let notices = transitions(Some(&status(old)), &status(new));
-        let recorded = notices.first().map(|one| (one.is_warning, one.reason.as_str()));
+        let recorded = notices.first().map(|notice| (notice.is_warning, notice.reason.as_str()));
         assert_eq!(recorded, expected);
     }
 }

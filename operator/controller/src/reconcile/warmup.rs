@@ -1,8 +1,9 @@
 //! Lets targets act while the first list of all Releases is still running.
 //!
-//! That list takes half a minute for 30,000 Releases. Until it ends, a target that is urgent or has an
-//! update lists its own Releases before each series of steps, and all other keys wait. What such a target
-//! needs to know about other targets is estimated from their ReleaseTargets, and no Release is deleted.
+//! That list takes half a minute for 30,000 Releases. Until it ends, a target that is urgent or has
+//! an update lists its own Releases before each series of steps, and all other keys wait. What such
+//! a target needs to know about other targets is estimated from their ReleaseTargets, and no
+//! Release is deleted.
 
 use std::{
     sync::{Arc, PoisonError},
@@ -27,53 +28,66 @@ use crate::{
 const TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
+/// Why the Releases of a target could not be listed. The message includes the cause.
+#[derive(Debug, thiserror::Error)]
+enum ListError {
+    #[error(transparent)]
+    Timeout(#[from] tokio::time::error::Elapsed),
+    #[error("{}", error_chain(.0))]
+    Request(#[from] kube::Error),
+}
+
 impl Operator {
-    /// Lists the Releases of a target that cannot wait, and of its group. Returns whether the key can be
-    /// reconciled now.
+    /// Lists the Releases of a target that cannot wait, and of its group. Returns whether the key
+    /// can be reconciled now.
     pub(super) async fn warm_up(self: &Arc<Self>, key: &Key) -> bool {
         let Some(target) = key.target() else { return false };
         if self.stores.priority(key) == Priority::Routine && !self.starts_early(key) {
             return false;
         }
-        // The response to the previous step has already updated the store. Listing again before each step
-        // would take seconds while the API server is busy, and a rollback has six steps.
-        if self.memory.with(key, |state| std::mem::take(&mut state.continues_warm_up)) == Some(true)
-        {
+
+        // The response to the previous step has already updated the store. Listing again before
+        // each step would take seconds while the API server is busy, and a rollback has six steps.
+        let continues = self.memory.with(key, |state| std::mem::take(&mut state.continues_warm_up));
+        if continues == Some(true) {
             return true;
         }
+
         let group = self.stores.with_peers(target);
         let lists = group.iter().map(|member| self.list_releases(member));
         let Err(error) = futures::future::try_join_all(lists).await else { return true };
-        tracing::warn!(error, "list the Releases of {key}; it is tried again");
+        tracing::warn!(error = error.to_string(), "list the Releases of {key}; it is tried again");
         self.queue.enqueue_after(key, RETRY_DELAY);
         false
     }
 
-    /// Whether the target has an update and may start it before all Releases are listed. Only as many
-    /// targets as may roll out at once do so, because more would only slow the list down.
+    /// Whether the target has an update and may start it before all Releases are listed. Only as
+    /// many targets as may roll out at once do so, because more would only slow the list down.
     fn starts_early(self: &Arc<Self>, key: &Key) -> bool {
         let mut early = self.early_starts.lock().unwrap_or_else(PoisonError::into_inner);
-        let has_room =
-            u32::try_from(early.len()).is_ok_and(|all| all < self.settings.max_concurrent_rollouts);
+        let has_room = u32::try_from(early.len())
+            .is_ok_and(|count| count < self.settings.max_concurrent_rollouts);
         if has_room && !early.contains(key) && self.has_update(key) {
             early.insert(key.clone());
         }
         early.contains(key)
     }
 
-    /// Whether the source probably has an update for the target. This also starts polling the source, and
-    /// the answer queues the key again.
+    /// Whether the source probably has an update for the target. This also starts polling the
+    /// source, and the answer queues the key again.
     fn has_update(self: &Arc<Self>, key: &Key) -> bool {
         let outline = self.stores.outline(key);
         let stored = outline.record.as_ref().and_then(|record| record.status.as_ref());
         let (Some(workload), Some(stored)) = (&outline.workload, stored) else { return false };
-        let mut request = self.request(key, &outline);
+
+        let mut request = self.source_request(key, &outline);
         if let SourceRequest::Releases(query, _) = &mut request {
-            // Without the target's Releases, these parts of the query are guesses, and each costs a request
-            // to GitHub.
+            // Without the target's Releases, these parts of the query are guesses, and each costs a
+            // request to GitHub.
             query.wants.tags.clear();
             query.wants.recent = false;
         }
+
         self.follow(key, &outline, &request);
         match self.source_answer(&request).as_ref().and_then(Fact::value) {
             Some(SourceAnswer::Found { releases, .. }) => {
@@ -83,20 +97,19 @@ impl Operator {
         }
     }
 
-    async fn list_releases(&self, target: &TargetId) -> Result<(), String> {
+    async fn list_releases(&self, target: &TargetId) -> Result<(), ListError> {
         let api: Api<WatchedRelease> = Api::namespaced(self.client.clone(), &target.namespace);
         // Without a page size the API server answers from its cache, and still consistently.
-        let own = ListParams::default().fields(&format!("config.targetName={}", target.name));
+        let by_target = ListParams::default().fields(&format!("config.targetName={}", target.name));
         let known = self.stores.releases_of(target);
-        let list = tokio::time::timeout(TIMEOUT, api.list(&own)).await;
-        let list = list.map_err(|error| error.to_string())?.map_err(|error| error_chain(&error))?;
+        let list = tokio::time::timeout(TIMEOUT, api.list(&by_target)).await??;
         self.stores.replace_releases(&known, list.items);
         Ok(())
     }
 }
 
-/// A limit that keeps every Release. If one were deleted now, the list that is still running could put it
-/// back into the store.
+/// A limit that keeps every Release. If one were deleted now, the list that is still running could
+/// put it back into the store.
 pub(super) fn release_limit() -> ReleaseLimit {
     ReleaseLimit::Unknown { why: "the Releases are still being listed".to_owned() }
 }

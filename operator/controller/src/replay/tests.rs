@@ -42,6 +42,7 @@ fn file() -> DebugFile {
         is_anonymous: true,
         is_low: false,
     };
+
     let observed = Observed {
         namespace: "shop".to_owned(),
         workload: Fact::known(Some(WorkloadFacts::of(&deployment, "belay.dev/release")), now),
@@ -61,6 +62,7 @@ fn file() -> DebugFile {
         limitations: Limitations::default(),
         automation: Automation::default(),
     };
+
     // The first plan only writes a status.
     let settings = Settings::default();
     let status = *plan(&observed, &settings, now).status.unwrap();
@@ -70,7 +72,7 @@ fn file() -> DebugFile {
     DebugFile::of(Observed { target, ..observed }, settings, later)
 }
 
-fn written(change: impl FnOnce(&mut Value)) -> String {
+fn file_text(change: impl FnOnce(&mut Value)) -> String {
     let mut file = serde_json::to_value(file()).unwrap();
     change(&mut file);
     file.to_string()
@@ -88,21 +90,21 @@ fn the_example_has_a_step() {
     Agreement::NothingRecorded)]
 #[case::null(|file: &mut Value| file["plan"] = Value::Null, Agreement::NothingRecorded)]
 #[case::another_plan(|file: &mut Value| file["plan"]["step"] = Value::Null, Agreement::Different)]
-#[case::another_world(|file: &mut Value| {
+#[case::other_facts(|file: &mut Value| {
     file["observed"]["workload"]["known"]["value"]["annotations"] = json!({});
 }, Agreement::Different)]
-#[case::more_than_we_know(|file: &mut Value| file["comment"] = json!("seen on Monday"),
+#[case::unknown_field(|file: &mut Value| file["comment"] = json!("seen on Monday"),
     Agreement::Same)]
 fn a_file_is_compared_with_what_it_recorded(
     #[case] change: fn(&mut Value),
     #[case] expected: Agreement,
 ) {
-    let replayed = replay(&written(change)).unwrap();
+    let replayed = replay(&file_text(change)).unwrap();
     assert_eq!(replayed.agreement, expected);
 }
 
 #[test]
-fn what_is_computed_is_what_the_engine_decides() {
+fn a_replay_computes_the_engines_plan() {
     let file = file();
     let text = serde_json::to_string(&file).unwrap();
     let expected = serde_json::to_value(plan(&file.observed, &file.settings, file.now)).unwrap();
@@ -114,7 +116,7 @@ fn what_is_computed_is_what_the_engine_decides() {
 #[case("{}")]
 #[case("not found\n")]
 #[case(r#"{"observed":null,"settings":{},"now":"2026-03-01T12:00:00Z"}"#)]
-fn what_is_no_debug_file_is_an_error(#[case] text: &str) {
+fn an_invalid_debug_file_is_an_error(#[case] text: &str) {
     let error = replay(text).unwrap_err();
     assert!(matches!(error, ReplayError::Read(_)), "{error:?}");
 }

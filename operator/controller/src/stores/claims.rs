@@ -19,20 +19,22 @@ use crate::key::{NamespacedName, TargetId};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum ClaimOwner {
     Target(TargetId),
-    /// The claim has no readable target, so the workload that names this ScaledObject is responsible for it.
+    /// The claim has no readable target, so the workload that names this ScaledObject is
+    /// responsible for it.
     ScaledObject(NamespacedName),
 }
 
 /// What a watch event changed.
 #[derive(Debug, Default)]
-pub(super) struct Changed {
+pub(super) struct ClaimChange {
     /// The owners of the claim before and after the event.
-    pub(super) claims: Vec<ClaimOwner>,
+    pub(super) owners: Vec<ClaimOwner>,
     /// Whether the fingerprint changed.
-    pub(super) matters: bool,
+    pub(super) affects_rollout: bool,
 }
 
-struct Seen {
+/// What is kept of every ScaledObject.
+struct KnownObject {
     uid: Option<String>,
     version: Option<String>,
     fingerprint: u64,
@@ -42,79 +44,88 @@ struct Seen {
 
 #[derive(Default)]
 pub(super) struct Claims {
-    seen: HashMap<NamespacedName, Seen>,
-    all: HashMap<NamespacedName, Arc<ClaimFacts>>,
+    objects: HashMap<NamespacedName, KnownObject>,
+    by_object: HashMap<NamespacedName, Arc<ClaimFacts>>,
     by_target: MultiMap<TargetId, NamespacedName>,
 }
 
 impl Claims {
+    /// Stores a ScaledObject, unless this version or a newer one is known.
     pub(super) fn put(
         &mut self,
         id: NamespacedName,
         object: &ScaledObject,
         keys: &PauseKeys,
-    ) -> Changed {
+    ) -> ClaimChange {
         let metadata = &object.metadata;
-        let before = self.seen.get(&id);
-        let is_same = before.is_some_and(|before| before.uid == metadata.uid);
+        let before = self.objects.get(&id);
+        let is_same_object = before.is_some_and(|before| before.uid == metadata.uid);
         let known = before.and_then(|before| before.version.as_deref());
-        if is_same && !replaces(known, metadata.resource_version.as_deref()) {
-            return Changed::default();
+        if is_same_object && !replaces(known, metadata.resource_version.as_deref()) {
+            return ClaimChange::default();
         }
+
         let fingerprint = fingerprint(object, keys);
-        let matters = before.is_none_or(|before| before.fingerprint != fingerprint);
-        let (uid, version) = (metadata.uid.clone(), metadata.resource_version.clone());
+        let affects_rollout = before.is_none_or(|before| before.fingerprint != fingerprint);
         let since = match before {
-            Some(before) if !matters => before.since,
+            Some(before) if !affects_rollout => before.since,
             _ => Instant::now(),
         };
-        self.seen.insert(id.clone(), Seen { uid, version, fingerprint, since });
-        let mut claims: Vec<ClaimOwner> = self.take(&id).into_iter().collect();
+        let known = KnownObject {
+            uid: metadata.uid.clone(),
+            version: metadata.resource_version.clone(),
+            fingerprint,
+            since,
+        };
+        self.objects.insert(id.clone(), known);
+
+        let mut owners: Vec<ClaimOwner> = self.take(&id).into_iter().collect();
         if let Some(claim) = keys.claim(metadata) {
             let owner = owner(&id, &claim);
             if let ClaimOwner::Target(target) = &owner {
                 self.by_target.insert(target.clone(), id.clone());
             }
-            claims.push(owner);
-            self.all.insert(id, Arc::new(claim));
+            owners.push(owner);
+            self.by_object.insert(id, Arc::new(claim));
         }
-        Changed { claims, matters }
+        ClaimChange { owners, affects_rollout }
     }
 
-    pub(super) fn remove(&mut self, id: &NamespacedName) -> Changed {
-        let matters = self.seen.remove(id).is_some();
-        Changed { claims: self.take(id).into_iter().collect(), matters }
+    pub(super) fn remove(&mut self, id: &NamespacedName) -> ClaimChange {
+        let affects_rollout = self.objects.remove(id).is_some();
+        ClaimChange { owners: self.take(id).into_iter().collect(), affects_rollout }
     }
 
+    /// Removes the claim on a ScaledObject, and returns who was responsible for it.
     fn take(&mut self, id: &NamespacedName) -> Option<ClaimOwner> {
-        let owner = owner(id, &*self.all.remove(id)?);
+        let owner = owner(id, &*self.by_object.remove(id)?);
         if let ClaimOwner::Target(target) = &owner {
             self.by_target.remove(target, id);
         }
         Some(owner)
     }
 
-    /// Sorted by the name of the ScaledObject.
+    /// Returns the claims of a target, sorted by the name of the ScaledObject.
     pub(super) fn of(&self, target: &TargetId) -> impl Iterator<Item = &Arc<ClaimFacts>> {
-        self.by_target.get(target).filter_map(|id| self.all.get(id))
+        self.by_target.get(target).filter_map(|id| self.by_object.get(id))
     }
 
     /// The claim on a ScaledObject, if it names no target.
     pub(super) fn without_target(&self, id: &NamespacedName) -> Option<&Arc<ClaimFacts>> {
-        self.all.get(id).filter(|claim| claim.claim.is_none())
+        self.by_object.get(id).filter(|claim| claim.claim.is_none())
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = (ClaimOwner, &Arc<ClaimFacts>)> {
-        self.all.iter().map(|(id, claim)| (owner(id, claim), claim))
+        self.by_object.iter().map(|(id, claim)| (owner(id, claim), claim))
     }
 
     /// When the fingerprint of a ScaledObject last changed.
     pub(super) fn changed(&self, id: &NamespacedName) -> Option<Instant> {
-        self.seen.get(id).map(|seen| seen.since)
+        self.objects.get(id).map(|object| object.since)
     }
 
     pub(super) fn names(&self) -> Vec<NamespacedName> {
-        self.seen.keys().cloned().collect()
+        self.objects.keys().cloned().collect()
     }
 }
 
@@ -125,8 +136,8 @@ fn owner(id: &NamespacedName, claim: &ClaimFacts) -> ClaimOwner {
     }
 }
 
-/// Hashes what a rollout depends on: the object's identity, spec and pauses. The status is left out,
-/// because KEDA writes it at every poll.
+/// Hashes what a rollout depends on: the object's identity, spec and pauses. The status is left
+/// out, because KEDA writes it at every poll.
 fn fingerprint(object: &ScaledObject, keys: &PauseKeys) -> u64 {
     let metadata = &object.metadata;
     let mut hasher = DefaultHasher::new();

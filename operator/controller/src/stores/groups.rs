@@ -1,4 +1,5 @@
-//! Caches each group in the form that the engine reads, and queues its members when the group changes.
+//! Caches each group in the form that the engine reads, and queues its members when the group
+//! changes.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -7,17 +8,17 @@ use belay_engine::{
     settings::Settings,
 };
 
-use super::{Inner, Snapshot, Stores, workloads::Workload};
+use super::{Contents, Snapshot, Stores, workloads::Workload};
 use crate::key::{NamespacedName, TargetId, WorkloadId};
 
-/// How many members stay in the cache. The limit is low because each holds unpacked Releases, and only
-/// groups that are updating are read often.
+/// How many members stay in the cache. The limit is low because each holds unpacked Releases, and
+/// only groups that are updating are read often.
 const CACHED_MEMBERS: usize = 2 * (Group::MAX_MEMBERS + 1);
-/// After a change, the other members are queued with this delay times their number. In a large group, one
-/// reconcile then handles many changes.
+/// After a change, the other members are queued with this delay times their number. In a large
+/// group, one reconcile then handles many changes.
 const DELAY_PER_MEMBER: Duration = Duration::from_millis(10);
-/// Like `DELAY_PER_MEMBER`, for a change that affects only the names and messages in the other members'
-/// statuses.
+/// Like `DELAY_PER_MEMBER`, for a change that affects only the names and messages in the other
+/// members' statuses.
 const WORDING_DELAY_PER_MEMBER: Duration = Duration::from_millis(200);
 
 #[derive(Default)]
@@ -30,29 +31,35 @@ pub(super) struct Groups {
     announced: HashMap<NamespacedName, Fingerprint>,
 }
 
-impl Inner {
-    /// The members of the workload's group. It stops at one more than the limit, which is enough for the
-    /// engine to see that the group is too large.
-    pub(super) fn members<'a>(&'a self, of: &'a Workload) -> impl Iterator<Item = &'a Workload> {
-        let members = self.workloads.group_of(of).filter(|one| !one.facts.deleting);
+impl Contents {
+    /// The members of the workload's group. It stops at one more than the limit, which is enough
+    /// for the engine to see that the group is too large.
+    pub(super) fn members<'a>(
+        &'a self,
+        workload: &'a Workload,
+    ) -> impl Iterator<Item = &'a Workload> {
+        let members = self.workloads.group_of(workload).filter(|member| !member.facts.deleting);
         members.take(Group::MAX_MEMBERS + 1)
     }
 
-    /// Only the members whose objects have changed are read again.
+    /// Returns the workload's group. Only the members whose objects have changed are read again.
     pub(super) fn group(&mut self, workload: &Workload) -> Arc<Group> {
         let Some(id) = workload.group_id() else { return Arc::default() };
         if let Some(group) = self.groups.by_name.get(&id) {
             return group.clone();
         }
+
         let mut cache = std::mem::take(&mut self.groups);
         if cache.members.len() > CACHED_MEMBERS {
             cache.members.clear();
             cache.by_name.clear();
         }
-        let member = |one: &Workload| {
-            cache.members.entry(one.id.clone()).or_insert_with(|| self.peer(one).into()).clone()
+
+        let peer_of = |member: &Workload| {
+            let entry = cache.members.entry(member.id.clone());
+            entry.or_insert_with(|| self.peer(member).into()).clone()
         };
-        let group = Arc::new(Group::new(self.members(workload).map(member).collect()));
+        let group = Arc::new(Group::new(self.members(workload).map(peer_of).collect()));
         cache.by_name.insert(id, group.clone());
         self.groups = cache;
         group
@@ -78,12 +85,13 @@ impl Inner {
 
     /// A target and the other members of its group.
     pub(super) fn with_peers(&self, target: &TargetId) -> Vec<TargetId> {
-        let group = self.workloads.owner(target).and_then(|one| one.group_id());
+        let group = self.workloads.owner(target).and_then(|owner| owner.group_id());
         let members = group.and_then(|id| self.groups.targets.get(&id)).into_iter().flatten();
         [target].into_iter().chain(members.filter(|other| *other != target)).cloned().collect()
     }
 
-    /// Updates the targets of the workload's group, after a member has joined, left or changed its target.
+    /// Updates the targets of the workload's group, after a member has joined, left or changed its
+    /// target.
     pub(super) fn list_targets(&mut self, workload: &Workload) {
         let Some(id) = workload.group_id() else { return };
         let targets: Vec<_> = self.members(workload).filter_map(Workload::target_id).collect();
@@ -103,9 +111,9 @@ impl Groups {
         }
     }
 
-    /// Forgets the group's last fingerprint. The caller queues all members anyway, because one has joined or
-    /// left.
-    pub(super) fn start_over(&mut self, workload: &Workload) {
+    /// Forgets the group's last fingerprint. The caller queues all members anyway, because one has
+    /// joined or left.
+    pub(super) fn forget_fingerprint(&mut self, workload: &Workload) {
         if let Some(group) = workload.group_id() {
             self.announced.remove(&group);
         }
@@ -113,30 +121,32 @@ impl Groups {
 }
 
 impl Stores {
-    /// Queues the other members if the group's fingerprint has changed. No change is missed, because every
-    /// change to a member causes a reconcile of that member, which calls this.
+    /// Queues the other members if the group's fingerprint has changed. No change is missed,
+    /// because every change to a member causes a reconcile of that member, which calls this.
     pub(crate) fn announce_group(&self, snapshot: &Snapshot, settings: &Settings) {
         let Some(workload) = &snapshot.workload else { return };
         let Some(id) = workload.group_id() else { return };
-        let now = snapshot.group.fingerprint(settings);
-        let before = self.inner().groups.announced.insert(id, now).unwrap_or(now);
-        if before.facts != now.facts {
+        let current = snapshot.group.fingerprint(settings);
+        let before = self.contents().groups.announced.insert(id, current).unwrap_or(current);
+        if before.facts != current.facts {
             self.queue_peers(workload, DELAY_PER_MEMBER);
-        } else if before.wording != now.wording {
+        } else if before.wording != current.wording {
             self.queue_peers(workload, WORDING_DELAY_PER_MEMBER);
         }
     }
 
-    /// Queues the other members after a change that no object stores, such as the result of a dry run.
+    /// Queues the other members after a change that no object stores, such as the result of a dry
+    /// run.
     pub(crate) fn wake_peers(&self, workload: &Workload) {
         self.queue_peers(workload, DELAY_PER_MEMBER);
     }
 
     fn queue_peers(&self, workload: &Workload, delay_per_member: Duration) {
-        let inner = self.inner();
-        let others = inner.members(workload).filter(|one| one.id != workload.id);
-        let keys: Vec<_> = others.map(|one| inner.key_of(&one.id)).collect();
-        drop(inner);
+        let contents = self.contents();
+        let others = contents.members(workload).filter(|member| member.id != workload.id);
+        let keys: Vec<_> = others.map(|member| contents.key_of(&member.id)).collect();
+        drop(contents);
+
         let delay = delay_per_member * u32::try_from(keys.len()).unwrap_or(0);
         for key in &keys {
             (self.enqueue)(key, delay);

@@ -15,8 +15,8 @@ use belay_engine::{
 };
 
 use super::{
-    Inner,
-    claims::{Changed, ClaimOwner},
+    Contents,
+    claims::{ClaimChange, ClaimOwner},
     records::Record as _,
     workloads::Workload,
 };
@@ -36,8 +36,8 @@ pub(crate) struct Snapshot {
     pub(crate) record_name: Option<Arc<str>>,
     /// The ReleaseTarget under `record_name`.
     pub(crate) record: Option<Arc<ReleaseTarget>>,
-    /// ReleaseTargets that still name the workload, although its target was renamed or it is no longer
-    /// followed.
+    /// ReleaseTargets that still name the workload, although its target was renamed or it is no
+    /// longer followed.
     pub(crate) former: Vec<Arc<ReleaseTarget>>,
     pub(crate) releases: Vec<Arc<Release>>,
     pub(crate) rollbacks: Vec<Arc<Rollback>>,
@@ -51,15 +51,16 @@ pub(crate) struct Snapshot {
     pub(crate) rolling_elsewhere: BTreeSet<TargetId>,
     /// Tags of the same repository that failed on other targets of the namespace.
     pub(crate) failed_elsewhere: Vec<String>,
-    /// For each tag of the same repository, one other target in the namespace that was rolled back from that
-    /// tag.
+    /// For each tag of the same repository, one other target in the namespace that was rolled back
+    /// from that tag.
     pub(crate) rolled_back: BTreeMap<String, String>,
     pub(crate) group: Arc<Group>,
     /// How accurate `rolling_elsewhere` and `failed_elsewhere` are.
     pub(crate) accuracy: Accuracy,
 }
 
-impl Inner {
+impl Contents {
+    /// Builds the cheap part of a snapshot, without Releases, Rollbacks or neighbours.
     pub(super) fn outline(&self, key: &Key, prefix: &AnnotationPrefix) -> Snapshot {
         let mut snapshot = Snapshot::default();
         match key {
@@ -72,8 +73,11 @@ impl Inner {
             Key::Workload(id) => {
                 snapshot.former = self.former_records(id, prefix);
                 // A workload that owns a target is planned under that target's key.
-                let workload = self.workloads.get(id).filter(|_| self.key_of(id) == *key);
-                let Some(workload) = workload else { return snapshot };
+                let Some(workload) = self.workloads.get(id) else { return snapshot };
+                if self.key_of(id) != *key {
+                    return snapshot;
+                }
+
                 snapshot.workload = Some(workload.clone());
                 snapshot.id = workload.target_id();
                 snapshot.record_name = self.record_id(workload).map(|id| id.name);
@@ -86,6 +90,7 @@ impl Inner {
                 }
             }
         }
+
         if let Some(name) = &snapshot.record_name {
             snapshot.record = self.targets.get(&NamespacedName::new(key.namespace(), name));
         }
@@ -107,6 +112,7 @@ impl Inner {
         snapshot
     }
 
+    /// Adds the facts that depend on other workloads and targets.
     fn add_neighbours(&self, snapshot: &mut Snapshot, workload: &Workload) {
         if let Some(object) = workload.scaled_object_id() {
             match self.workloads.scaled_object_owner(&object) {
@@ -114,58 +120,66 @@ impl Inner {
                     snapshot.scaled_object_of = Some(owner.kind_and_name());
                 }
                 _ => {
-                    let unnamed = self.claims.without_target(&object).cloned();
-                    snapshot.claims.splice(..0, unnamed);
+                    let without_target = self.claims.without_target(&object).cloned();
+                    snapshot.claims.splice(..0, without_target);
                 }
             }
         }
+
         let Some(id) = &snapshot.id else { return };
-        // A Rollback may name another target's Release. The plan needs that Release to reject the Rollback
-        // for the right reason.
+        // A Rollback may name another target's Release. The plan needs that Release to reject the
+        // Rollback for the right reason.
         let named = snapshot.rollbacks.iter().map(|rollback| &*rollback.spec.to_release_ref.name);
-        let foreign: BTreeMap<_, _> = named
+        let of_other_targets: BTreeMap<_, _> = named
             .filter_map(|name| self.releases.get(&id.sibling(name)))
             .filter(|release| release.config().target_name != *id.name)
             .map(|release| (release.metadata.name.clone(), release))
             .collect();
-        snapshot.releases.extend(foreign.into_values());
+        snapshot.releases.extend(of_other_targets.into_values());
+
         // Without a workload nothing rolls out, whatever the Releases say.
         let is_elsewhere =
             |other: &&TargetId| *other != id && self.workloads.owner(other).is_some();
         snapshot.rolling_elsewhere =
             self.releases.rolling().filter(is_elsewhere).cloned().collect();
         if let Some(repo) = &workload.repo {
-            // Leave out the members of this target's group: a failure on one of them blocks the version for
-            // the whole group anyway.
+            // Leave out the members of this target's group: a failure on one of them blocks the
+            // version for the whole group anyway.
             snapshot.failed_elsewhere = self.releases.failed_elsewhere(&self.with_peers(id), repo);
             snapshot.rolled_back =
                 self.releases.rolled_back(id, repo, |other| is_elsewhere(&other));
         }
     }
 
-    /// Until all Releases are listed, estimates the rollouts and failures of other targets from their
-    /// ReleaseTargets. It assumes the worst: every busy target is rolling out, and all of its candidates
-    /// have failed.
+    /// Until all Releases are listed, estimates the rollouts and failures of other targets from
+    /// their ReleaseTargets. It assumes the worst: every busy target is rolling out, and all of its
+    /// candidates have failed.
     pub(super) fn estimate_neighbours(&self, snapshot: &mut Snapshot, prefix: &AnnotationPrefix) {
         let Some(own) = &snapshot.workload else { return };
         snapshot.accuracy = Accuracy::AtWorst;
-        let applied = prefix.key(AnnotationKey::Release);
+        let release_key = prefix.key(AnnotationKey::Release);
+
         for other in self.workloads.all().filter(|other| other.id != own.id) {
             let Some(id) = other.target_id() else { continue };
             let record = self.targets.get(&id);
-            let is_near = other.id.namespace == own.id.namespace && other.repo == own.repo;
+            let shares_repository =
+                other.id.namespace == own.id.namespace && other.repo == own.repo;
             let Some(status) = record.as_ref().and_then(|record| record.status.as_ref()) else {
                 // Belay has updated this workload, but there is no status to estimate from.
-                if other.facts.annotations.contains_key(&applied) {
+                if other.facts.annotations.contains_key(&release_key) {
                     snapshot.accuracy = Accuracy::Unknown;
                 }
                 continue;
             };
+
             let is_busy = self.priority(&id, prefix) != Priority::Routine;
-            if is_near {
-                let tried = status.candidates.iter().filter(|_| is_busy).map(|one| &one.tag);
-                let blocked = status.blocked.iter().map(|block| &block.from);
-                snapshot.failed_elsewhere.extend(blocked.chain(tried).cloned());
+            if shares_repository {
+                let blocked = status.blocked.iter().map(|block| block.from.clone());
+                snapshot.failed_elsewhere.extend(blocked);
+                if is_busy {
+                    let tried = status.candidates.iter().map(|candidate| candidate.tag.clone());
+                    snapshot.failed_elsewhere.extend(tried);
+                }
             }
             if is_busy {
                 snapshot.rolling_elsewhere.insert(id);
@@ -173,29 +187,33 @@ impl Inner {
         }
     }
 
-    /// How urgent a target's reconcile is. This reads no Releases, because they are costly to unpack and may
-    /// not be listed yet.
+    /// How urgent a target's reconcile is. This reads no Releases, because they are costly to
+    /// unpack and may not be listed yet.
     pub(super) fn priority(&self, target: &TargetId, prefix: &AnnotationPrefix) -> Priority {
         let has_ended =
-            |one: &Rollback| one.status.as_ref().is_some_and(RollbackStatus::is_terminal);
+            |rollback: &Rollback| rollback.status.as_ref().is_some_and(RollbackStatus::is_terminal);
         let group = self.with_peers(target);
-        if group.iter().flat_map(|id| self.rollbacks.of(id)).any(|one| !has_ended(one)) {
+        if group.iter().flat_map(|id| self.rollbacks.of(id)).any(|rollback| !has_ended(rollback)) {
             return Priority::Rollback;
         }
-        let is_unsettled = || {
-            let (workload, record) = (self.workloads.owner(target)?, self.targets.get(target)?);
-            let (facts, status) = (&workload.facts, record.status.as_ref()?);
-            let applied = facts.annotations.get(&prefix.key(AnnotationKey::Release));
-            let condition = |kind| find(&status.conditions, kind);
-            Some(
-                condition("Progressing").is_some_and(|one| one.status == "True")
-                    || condition("Ready").is_some_and(|one| one.reason.parse().ok() == Some(TargetReadyReason::Failed))
-                    // A rollout has just begun: Belay applies the image before it writes the status.
-                    || applied.is_some() && applied != status.active.as_ref()
-                    || facts.rollout.available < facts.rollout.wanted,
-            )
-        };
-        if is_unsettled() == Some(true) { Priority::Rollout } else { Priority::Routine }
+        if self.is_unsettled(target, prefix) { Priority::Rollout } else { Priority::Routine }
+    }
+
+    /// Whether a target is rolling out, has failed, or lacks available pods.
+    fn is_unsettled(&self, target: &TargetId, prefix: &AnnotationPrefix) -> bool {
+        let Some(workload) = self.workloads.owner(target) else { return false };
+        let Some(record) = self.targets.get(target) else { return false };
+        let Some(status) = &record.status else { return false };
+
+        let is_progressing = find(&status.conditions, "Progressing")
+            .is_some_and(|progressing| progressing.status == "True");
+        let has_failed = find(&status.conditions, "Ready")
+            .is_some_and(|ready| ready.reason.parse().ok() == Some(TargetReadyReason::Failed));
+        // Belay applies the image before it writes the status.
+        let applied = workload.facts.annotations.get(&prefix.key(AnnotationKey::Release));
+        let has_just_begun = applied.is_some() && applied != status.active.as_ref();
+        let rollout = &workload.facts.rollout;
+        is_progressing || has_failed || has_just_begun || rollout.available < rollout.wanted
     }
 
     /// The ReleaseTarget in which a workload reports.
@@ -204,6 +222,7 @@ impl Inner {
         workload.reports_to().filter(|id| workload.target.is_some() || is_free(id))
     }
 
+    /// The ReleaseTargets that name a workload although it no longer reports in them.
     fn former_records(
         &self,
         id: &WorkloadId,
@@ -212,8 +231,9 @@ impl Inner {
         let current = self.workloads.get(id).and_then(|workload| self.record_id(workload));
         let is_former = |record: &Arc<ReleaseTarget>| {
             // An operator with another prefix follows other annotations, and keeps its own records.
-            let named = record.status.as_ref().and_then(|one| one.annotation_prefix.as_deref());
-            named.is_none_or(|named| named == prefix.as_str())
+            let record_prefix =
+                record.status.as_ref().and_then(|status| status.annotation_prefix.as_deref());
+            record_prefix.is_none_or(|record_prefix| record_prefix == prefix.as_str())
                 && current.as_ref().is_none_or(|current| *current.name != *record.target())
         };
         self.targets.of_workload(id).filter(is_former).collect()
@@ -222,14 +242,21 @@ impl Inner {
     /// The key under which a workload is planned: its target if it owns one, or else its own.
     pub(super) fn key_of(&self, id: &WorkloadId) -> Key {
         let target = self.workloads.get(id).and_then(|workload| workload.target_id());
-        match target.filter(|one| self.workloads.owner(one).is_some_and(|owner| owner.id == *id)) {
-            Some(target) => Key::Target(target),
-            None => Key::Workload(id.clone()),
+        let is_owner =
+            |target: &TargetId| self.workloads.owner(target).is_some_and(|owner| owner.id == *id);
+        match target {
+            Some(target) if is_owner(&target) => Key::Target(target),
+            _ => Key::Workload(id.clone()),
         }
     }
 
-    pub(super) fn keys_where(&self, holds: impl Fn(&Workload) -> bool) -> BTreeSet<Key> {
-        self.workloads.all().filter(|one| holds(one)).map(|one| self.key_of(&one.id)).collect()
+    /// The keys of all workloads that match a predicate.
+    pub(super) fn keys_where(&self, is_wanted: impl Fn(&Workload) -> bool) -> BTreeSet<Key> {
+        self.workloads
+            .all()
+            .filter(|workload| is_wanted(workload))
+            .map(|workload| self.key_of(&workload.id))
+            .collect()
     }
 
     /// The keys that a change to one of a target's objects affects.
@@ -247,36 +274,37 @@ impl Inner {
     /// Stores or removes a workload, and returns the keys that are affected.
     pub(super) fn put_workload(&mut self, id: &WorkloadId, new: Option<Workload>) -> BTreeSet<Key> {
         let old = self.workloads.get(id).cloned();
-        let mut keys = old.as_ref().map(|old| self.keys_near(old)).unwrap_or_default();
+        let mut keys = old.as_ref().map(|old| self.related_keys(old)).unwrap_or_default();
         if !self.workloads.put(id, new) {
             return BTreeSet::new();
         }
+
         let new = self.workloads.get(id).cloned();
-        let membership = |workload: &Option<Arc<Workload>>| {
-            workload.as_ref().filter(|one| !one.facts.deleting).and_then(|one| one.group_id())
-        };
-        let target = |workload: &Option<Arc<Workload>>| workload.as_ref()?.target.clone();
+        let changes_group = group_of(old.as_deref()) != group_of(new.as_deref());
+        let changes_target = old.as_ref().and_then(|old| old.target.as_ref())
+            != new.as_ref().and_then(|new| new.target.as_ref());
+
         for workload in old.iter().chain(&new) {
-            keys.extend(self.keys_near(workload));
-            if membership(&old) != membership(&new) || target(&old) != target(&new) {
+            keys.extend(self.related_keys(workload));
+            if changes_group || changes_target {
                 self.list_targets(workload);
             }
             self.groups.forget(workload);
-            // Only one workload owns a target, so this change may give the target's objects to another
-            // workload with the same target name, or take them away.
+            // Only one workload owns a target, so this change may give the target's objects to
+            // another workload with the same target name, or take them away.
             if let Some(target) = workload.reports_to() {
                 self.forget_target(&target);
             }
-            if membership(&old) != membership(&new) {
-                self.groups.start_over(workload);
-                keys.extend(self.members(workload).map(|one| self.key_of(&one.id)));
+            if changes_group {
+                self.groups.forget_fingerprint(workload);
+                keys.extend(self.members(workload).map(|member| self.key_of(&member.id)));
             }
         }
         keys
     }
 
     /// The keys that share a target, a ReleaseTarget or a ScaledObject with a workload.
-    fn keys_near(&self, workload: &Workload) -> BTreeSet<Key> {
+    fn related_keys(&self, workload: &Workload) -> BTreeSet<Key> {
         let target = workload.reports_to();
         let mut keys = target.map(|target| self.keys_of_target(&target)).unwrap_or_default();
         keys.insert(self.key_of(&workload.id));
@@ -292,6 +320,7 @@ impl Inner {
         keys
     }
 
+    /// The key that must renew or end a claim.
     pub(super) fn key_of_claim(&self, owner: &ClaimOwner) -> Key {
         match owner {
             ClaimOwner::Target(id) => Key::Target(id.clone()),
@@ -302,16 +331,22 @@ impl Inner {
         }
     }
 
+    /// The keys that a change of a ScaledObject affects.
     pub(super) fn keys_of_scaled_object(
         &self,
         id: &NamespacedName,
-        changed: &Changed,
+        change: &ClaimChange,
     ) -> BTreeSet<Key> {
         let mut keys: BTreeSet<_> =
-            changed.claims.iter().map(|one| self.key_of_claim(one)).collect();
-        if changed.matters || !keys.is_empty() {
+            change.owners.iter().map(|owner| self.key_of_claim(owner)).collect();
+        if change.affects_rollout || !keys.is_empty() {
             keys.extend(self.workloads.of_scaled_object(id).map(|id| self.key_of(id)));
         }
         keys
     }
+}
+
+/// The group that a workload is a member of. One that is being deleted is a member of none.
+fn group_of(workload: Option<&Workload>) -> Option<NamespacedName> {
+    workload.filter(|workload| !workload.facts.deleting)?.group_id()
 }

@@ -52,14 +52,16 @@ pub(crate) type Enqueue = Box<dyn Fn(&Key, Duration) + Send + Sync>;
 
 /// A kind that is watched, and how its events reach the stores.
 pub(crate) trait Cached: kube::Resource<DynamicType = ()> + Sized {
-    /// For an optional kind: the consequence if it cannot be listed.
+    /// For an optional kind, this says in the log what happens if it cannot be listed.
     const IF_MISSING: Option<&str> = None;
-    /// Small, because each page is held in memory as a whole, although the stores keep little of it.
+    /// The page size of a list. It is small, because each page is held in memory as a whole,
+    /// although the stores keep little of it.
     const PAGE_SIZE: u32 = 25;
     /// Whether reconciles may start before the first list of this kind has ended.
     const WARMS_UP: bool = false;
 
-    /// Stores an object from the watch or from the response to a write, unless a newer one is known.
+    /// Stores an object from the watch or from the response to a write, unless a newer one is
+    /// known.
     fn put(self, stores: &Stores);
     fn remove(stores: &Stores, id: &NamespacedName);
     /// All stored objects of this kind.
@@ -71,7 +73,7 @@ pub(crate) trait Cached: kube::Resource<DynamicType = ()> + Sized {
 pub(crate) struct Stores {
     prefix: AnnotationPrefix,
     pause: PauseKeys,
-    inner: Mutex<Inner>,
+    contents: Mutex<Contents>,
     enqueue: Enqueue,
     /// The keys to queue when the first list of Releases ends. `None` afterwards.
     until_listed: Mutex<Option<BTreeSet<Key>>>,
@@ -79,8 +81,9 @@ pub(crate) struct Stores {
     freed: OnceLock<Box<dyn Fn() + Send + Sync>>,
 }
 
+/// Everything that the stores hold, behind one lock.
 #[derive(Default)]
-struct Inner {
+struct Contents {
     workloads: Workloads,
     releases: releases::Releases,
     rollbacks: Records<Rollback>,
@@ -98,7 +101,7 @@ impl Stores {
         Self {
             prefix,
             pause,
-            inner: Mutex::default(),
+            contents: Mutex::default(),
             enqueue,
             until_listed,
             freed: OnceLock::new(),
@@ -110,23 +113,24 @@ impl Stores {
         let _ = self.freed.set(Box::new(freed));
     }
 
-    fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    fn contents(&self) -> MutexGuard<'_, Contents> {
+        self.contents.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn changed(&self, keys: &BTreeSet<Key>) {
+    fn enqueue_all(&self, keys: &BTreeSet<Key>) {
         for key in keys {
             (self.enqueue)(key, Duration::ZERO);
         }
     }
 
+    /// Queues the keys that a change to one of a target's objects affects. Does nothing for `None`.
     pub(crate) fn target_changed(&self, target: Option<TargetId>) {
         let Some(target) = target else { return };
-        let mut inner = self.inner();
-        inner.forget_target(&target);
-        let keys = inner.keys_of_target(&target);
-        drop(inner);
-        self.changed(&keys);
+        let mut contents = self.contents();
+        contents.forget_target(&target);
+        let keys = contents.keys_of_target(&target);
+        drop(contents);
+        self.enqueue_all(&keys);
     }
 
     fn wake_waiting(&self) {
@@ -143,8 +147,8 @@ impl Stores {
 
     fn put_workload(&self, id: &WorkloadId, workload: Option<Workload>) {
         let is_removed = workload.is_none();
-        let keys = self.inner().put_workload(id, workload);
-        self.changed(&keys);
+        let keys = self.contents().put_workload(id, workload);
+        self.enqueue_all(&keys);
         if is_removed && !keys.is_empty() {
             self.wake_waiting();
         }
@@ -153,7 +157,9 @@ impl Stores {
     /// Returns whether the first list of Releases is still running. If so, its end queues the key.
     pub(crate) fn requeue_when_listed(&self, key: &Key) -> bool {
         let mut keys = self.until_listed.lock().unwrap_or_else(PoisonError::into_inner);
-        keys.as_mut().map(|keys| keys.insert(key.clone())).is_some()
+        let Some(keys) = keys.as_mut() else { return false };
+        keys.insert(key.clone());
+        true
     }
 
     fn is_listing(&self) -> bool {
@@ -162,92 +168,101 @@ impl Stores {
 
     fn releases_listed(&self) {
         let keys = self.until_listed.lock().unwrap_or_else(PoisonError::into_inner).take();
-        self.changed(&keys.unwrap_or_default());
+        self.enqueue_all(&keys.unwrap_or_default());
     }
 
     /// A target and the other members of its group.
     pub(crate) fn with_peers(&self, target: &TargetId) -> Vec<TargetId> {
-        self.inner().with_peers(target)
+        self.contents().with_peers(target)
     }
 
     /// The namespaces that have followed workloads.
     pub(crate) fn namespaces(&self) -> BTreeSet<Arc<str>> {
-        self.inner().workloads.all().map(|one| one.id.namespace.clone()).collect()
+        self.contents().workloads.all().map(|workload| workload.id.namespace.clone()).collect()
     }
 
     /// The keys of a namespace's followed workloads.
     pub(crate) fn keys_in(&self, namespace: &str) -> BTreeSet<Key> {
-        self.inner().keys_where(|one| *one.id.namespace == *namespace)
+        self.contents().keys_where(|workload| *workload.id.namespace == *namespace)
     }
 
     pub(crate) fn priority(&self, key: &Key) -> Priority {
-        key.target().map_or(Priority::Routine, |id| self.inner().priority(id, &self.prefix))
+        match key.target() {
+            Some(id) => self.contents().priority(id, &self.prefix),
+            None => Priority::Routine,
+        }
     }
 
     /// The key's priority in the work queue.
     pub(crate) fn queue_priority(&self, key: &Key) -> Priority {
-        let is_unpacked = key.target().is_some_and(|id| self.inner().releases.is_unpacked(id));
-        self.priority(key).min(if is_unpacked { Priority::Unpacked } else { Priority::Routine })
+        let is_unpacked = key.target().is_some_and(|id| self.contents().releases.is_unpacked(id));
+        match self.priority(key) {
+            Priority::Routine if is_unpacked => Priority::Unpacked,
+            priority => priority,
+        }
     }
 
     pub(crate) fn snapshot(&self, key: &Key) -> Snapshot {
-        let mut snapshot = self.inner().snapshot(key, &self.prefix);
+        let mut snapshot = self.contents().snapshot(key, &self.prefix);
         if self.is_listing() {
-            self.inner().estimate_neighbours(&mut snapshot, &self.prefix);
+            self.contents().estimate_neighbours(&mut snapshot, &self.prefix);
         }
         snapshot
     }
 
     /// The cheap part of a snapshot: no Releases, Rollbacks or neighbours.
     pub(crate) fn outline(&self, key: &Key) -> Snapshot {
-        self.inner().outline(key, &self.prefix)
+        self.contents().outline(key, &self.prefix)
     }
 
     pub(crate) fn release_count(&self, target: &TargetId) -> usize {
-        self.inner().releases.count(target)
+        self.contents().releases.count(target)
     }
 
     pub(crate) fn rollbacks_of(&self, target: &TargetId) -> Vec<Arc<Rollback>> {
-        self.inner().rollbacks.of(target).cloned().collect()
+        self.contents().rollbacks.of(target).cloned().collect()
     }
 
     /// The key of the followed workload with this name, or else of the followed target with it.
     pub(crate) fn find(&self, name: &NamespacedName) -> Option<Key> {
-        let inner = self.inner();
+        let contents = self.contents();
         let mut ids = WorkloadKind::ALL.into_iter().map(|kind| WorkloadId::new(kind, name.clone()));
-        let workload = ids.find_map(|id| inner.workloads.get(&id));
-        Some(inner.key_of(&workload.or_else(|| inner.workloads.owner(name))?.id))
+        let workload = ids
+            .find_map(|id| contents.workloads.get(&id))
+            .or_else(|| contents.workloads.owner(name))?;
+        Some(contents.key_of(&workload.id))
     }
 
     /// Whether a workload has this target.
     pub(crate) fn is_followed(&self, target: &TargetId) -> bool {
-        self.inner().workloads.owner(target).is_some()
+        self.contents().workloads.owner(target).is_some()
     }
 
     /// The workload that has this target.
     pub(crate) fn workload(&self, target: &TargetId) -> Option<Arc<Workload>> {
-        self.inner().workloads.owner(target).cloned()
+        self.contents().workloads.owner(target).cloned()
     }
 
     /// The policies and AnalysisRuns of a target.
     pub(crate) fn automation(&self, target: &TargetId) -> (Vec<AutomatedRollbackPolicy>, Vec<Run>) {
-        let inner = self.inner();
-        (inner.policies.of(target).map(|one| (**one).clone()).collect(), inner.runs.of(target))
+        let contents = self.contents();
+        let policies = contents.policies.of(target).map(|policy| (**policy).clone()).collect();
+        (policies, contents.runs.of(target))
     }
 
     /// When a ScaledObject last changed in a way that affects a rollout. Earlier reads are stale.
     pub(crate) fn scaler_changed(&self, id: &NamespacedName) -> Option<Instant> {
-        self.inner().claims.changed(id)
+        self.contents().claims.changed(id)
     }
 
     pub(crate) fn claims(&self) -> Vec<Arc<ClaimFacts>> {
-        self.inner().claims.all().map(|(_, claim)| claim.clone()).collect()
+        self.contents().claims.all().map(|(_, claim)| claim.clone()).collect()
     }
 
     /// The keys that are responsible for a pause.
     pub(crate) fn keys_with_claims(&self) -> BTreeSet<Key> {
-        let inner = self.inner();
-        inner.claims.all().map(|(owner, _)| inner.key_of_claim(&owner)).collect()
+        let contents = self.contents();
+        contents.claims.all().map(|(owner, _)| contents.key_of_claim(&owner)).collect()
     }
 
     /// Stores the response to a write, unless the watch has shown a newer version.
@@ -261,28 +276,28 @@ impl Stores {
     }
 
     pub(crate) fn release(&self, namespace: &str, name: &str) -> Option<Arc<Release>> {
-        self.inner().releases.get(&NamespacedName::new(namespace, name))
+        self.contents().releases.get(&NamespacedName::new(namespace, name))
     }
 
     pub(crate) fn rollback(&self, namespace: &str, name: &str) -> Option<Arc<Rollback>> {
-        self.inner().rollbacks.get(&NamespacedName::new(namespace, name))
+        self.contents().rollbacks.get(&NamespacedName::new(namespace, name))
     }
 
     pub(crate) fn workload_count(&self) -> usize {
-        self.inner().workloads.len()
+        self.contents().workloads.len()
     }
 
     pub(crate) fn all_targets(&self) -> Vec<Arc<ReleaseTarget>> {
-        self.inner().targets.all().cloned().collect()
+        self.contents().targets.all().cloned().collect()
     }
 
     pub(crate) fn all_rollbacks(&self) -> Vec<Arc<Rollback>> {
-        self.inner().rollbacks.all().cloned().collect()
+        self.contents().rollbacks.all().cloned().collect()
     }
 
     /// The platforms of the nodes that pods can run on.
     pub(crate) fn platforms(&self, placement: &Placement) -> BTreeSet<(String, String)> {
-        self.inner()
+        self.contents()
             .nodes
             .values()
             .filter(|node| placement.allows(node))
@@ -291,6 +306,7 @@ impl Stores {
     }
 }
 
+/// Implements [`Cached`] for a kind that is kept in the field `$records` of [`Contents`].
 macro_rules! record {
     ($kind:ty, $records:ident $(, $if_missing:literal)?) => {
         impl Cached for $kind {
@@ -298,20 +314,21 @@ macro_rules! record {
             const PAGE_SIZE: u32 = 250;
 
             fn put(mut self, stores: &Stores) {
-                // No decision needs `managedFields`, and they are as large as the rest of the object.
+                // No decision needs `managedFields`, and they are as large as the rest of the
+                // object.
                 self.metadata.managed_fields = None;
                 self.shrink(&stores.prefix);
-                let target = stores.inner().$records.put(self);
+                let target = stores.contents().$records.put(self);
                 stores.target_changed(target);
             }
 
             fn remove(stores: &Stores, id: &NamespacedName) {
-                let target = stores.inner().$records.remove(id);
+                let target = stores.contents().$records.remove(id);
                 stores.target_changed(target);
             }
 
             fn names(stores: &Stores) -> Vec<NamespacedName> {
-                stores.inner().$records.names()
+                stores.contents().$records.names()
             }
         }
     };
@@ -325,37 +342,38 @@ impl Cached for ScaledObject {
     const IF_MISSING: Option<&str> = Some("nothing is paused or resumed");
 
     fn put(self, stores: &Stores) {
-        let (id, mut inner) = (NamespacedName::of(&self.metadata), stores.inner());
-        let changed = inner.claims.put(id.clone(), &self, &stores.pause);
-        let keys = inner.keys_of_scaled_object(&id, &changed);
-        drop(inner);
-        stores.changed(&keys);
+        let id = NamespacedName::of(&self.metadata);
+        let mut contents = stores.contents();
+        let change = contents.claims.put(id.clone(), &self, &stores.pause);
+        let keys = contents.keys_of_scaled_object(&id, &change);
+        drop(contents);
+        stores.enqueue_all(&keys);
     }
 
     fn remove(stores: &Stores, id: &NamespacedName) {
-        let mut inner = stores.inner();
-        let changed = inner.claims.remove(id);
-        let keys = inner.keys_of_scaled_object(id, &changed);
-        drop(inner);
-        stores.changed(&keys);
+        let mut contents = stores.contents();
+        let change = contents.claims.remove(id);
+        let keys = contents.keys_of_scaled_object(id, &change);
+        drop(contents);
+        stores.enqueue_all(&keys);
     }
 
     fn names(stores: &Stores) -> Vec<NamespacedName> {
-        stores.inner().claims.names()
+        stores.contents().claims.names()
     }
 }
 
 impl Cached for Node {
     fn put(self, stores: &Stores) {
-        stores.inner().nodes.insert(self.metadata.name.clone().unwrap_or_default(), self.into());
+        stores.contents().nodes.insert(self.metadata.name.clone().unwrap_or_default(), self.into());
     }
 
     fn remove(stores: &Stores, id: &NamespacedName) {
-        stores.inner().nodes.remove(&*id.name);
+        stores.contents().nodes.remove(&*id.name);
     }
 
     fn names(stores: &Stores) -> Vec<NamespacedName> {
-        stores.inner().nodes.keys().map(|name| NamespacedName::new("", name)).collect()
+        stores.contents().nodes.keys().map(|name| NamespacedName::new("", name)).collect()
     }
 }
 

@@ -5,7 +5,7 @@ use std::{collections::HashMap, sync::Arc};
 use belay_api::{AnnotationPrefix, AutomatedRollbackPolicy, ReleaseTarget, Rollback};
 use belay_engine::plan::drop_saved_status;
 
-use super::{multimap::MultiMap, version::replaces};
+use super::{multimap::MultiMap, version::is_outdated};
 use crate::key::{NamespacedName, TargetId, WorkloadId};
 
 /// An object that belongs to a target.
@@ -67,17 +67,14 @@ impl<T> Default for Records<T> {
 }
 
 impl<T: Record> Records<T> {
-    /// Returns the object's target, unless the store already has this version or a newer one.
+    /// Stores an object and returns its target, unless the store already has this version or a
+    /// newer one.
     pub(super) fn put(&mut self, object: T) -> Option<TargetId> {
         let id = NamespacedName::of(object.meta());
-        if let Some(old) = self.all.get(&id) {
-            let [old, new] = [old.meta(), object.meta()];
-            if old.uid == new.uid
-                && !replaces(old.resource_version.as_deref(), new.resource_version.as_deref())
-            {
-                return None;
-            }
+        if self.all.get(&id).is_some_and(|old| is_outdated(object.meta(), old.meta())) {
+            return None;
         }
+
         self.remove(&id);
         let target = id.sibling(object.target());
         self.by_target.insert(target.clone(), id.clone());
@@ -88,7 +85,7 @@ impl<T: Record> Records<T> {
         Some(target)
     }
 
-    /// Returns the object's target, unless the store did not have it.
+    /// Removes an object and returns its target, unless the store did not have it.
     pub(super) fn remove(&mut self, id: &NamespacedName) -> Option<TargetId> {
         let object = self.all.remove(id)?;
         let target = id.sibling(object.target());
@@ -103,7 +100,7 @@ impl<T: Record> Records<T> {
         self.all.get(id).cloned()
     }
 
-    /// Sorted by name.
+    /// The objects of a target, sorted by name.
     pub(super) fn of(&self, target: &TargetId) -> impl Iterator<Item = &Arc<T>> {
         self.by_target.get(target).filter_map(|id| self.all.get(id))
     }

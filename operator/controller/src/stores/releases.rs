@@ -1,5 +1,7 @@
-//! Releases. They are most of what the operator keeps, so they stay packed, and a reconcile unpacks only those
-//! of its own target. What it must know of other targets is in small indexes.
+//! The stored Releases.
+//!
+//! They are most of what the operator keeps in memory, so they stay compressed, and a reconcile
+//! unpacks only those of its own target. What it must know about other targets is in small indexes.
 
 use std::{
     cell::RefCell,
@@ -16,41 +18,43 @@ use belay_engine::{
 };
 
 use super::{
-    Cached, Stores,
+    Cached, Contents, Stores,
     multimap::MultiMap,
     packed::{Packed, Packer},
-    version::replaces,
+    version::is_outdated,
 };
-use crate::key::{NamespacedName, TargetId};
+use crate::key::{Key, NamespacedName, TargetId};
 
 /// How many targets keep their Releases unpacked, because reconciles come in bursts.
-const RECENT: usize = 24;
+const UNPACKED_TARGETS: usize = 24;
 
-/// By name.
+/// The unpacked Releases of one target, by name.
 type Unpacked = BTreeMap<Arc<str>, Arc<Release>>;
 
 /// For each tag, how it did on each target that tried it, with the name of that target's Release.
 type Trials = BTreeMap<String, Vec<(Arc<str>, Trial)>>;
 
-/// By tag, the names of the Releases that were rolled back.
+/// For each tag, the names of the Releases that were rolled back.
 type RolledBack = BTreeMap<String, BTreeSet<Arc<str>>>;
+
+/// A namespace, and a repository that its targets follow.
+type RepositoryKey = (Arc<str>, Source);
 
 #[derive(Default)]
 pub(super) struct Releases {
     by_target: HashMap<TargetId, BTreeMap<Arc<str>, Packed>>,
     packer: Packer,
-    /// Most recently used first.
+    /// The targets whose Releases are unpacked, most recently used first.
     recent: RefCell<VecDeque<(TargetId, Unpacked)>>,
+    /// The target and the name of each Release that is rolling out.
     rolling: BTreeSet<(TargetId, Arc<str>)>,
-    /// By namespace and repository.
-    trials: HashMap<(Arc<str>, Source), Trials>,
-    /// By namespace and repository.
-    rolled_back: HashMap<(Arc<str>, Source), RolledBack>,
+    trials: HashMap<RepositoryKey, Trials>,
+    rolled_back: HashMap<RepositoryKey, RolledBack>,
     /// The names of the Releases that other members of a group read.
     for_peers: MultiMap<TargetId, Arc<str>>,
 }
 
-/// The CRD allows only the name `TARGET-HASH`.
+/// Returns the target in a Release's name. The CRD allows only names of the form `TARGET-HASH`.
 fn target_of(name: &str) -> &str {
     name.rsplit_once('-').map_or(name, |(target, _)| target)
 }
@@ -62,35 +66,44 @@ fn target_id(release: &NamespacedName) -> TargetId {
 impl Releases {
     pub(super) fn get(&self, id: &NamespacedName) -> Option<Arc<Release>> {
         let target = target_id(id);
-        match self.recent.borrow().iter().find(|(of, _)| *of == target) {
+        match self.recent.borrow().iter().find(|(cached_id, _)| *cached_id == target) {
             Some((_, unpacked)) => unpacked.get(&id.name).cloned(),
             None => self.by_target.get(&target)?.get(&id.name)?.unpack(),
         }
     }
 
-    /// A target's Releases, sorted by name. The members of a group are reconciled in turn, so the cache gets
-    /// extra room to keep all of them unpacked.
+    /// A target's Releases, sorted by name. The members of a group are reconciled in turn, so the
+    /// cache gets extra room to keep all of them unpacked.
     pub(super) fn of(&self, id: &TargetId, group: &Group) -> Vec<Arc<Release>> {
         let Some(packed) = self.by_target.get(id) else { return Vec::new() };
         let mut recent = self.recent.borrow_mut();
-        let cached = recent.iter().position(|(of, _)| of == id).and_then(|at| recent.remove(at));
+        let cached = recent
+            .iter()
+            .position(|(cached_id, _)| cached_id == id)
+            .and_then(|index| recent.remove(index));
         let entry = cached.unwrap_or_else(|| {
             let unpacked =
-                packed.iter().filter_map(|(name, one)| Some((name.clone(), one.unpack()?)));
+                packed.iter().filter_map(|(name, release)| Some((name.clone(), release.unpack()?)));
             (id.clone(), unpacked.collect())
         });
-        let releases = entry.1.values().cloned().collect();
+
+        let (_, unpacked) = &entry;
+        let releases = unpacked.values().cloned().collect();
         recent.push_front(entry);
-        recent.truncate(RECENT + group.members().len());
+        recent.truncate(UNPACKED_TARGETS + group.members().len());
         releases
     }
 
     pub(super) fn is_unpacked(&self, id: &TargetId) -> bool {
-        self.recent.borrow().iter().any(|(of, _)| of == id)
+        self.recent.borrow().iter().any(|(cached_id, _)| cached_id == id)
     }
 
     fn unpacked(&mut self, id: &TargetId) -> Option<&mut Unpacked> {
-        self.recent.get_mut().iter_mut().find(|(of, _)| of == id).map(|(_, unpacked)| unpacked)
+        self.recent
+            .get_mut()
+            .iter_mut()
+            .find(|(cached_id, _)| cached_id == id)
+            .map(|(_, unpacked)| unpacked)
     }
 
     /// The targets whose rollouts are under way.
@@ -98,6 +111,7 @@ impl Releases {
         self.rolling.iter().map(|(id, _)| id)
     }
 
+    /// The Releases of a target that the other members of its group read, and the `wanted` one.
     pub(super) fn for_peers(&self, id: &TargetId, wanted: Option<&str>) -> Vec<Arc<Release>> {
         let names: BTreeSet<_> = self.for_peers.get(id).map(|name| &**name).chain(wanted).collect();
         names.into_iter().filter_map(|name| self.get(&id.sibling(name))).collect()
@@ -107,8 +121,8 @@ impl Releases {
         self.by_target.get(id).map_or(0, BTreeMap::len)
     }
 
-    /// For each tag of the repository, one target in the namespace that was rolled back from that tag. Only
-    /// targets for which `counts` returns true are considered.
+    /// For each tag of the repository, one target in the namespace that was rolled back from that
+    /// tag. Only targets for which `counts` returns true are considered.
     pub(super) fn rolled_back(
         &self,
         target: &TargetId,
@@ -116,30 +130,34 @@ impl Releases {
         counts: impl Fn(&TargetId) -> bool,
     ) -> BTreeMap<String, String> {
         let tags = self.rolled_back.get(&(target.namespace.clone(), repo.clone()));
-        let first = |(tag, names): (&String, &BTreeSet<Arc<str>>)| {
-            let other = names.iter().map(|name| target.sibling(target_of(name))).find(&counts)?;
-            Some((tag.clone(), other.name.to_string()))
-        };
-        tags.into_iter().flatten().filter_map(first).collect()
+        let mut by_tag = BTreeMap::new();
+        for (tag, names) in tags.into_iter().flatten() {
+            let mut targets = names.iter().map(|name| target.sibling(target_of(name)));
+            if let Some(other) = targets.find(&counts) {
+                by_tag.insert(tag.clone(), other.name.to_string());
+            }
+        }
+        by_tag
     }
 
     /// The tags of a repository that fail on targets of the namespace other than `ours`.
     pub(super) fn failed_elsewhere(&self, ours: &[TargetId], repo: &Source) -> Vec<String> {
-        let tags =
-            ours.first().and_then(|one| self.trials.get(&(one.namespace.clone(), repo.clone())));
-        let tags = tags.into_iter().flatten();
-        // Failures are sorted first, so a tag without any costs one comparison.
-        tags.filter(|(_, trials)| matches!(trials.first(), Some((_, Trial::Failed(_)))))
-            .filter(|(_, trials)| {
-                still_fails(
-                    trials
-                        .iter()
-                        .filter(|(name, _)| ours.iter().all(|one| *target_of(name) != *one.name))
-                        .map(|(_, trial)| *trial),
-                )
-            })
-            .map(|(tag, _)| tag.clone())
-            .collect()
+        let Some(target) = ours.first() else { return Vec::new() };
+        let tags = self.trials.get(&(target.namespace.clone(), repo.clone()));
+        let is_ours = |release: &str| ours.iter().any(|target| *target_of(release) == *target.name);
+
+        let mut failed = Vec::new();
+        for (tag, trials) in tags.into_iter().flatten() {
+            // Failures are sorted first, so a tag without any costs one comparison.
+            if !matches!(trials.first(), Some((_, Trial::Failed(_)))) {
+                continue;
+            }
+            let elsewhere = trials.iter().filter(|(release, _)| !is_ours(release));
+            if still_fails(elsewhere.map(|(_, trial)| *trial)) {
+                failed.push(tag.clone());
+            }
+        }
+        failed
     }
 
     fn insert(
@@ -165,11 +183,10 @@ impl Releases {
         if let Some((repo, tag, trial)) = Trial::of(release, prefix) {
             let tags = self.trials.entry((id.namespace.clone(), repo)).or_default();
             let trials = tags.entry(tag.to_owned()).or_insert_with(|| Vec::with_capacity(1));
-            trials.insert(
-                if matches!(trial, Trial::Failed(_)) { 0 } else { trials.len() },
-                (name.clone(), trial),
-            );
+            let index = if matches!(trial, Trial::Failed(_)) { 0 } else { trials.len() };
+            trials.insert(index, (name.clone(), trial));
         }
+
         self.by_target.entry(id.clone()).or_default().insert(name, self.packer.pack(release));
     }
 
@@ -186,11 +203,13 @@ impl Releases {
         if of_target.is_empty() {
             self.by_target.remove(id);
         }
+
         if let Some(unpacked) = self.unpacked(id) {
             unpacked.remove(name);
         }
         self.rolling.remove(&(id.clone(), name.into()));
         self.for_peers.remove(id, &name.into());
+
         if let Some((repo, tag)) = rolled_back(release, prefix) {
             let key = (id.namespace.clone(), repo);
             let tags = self.rolled_back.get_mut(&key)?;
@@ -203,7 +222,7 @@ impl Releases {
         if let Some((repo, tag, _)) = Trial::of(release, prefix) {
             let key = (id.namespace.clone(), repo);
             let tags = self.trials.get_mut(&key)?;
-            tags.get_mut(tag)?.retain(|(of, _)| **of != *name);
+            tags.get_mut(tag)?.retain(|(other, _)| **other != *name);
             tags.retain(|_, trials| !trials.is_empty());
             if tags.is_empty() {
                 self.trials.remove(&key);
@@ -213,46 +232,66 @@ impl Releases {
     }
 }
 
+impl Contents {
+    /// Returns the keys whose note about a rollback elsewhere changes when `new` replaces `old`.
+    fn neighbours_to_queue(
+        &self,
+        target: &TargetId,
+        old: &Release,
+        new: &Release,
+        prefix: &AnnotationPrefix,
+    ) -> BTreeSet<Key> {
+        let before = rolled_back(old, prefix);
+        let after = rolled_back(new, prefix);
+        if before.is_some() == after.is_some() {
+            return BTreeSet::new();
+        }
+        let Some((repo, tag)) = before.or(after) else { return BTreeSet::new() };
+
+        // The note names only one target, so further rollbacks from the same tag need not queue
+        // anyone. Otherwise a release that fails everywhere would queue every target for each
+        // failure.
+        let tags = self.releases.rolled_back.get(&(target.namespace.clone(), repo.clone()));
+        let rollbacks = tags.and_then(|tags| tags.get(tag)).map_or(0, BTreeSet::len);
+        if rollbacks > 1 {
+            return BTreeSet::new();
+        }
+
+        self.keys_where(|workload| {
+            workload.id.namespace == target.namespace && workload.repo.as_ref() == Some(&repo)
+        })
+    }
+}
+
 impl Stores {
-    /// Returns the Release's target, unless the store already has this version or a newer one.
+    /// Stores a Release and returns its target, unless the store already has this version or a
+    /// newer one.
     pub(super) fn put_release(&self, mut release: Release) -> Option<TargetId> {
         let id = NamespacedName::of(&release.metadata);
-        let (target, mut inner) = (target_id(&id), self.inner());
-        let old = inner.releases.get(&id);
+        let target = target_id(&id);
+        let mut contents = self.contents();
+        let old = contents.releases.get(&id);
         if let Some(old) = &old {
-            let [before, after] = [&old.metadata, &release.metadata];
-            if before.uid == after.uid
-                && !replaces(before.resource_version.as_deref(), after.resource_version.as_deref())
-            {
+            if is_outdated(&release.metadata, &old.metadata) {
                 return None;
             }
-            inner.releases.remove(&target, &id.name, old, &self.prefix);
+            contents.releases.remove(&target, &id.name, old, &self.prefix);
         }
+
         release.metadata.managed_fields = None;
         drop_saved_status(&mut release.metadata, &release.status, &self.prefix);
         let new = Arc::new(release);
-        inner.releases.insert(&target, id.name, &new, &self.prefix);
-        inner.forget_target(&target);
-        let neighbours = old.as_ref().and_then(|old| {
-            let [before, after] = [old, &new].map(|one| rolled_back(one, &self.prefix));
-            let has_changed = before.is_some() != after.is_some();
-            let (repo, tag) = before.or(after).filter(|_| has_changed)?;
-            let tags = inner.releases.rolled_back.get(&(target.namespace.clone(), repo.clone()));
-            // The note about a rollback elsewhere names only one target, so further rollbacks from the same
-            // tag need not queue anyone. Otherwise a release that fails everywhere would queue every target
-            // for each failure.
-            let count = tags.and_then(|tags| tags.get(tag)).map_or(0, BTreeSet::len);
-            (count <= 1).then(|| {
-                inner.keys_where(|one| {
-                    one.id.namespace == target.namespace && one.repo.as_ref() == Some(&repo)
-                })
-            })
-        });
-        drop(inner);
-        self.changed(&neighbours.unwrap_or_default());
-        if old.is_some_and(|old| {
-            is_rolling(&old) && !is_rolling(&new) || is_healthy(&new) && !is_healthy(&old)
-        }) {
+        contents.releases.insert(&target, id.name, &new, &self.prefix);
+        contents.forget_target(&target);
+        let Some(old) = old else { return Some(target) };
+
+        let neighbours = contents.neighbours_to_queue(&target, &old, &new, &self.prefix);
+        drop(contents);
+        self.enqueue_all(&neighbours);
+
+        let has_ended_rollout = is_rolling(&old) && !is_rolling(&new);
+        let has_become_healthy = is_healthy(&new) && !is_healthy(&old);
+        if has_ended_rollout || has_become_healthy {
             self.wake_waiting();
         }
         Some(target)
@@ -265,10 +304,12 @@ impl Cached for Release {
     }
 
     fn remove(stores: &Stores, id: &NamespacedName) {
-        let (target, mut inner) = (target_id(id), stores.inner());
-        let Some(old) = inner.releases.get(id) else { return };
-        inner.releases.remove(&target, &id.name, &old, &stores.prefix);
-        drop(inner);
+        let target = target_id(id);
+        let mut contents = stores.contents();
+        let Some(old) = contents.releases.get(id) else { return };
+        contents.releases.remove(&target, &id.name, &old, &stores.prefix);
+        drop(contents);
+
         stores.target_changed(Some(target));
         if is_rolling(&old) {
             stores.wake_waiting();
@@ -276,8 +317,8 @@ impl Cached for Release {
     }
 
     fn names(stores: &Stores) -> Vec<NamespacedName> {
-        let inner = stores.inner();
-        let targets = inner.releases.by_target.iter();
-        targets.flat_map(|(id, all)| all.keys().map(|name| id.sibling(name))).collect()
+        let contents = stores.contents();
+        let targets = contents.releases.by_target.iter();
+        targets.flat_map(|(id, releases)| releases.keys().map(|name| id.sibling(name))).collect()
     }
 }

@@ -11,8 +11,12 @@ use crate::key::{NamespacedName, TargetId};
 #[derive(Default)]
 pub(super) struct Runs {
     by_target: BTreeMap<TargetId, Vec<Run>>,
-    /// The target and the resourceVersion of each run.
-    known: BTreeMap<NamespacedName, (TargetId, Option<String>)>,
+    known: BTreeMap<NamespacedName, KnownRun>,
+}
+
+struct KnownRun {
+    target: TargetId,
+    resource_version: Option<String>,
 }
 
 impl Runs {
@@ -21,7 +25,7 @@ impl Runs {
     }
 
     fn remove(&mut self, id: &NamespacedName) -> Option<TargetId> {
-        let (target, _) = self.known.remove(id)?;
+        let KnownRun { target, .. } = self.known.remove(id)?;
         let runs = self.by_target.get_mut(&target)?;
         runs.retain(|run| run.name != *id.name);
         if runs.is_empty() {
@@ -36,34 +40,32 @@ impl Cached for AnalysisRun {
 
     fn put(self, stores: &Stores) {
         let Some((target, run)) = self.facts(&stores.prefix) else { return };
-        let (id, version, mut inner) = (
-            NamespacedName::of(&self.metadata),
-            self.metadata.resource_version.clone(),
-            stores.inner(),
-        );
-        if inner
-            .runs
-            .known
-            .get(&id)
-            .is_some_and(|(_, known)| !replaces(known.as_deref(), version.as_deref()))
+        let id = NamespacedName::of(&self.metadata);
+        let resource_version = self.metadata.resource_version.clone();
+
+        let mut contents = stores.contents();
+        if let Some(known) = contents.runs.known.get(&id)
+            && !replaces(known.resource_version.as_deref(), resource_version.as_deref())
         {
             return;
         }
+
         let target = id.sibling(target);
-        inner.runs.remove(&id);
-        inner.runs.known.insert(id, (target.clone(), version));
-        let runs = inner.runs.by_target.entry(target.clone()).or_default();
-        runs.insert(runs.partition_point(|one| one.name < run.name), run);
-        drop(inner);
+        contents.runs.remove(&id);
+        contents.runs.known.insert(id, KnownRun { target: target.clone(), resource_version });
+        let runs = contents.runs.by_target.entry(target.clone()).or_default();
+        runs.insert(runs.partition_point(|other| other.name < run.name), run);
+        drop(contents);
+
         stores.target_changed(Some(target));
     }
 
     fn remove(stores: &Stores, id: &NamespacedName) {
-        let target = stores.inner().runs.remove(id);
+        let target = stores.contents().runs.remove(id);
         stores.target_changed(target);
     }
 
     fn names(stores: &Stores) -> Vec<NamespacedName> {
-        stores.inner().runs.known.keys().cloned().collect()
+        stores.contents().runs.known.keys().cloned().collect()
     }
 }

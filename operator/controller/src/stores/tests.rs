@@ -1,55 +1,55 @@
 //! Tests of the stores' content after a series of events.
 
-use belay_engine::observed::Accuracy;
 use std::sync::{Arc, Mutex};
 
+use belay_engine::observed::Accuracy;
 use serde_json::{Value, json};
 
 use super::*;
 
 pub(super) type Deployment = WatchedWorkload<k8s_openapi::api::apps::v1::Deployment>;
 
-pub(super) struct Bench {
+pub(super) struct TestStores {
     pub(super) stores: Stores,
     enqueued: Arc<Mutex<Vec<String>>>,
 }
 
-pub(super) fn bench() -> Bench {
+pub(super) fn test_stores() -> TestStores {
     let enqueued: Arc<Mutex<Vec<String>>> = Arc::default();
-    let enqueue = enqueued.clone();
-    let change: Enqueue =
-        Box::new(move |key: &Key, _| enqueue.lock().unwrap().push(key.to_string()));
-    Bench { stores: stores(change), enqueued }
+    let recorded = enqueued.clone();
+    let enqueue: Enqueue =
+        Box::new(move |key: &Key, _| recorded.lock().unwrap().push(key.to_string()));
+    TestStores { stores: stores(enqueue), enqueued }
 }
 
-fn stores(change: Enqueue) -> Stores {
-    let stores = listing_stores(change);
+fn stores(enqueue: Enqueue) -> Stores {
+    let stores = listing_stores(enqueue);
     stores.releases_listed();
     stores
 }
 
-fn listing_stores(change: Enqueue) -> Stores {
+fn listing_stores(enqueue: Enqueue) -> Stores {
     let settings = belay_engine::settings::Settings {
         pause_marks: vec!["old.example/paused".to_owned()],
         ..belay_engine::settings::Settings::default()
     };
-    Stores::new(settings.prefix.clone(), PauseKeys::of(&settings), change)
+    Stores::new(settings.prefix.clone(), PauseKeys::of(&settings), enqueue)
 }
 
-impl Bench {
+impl TestStores {
     pub(super) fn enqueued(&self) -> Vec<String> {
         std::mem::take(&mut *self.enqueued.lock().unwrap())
     }
 
     /// Returns the snapshot for the Deployment with this name.
-    pub(super) fn seen(&self, name: &str) -> Snapshot {
-        let key = self.stores.inner().key_of(&workload(name));
+    pub(super) fn snapshot_of(&self, name: &str) -> Snapshot {
+        let key = self.stores.contents().key_of(&workload(name));
         self.stores.snapshot(&key)
     }
 
     fn former(&self, name: &str) -> Vec<String> {
         let former = self.stores.snapshot(&Key::Workload(workload(name))).former;
-        former.iter().map(|one| one.metadata.name.clone().unwrap()).collect()
+        former.iter().map(|record| record.metadata.name.clone().unwrap()).collect()
     }
 }
 
@@ -131,174 +131,194 @@ const AS_WEB: &[(&str, &str)] = &[("repo", "acme/web"), ("target", "web")];
 
 #[test]
 fn only_followed_workloads_are_kept() {
-    let bench = bench();
-    deployment("web", 1, "01", FOLLOWED).put(&bench.stores);
-    deployment("other", 1, "01", &[]).put(&bench.stores);
-    assert_eq!(bench.enqueued(), ["target shop/web"]);
-    assert!(bench.seen("web").workload.is_some() && bench.seen("other").workload.is_none());
-    deployment("web", 2, "01", &[]).put(&bench.stores);
-    assert_eq!(bench.enqueued(), ["target shop/web", "Deployment shop/web"]);
-    assert!(bench.seen("web").workload.is_none());
+    let test = test_stores();
+    deployment("web", 1, "01", FOLLOWED).put(&test.stores);
+    deployment("other", 1, "01", &[]).put(&test.stores);
+    assert_eq!(test.enqueued(), ["target shop/web"]);
+    assert!(
+        test.snapshot_of("web").workload.is_some() && test.snapshot_of("other").workload.is_none()
+    );
+
+    deployment("web", 2, "01", &[]).put(&test.stores);
+    assert_eq!(test.enqueued(), ["target shop/web", "Deployment shop/web"]);
+    assert!(test.snapshot_of("web").workload.is_none());
 }
 
 #[test]
 fn a_list_of_releases_removes_only_what_was_known_before_it() {
-    let (bench, target) = (bench(), id("web"));
-    bench.stores.put(release("web", "v1", 1, &json!({})));
-    let known = bench.stores.releases_of(&target);
+    let test = test_stores();
+    let target = id("web");
+    test.stores.put(release("web", "v1", 1, &json!({})));
+    let known = test.stores.releases_of(&target);
     let newer = release("web", "v2", 2, &json!({}));
-    bench.stores.put(newer.clone());
-    bench.stores.replace_releases(&known, Vec::new());
-    let left = bench.stores.releases_of(&target);
+    test.stores.put(newer.clone());
+    test.stores.replace_releases(&known, Vec::new());
+
+    let left = test.stores.releases_of(&target);
     assert_eq!(
-        left.iter().map(|one| &one.metadata.name).collect::<Vec<_>>(),
+        left.iter().map(|release| &release.metadata.name).collect::<Vec<_>>(),
         [&newer.metadata.name]
     );
 }
 
 #[test]
 fn an_older_version_never_replaces_a_newer_one() {
-    let bench = bench();
-    deployment("web", 7, "01", FOLLOWED).put(&bench.stores);
-    bench.enqueued();
-    deployment("web", 6, "01", &[("repo", "acme/old")]).put(&bench.stores);
-    deployment("web", 7, "01", FOLLOWED).put(&bench.stores);
-    assert!(bench.enqueued().is_empty(), "nothing is new");
-    let repo = bench.seen("web").workload.unwrap().repo.clone().unwrap();
+    let test = test_stores();
+    deployment("web", 7, "01", FOLLOWED).put(&test.stores);
+    test.enqueued();
+    deployment("web", 6, "01", &[("repo", "acme/old")]).put(&test.stores);
+
+    deployment("web", 7, "01", FOLLOWED).put(&test.stores);
+    assert!(test.enqueued().is_empty(), "nothing is new");
+    let repo = test.snapshot_of("web").workload.unwrap().repo.clone().unwrap();
     assert_eq!(repo.to_string(), "acme/web");
 }
 
 #[test]
 fn of_two_workloads_with_one_target_the_younger_names_the_older() {
-    let bench = bench();
-    deployment("young", 1, "02", AS_WEB).put(&bench.stores);
-    bench.enqueued();
-    deployment("web", 2, "01", FOLLOWED).put(&bench.stores);
-    assert_eq!(bench.enqueued(), ["target shop/web", "Deployment shop/young"]);
-    assert_eq!(bench.seen("young").duplicate_of.as_deref(), Some("Deployment/web"));
-    assert_eq!(bench.seen("web").duplicate_of, None);
-    Deployment::remove(&bench.stores, &id("web"));
+    let test = test_stores();
+    deployment("young", 1, "02", AS_WEB).put(&test.stores);
+    test.enqueued();
+
+    deployment("web", 2, "01", FOLLOWED).put(&test.stores);
+    assert_eq!(test.enqueued(), ["target shop/web", "Deployment shop/young"]);
+    assert_eq!(test.snapshot_of("young").duplicate_of.as_deref(), Some("Deployment/web"));
+    assert_eq!(test.snapshot_of("web").duplicate_of, None);
+
+    Deployment::remove(&test.stores, &id("web"));
     assert_eq!(
-        bench.enqueued(),
+        test.enqueued(),
         ["target shop/web", "Deployment shop/web", "Deployment shop/young"]
     );
-    assert_eq!(bench.seen("young").duplicate_of, None);
+    assert_eq!(test.snapshot_of("young").duplicate_of, None);
 }
 
 #[test]
 fn workloads_of_different_kinds_may_share_a_name() {
-    let bench = bench();
+    let test = test_stores();
     let web = deployment("web", 1, "01", FOLLOWED);
     let metadata = kube::Resource::meta(&web).clone();
     let set = WorkloadObject::from_parts(WorkloadKind::StatefulSet, metadata, &json!({}));
-    bench.stores.put_object(&set);
-    assert_eq!(Deployment::names(&bench.stores), [], "a list of Deployments does not remove it");
-    web.put(&bench.stores);
-    assert_eq!(bench.enqueued(), ["target shop/statefulset.web", "target shop/web"]);
+    test.stores.put_object(&set);
+    assert_eq!(Deployment::names(&test.stores), [], "a list of Deployments does not remove it");
+    web.put(&test.stores);
+    assert_eq!(test.enqueued(), ["target shop/statefulset.web", "target shop/web"]);
     for name in ["web", "statefulset.web"] {
-        assert_eq!(bench.stores.find(&id(name)), Some(Key::Target(id(name))));
+        assert_eq!(test.stores.find(&id(name)), Some(Key::Target(id(name))));
     }
-    Deployment::remove(&bench.stores, &id("web"));
-    assert_eq!(bench.stores.find(&id("web")), Some(Key::Target(id("statefulset.web"))));
+
+    Deployment::remove(&test.stores, &id("web"));
+    assert_eq!(test.stores.find(&id("web")), Some(Key::Target(id("statefulset.web"))));
 }
 
 #[test]
 fn an_invalid_target_reports_under_the_default_name_while_that_is_free() {
-    let bench = bench();
-    deployment("web", 1, "01", &[("repo", "acme/web"), ("target", "No!")]).put(&bench.stores);
-    assert_eq!(bench.seen("web").record_name.as_deref(), Some("web"));
-    bench.enqueued();
-    deployment("other", 2, "02", AS_WEB).put(&bench.stores);
-    assert_eq!(bench.enqueued(), ["target shop/web", "Deployment shop/web"]);
-    assert_eq!((bench.seen("web").record_name, bench.seen("other").duplicate_of), (None, None));
+    let test = test_stores();
+    deployment("web", 1, "01", &[("repo", "acme/web"), ("target", "No!")]).put(&test.stores);
+    assert_eq!(test.snapshot_of("web").record_name.as_deref(), Some("web"));
+    test.enqueued();
+
+    deployment("other", 2, "02", AS_WEB).put(&test.stores);
+    assert_eq!(test.enqueued(), ["target shop/web", "Deployment shop/web"]);
+    assert_eq!(
+        (test.snapshot_of("web").record_name, test.snapshot_of("other").duplicate_of),
+        (None, None)
+    );
 }
 
 #[test]
-fn the_objects_of_a_target_ring_for_its_workload() {
-    let bench = bench();
-    deployment("web", 1, "01", FOLLOWED).put(&bench.stores);
-    bench.enqueued();
-    release("web", "v1", 1, &json!({})).put(&bench.stores);
-    assert_eq!(bench.enqueued(), ["target shop/web"]);
-    assert_eq!(bench.seen("web").releases.len(), 1);
-    Release::remove(&bench.stores, &id("web-v1"));
-    assert_eq!(bench.enqueued(), ["target shop/web"]);
-    assert!(bench.seen("web").releases.is_empty());
+fn a_change_of_a_release_queues_its_target() {
+    let test = test_stores();
+    deployment("web", 1, "01", FOLLOWED).put(&test.stores);
+    test.enqueued();
+    release("web", "v1", 1, &json!({})).put(&test.stores);
+    assert_eq!(test.enqueued(), ["target shop/web"]);
+    assert_eq!(test.snapshot_of("web").releases.len(), 1);
+
+    Release::remove(&test.stores, &id("web-v1"));
+    assert_eq!(test.enqueued(), ["target shop/web"]);
+    assert!(test.snapshot_of("web").releases.is_empty());
 }
 
 #[test]
 fn a_record_under_another_name_is_a_former_one() {
-    let bench = bench();
-    target("web", "web").put(&bench.stores);
-    target("old", "web").put(&bench.stores);
-    bench.enqueued();
-    deployment("web", 1, "01", FOLLOWED).put(&bench.stores);
-    assert_eq!(bench.enqueued(), ["target shop/old", "target shop/web", "Deployment shop/web"]);
-    let seen = bench.seen("web");
-    assert_eq!(seen.record.unwrap().metadata.name.as_deref(), Some("web"));
-    let former = |workload: &str| bench.former(workload);
+    let test = test_stores();
+    target("web", "web").put(&test.stores);
+    target("old", "web").put(&test.stores);
+    test.enqueued();
+    deployment("web", 1, "01", FOLLOWED).put(&test.stores);
+    assert_eq!(test.enqueued(), ["target shop/old", "target shop/web", "Deployment shop/web"]);
+    let snapshot = test.snapshot_of("web");
+    assert_eq!(snapshot.record.unwrap().metadata.name.as_deref(), Some("web"));
+    let former = |workload: &str| test.former(workload);
     assert_eq!(former("web"), ["old"]);
+
     // The ReleaseTarget names another workload, and is then deleted.
     let mut moved = target("old", "api");
     moved.metadata.resource_version = Some("2".to_owned());
-    moved.put(&bench.stores);
-    deployment("api", 1, "02", FOLLOWED).put(&bench.stores);
+    moved.put(&test.stores);
+    deployment("api", 1, "02", FOLLOWED).put(&test.stores);
     assert_eq!((former("web"), former("api")), (vec![], vec!["old".to_owned()]));
-    ReleaseTarget::remove(&bench.stores, &id("old"));
+    ReleaseTarget::remove(&test.stores, &id("old"));
     assert_eq!(former("api"), [] as [String; 0]);
 }
 
 #[test]
 fn rollouts_and_failures_elsewhere_are_those_of_other_targets() {
-    let bench = bench();
-    deployment("web", 1, "01", FOLLOWED).put(&bench.stores);
-    deployment("api", 1, "01", FOLLOWED).put(&bench.stores);
-    release("web", "v1", 1, &rolling("Rolling", None)).put(&bench.stores);
-    release("api", "v1", 2, &rolling("Rolling", None)).put(&bench.stores);
-    release("job", "v2", 3, &rolling("Failed", Some("Failed"))).put(&bench.stores);
-    let seen = bench.seen("web");
-    let rolling: Vec<_> = seen.rolling_elsewhere.iter().map(|target| &*target.name).collect();
+    let test = test_stores();
+    deployment("web", 1, "01", FOLLOWED).put(&test.stores);
+    deployment("api", 1, "01", FOLLOWED).put(&test.stores);
+    release("web", "v1", 1, &rolling("Rolling", None)).put(&test.stores);
+    release("api", "v1", 2, &rolling("Rolling", None)).put(&test.stores);
+    release("job", "v2", 3, &rolling("Failed", Some("Failed"))).put(&test.stores);
+
+    let snapshot = test.snapshot_of("web");
+    let rolling: Vec<_> = snapshot.rolling_elsewhere.iter().map(|target| &*target.name).collect();
     assert_eq!(rolling, ["api"]);
-    assert_eq!(seen.failed_elsewhere, ["v2"]);
+    assert_eq!(snapshot.failed_elsewhere, ["v2"]);
 }
 
 /// Counts how often waiting targets are woken.
-fn freed(bench: &Bench) -> Arc<Mutex<u32>> {
+fn count_wake_ups(test: &TestStores) -> Arc<Mutex<u32>> {
     let freed: Arc<Mutex<u32>> = Arc::default();
     let count = freed.clone();
-    bench.stores.when_freed(move || *count.lock().unwrap() += 1);
+    test.stores.when_freed(move || *count.lock().unwrap() += 1);
     freed
 }
 
 #[test]
-fn a_rollout_whose_workload_is_gone_takes_no_place() {
-    let bench = bench();
-    let freed = freed(&bench);
+fn a_rollout_whose_workload_is_gone_frees_its_slot() {
+    let test = test_stores();
+    let freed = count_wake_ups(&test);
     for name in ["web", "api", "job"] {
-        deployment(name, 1, "01", FOLLOWED).put(&bench.stores);
-        release(name, "v1", 1, &rolling("Rolling", None)).put(&bench.stores);
+        deployment(name, 1, "01", FOLLOWED).put(&test.stores);
+        release(name, "v1", 1, &rolling("Rolling", None)).put(&test.stores);
     }
-    assert_eq!(bench.seen("web").rolling_elsewhere.len(), 2);
-    Deployment::remove(&bench.stores, &id("api"));
-    assert_eq!(bench.seen("web").rolling_elsewhere.len(), 1);
-    deployment("job", 2, "01", &[]).put(&bench.stores);
-    assert!(bench.seen("web").rolling_elsewhere.is_empty());
+    assert_eq!(test.snapshot_of("web").rolling_elsewhere.len(), 2);
+
+    Deployment::remove(&test.stores, &id("api"));
+    assert_eq!(test.snapshot_of("web").rolling_elsewhere.len(), 1);
+    deployment("job", 2, "01", &[]).put(&test.stores);
+    assert!(test.snapshot_of("web").rolling_elsewhere.is_empty());
     assert_eq!(*freed.lock().unwrap(), 2, "others may go on, and hear so");
-    deployment("other", 1, "01", &[]).put(&bench.stores);
-    Deployment::remove(&bench.stores, &id("other"));
+
+    deployment("other", 1, "01", &[]).put(&test.stores);
+    Deployment::remove(&test.stores, &id("other"));
     assert_eq!(*freed.lock().unwrap(), 2, "what nobody follows concerns nobody");
 }
 
 #[test]
-fn others_hear_when_a_rollout_ends() {
-    let bench = bench();
-    let freed = freed(&bench);
-    release("web", "v1", 1, &rolling("Rolling", None)).put(&bench.stores);
-    release("web", "v1", 2, &rolling("Rolling", None)).put(&bench.stores);
+fn waiting_targets_are_woken_when_a_rollout_ends() {
+    let test = test_stores();
+    let freed = count_wake_ups(&test);
+    release("web", "v1", 1, &rolling("Rolling", None)).put(&test.stores);
+
+    release("web", "v1", 2, &rolling("Rolling", None)).put(&test.stores);
     assert_eq!(*freed.lock().unwrap(), 0);
-    release("web", "v1", 3, &rolling("Baking", None)).put(&bench.stores);
+    release("web", "v1", 3, &rolling("Baking", None)).put(&test.stores);
     assert_eq!(*freed.lock().unwrap(), 1, "a complete rollout takes no place");
-    release("web", "v1", 4, &rolling("Healthy", Some("Healthy"))).put(&bench.stores);
+
+    release("web", "v1", 4, &rolling("Healthy", Some("Healthy"))).put(&test.stores);
     assert_eq!(*freed.lock().unwrap(), 2, "a success elsewhere counts");
 }
 
@@ -318,57 +338,58 @@ fn rollback(target: &str, name: &str, version: u32, status: &Value) -> Rollback 
     .unwrap()
 }
 
-impl Bench {
+impl TestStores {
     fn unfollowed(&self, target: &str) -> Vec<String> {
-        let all = self.stores.snapshot(&Key::Target(id(target)));
-        Some(all)
-            .filter(|all| all.workload.is_none() && all.record.is_none())
-            .iter()
-            .flat_map(|all| &all.rollbacks)
-            .map(|one| one.metadata.name.clone().unwrap())
-            .collect()
+        let snapshot = self.stores.snapshot(&Key::Target(id(target)));
+        if snapshot.workload.is_some() || snapshot.record.is_some() {
+            return Vec::new();
+        }
+        snapshot.rollbacks.iter().map(|rollback| rollback.metadata.name.clone().unwrap()).collect()
     }
 }
 
 #[test]
-fn a_rollback_of_a_target_that_nobody_has_is_looked_at_by_its_own_name() {
-    let bench = bench();
-    release("web", "v1", 1, &json!({})).put(&bench.stores);
-    assert_eq!(bench.enqueued(), ["target shop/web"]);
-    rollback("web", "back", 2, &json!({})).put(&bench.stores);
-    assert_eq!(bench.enqueued(), ["target shop/web"]);
-    assert_eq!(bench.unfollowed("web"), ["back"]);
-    deployment("shop", 3, "01", AS_WEB).put(&bench.stores);
-    assert!(bench.unfollowed("web").is_empty(), "somebody has it now");
-    bench.enqueued();
-    Deployment::remove(&bench.stores, &id("shop"));
-    assert_eq!(bench.unfollowed("web"), ["back"]);
+fn a_rollback_of_a_target_without_a_workload_is_queued_under_that_target() {
+    let test = test_stores();
+    release("web", "v1", 1, &json!({})).put(&test.stores);
+    assert_eq!(test.enqueued(), ["target shop/web"]);
+    rollback("web", "back", 2, &json!({})).put(&test.stores);
+    assert_eq!(test.enqueued(), ["target shop/web"]);
+    assert_eq!(test.unfollowed("web"), ["back"]);
+
+    deployment("shop", 3, "01", AS_WEB).put(&test.stores);
+    assert!(test.unfollowed("web").is_empty(), "somebody has it now");
+    test.enqueued();
+    Deployment::remove(&test.stores, &id("shop"));
+    assert_eq!(test.unfollowed("web"), ["back"]);
 }
 
 #[test]
 fn the_record_of_an_operator_with_another_prefix_is_left_alone() {
-    let bench = bench();
+    let test = test_stores();
     let mut record = target("web", "web");
     let status = record.status.as_mut().unwrap();
     status.annotation_prefix = Some("other.example".to_owned());
-    record.clone().put(&bench.stores);
-    assert!(bench.former("web").is_empty());
+    record.clone().put(&test.stores);
+    assert!(test.former("web").is_empty());
+
     record.status.as_mut().unwrap().annotation_prefix = Some("belay.dev".to_owned());
     record.metadata.resource_version = Some("2".to_owned());
-    record.put(&bench.stores);
-    assert_eq!(bench.former("web").len(), 1, "it is followed no more");
+    record.put(&test.stores);
+    assert_eq!(test.former("web").len(), 1, "it is followed no more");
 }
 
 #[test]
-fn while_there_is_a_record_rollbacks_wait_and_are_looked_at_when_it_goes() {
-    let bench = bench();
-    target("web", "other").put(&bench.stores);
-    rollback("web", "back", 2, &json!({})).put(&bench.stores);
-    assert!(bench.unfollowed("web").is_empty());
-    bench.enqueued();
-    ReleaseTarget::remove(&bench.stores, &id("web"));
-    assert_eq!(bench.enqueued(), ["target shop/web"]);
-    assert_eq!(bench.unfollowed("web"), ["back"]);
+fn rollbacks_wait_for_a_release_target_and_are_queued_when_it_is_deleted() {
+    let test = test_stores();
+    target("web", "other").put(&test.stores);
+
+    rollback("web", "back", 2, &json!({})).put(&test.stores);
+    assert!(test.unfollowed("web").is_empty());
+    test.enqueued();
+    ReleaseTarget::remove(&test.stores, &id("web"));
+    assert_eq!(test.enqueued(), ["target shop/web"]);
+    assert_eq!(test.unfollowed("web"), ["back"]);
 }
 
 #[rstest::rstest]
@@ -380,20 +401,20 @@ fn until_releases_are_listed_other_targets_count_at_their_worst(
     #[case] rolling: usize,
     #[case] failed: &[&str],
 ) {
-    let bench = Bench { stores: listing_stores(Box::new(|_, _| {})), enqueued: Arc::default() };
-    deployment("api", 1, "01", FOLLOWED).put(&bench.stores);
-    deployment("web", 1, "01", &[("repo", "acme/web"), ("release", "web-new")]).put(&bench.stores);
-    assert_eq!(bench.seen("api").accuracy, Accuracy::Unknown, "web has no status");
+    let test = TestStores { stores: listing_stores(Box::new(|_, _| {})), enqueued: Arc::default() };
+    deployment("api", 1, "01", FOLLOWED).put(&test.stores);
+    deployment("web", 1, "01", &[("repo", "acme/web"), ("release", "web-new")]).put(&test.stores);
+    assert_eq!(test.snapshot_of("api").accuracy, Accuracy::Unknown, "web has no status");
 
     let mut status = json!({"active": "web-new"});
     status.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
     let status = serde_json::from_value(status).unwrap();
-    ReleaseTarget { status, ..target("web", "web") }.put(&bench.stores);
-    let seen = bench.seen("api");
-    assert_eq!((seen.accuracy, seen.rolling_elsewhere.len()), (Accuracy::AtWorst, rolling));
-    assert_eq!(seen.failed_elsewhere, failed);
+    ReleaseTarget { status, ..target("web", "web") }.put(&test.stores);
+    let snapshot = test.snapshot_of("api");
+    assert_eq!((snapshot.accuracy, snapshot.rolling_elsewhere.len()), (Accuracy::AtWorst, rolling));
+    assert_eq!(snapshot.failed_elsewhere, failed);
 
-    bench.stores.releases_listed();
-    let seen = bench.seen("api");
-    assert_eq!((seen.accuracy, seen.failed_elsewhere.len()), (Accuracy::Exact, 0));
+    test.stores.releases_listed();
+    let snapshot = test.snapshot_of("api");
+    assert_eq!((snapshot.accuracy, snapshot.failed_elsewhere.len()), (Accuracy::Exact, 0));
 }

@@ -1,5 +1,13 @@
 //! Compares the resourceVersions of one object.
 
+use kube::api::ObjectMeta;
+
+/// Whether `arrived` is the same object as `stored`, and not a newer version of it.
+pub(super) fn is_outdated(arrived: &ObjectMeta, stored: &ObjectMeta) -> bool {
+    arrived.uid == stored.uid
+        && !replaces(stored.resource_version.as_deref(), arrived.resource_version.as_deref())
+}
+
 /// Whether `new` replaces `old`. The response to our own write may arrive before older watch
 /// events. The resourceVersions of one resource are increasing decimal numbers (KEP-5504). If one
 /// is not a number, the later arrival wins.

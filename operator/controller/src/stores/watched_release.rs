@@ -23,16 +23,17 @@ pub(crate) struct WatchedRelease {
 }
 
 impl Cached for WatchedRelease {
-    /// Large pages, because Releases are small and many, and etcd counts all remaining objects for every
-    /// page.
+    /// Large pages, because Releases are small and many, and etcd counts all remaining objects for
+    /// every page.
     const PAGE_SIZE: u32 = 250;
     const WARMS_UP: bool = true;
 
     fn put(self, stores: &Stores) {
-        let target = stores.put_release(self.into());
-        stores.target_changed(
-            target.filter(|target| !stores.requeue_when_listed(&Key::Target(target.clone()))),
-        );
+        let Some(target) = stores.put_release(self.into()) else { return };
+        // During the first list, the target is queued once at its end, and not for each Release.
+        if !stores.requeue_when_listed(&Key::Target(target.clone())) {
+            stores.target_changed(Some(target));
+        }
     }
 
     fn remove(stores: &Stores, id: &NamespacedName) {
@@ -56,16 +57,16 @@ impl From<WatchedRelease> for Release {
 
 impl Stores {
     pub(crate) fn releases_of(&self, target: &TargetId) -> Vec<Arc<Release>> {
-        self.inner().releases.of(target, &Group::default())
+        self.contents().releases.of(target, &Group::default())
     }
 
-    /// Stores a complete list of one target's Releases. `known` are the Releases that the store had before
-    /// the request. Only those are removed if the list lacks them, because any other may be newer than the
-    /// list.
+    /// Stores a complete list of one target's Releases. `known` are the Releases that the store had
+    /// before the request. Only those are removed if the list lacks them, because any other may be
+    /// newer than the list.
     pub(crate) fn replace_releases(&self, known: &[Arc<Release>], listed: Vec<WatchedRelease>) {
-        for release in known.iter().map(|one| &one.metadata) {
-            if listed.iter().all(|one| one.metadata.name != release.name) {
-                Release::remove(self, &NamespacedName::of(release));
+        for stored in known {
+            if listed.iter().all(|release| release.metadata.name != stored.metadata.name) {
+                Release::remove(self, &NamespacedName::of(&stored.metadata));
             }
         }
         for release in listed {

@@ -66,6 +66,6 @@ impl<K: k8s_openapi::Resource> Cached for WatchedWorkload<K> {
     }
 
     fn names(stores: &Stores) -> Vec<NamespacedName> {
-        kind::<K>().map(|kind| stores.inner().workloads.names(kind)).unwrap_or_default()
+        kind::<K>().map(|kind| stores.contents().workloads.names(kind)).unwrap_or_default()
     }
 }

@@ -1,15 +1,15 @@
 //! Decides when a webhook's hint causes a poll of a repository.
 //!
-//! A registry may send a webhook for Belay's own poll, in a format that Belay does not recognize as a pull.
-//! To break that loop, the gap between polls doubles each time a hint follows a poll that found nothing new,
-//! until only the regular polls are left.
+//! A registry may send a webhook for Belay's own poll, in a format that Belay does not recognize as
+//! a pull. To break that loop, the gap between polls doubles each time a hint follows a poll that
+//! found nothing new, until only the regular polls are left.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The minimum time between two polls that hints cause. A hint that arrives later than this after a poll is
-/// assumed not to be caused by that poll.
+/// The minimum time between two polls that hints cause. A hint that arrives later than this after a
+/// poll is assumed not to be caused by that poll.
 const MIN_GAP: Duration = Duration::from_secs(5);
 /// Makes the gap longer than any sensible poll interval.
 const MAX_DOUBLINGS: u32 = 16;
@@ -21,36 +21,45 @@ pub(super) struct Hints {
     /// When the last such poll began.
     last: Option<Instant>,
     /// How many such polls in a row have found nothing new.
-    in_vain: u32,
+    fruitless_polls: u32,
 }
 
 impl Hints {
-    /// Hints in quick succession share one later poll.
+    /// Schedules a poll for a hint. Hints in quick succession share one later poll.
     pub(super) fn receive(&mut self, now: Instant) {
         if self.due.is_some() {
             return;
         }
-        let recent = self.last.filter(|last| now < *last + MIN_GAP);
-        if recent.is_none() {
-            self.in_vain = 0;
+
+        match self.last {
+            Some(last) if now < last + MIN_GAP => {
+                let doublings = self.fruitless_polls.saturating_sub(1).min(MAX_DOUBLINGS);
+                self.due = Some(last + MIN_GAP * (1 << doublings));
+            }
+            _ => {
+                self.fruitless_polls = 0;
+                self.due = Some(now);
+            }
         }
-        let gap = MIN_GAP * (1 << self.in_vain.saturating_sub(1).min(MAX_DOUBLINGS));
-        self.due = Some(recent.map_or(now, |last| last + gap));
     }
 
-    /// Whether a poll that begins now serves the pending hint, which is then cleared. A regular poll serves
-    /// it even before it is due.
+    /// Whether a poll that begins now serves the pending hint, which is then cleared. A regular
+    /// poll serves it even before it is due.
     pub(super) fn take(&mut self, now: Instant, is_regular: bool) -> bool {
         let is_hinted = self.due.take_if(|due| is_regular || *due <= now).is_some();
         if is_hinted {
-            (self.last, self.in_vain) = (Some(now), self.in_vain.saturating_add(1));
+            self.last = Some(now);
+            self.fruitless_polls = self.fruitless_polls.saturating_add(1);
         }
         is_hinted
     }
 
-    pub(super) fn found_news(&mut self) {
-        self.in_vain = 0;
-        self.due = self.due.zip(self.last).map(|(due, last)| due.min(last + MIN_GAP)).or(self.due);
+    /// Resets the gap, because a poll has found something new.
+    pub(super) fn found_change(&mut self) {
+        self.fruitless_polls = 0;
+        if let (Some(due), Some(last)) = (self.due, self.last) {
+            self.due = Some(due.min(last + MIN_GAP));
+        }
     }
 }
 
@@ -60,22 +69,32 @@ mod tests {
 
     use super::*;
 
-    /// The seconds at which a repository is polled in five minutes, with a regular poll in each minute.
+    /// The seconds at which a repository is polled in five minutes, with a regular poll in each
+    /// minute.
     #[rstest]
     #[case::at_rest(false, &[], &[], &[0, 60, 120, 180, 240])]
     #[case::echoes_die_down(true, &[], &[], &[0, 1, 6, 16, 36, 60, 120, 180, 240])]
-    #[case::a_push_is_polled_at_once(false, &[10, 20, 30], &[], &[0, 10, 20, 30, 60, 120, 180, 240])]
-    #[case::a_quiet_time_ends_the_delay(false, &[1, 2, 7, 22], &[], &[0, 1, 6, 16, 22, 60, 120, 180, 240])]
-    #[case::pushes_keep_the_pace(false, &[1, 2, 7, 12], &[1, 6, 11], &[0, 1, 6, 11, 16, 60, 120, 180, 240])]
+    #[case::a_push_is_polled_at_once(
+        false, &[10, 20, 30], &[], &[0, 10, 20, 30, 60, 120, 180, 240]
+    )]
+    #[case::a_quiet_time_ends_the_delay(
+        false, &[1, 2, 7, 22], &[], &[0, 1, 6, 16, 22, 60, 120, 180, 240]
+    )]
+    #[case::pushes_keep_the_pace(
+        false, &[1, 2, 7, 12], &[1, 6, 11], &[0, 1, 6, 11, 16, 60, 120, 180, 240]
+    )]
     fn hints_cannot_keep_the_polls_going(
         #[case] echoes: bool,
         #[case] hints_at: &[u64],
-        #[case] news_at: &[u64],
+        #[case] changes_at: &[u64],
         #[case] expected: &[u64],
     ) {
-        let (start, mut hints, mut polls) = (Instant::now(), Hints::default(), Vec::new());
+        let start = Instant::now();
+        let mut hints = Hints::default();
+        let mut polls = Vec::new();
         for second in 0..300 {
-            let (now, is_regular) = (start + Duration::from_secs(second), second % 60 == 0);
+            let now = start + Duration::from_secs(second);
+            let is_regular = second % 60 == 0;
             let is_echo = echoes && polls.last().is_some_and(|last: &u64| last + 1 == second);
             if is_echo || hints_at.contains(&second) {
                 hints.receive(now);
@@ -83,8 +102,8 @@ mod tests {
             if hints.take(now, is_regular) || is_regular {
                 polls.push(second);
             }
-            if news_at.contains(&second) {
-                hints.found_news();
+            if changes_at.contains(&second) {
+                hints.found_change();
             }
         }
         assert_eq!(polls, expected);
