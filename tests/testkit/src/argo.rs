@@ -20,7 +20,9 @@ pub const ANALYSIS_KINDS: [&str; 3] =
     ["AnalysisRun", "AnalysisTemplate", "ClusterAnalysisTemplate"];
 
 pub fn object(kind: &str, metadata: &Value, spec: &Value) -> Value {
-    json!({ "apiVersion": "argoproj.io/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec })
+    json!({
+        "apiVersion": "argoproj.io/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec,
+    })
 }
 
 pub async fn apply(
@@ -44,22 +46,27 @@ pub async fn apply(
 /// Installs CRDs without a schema for kinds of Argo's API group. Like Argo's own, they have no
 /// status subresource.
 pub async fn serve(cluster: &Cluster, kinds: &[&str]) -> Result<(), TestbedError> {
-    let crd = |kind: &&str| {
-        let plural = format!("{}s", kind.to_lowercase());
-        let schema = json!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true });
-        serde_json::from_value(json!({
-            "metadata": { "name": format!("{plural}.argoproj.io") },
-            "spec": {
-                "group": "argoproj.io",
-                "scope": if kind.starts_with("Cluster") { "Cluster" } else { "Namespaced" },
-                "names": { "kind": kind, "plural": plural },
-                "versions": [{ "name": "v1alpha1", "served": true, "storage": true, "schema": { "openAPIV3Schema": schema } }],
-            },
-        }))
-    };
-    let crds =
-        kinds.iter().map(crd).collect::<Result<Vec<_>, _>>().map_err(kube::Error::SerdeError);
-    cluster.apply_crds(&crds.map_err(TestbedError::api("make CRDs"))?).await
+    let crds: Result<Vec<_>, _> =
+        kinds.iter().map(|kind| serde_json::from_value(schemaless_crd(kind))).collect();
+    let crds = crds.map_err(kube::Error::SerdeError).map_err(TestbedError::api("make CRDs"))?;
+    cluster.apply_crds(&crds).await
+}
+
+fn schemaless_crd(kind: &str) -> Value {
+    let plural = format!("{}s", kind.to_lowercase());
+    let schema = json!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true });
+    json!({
+        "metadata": { "name": format!("{plural}.argoproj.io") },
+        "spec": {
+            "group": "argoproj.io",
+            "scope": if kind.starts_with("Cluster") { "Cluster" } else { "Namespaced" },
+            "names": { "kind": kind, "plural": plural },
+            "versions": [{
+                "name": "v1alpha1", "served": true, "storage": true,
+                "schema": { "openAPIV3Schema": schema },
+            }],
+        },
+    })
 }
 
 /// Starts the Argo Rollouts controller for analysis only, with its own CRDs. Dropping it stops it.
@@ -67,6 +74,7 @@ pub async fn rollouts(cluster: &Cluster) -> Result<Process, TestbedError> {
     let mut crds = crds(cluster, Component::ArgoRollouts)?;
     crds.retain(|crd| ANALYSIS_KINDS.contains(&&*crd.spec.names.kind));
     cluster.apply_crds(&crds).await?;
+
     let mut command = Command::new(cluster.components().binary(Binary::RolloutsController)?);
     command.arg("--kubeconfig").arg(cluster.admin_kubeconfig());
     command.args(["--controllers=analysis", "--leader-elect=false"]);
@@ -91,16 +99,24 @@ impl ArgoCd {
     /// schema.
     pub async fn start(cluster: &Cluster, namespace: &str) -> Result<Self, TestbedError> {
         serve(cluster, &["Application", "ApplicationSet", "AppProject"]).await?;
+
         let labels = json!({ "app.kubernetes.io/part-of": "argocd" });
-        let settings = [("ConfigMap", "argocd-cm"), ("Secret", "argocd-secret")]
-            .map(|(kind, name)| json!({ "apiVersion": "v1", "kind": kind, "metadata": { "name": name, "labels": labels } }));
+        let settings = [("ConfigMap", "argocd-cm"), ("Secret", "argocd-secret")];
+        let settings = settings.map(|(kind, name)| {
+            let metadata = json!({ "name": name, "labels": labels });
+            json!({ "apiVersion": "v1", "kind": kind, "metadata": metadata })
+        });
         apply(cluster, namespace, &settings).await?;
-        let (redis, repo, port, folder) =
-            (free_port()?, free_port()?, free_port()?, cluster.run().folder());
+
+        let redis = free_port()?;
+        let repo = free_port()?;
+        let port = free_port()?;
+        let folder = cluster.run().folder();
         let mut cache = Command::new(cluster.components().binary(Binary::Redis)?);
         cache
             .args(["--bind", "127.0.0.1", "--save", "", "--port", &redis.to_string()])
             .current_dir(folder);
+
         // The repository server renders charts with the `helm` that it finds.
         let helm = cluster.components().binary(Binary::Helm3)?;
         symlink(helm, folder.join("helm")).map_err(|source| TestbedError::Start {
@@ -108,6 +124,7 @@ impl ArgoCd {
             program: "helm".into(),
             source,
         })?;
+
         let spawn = |name: &str, args: String| {
             spawn(
                 cluster,
@@ -115,22 +132,23 @@ impl ArgoCd {
                 &format!("{args} --redis=127.0.0.1:{redis} --metrics-port={}", free_port()?),
             )
         };
-        let (common, loopback) = (
-            format!("--namespace={namespace} --repo-server=127.0.0.1:{repo}"),
-            "--address=127.0.0.1 --metrics-address=127.0.0.1",
-        );
+        let common = format!("--namespace={namespace} --repo-server=127.0.0.1:{repo}");
+        let loopback = "--address=127.0.0.1 --metrics-address=127.0.0.1";
+
         let mut processes = vec![
             cluster.run().spawn("redis", cache)?,
             spawn("argocd-repo-server", format!("{loopback} --port={repo}"))?,
         ];
         processes
             .push(spawn("argocd-server", format!("{common} {loopback} --port={port} --insecure"))?);
-        let (url, secrets) =
-            (format!("http://127.0.0.1:{port}"), Api::namespaced(cluster.admin()?, namespace));
+
+        let url = format!("http://127.0.0.1:{port}");
+        let secrets = Api::namespaced(cluster.admin()?, namespace);
         let token = wait::until("a login at Argo CD", wait::SOON, || async {
             log_in(&url, &secrets).await.map_err(|error| chain(&*error))
         })
         .await?;
+
         // Start the controller last, because it needs the settings that the server writes.
         processes.push(spawn("argocd-application-controller", common)?);
         Ok(Self { url, token, repo_port: repo, _processes: processes })
@@ -174,6 +192,7 @@ async fn log_in(
 ) -> Result<String, Box<dyn std::error::Error + Send + Sync>> {
     let mut data = secrets.get("argocd-initial-admin-secret").await?.data.unwrap_or_default();
     let password = String::from_utf8(data.remove("password").unwrap_or_default().0)?;
+
     let request = reqwest::Client::new()
         .post(format!("{url}/api/v1/session"))
         .header("content-type", "application/json");

@@ -1,8 +1,8 @@
 //! A mock of the token services and private registries of AWS, Google and Azure, on one loopback
 //! port.
 //!
-//! Requests and answers have the shapes of each cloud's API reference and SDK. Every secret here contains
-//! [`SECRET`], so that tests can search for it.
+//! Requests and answers have the shapes of each cloud's API reference and SDK. Every secret here
+//! contains [`SECRET`], so that tests can search for it.
 
 use std::{
     collections::BTreeMap,
@@ -50,8 +50,10 @@ impl ScriptedCloud {
     /// With an authority, serves TLS for [`ECR`] and loopback.
     pub fn start(authority: Option<&Authority>) -> anyhow::Result<Self> {
         let serving = authority.map(|authority| authority.server("cloud", &[ECR])).transpose()?;
-        let (state, pod_token) = (Arc::<Mutex<State>>::default(), NamedTempFile::new()?);
+        let state = Arc::<Mutex<State>>::default();
+        let pod_token = NamedTempFile::new()?;
         fs::write(&pod_token, "pod-s3cr3t\n")?;
+
         let shared = Arc::clone(&state);
         let server = JsonServer::answering(serving.as_ref(), "cloud", move |head, body| {
             let mut state = shared.lock().unwrap_or_else(PoisonError::into_inner);
@@ -135,10 +137,11 @@ impl State {
     fn token(&mut self, head: &Parts, body: &[u8]) -> Option<String> {
         let fields: Vec<_> =
             form_urlencoded::parse(body).map(|(name, value)| format!("{name}={value}")).collect();
-        let form = |wanted: &[&str]| {
+        let has_fields = |wanted: &[&str]| {
             header(head, "content-type") == "application/x-www-form-urlencoded"
-                && wanted.iter().all(|one| fields.iter().any(|field| field.starts_with(one)))
+                && wanted.iter().all(|prefix| fields.iter().any(|field| field.starts_with(prefix)))
         };
+
         let sts = [
             "Action=AssumeRoleWithWebIdentity",
             "Version=2011-06-15",
@@ -155,10 +158,13 @@ impl State {
         ];
         let acr =
             ["grant_type=access_token", "service=", "tenant=tenant", "access_token=entra-s3cr3t"];
+
         let answer = match (head.method.as_str(), head.uri.path()) {
-            ("POST", "/sts") if form(&sts) => return Some(ASSUMED.to_owned()),
+            ("POST", "/sts") if has_fields(&sts) => return Some(ASSUMED.to_owned()),
             ("GET", "/v1/credentials") if header(head, "authorization") == "pod-s3cr3t" => {
-                json!({ "AccessKeyId": "id", "SecretAccessKey": SECRET, "Token": "session/s3cr3t=" })
+                json!({
+                    "AccessKeyId": "id", "SecretAccessKey": SECRET, "Token": "session/s3cr3t=",
+                })
             }
             ("POST", "/ecr")
                 if header(head, "x-amz-target") == GET_TOKEN && self.is_signed(head) =>
@@ -174,10 +180,10 @@ impl State {
             {
                 json!({ "access_token": self.issue("oauth2accesstoken", 1).0, "expires_in": 3600 })
             }
-            ("POST", "/tenant/oauth2/v2.0/token") if form(&entra) => {
+            ("POST", "/tenant/oauth2/v2.0/token") if has_fields(&entra) => {
                 json!({ "access_token": "entra-s3cr3t" })
             }
-            ("POST", "/oauth2/exchange") if form(&acr) => {
+            ("POST", "/oauth2/exchange") if has_fields(&acr) => {
                 json!({ "refresh_token": self.issue("00000000-0000-0000-0000-000000000000", 3).0 })
             }
             _ => return None,
@@ -190,9 +196,14 @@ impl State {
         let login =
             BASE64.decode(header(head, "authorization").trim_start_matches("Basic ").as_bytes());
         let login = String::from_utf8_lossy(&login.unwrap_or_default()).into_owned();
-        let (path, answer) = (head.uri.path(), Response::builder());
-        self.authorized.extend((!login.is_empty()).then(|| path.to_owned()));
+
+        let path = head.uri.path();
+        if !login.is_empty() {
+            self.authorized.push(path.to_owned());
+        }
+
         let index = json!({ "schemaVersion": 2, "manifests": [] }).to_string();
+        let answer = Response::builder();
         let answer = if path.contains("/redirect/") {
             answer.status(307).header("location", &self.elsewhere)
         } else if path.contains("/realm/") {

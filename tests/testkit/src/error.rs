@@ -16,7 +16,10 @@ pub enum TestbedError {
     #[error("could not start {name} ({})", program.display())]
     Start { name: String, program: PathBuf, source: io::Error },
     /// A component ended before it was ready.
-    #[error("{name} ended while starting ({status}); its last words:\n{tail}\nlog: {}", log.display())]
+    #[error(
+        "{name} ended while starting ({status}); its last words:\n{tail}\nlog: {}",
+        log.display()
+    )]
     Died {
         name: String,
         status: String,

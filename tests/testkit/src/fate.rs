@@ -72,31 +72,70 @@ impl Fate {
         })
     }
 
-    /// The statuses that the kubelet reports for the container, in order and dated now. The last one
-    /// stays.
+    /// The statuses that the kubelet reports for the container, in order and dated now. The last
+    /// one stays.
     pub fn statuses(self, name: &str, image: &str) -> Vec<Value> {
         let now = Timestamp::now().to_string();
-        let pulled = pull(image).map_or_else(|| image.to_owned(), |(pinned, _)| pinned);
-        let waiting = |reason: &str, message: &str| json!({ "waiting": { "reason": reason, "message": message } });
+        let pulled = match pull(image) {
+            Some((pinned, _)) => pinned,
+            None => image.to_owned(),
+        };
+        let running = json!({ "running": { "startedAt": now } });
+        let creating = json!({ "waiting": { "reason": "ContainerCreating" } });
+        let (round, exit) = self.round(image, &running, &now);
+
+        let status = |restarts: u32, state: &Value| {
+            let is_running = *state == running;
+            let is_created = self < Self::NoCommand && *state != creating;
+            // A real kubelet sometimes loses the last state, even that of the decisive restart.
+            let is_lost = self == Self::NotLive && restarts == RESTARTS;
+            let has_last = is_created && !is_lost && (restarts > 0 || state["waiting"].is_object());
+            let last_state = match &exit {
+                Some(exit) if has_last => exit.clone(),
+                _ => json!({}),
+            };
+            json!({
+                "name": name, "image": image, "restartCount": restarts,
+                "imageID": if is_created { format!("testbed://{pulled}") } else { String::new() },
+                "started": is_running, "ready": is_running && self < Self::NeverReady,
+                "state": state,
+                "lastState": last_state,
+            })
+        };
+
+        let mut statuses = Vec::new();
+        // Good pods start in one write, which keeps the tests fast.
+        if self != Self::Ready {
+            statuses.push(status(0, &creating));
+        }
+        let last_restart = if exit.is_some() { RESTARTS } else { 0 };
+        for restarts in 0..=last_restart {
+            statuses.extend(round.iter().map(|state| status(restarts, state)));
+        }
+        statuses
+    }
+
+    /// Returns the states that the container goes through between two restarts, and its terminated
+    /// state if it restarts at all.
+    fn round(self, image: &str, running: &Value, now: &str) -> (Vec<Value>, Option<Value>) {
         let exited = |code: i32, reason: &str, message: Option<&str>| {
             json!({ "terminated": {
                 "exitCode": code, "reason": reason, "message": message,
                 "startedAt": now, "finishedAt": now,
             }})
         };
-        let running = json!({ "running": { "startedAt": now } });
-        let creating = json!({ "waiting": { "reason": "ContainerCreating" } });
         let back_off = waiting("CrashLoopBackOff", "back-off 40s restarting failed container");
         let crash =
             |exit: Value| (vec![running.clone(), exit.clone(), back_off.clone()], Some(exit));
-        let (round, exit) = match self {
+
+        match self {
             Self::Ready | Self::NeverReady => (vec![running.clone()], None),
             Self::NotLive => (vec![running.clone()], Some(exited(0, "Completed", None))),
             Self::CrashLoop | Self::CrashLater => crash(exited(1, "Error", None)),
             Self::OutOfMemory => crash(exited(137, "OOMKilled", None)),
             Self::NoEntrypoint => {
                 let error = "exec: \"/bin/server\": no such file or directory";
-                let round = vec![waiting("RunContainerError", error), back_off.clone()];
+                let round = vec![waiting("RunContainerError", error), back_off];
                 (round, Some(exited(128, "StartError", Some(error))))
             }
             Self::NoCommand => {
@@ -112,29 +151,10 @@ impl Fate {
                 (vec![waiting("ErrImagePull", error), waiting("ImagePullBackOff", &again)], None)
             }
             Self::NoVolume => (Vec::new(), None),
-        };
-        let status = |restarts: u32, state: &Value| {
-            let (is_running, is_creating) = (*state == running, *state == creating);
-            let is_created = self < Self::NoCommand && !is_creating;
-            // A real kubelet sometimes loses the last state, even that of the decisive restart.
-            let is_lost = self == Self::NotLive && restarts == RESTARTS;
-            let has_last = is_created && !is_lost && (restarts > 0 || state["waiting"].is_object());
-            json!({
-                "name": name, "image": image, "restartCount": restarts,
-                "imageID": if is_created { format!("testbed://{pulled}") } else { String::new() },
-                "started": is_running, "ready": is_running && self < Self::NeverReady,
-                "state": state,
-                "lastState": exit.clone().filter(|_| has_last).unwrap_or(json!({})),
-            })
-        };
-        // Good pods start in one write, which keeps the tests fast.
-        let first = (self != Self::Ready).then(|| status(0, &creating));
-        let restarts = 0..=if exit.is_some() { RESTARTS } else { 0 };
-        let rounds = restarts.flat_map(|count| round.iter().map(move |state| status(count, state)));
-        first.into_iter().chain(rounds).collect()
+        }
     }
 
-    /// The fate of a container with this image; where several words match, the worst.
+    /// The fate of a container with this image. If several words match, the worst fate wins.
     ///
     /// Version 1.666 crash-loops, for tests of registry tags, where a word would make a variant.
     pub fn of_image(image: &str) -> Self {
@@ -159,6 +179,10 @@ impl Fate {
             .max()
             .unwrap_or(Self::Ready)
     }
+}
+
+fn waiting(reason: &str, message: &str) -> Value {
+    json!({ "waiting": { "reason": reason, "message": message } })
 }
 
 #[cfg(test)]

@@ -18,26 +18,32 @@ pub async fn switch_to(cluster: &Cluster, namespace: &str, mode: &str) -> Result
     let tool = |binary| anyhow::Ok(cluster.tool(binary)?.args(["--namespace", namespace]));
     let upgrade = tool(Binary::Helm4)?.args(["upgrade", "belay"]).arg(chart());
     upgrade.args(["--reuse-values", "--set", &format!("helmGuard={mode}")]).ok().await?;
+
     // The guard ignores dry runs, so the probe needs a real Deployment.
     let probe = json!({
         "apiVersion": "apps/v1", "kind": "Deployment",
-        "metadata": { "name": "probe", "annotations": { "belay.dev/repo": "", "belay.dev/release": "" } },
+        "metadata": {
+            "name": "probe",
+            "annotations": { "belay.dev/repo": "", "belay.dev/release": "" },
+        },
         "spec": { "replicas": 0, "selector": { "matchLabels": { "app": "probe" } }, "template": {
             "metadata": { "labels": { "app": "probe" } },
             "spec": { "containers": [{ "name": "app", "image": "probe:1" }] },
         }},
     });
+
     let kubectl = |words: &str| anyhow::Ok(tool(Binary::Kubectl)?.args(words.split(' ')));
     wait::until(&format!("helmGuard={mode} to take effect"), wait::SOON, || async {
         kubectl("apply --filename=-")?.input(probe.to_string()).ok().await?;
         let change = kubectl("set image deployment/probe app=probe:2 --field-manager=helm")?;
         let change = change.run().await?;
         let message = if mode == "keep" { KEPT } else { MESSAGE };
-        let found = (change.stderr.contains(message), change.status.success());
-        ensure!(found == (mode != "off", mode != "deny"), "{change:?}");
+        ensure!(change.stderr.contains(message) == (mode != "off"), "{change:?}");
+        ensure!(change.status.success() == (mode != "deny"), "{change:?}");
         Ok(())
     })
     .await?;
+
     kubectl("delete deployment/probe")?.ok().await?;
     Ok(())
 }

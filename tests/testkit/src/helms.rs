@@ -59,15 +59,18 @@ async fn installed(cluster: &Cluster) -> Result<&'static Installed> {
     INSTALLED
         .get_or_try_init(|| async {
             let home = cluster.run().folder().join("belay");
-            let (bin, plugins) = (home.join("bin"), home.join("plugins"));
+            let bin = home.join("bin");
+            let plugins = home.join("plugins");
             fs::create_dir_all(&bin).context("create a folder for PATH")?;
             std::os::unix::fs::symlink(belay()?, bin.join("belay")).context("link belay")?;
+
             fs::create_dir_all(&plugins).context("create a folder for plugins")?;
             let plugin = plugins.join("belay");
             std::os::unix::fs::symlink(suite("../../plugins/helm"), &plugin)
                 .context("link the plugin")?;
             let manifest = plugin.join("plugin.yaml");
             ensure!(manifest.is_file(), "there is no {}", manifest.display());
+
             let mut path = vec![bin];
             path.extend(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
             Ok(Installed { path: std::env::join_paths(path)?, plugins })

@@ -29,11 +29,11 @@ impl JsonServer {
         handler: impl Fn(&Parts, &Value) -> Option<Value> + Send + Sync + 'static,
     ) -> Result<Self, TestbedError> {
         Self::answering(Some(&authority.server(name, &[])?), name, move |head, body| {
-            let found = handler(head, &serde_json::from_slice(body).unwrap_or_default());
+            let answer = handler(head, &serde_json::from_slice(body).unwrap_or_default());
             Response::builder()
-                .status(if found.is_some() { 200 } else { 404 })
+                .status(if answer.is_some() { 200 } else { 404 })
                 .header(CONTENT_TYPE, "application/json")
-                .body(found.as_ref().map(Value::to_string).unwrap_or_default())
+                .body(answer.as_ref().map(Value::to_string).unwrap_or_default())
         })
     }
 
@@ -50,9 +50,12 @@ impl JsonServer {
             source,
         };
         let tls = serving.map(|serving| acceptor(&serving.certificate, &serving.key));
-        let (tls, handler) = (tls.transpose().map_err(failed)?, Arc::new(handler));
+        let tls = tls.transpose().map_err(failed)?;
+        let handler = Arc::new(handler);
+
         let server = Server::on_thread(name, move |stream| {
-            let (tls, handler) = (tls.clone(), handler.clone());
+            let tls = tls.clone();
+            let handler = handler.clone();
             let answer = move |request: Request<Bytes>| {
                 let (head, body) = request.into_parts();
                 ready(handler(&head, &body).map_err(Into::into))

@@ -1,14 +1,15 @@
 //! A scripted kubelet in the test process, which can hold a pod until the test releases it.
 //!
-//! It needs no Node object, and handles the pods whose `spec.nodeName` is its node. Image names select the
-//! outcome ([`Fate`]), and the test can control the timing. It never runs a container. A Job's pod ends when
-//! the test calls [`Kubelet::complete`]. Only a migration's pod ends by itself, with exit code 1 if one of
-//! its images has a bad fate.
+//! It needs no Node object, and handles the pods whose `spec.nodeName` is its node. Image names
+//! select the outcome ([`Fate`]), and the test can control the timing. It never runs a container. A
+//! Job's pod ends when the test calls [`Kubelet::complete`]. Only a migration's pod ends by itself,
+//! with exit code 1 if one of its images has a bad fate.
 //!
-//! The pod annotations `testbed/start` and `testbed/stop`, for example `4s`, delay startup and termination.
+//! The pod annotations `testbed/start` and `testbed/stop`, for example `4s`, delay startup and
+//! termination.
 //!
-//! One kubelet serves all nodes of a [`Cluster`]. Another can handle the pods with a label, on any node: see
-//! [`operator`](crate::operator).
+//! One kubelet serves all nodes of a [`Cluster`]. Another can handle the pods with a label, on any
+//! node: see [`operator`](crate::operator).
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -47,7 +48,7 @@ pub enum Pace {
 #[derive(Debug)]
 pub struct Kubelet {
     name: String,
-    state: Arc<Shared>,
+    state: Arc<SharedState>,
     stop: watch::Sender<bool>,
     thread: Option<std::thread::JoinHandle<()>>,
 }
@@ -57,20 +58,21 @@ pub struct Kubelet {
 enum Scope {
     /// Those that name this node.
     Node(String),
-    /// Those on these nodes, except the pods of the chart `belay`, whose readiness is that of a process.
+    /// Those on these nodes, except the pods of the chart `belay`, which are ready when their host
+    /// process is.
     Nodes(Vec<String>),
-    /// Those that a label selector matches, of one namespace or of all.
+    /// Those that match a label selector, in one namespace or in all.
     Labelled { namespace: Option<String>, selector: String },
 }
 
 #[derive(Debug)]
-struct Shared {
-    inner: Mutex<Inner>,
+struct SharedState {
+    inner: Mutex<KubeletState>,
     changed: watch::Sender<u64>,
 }
 
 #[derive(Debug)]
-struct Inner {
+struct KubeletState {
     pace: Pace,
     pods: BTreeMap<String, Pod>,
     /// The test's instructions, by `namespace/name`.
@@ -100,8 +102,17 @@ struct Written {
     next: Option<Instant>,
 }
 
-/// How long a container stays ready before a restart. Kubernetes timestamps have whole seconds, so a shorter
-/// run would be indistinguishable from the previous one.
+/// A write to a pod that is due now.
+struct DueWrite {
+    pod: Pod,
+    /// `None` deletes the pod.
+    instruction: Option<Instruction>,
+    /// The position in its fate's statuses.
+    step: usize,
+}
+
+/// How long a container stays ready before a restart. Kubernetes timestamps have whole seconds, so
+/// a shorter run would be indistinguishable from the previous one.
 const READY_FOR: Duration = Duration::from_secs(2);
 
 impl Kubelet {
@@ -137,8 +148,8 @@ impl Kubelet {
     }
 
     fn of(access: &Access, scope: Scope, name: String, pace: Pace) -> Result<Self, TestbedError> {
-        let state = Arc::new(Shared {
-            inner: Mutex::new(Inner {
+        let state = Arc::new(SharedState {
+            inner: Mutex::new(KubeletState {
                 pace,
                 pods: BTreeMap::new(),
                 instructions: HashMap::new(),
@@ -149,6 +160,7 @@ impl Kubelet {
             changed: watch::Sender::new(0),
         });
         let (stop, stopped) = watch::channel(false);
+
         let failed = |source| TestbedError::Start {
             name: format!("the scripted kubelet of {name}"),
             program: "a thread".into(),
@@ -156,7 +168,8 @@ impl Kubelet {
         };
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
-        let (access, shared) = (access.clone(), Arc::clone(&state));
+        let access = access.clone();
+        let shared = Arc::clone(&state);
         // It needs its own thread and runtime, because each test has a different runtime.
         let thread = std::thread::Builder::new()
             .name(format!("kubelet-{name}"))
@@ -193,8 +206,8 @@ impl Kubelet {
     /// The pods of this node as last seen, by namespace and name.
     pub fn pods(&self, namespace: &str) -> Vec<Pod> {
         let inner = self.lock();
-        let own = inner.pods.values().filter(|pod| pod.namespace().as_deref() == Some(namespace));
-        own.cloned().collect()
+        let pods = inner.pods.values().filter(|pod| pod.namespace().as_deref() == Some(namespace));
+        pods.cloned().collect()
     }
 
     /// All of its pods as last seen.
@@ -211,11 +224,11 @@ impl Kubelet {
     ) -> Result<Pod, TestbedError> {
         wait::until(what, wait::SOON, || {
             let pods = self.pods(namespace);
-            let found = pods.iter().find(|pod| fits(pod)).cloned().ok_or_else(|| {
+            let matching = pods.iter().find(|pod| fits(pod)).cloned().ok_or_else(|| {
                 let names: Vec<_> = pods.iter().map(ResourceExt::name_any).collect();
                 format!("pods {names:?}, trouble {:?}", self.lock().trouble)
             });
-            std::future::ready(found)
+            std::future::ready(matching)
         })
         .await
     }
@@ -229,7 +242,7 @@ impl Kubelet {
         self.state.changed.send_modify(|version| *version += 1);
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inner> {
+    fn lock(&self) -> MutexGuard<'_, KubeletState> {
         self.state.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -248,22 +261,28 @@ fn key(pod: &Pod) -> String {
     format!("{}/{}", pod.namespace().unwrap_or_default(), pod.name_any())
 }
 
+/// The exit code of a migration's pod, or `None` for any other pod.
 fn migration_exit(pod: &Pod) -> Option<i32> {
-    pod.labels().get("job-name").filter(|job| job.contains("-migrate-"))?;
-    let mut images = pod.spec.as_ref()?.containers.iter().filter_map(|one| one.image.as_deref());
+    if !pod.labels().get("job-name")?.contains("-migrate-") {
+        return None;
+    }
+
+    let containers = &pod.spec.as_ref()?.containers;
+    let mut images = containers.iter().filter_map(|container| container.image.as_deref());
     Some(i32::from(images.any(|image| Fate::of_image(image) != Fate::Ready)))
 }
 
 async fn serve(
     access: &Access,
     scope: &Scope,
-    shared: &Shared,
+    shared: &SharedState,
     mut stopped: watch::Receiver<bool>,
 ) {
     let client = match cluster::client(access, "the scripted kubelet") {
         Ok(client) => client,
         Err(error) => return shared.note(error.to_string()),
     };
+
     let config = watcher::Config::default();
     let (pods, config) = match scope {
         Scope::Node(node) => {
@@ -283,6 +302,7 @@ async fn serve(
             (Api::all(client.clone()), config.labels(selector))
         }
     };
+
     let mut events = watcher(pods, config).boxed();
     let mut changed = shared.changed.subscribe();
     let mut is_idle = true;
@@ -305,8 +325,8 @@ async fn serve(
     }
 }
 
-impl Shared {
-    fn lock(&self) -> MutexGuard<'_, Inner> {
+impl SharedState {
+    fn lock(&self) -> MutexGuard<'_, KubeletState> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -320,8 +340,11 @@ impl Shared {
             watcher::Event::Apply(pod) | watcher::Event::InitApply(pod) => {
                 let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_ref());
                 // A field selector cannot name several nodes.
-                if !matches!((scope, node), (Scope::Nodes(own), Some(node)) if !own.contains(node))
-                {
+                let is_on_other_node = match (scope, node) {
+                    (Scope::Nodes(nodes), Some(node)) => !nodes.contains(node),
+                    _ => false,
+                };
+                if !is_on_other_node {
                     inner.pods.insert(key(&pod), pod);
                 }
             }
@@ -331,7 +354,7 @@ impl Shared {
                 inner.instructions.remove(&key);
                 let uid = pod.uid().unwrap_or_default();
                 inner.written.remove(&uid);
-                inner.begun.retain(|(of, _), _| *of != uid);
+                inner.begun.retain(|(pod_uid, _), _| *pod_uid != uid);
             }
             watcher::Event::Init => inner.pods.clear(),
             watcher::Event::InitDone => {}
@@ -340,9 +363,10 @@ impl Shared {
 
     /// Collects the writes that are due, so that they can be made outside the lock. Also returns
     /// whether none are left for later.
-    fn due(&self) -> (Vec<(Pod, Option<Instruction>, usize)>, bool) {
+    fn due(&self) -> (Vec<DueWrite>, bool) {
         let inner = &mut *self.lock();
-        let (mut due, mut is_all) = (Vec::new(), true);
+        let mut due = Vec::new();
+        let mut is_all = true;
         for (key, pod) in &inner.pods {
             let instruction = match (inner.instructions.get(key), inner.pace) {
                 _ if pod.metadata.deletion_timestamp.is_some() => None,
@@ -352,16 +376,18 @@ impl Shared {
                 }
                 (None, Pace::WhenTold) => continue,
             };
+
             let uid = pod.metadata.uid.as_deref().unwrap_or_default();
             if let Some(written) =
                 inner.written.get(uid).filter(|written| written.instruction == instruction)
             {
                 if written.next.is_some_and(|next| next <= Instant::now()) {
-                    due.push((pod.clone(), instruction, written.step + 1));
+                    due.push(DueWrite { pod: pod.clone(), instruction, step: written.step + 1 });
                 }
                 is_all &= written.next.is_none();
                 continue;
             }
+
             let annotation = if instruction.is_some() { "testbed/start" } else { "testbed/stop" };
             let delay = pod.annotations().get(annotation).and_then(|text| text.parse().ok());
             let begun =
@@ -369,7 +395,7 @@ impl Shared {
             if begun.elapsed() < delay.map_or(Duration::ZERO, SignedDuration::unsigned_abs) {
                 is_all = false;
             } else {
-                due.push((pod.clone(), instruction, 0));
+                due.push(DueWrite { pod: pod.clone(), instruction, step: 0 });
             }
         }
         (due, is_all)
@@ -377,11 +403,12 @@ impl Shared {
 }
 
 /// Makes the writes that are due. Returns true if none are left for later.
-async fn work(client: &Client, shared: &Shared) -> bool {
+async fn work(client: &Client, shared: &SharedState) -> bool {
     let (due, mut is_idle) = shared.due();
-    for (pod, instruction, step) in due {
+    for DueWrite { pod, instruction, step } in due {
         let mut next = None;
-        let (namespace, name) = (pod.namespace().unwrap_or_default(), pod.name_any());
+        let namespace = pod.namespace().unwrap_or_default();
+        let name = pod.name_any();
         let api: Api<Pod> = Api::namespaced(client.clone(), &namespace);
         let result = match instruction {
             None => {
@@ -397,6 +424,7 @@ async fn work(client: &Client, shared: &Shared) -> bool {
                 api.patch_status(&name, &PatchParams::default(), &status).await.map(drop)
             }
         };
+
         match result {
             Ok(()) => {
                 let written = Written { instruction, step, next };
@@ -420,10 +448,13 @@ fn status(pod: &Pod, instruction: Instruction, step: usize) -> (Value, Option<Du
     let spec = pod.spec.clone().unwrap_or_default();
     let image = |image: &Option<String>| image.clone().unwrap_or_default();
     let pulled = |image: &str| json!(format!("testbed://{image}"));
-    let done = |code: i32| {
+    let terminated = |code: i32| {
         let reason = if code == 0 { "Completed" } else { "Error" };
-        json!({ "terminated": { "exitCode": code, "reason": reason, "startedAt": now, "finishedAt": now } })
+        json!({ "terminated": {
+            "exitCode": code, "reason": reason, "startedAt": now, "finishedAt": now,
+        }})
     };
+
     // A container that the test changes has been created already.
     let position = step + usize::from(instruction != Instruction::Go);
     let mut has_more = false;
@@ -441,11 +472,12 @@ fn status(pod: &Pod, instruction: Instruction, step: usize) -> (Value, Option<Du
             has_more |= position + 1 < statuses.len();
             let mut entry = statuses.swap_remove(position.min(statuses.len() - 1));
             if let Instruction::Exit(code) = instruction {
-                entry["state"] = done(code);
+                entry["state"] = terminated(code);
             }
             entry
         })
         .collect();
+
     let init: Vec<Value> = spec
         .init_containers
         .iter()
@@ -454,10 +486,11 @@ fn status(pod: &Pod, instruction: Instruction, step: usize) -> (Value, Option<Du
             let image = image(&container.image);
             json!({
                 "name": container.name, "image": image, "imageID": pulled(&image),
-                "ready": true, "restartCount": 0, "state": done(0),
+                "ready": true, "restartCount": 0, "state": terminated(0),
             })
         })
         .collect();
+
     let phase = match instruction {
         Instruction::Exit(0) => "Succeeded",
         Instruction::Exit(_) => "Failed",
@@ -466,11 +499,15 @@ fn status(pod: &Pod, instruction: Instruction, step: usize) -> (Value, Option<Du
     };
     let is_ready = containers.iter().all(|container| container["ready"] == true);
     let ready = if is_ready { "True" } else { "False" };
-    let started = pod.status.as_ref().and_then(|status| status.start_time.as_ref());
-    let condition = |kind: &str, status: &str| json!({ "type": kind, "status": status, "lastTransitionTime": now });
+    let start_time = match pod.status.as_ref().and_then(|status| status.start_time.as_ref()) {
+        Some(time) if step > 0 => json!(time),
+        _ => json!(now),
+    };
+    let condition =
+        |kind, status| json!({ "type": kind, "status": status, "lastTransitionTime": now });
     let status = json!({
         "phase": phase,
-        "startTime": started.filter(|_| step > 0).map_or(json!(now), |time| json!(time)),
+        "startTime": start_time,
         "conditions": [
             condition("PodScheduled", "True"),
             condition("Initialized", "True"),
@@ -480,7 +517,9 @@ fn status(pod: &Pod, instruction: Instruction, step: usize) -> (Value, Option<Du
         "initContainerStatuses": init,
         "containerStatuses": containers,
     });
-    (status, has_more.then_some(if is_ready { READY_FOR } else { Duration::ZERO }))
+
+    let lasts = if is_ready { READY_FOR } else { Duration::ZERO };
+    (status, has_more.then_some(lasts))
 }
 
 #[cfg(test)]

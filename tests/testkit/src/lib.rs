@@ -1,10 +1,10 @@
 //! The test bed: real servers on loopback, a scripted kubelet and a scripted GitHub beside them,
 //! faults on the wire, and object builders.
 //!
-//! Nothing here runs containers. What is real: etcd, the API server, its controllers, the scheduler,
-//! KEDA, Helm, kubectl, the registry. What is scripted: nodes and pods (the
-//! [`kubelet`]), and GitHub. The operator is the real program, installed by its chart, as a process of
-//! the host: [`operator`].
+//! etcd, the API server, its controllers, the scheduler, KEDA, Helm, kubectl and the registry are
+//! real. Nodes and pods (see [`kubelet`]) and GitHub are scripted. Only [`cluster::real_node`] runs
+//! containers. Elsewhere the real operator, installed by its chart, runs as a process of the host:
+//! see [`operator`].
 
 pub mod argo;
 pub mod cloud;

@@ -2,8 +2,8 @@
 //! scale it to and from zero.
 //!
 //! The API server hands requests for `external.metrics.k8s.io` to this server, in place of KEDA's
-//! metrics adapter. KEDA itself asks it by a trigger of type `metrics-api`. Both get the same number,
-//! one for each ScaledObject.
+//! metrics adapter. KEDA itself reads it through a trigger of type `metrics-api`. Each ScaledObject
+//! has one value, which both of them get.
 
 use std::{
     collections::HashMap,
@@ -41,7 +41,7 @@ const SELECTOR_PREFIX: &str = "scaledobject.keda.sh/name=";
 /// A running server. Dropping it stops it, and HPAs then get no metric.
 #[derive(Debug)]
 pub struct ExternalMetrics {
-    shared: Arc<Shared>,
+    shared: Arc<MetricStore>,
     server: JsonServer,
 }
 
@@ -53,18 +53,19 @@ struct Metric {
 }
 
 #[derive(Debug, Default)]
-struct Shared(Mutex<HashMap<(String, String), Metric>>);
+struct MetricStore(Mutex<HashMap<(String, String), Metric>>);
 
-impl Shared {
+impl MetricStore {
     fn lock(&self) -> MutexGuard<'_, HashMap<(String, String), Metric>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl ExternalMetrics {
-    /// Starts the server, registers it with a cluster's API server, and waits until that reaches it.
+    /// Starts the server, registers it with a cluster's API server, and waits until that reaches
+    /// it.
     pub async fn start(cluster: &Cluster) -> Result<Self, TestbedError> {
-        let shared = Arc::<Shared>::default();
+        let shared = Arc::<MetricStore>::default();
         let served = Arc::clone(&shared);
         let server = JsonServer::start(cluster.authority(), SERVICE, move |head, _| {
             answer(&served, &head.uri)
@@ -84,6 +85,7 @@ impl ExternalMetrics {
             .patch(NAMESPACE, &params, &Patch::Apply(namespace))
             .await
             .map_err(TestbedError::api(format!("create namespace {NAMESPACE}")))?;
+
         // An ExternalName Service reaches this host without endpoints or an aggregator certificate.
         let service = json!({
             "apiVersion": "v1", "kind": "Service", "metadata": { "name": SERVICE },
@@ -96,6 +98,7 @@ impl ExternalMetrics {
             .patch(SERVICE, &params, &Patch::Apply(service))
             .await
             .map_err(TestbedError::api(format!("apply Service {SERVICE}")))?;
+
         let name = format!("{VERSION}.{GROUP}");
         let registration = json!({
             "apiVersion": "apiregistration.k8s.io/v1", "kind": "APIService",
@@ -112,12 +115,14 @@ impl ExternalMetrics {
             .patch(&name, &params, &Patch::Apply(registration))
             .await
             .map_err(TestbedError::api(format!("apply APIService {name}")))?;
+
         wait::until("the API server to reach the external metrics", wait::SOON, || async {
-            let found = services.get(&name).await.map_err(|error| chain(&error))?;
-            let conditions = found.status.and_then(|status| status.conditions).unwrap_or_default();
-            let available = conditions.into_iter().find(|one| one.type_ == "Available");
+            let service = services.get(&name).await.map_err(|error| chain(&error))?;
+            let conditions =
+                service.status.and_then(|status| status.conditions).unwrap_or_default();
+            let available = conditions.into_iter().find(|condition| condition.type_ == "Available");
             match available {
-                Some(one) if one.status == "True" => Ok(()),
+                Some(condition) if condition.status == "True" => Ok(()),
                 other => Err(format!("{other:?}")),
             }
         })
@@ -155,8 +160,10 @@ impl ExternalMetrics {
 
     /// Returns a KEDA trigger for a ScaledObject's metric, with a target of `each` per pod.
     pub fn trigger(&self, namespace: &str, scaled_object: &str, each: u32) -> Value {
+        let url =
+            format!("https://localhost:{}/value/{namespace}/{scaled_object}", self.server.port);
         json!({ "type": "metrics-api", "metadata": {
-            "url": format!("https://localhost:{}/value/{namespace}/{scaled_object}", self.server.port),
+            "url": url,
             "valueLocation": "value",
             "targetValue": each.to_string(),
             "unsafeSsl": "true",
@@ -164,13 +171,13 @@ impl ExternalMetrics {
     }
 }
 
-fn answer(shared: &Shared, uri: &Uri) -> Option<Value> {
+fn answer(shared: &MetricStore, uri: &Uri) -> Option<Value> {
     let path: Vec<&str> = uri.path().trim_matches('/').split('/').collect();
     match path[..] {
         ["apis", GROUP, VERSION] => Some(resources()),
         ["apis", GROUP, VERSION, "namespaces", namespace, metric] => {
             let query = uri.query().unwrap_or_default();
-            whose(query).map(|name| list(shared, namespace, &name, metric))
+            selected_scaled_object(query).map(|name| list(shared, namespace, &name, metric))
         }
         ["value", namespace, name] => {
             let key = (namespace.to_owned(), name.to_owned());
@@ -182,20 +189,20 @@ fn answer(shared: &Shared, uri: &Uri) -> Option<Value> {
 }
 
 /// The ScaledObject that a label selector names.
-fn whose(query: &str) -> Option<String> {
+fn selected_scaled_object(query: &str) -> Option<String> {
     let mut pairs = form_urlencoded::parse(query.as_bytes());
     let (_, selector) = pairs.find(|(key, _)| key == "labelSelector")?;
     let mut parts = selector.split(',');
     parts.find_map(|part| part.strip_prefix(SELECTOR_PREFIX)).map(str::to_owned)
 }
 
-fn list(shared: &Shared, namespace: &str, scaled_object: &str, metric: &str) -> Value {
+fn list(shared: &MetricStore, namespace: &str, scaled_object: &str, metric: &str) -> Value {
     let key = (namespace.to_owned(), scaled_object.to_owned());
     let value = {
         let mut all = shared.lock();
-        let known = all.entry(key).or_default();
-        known.readings += 1;
-        known.value
+        let entry = all.entry(key).or_default();
+        entry.readings += 1;
+        entry.value
     };
     json!({
         "kind": "ExternalMetricValueList", "apiVersion": format!("{GROUP}/{VERSION}"),
@@ -221,14 +228,14 @@ fn resources() -> Value {
 mod tests {
     use super::*;
 
-    fn get(shared: &Shared, path: &str) -> (u16, String) {
+    fn get(shared: &MetricStore, path: &str) -> (u16, String) {
         answer(shared, &path.parse().unwrap())
             .map_or((404, String::new()), |body| (200, body.to_string()))
     }
 
     #[test]
-    fn each_scaled_object_has_a_value_and_only_questions_of_hpas_are_counted() {
-        let shared = Shared::default();
+    fn each_scaled_object_has_a_value_and_only_requests_of_hpas_are_counted() {
+        let shared = MetricStore::default();
         shared.lock().insert(("n".into(), "web".into()), Metric { value: 35, readings: 0 });
         let of_hpa = |name: &str| {
             let root = "/apis/external.metrics.k8s.io/v1beta1/namespaces/n/s0-metric-api";
@@ -243,8 +250,8 @@ mod tests {
     }
 
     #[test]
-    fn what_names_no_scaled_object_is_not_found() {
-        let shared = Shared::default();
+    fn a_request_that_names_no_scaled_object_is_not_found() {
+        let shared = MetricStore::default();
         let root = "/apis/external.metrics.k8s.io/v1beta1";
         assert_eq!(get(&shared, &format!("{root}/namespaces/n/metric?labelSelector=a%3Db")).0, 404);
         assert_eq!(get(&shared, "/openapi/v2").0, 404);

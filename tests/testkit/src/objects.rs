@@ -175,11 +175,11 @@ impl ScaledObject {
     }
 
     /// Sets the minimum and maximum replicas.
-    pub fn replicas(self, least: u32, greatest: u32) -> Self {
-        self.spec("minReplicaCount", json!(least)).spec("maxReplicaCount", json!(greatest))
+    pub fn replicas(self, min: u32, max: u32) -> Self {
+        self.spec("minReplicaCount", json!(min)).spec("maxReplicaCount", json!(max))
     }
 
-    /// With this trigger and no other.
+    /// Replaces all triggers with this one.
     pub fn trigger(self, trigger: Value) -> Self {
         self.spec("triggers", Value::Array(vec![trigger]))
     }

@@ -30,7 +30,8 @@ impl EgressProxy {
     pub async fn start(https: u16) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let url = format!("http://localhost:{}", listener.local_addr()?.port());
-        let (asked, mut accepting) = (Arc::default(), JoinSet::new());
+        let asked = Arc::default();
+        let mut accepting = JoinSet::new();
         let log = Arc::clone(&asked);
         accepting.spawn(async move {
             let mut connections = JoinSet::new();
@@ -52,6 +53,7 @@ async fn serve(mut client: TcpStream, https: u16, log: Arc<Mutex<Vec<String>>>) 
     while !head.ends_with("\r\n\r\n") {
         head.push(client.read_u8().await?.into());
     }
+
     let target: http::Uri =
         head.split(' ').nth(1).unwrap_or_default().parse().map_err(io::Error::other)?;
     log.lock()
@@ -60,6 +62,7 @@ async fn serve(mut client: TcpStream, https: u16, log: Arc<Mutex<Vec<String>>>) 
     if !head.contains(&BASE64.encode(LOGIN.as_bytes())) {
         return client.write_all(b"HTTP/1.1 407 Proxy Authentication Required\r\n\r\n").await;
     }
+
     let port = target.port_u16().filter(|port| *port != 443).unwrap_or(https);
     let mut server = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await?;
     if head.starts_with("CONNECT") {

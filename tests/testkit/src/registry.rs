@@ -30,22 +30,25 @@ use crate::{
 const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
 const INDEX: &str = "application/vnd.oci.image.index.v1+json";
 
-/// The digest of each `PATH:TAG` that [`Registry::push_version`] has pushed, for the scripted kubelet.
+/// The digest of each `PATH:TAG` that [`Registry::push_version`] has pushed, for the scripted
+/// kubelet.
 static PUSHED: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
 
-/// Has a file for each digest, with its version. The kubelet of `cargo xtask cluster up` is another process.
-fn versions() -> Result<PathBuf, TestbedError> {
+/// The folder with a file for each digest, which holds its version. Files are needed because the
+/// kubelet of `cargo xtask cluster up` runs in another process.
+fn versions_folder() -> Result<PathBuf, TestbedError> {
     Ok(Cache::from_env()?.root().join("image-versions"))
 }
 
-/// The image with the digest that a node would get now, and that digest's version, if they are known.
+/// The image with the digest that a node would get now, and that digest's version, if they are
+/// known.
 pub(crate) fn pull(image: &str) -> Option<(String, String)> {
     let pushed = PUSHED.lock().unwrap_or_else(PoisonError::into_inner);
     let (name, digest) = match image.split_once('@') {
         Some(pinned) => pinned,
         None => (image, pushed.get(image.split_once('/')?.1)?.as_str()),
     };
-    let version = fs::read_to_string(versions().ok()?.join(digest)).ok()?;
+    let version = fs::read_to_string(versions_folder().ok()?.join(digest)).ok()?;
     Some((format!("{name}@{digest}"), version))
 }
 
@@ -74,6 +77,10 @@ impl Layer {
     pub fn missing() -> Self {
         Self { is_missing: true, ..Self::of(b"never uploaded".to_vec()) }
     }
+
+    fn descriptor(&self, media_type: &str) -> Value {
+        json!({ "mediaType": media_type, "digest": self.digest, "size": self.bytes.len() })
+    }
 }
 
 impl Registry {
@@ -97,10 +104,12 @@ impl Registry {
 
     async fn serve(command: Command, host: String, run: &Run) -> Result<Self, TestbedError> {
         let process = run.spawn("registry", command)?;
-        // Tests on several runtimes share it, and a connection ends with the runtime it was made on.
+        // Tests on several runtimes share this client, and a connection ends with the runtime that
+        // opened it.
         let http = reqwest::Client::builder().pool_max_idle_per_host(0).build();
         let http = http.unwrap_or_default();
         let registry = Self { process, host, http };
+
         let url = format!("http://{}/v2/", registry.host);
         registry
             .process
@@ -132,8 +141,8 @@ impl Registry {
         self.push_image(repository, tag, "amd64", &config, &[]).await
     }
 
-    /// Moves a tag to the image with this version label, and returns its digest. The version alone decides
-    /// the digest, and the [fate](crate::fate::Fate::of_image) of its pods.
+    /// Moves a tag to the image with this version label, and returns its digest. The version alone
+    /// decides the digest, and the [fate](crate::fate::Fate::of_image) of its pods.
     pub async fn push_version(
         &self,
         repository: &str,
@@ -143,15 +152,17 @@ impl Registry {
         let config = json!({ "Labels": { "org.opencontainers.image.version": version } });
         // The kubelet must know the digest before anybody can find it under the tag.
         let digest = self.push_image(repository, version, "amd64", &config, &[]).await?;
-        let folder = versions()?;
-        let note = || {
+
+        let folder = versions_folder()?;
+        let store_version = || {
             fs::create_dir_all(&folder)?;
             // Another test may read the same digest's file meanwhile.
             let file = tempfile::NamedTempFile::new_in(&folder)?;
             fs::write(&file, version)?;
             Ok(file.persist(folder.join(&digest))?)
         };
-        note().map_err(TestbedError::file("write in", &folder))?;
+        store_version().map_err(TestbedError::file("write in", &folder))?;
+
         let name = format!("{repository}:{tag}");
         PUSHED.lock().unwrap_or_else(PoisonError::into_inner).insert(name, digest);
         self.push_image(repository, tag, "amd64", &config, &[]).await
@@ -166,6 +177,7 @@ impl Registry {
         let mut tags = tags.into_iter();
         let Some(first) = tags.next() else { return Ok(()) };
         self.push(repository, &first).await?;
+
         let http = reqwest::Client::new();
         let url = |tag: &str| format!("http://{}/v2/{repository}/manifests/{tag}", self.host);
         let copy = async {
@@ -184,7 +196,8 @@ impl Registry {
         })
     }
 
-    /// Starts a proxy that serves `repository` under every name, and can require a user and password.
+    /// Starts a proxy that serves `repository` under every name, and can require a user and
+    /// password.
     pub async fn front(
         &self,
         repository: &str,
@@ -225,29 +238,31 @@ impl Registry {
             let octets = "application/octet-stream";
             let answer = self.send(Method::POST, &upload, octets, blob.bytes.clone()).await?;
             // Distribution takes no blob in a single request, and names an upload instead.
-            let place = answer.headers().get("location").and_then(|it| it.to_str().ok());
-            let path = place.and_then(|place| place.get(place.find("/v2/")?..));
-            if let Some(path) = path.filter(|_| answer.status() == StatusCode::ACCEPTED) {
+            let location = answer.headers().get("location").and_then(|value| value.to_str().ok());
+            let path = location.and_then(|location| location.get(location.find("/v2/")?..));
+            if answer.status() == StatusCode::ACCEPTED
+                && let Some(path) = path
+            {
                 let path = format!("{path}&digest={}", blob.digest);
                 self.send(Method::PUT, &path, octets, blob.bytes.clone()).await?;
             }
         }
-        let describe = |kind: &str, blob: &Layer| json!({ "mediaType": kind, "digest": blob.digest, "size": blob.bytes.len() });
+
         let tar = "application/vnd.oci.image.layer.v1.tar";
-        let layers: Vec<_> = layers.iter().map(|layer| describe(tar, layer)).collect();
+        let layers: Vec<_> = layers.iter().map(|layer| layer.descriptor(tar)).collect();
         let manifest: Value = json!({
             "schemaVersion": 2, "mediaType": MANIFEST,
-            "config": describe(config_kind, &config), "layers": layers,
+            "config": config.descriptor(config_kind), "layers": layers,
         });
         let manifest = manifest.to_string().into_bytes();
-        let own = digest(&manifest);
+        let manifest_digest = digest(&manifest);
         let path = format!("/v2/{repository}/manifests/{tag}");
         self.send(Method::PUT, &path, MANIFEST, manifest).await?;
-        Ok(own)
+        Ok(manifest_digest)
     }
 
-    /// Moves a tag to a new index of an image, and returns its digest. As with BuildKit, each `build` has an
-    /// attestation of its own, and so another digest.
+    /// Moves a tag to a new index of an image, and returns its digest. As with BuildKit, each
+    /// `build` has an attestation of its own, and so another digest.
     pub async fn push_index(
         &self,
         repository: &str,
@@ -258,6 +273,7 @@ impl Registry {
         let provenance = json!({ "Labels": { "build": build } });
         let attestation =
             self.push_image(repository, "attestation", "unknown", &provenance, &[]).await?;
+
         let mut manifests = Vec::new();
         for (digest, os, architecture) in
             [(image, "linux", architecture), (&attestation, "unknown", "unknown")]
@@ -265,12 +281,14 @@ impl Registry {
             let path = format!("/v2/{repository}/manifests/{digest}");
             let size = self.send(Method::GET, &path, MANIFEST, Vec::new()).await?.content_length();
             let platform = json!({ "os": os, "architecture": architecture });
-            manifests.push(
-                json!({ "mediaType": MANIFEST, "digest": digest, "size": size, "platform": platform }),
-            );
+            manifests.push(json!({
+                "mediaType": MANIFEST, "digest": digest, "size": size, "platform": platform,
+            }));
         }
+
         let index = json!({ "schemaVersion": 2, "mediaType": INDEX, "manifests": manifests });
-        let (index, path) = (index.to_string(), format!("/v2/{repository}/manifests/{tag}"));
+        let index = index.to_string();
+        let path = format!("/v2/{repository}/manifests/{tag}");
         self.send(Method::PUT, &path, INDEX, index.clone().into_bytes()).await?;
         Ok(digest(index.as_bytes()))
     }
@@ -302,6 +320,7 @@ impl Registry {
             .send()
             .await
             .map_err(|error| failed("no answer".to_owned(), chain(&error)))?;
+
         let status = answer.status();
         if status.is_success() {
             return Ok(answer);

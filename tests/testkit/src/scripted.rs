@@ -59,15 +59,18 @@ impl Scripted {
     where
         B: Body<Data: Send, Error: Into<BoxError>> + Send + 'static,
     {
-        let (log, answer) = (Arc::<Mutex<Vec<Seen>>>::default(), Arc::new(answer));
+        let log = Arc::<Mutex<Vec<Seen>>>::default();
+        let answer = Arc::new(answer);
         let shared = log.clone();
         let respond = move |request| {
             let seen = Seen::of(&request);
             shared.lock().unwrap_or_else(PoisonError::into_inner).push(seen.clone());
             std::future::ready(answer(&seen).map_err(BoxError::from))
         };
+
         let server = Server::start(move |stream| {
-            let (tls, respond) = (tls.clone(), respond.clone());
+            let tls = tls.clone();
+            let respond = respond.clone();
             async move {
                 let Some(tls) = tls else { return server::http(stream, respond).await };
                 // A client that does not trust the certificate aborts the handshake.

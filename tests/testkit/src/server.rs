@@ -39,7 +39,8 @@ impl Server {
         F: Future<Output = ()> + Send + 'static,
     {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
-        let (address, (stop, stopped)) = (listener.local_addr()?, oneshot::channel());
+        let address = listener.local_addr()?;
+        let (stop, stopped) = oneshot::channel();
         tokio::spawn(accept(listener, serve, stopped));
         Ok(Self { address, stop: Some(stop), thread: None })
     }
@@ -54,7 +55,9 @@ impl Server {
     {
         let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         listener.set_nonblocking(true)?;
-        let (address, (stop, stopped)) = (listener.local_addr()?, oneshot::channel());
+        let address = listener.local_addr()?;
+        let (stop, stopped) = oneshot::channel();
+
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let listener = {
             let _inside = runtime.enter();
@@ -102,7 +105,8 @@ async fn accept<F>(
     }
 }
 
-/// Answers the requests of one connection. If `answer` fails, the connection ends without a response.
+/// Answers the requests of one connection. If `answer` fails, the connection ends without a
+/// response.
 pub fn http<F, B>(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     answer: impl Fn(Request<Bytes>) -> F + Send + Sync + 'static,
@@ -113,7 +117,8 @@ where
 {
     let answer = Arc::new(answer);
     let service = service_fn(move |request: Request<Incoming>| {
-        let ((head, body), answer) = (request.into_parts(), answer.clone());
+        let (head, body) = request.into_parts();
+        let answer = answer.clone();
         async move {
             let body = body.collect().await.map_err(io::Error::other)?.to_bytes();
             answer(Request::from_parts(head, body)).await.map_err(io::Error::other)

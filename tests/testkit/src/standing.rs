@@ -1,7 +1,7 @@
 //! A test bed that outlives the command that started it: `cluster up`, `down` and `status`.
 //!
-//! `up` starts a daemon that owns the test bed and holds a lock. While the lock is held, the PID in the state
-//! file is known to be the daemon's.
+//! `up` starts a daemon that owns the test bed and holds a lock. While the lock is held, the PID in
+//! the state file is known to be the daemon's.
 
 use std::{
     fs::{self, File, TryLockError},
@@ -80,7 +80,7 @@ pub enum Extra {
 /// The state that the daemon writes once everything is ready.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct State {
+struct DaemonState {
     daemon: u32,
     with: Vec<Extra>,
     nodes: u32,
@@ -130,7 +130,7 @@ impl Files {
         }
     }
 
-    fn state(&self) -> Result<Option<State>> {
+    fn state(&self) -> Result<Option<DaemonState>> {
         match fs::read(&self.state) {
             Ok(text) => {
                 let parsed = serde_json::from_slice(&text);
@@ -167,7 +167,8 @@ pub fn run(command: ClusterCommand) -> Result<()> {
 async fn up(components: &Components, files: &Files, wanted: &Up) -> Result<()> {
     if files.is_up()? {
         let state = files.state()?.context("it is being started by another command")?;
-        let missing: Vec<_> = wanted.with.iter().filter(|w| !state.with.contains(w)).collect();
+        let missing: Vec<_> =
+            wanted.with.iter().filter(|extra| !state.with.contains(extra)).collect();
         ensure!(
             missing.is_empty(),
             "cluster {} is up without {missing:?}: run `cargo xtask cluster down` first",
@@ -176,11 +177,13 @@ async fn up(components: &Components, files: &Files, wanted: &Up) -> Result<()> {
         print_exports(&state);
         return Ok(());
     }
+
     build(components, wanted)?;
     // Remove a killed daemon's state, so that it is not mistaken for the new one's.
     let _ = fs::remove_file(&files.state);
     let log = File::create(&files.log).map_err(TestbedError::file("create", &files.log))?;
     let copy = log.try_clone().map_err(TestbedError::file("open", &files.log))?;
+
     let with: Vec<_> = wanted.with.iter().map(|extra| word(*extra)).collect();
     let mut command = Command::new(std::env::current_exe().context("find this program")?);
     command.args(["cluster", "serve", "--name", &files.name]);
@@ -194,14 +197,15 @@ async fn up(components: &Components, files: &Files, wanted: &Up) -> Result<()> {
         .stderr(copy)
         .spawn()
         .context("start the daemon")?;
+
     let state = wait::until("the cluster to be ready", TIMEOUT, || {
-        let look = match (files.state(), daemon.try_wait()) {
+        let progress = match (files.state(), daemon.try_wait()) {
             (Ok(Some(state)), Ok(None)) if state.daemon == daemon.id() => Ok(Ok(state)),
             (_, Ok(Some(status))) => Ok(Err(status)),
             (Err(error), _) => Err(format!("{error:#}")),
             _ => Err("still starting".to_owned()),
         };
-        std::future::ready(look)
+        std::future::ready(progress)
     })
     .await?;
     match state {
@@ -221,7 +225,9 @@ async fn up(components: &Components, files: &Files, wanted: &Up) -> Result<()> {
 /// Builds in the foreground, where progress can be seen.
 fn build(components: &Components, wanted: &Up) -> Result<()> {
     let mut all = Component::CLUSTER.to_vec();
-    all.extend(wanted.with.contains(&Extra::Keda).then_some(Component::Keda));
+    if wanted.with.contains(&Extra::Keda) {
+        all.push(Component::Keda);
+    }
     Ok(components.ensure(&all)?)
 }
 
@@ -234,15 +240,18 @@ async fn serve(components: Components, files: &Files, wanted: &Up) -> Result<()>
     let _ = rustix::process::setsid();
     let mut terminate = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())
         .context("listen for SIGTERM")?;
+
     let starting = start(components, wanted);
     let (bed, state) = tokio::select! {
         _ = terminate.recv() => return Ok(()),
         started = starting => started?,
     };
+
     let text = serde_json::to_vec_pretty(&state).context("print the state")?;
     let scratch = files.state.with_extension("json.new");
     fs::write(&scratch, text).map_err(TestbedError::file("write", &scratch))?;
     fs::rename(&scratch, &files.state).map_err(TestbedError::file("write", &files.state))?;
+
     terminate.recv().await;
     let _ = fs::remove_file(&files.state);
     drop(bed);
@@ -258,11 +267,12 @@ struct Bed {
     _cluster: Cluster,
 }
 
-async fn start(components: Components, wanted: &Up) -> Result<(Bed, State)> {
+async fn start(components: Components, wanted: &Up) -> Result<(Bed, DaemonState)> {
     let options =
         Options { nodes: wanted.nodes, components: Some(components), ..Options::default() };
     let cluster = Cluster::start(options).await?;
     let folder = cluster.run().folder().to_owned();
+
     let mut exports = vec![
         ("KUBECONFIG".to_owned(), cluster.admin_kubeconfig().display().to_string()),
         ("PATH".to_owned(), format!("{}:$PATH", tools(&cluster)?.display())),
@@ -278,7 +288,8 @@ async fn start(components: Components, wanted: &Up) -> Result<(Bed, State)> {
     if let Some(github) = &github {
         exports.push(("BELAY_GITHUB_URL".to_owned(), github.base_url().to_owned()));
     }
-    let state = State {
+
+    let state = DaemonState {
         daemon: std::process::id(),
         with: wanted.with.clone(),
         nodes: wanted.nodes,
@@ -307,19 +318,21 @@ async fn down(files: &Files) -> Result<()> {
         eprintln!("cluster {} is not up", files.name);
         return Ok(());
     }
+
     let state = files.state()?.context("it is being started: wait, then run `down` again")?;
     let daemon = i32::try_from(state.daemon).ok().and_then(Pid::from_raw);
     let daemon = daemon.with_context(|| format!("{} is no process id", state.daemon))?;
     kill_process(daemon, Signal::TERM).context("stop the daemon")?;
     wait::until("the cluster to be gone", TIMEOUT, || {
-        let left = match files.is_up() {
+        let progress = match files.is_up() {
             Ok(false) if !state.folder.exists() => Ok(()),
             Ok(up) => Err(format!("daemon alive: {up}, folder: {}", state.folder.exists())),
             Err(error) => Err(format!("{error:#}")),
         };
-        std::future::ready(left)
+        std::future::ready(progress)
     })
     .await?;
+
     for file in [&files.log, &files.lock] {
         // A failed removal only leaves a small file.
         let _ = fs::remove_file(file);
@@ -346,7 +359,7 @@ fn status(files: &Files) -> Result<()> {
     Ok(())
 }
 
-fn print_exports(state: &State) {
+fn print_exports(state: &DaemonState) {
     let mut out = std::io::stdout().lock();
     for (name, value) in &state.exports {
         // Ignore a closed pipe.
@@ -366,12 +379,12 @@ pub fn hold() -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let registry = Registry::start_with(binary, &run).await?;
-        let told = serde_json::json!({
+        let ids = serde_json::json!({
             "supervisor": run.supervisor_id(), "component": registry.process_id(),
             "folder": run.folder(),
         });
         let mut out = std::io::stdout().lock();
-        writeln!(out, "{told}")?;
+        writeln!(out, "{ids}")?;
         out.flush()?;
         std::future::pending::<()>().await;
         Ok(())

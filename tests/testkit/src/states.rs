@@ -29,8 +29,8 @@ pub struct State<K> {
     pub object: Value,
 }
 
-/// Returns a future that calls `see` with every state from now on. It ends only on an error, which
-/// it returns in words.
+/// Returns a future that calls `see` with every state from now on. It ends only on an error, and
+/// then returns the error's message.
 pub async fn follow<K: Copy + Debug>(
     api: Api<DynamicObject>,
     kind: K,
@@ -39,6 +39,7 @@ pub async fn follow<K: Copy + Debug>(
 ) -> Result<impl Future<Output = String>> {
     let list = api.list(&ListParams::default().limit(1)).await.context("list")?;
     let mut from = list.metadata.resource_version.unwrap_or_default();
+
     let watch = async move {
         // Each watch resumes where the server ended the previous one.
         loop {
@@ -53,8 +54,10 @@ pub async fn follow<K: Copy + Debug>(
                     }
                     WatchEvent::Error(status) => bail!("the API server says {status:?}"),
                 };
+
                 from = object.resource_version().unwrap_or_default();
-                let (version, name) = (version(Some(&from))?, object.name_any());
+                let version = version(Some(&from))?;
+                let name = object.name_any();
                 see(State { version, kind, name, gone, object: serde_json::to_value(object)? });
             }
         }

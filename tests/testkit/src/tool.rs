@@ -69,7 +69,8 @@ impl Tool {
         Self { command, ..self }
     }
 
-    /// Runs the tool to completion. After five minutes, kills it and returns [`TestbedError::Timeout`].
+    /// Runs the tool to completion. After five minutes, kills it and returns
+    /// [`TestbedError::Timeout`].
     pub async fn run(self) -> Result<Finished, TestbedError> {
         let program = self.command.get_program().to_owned();
         let name = Path::new(&program).file_name().unwrap_or_default().to_string_lossy();
@@ -80,6 +81,7 @@ impl Tool {
             program: (&program).into(),
             source,
         };
+
         let mut child = tokio::process::Command::from(self.command)
             .stdin(if self.input.is_some() { Stdio::piped() } else { Stdio::null() })
             .stdout(Stdio::piped())
@@ -87,6 +89,7 @@ impl Tool {
             .kill_on_drop(true)
             .spawn()
             .map_err(failed)?;
+
         let input = child.stdin.take().zip(self.input);
         let feed = async {
             if let Some((mut pipe, text)) = input {
@@ -104,6 +107,7 @@ impl Tool {
                 last: "it was still running".to_owned(),
             })?
             .map_err(failed)?;
+
         let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
         Ok(Finished {
             status: output.status,

@@ -26,16 +26,16 @@ where
 {
     let start = Instant::now();
     loop {
-        let asked = Instant::now();
+        let check_started = Instant::now();
         let last = match check().await {
-            Ok(found) => return Ok(found),
+            Ok(value) => return Ok(value),
             Err(last) => last.to_string(),
         };
         if start.elapsed() >= within {
             return Err(TestbedError::Timeout { what: what.to_owned(), within, last });
         }
         // Back off from a slow server, or polling would take the CPU from what it waits for.
-        pause_for((asked.elapsed() * 10).clamp(INTERVAL, MAX_INTERVAL)).await;
+        pause_for((check_started.elapsed() * 10).clamp(INTERVAL, MAX_INTERVAL)).await;
     }
 }
 
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_error_says_what_was_there_instead() {
+    async fn a_timeout_reports_the_last_state() {
         let mut looks = 0;
         let error = until("three looks", Duration::ZERO, || {
             looks += 1;
@@ -81,13 +81,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn it_returns_what_was_found() {
+    async fn until_returns_the_first_successful_result() {
         let mut looks = 0;
-        let found = until("the third look", SOON, || {
+        let result = until("the third look", SOON, || {
             looks += 1;
             std::future::ready(if looks == 3 { Ok(looks) } else { Err("not yet") })
         })
         .await;
-        assert_eq!(found.unwrap(), 3);
+        assert_eq!(result.unwrap(), 3);
     }
 }

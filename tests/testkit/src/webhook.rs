@@ -34,7 +34,7 @@ pub struct Webhook {
 }
 
 impl Webhook {
-    /// One that rewrites the first image, as mirrors and digest pinners do.
+    /// Starts a webhook that rewrites the first image, as mirrors and digest pinners do.
     pub async fn for_images(
         cluster: &Cluster,
         namespace: &str,
@@ -59,6 +59,7 @@ impl Webhook {
             called.store(true, Ordering::Relaxed);
             Some(admit(&review["request"], &mutate))
         })?;
+
         let configuration = json!({
             "apiVersion": "admissionregistration.k8s.io/v1", "kind": "MutatingWebhookConfiguration",
             "metadata": { "name": namespace },
@@ -69,21 +70,26 @@ impl Webhook {
                     "url": format!("https://127.0.0.1:{}", server.port),
                     "caBundle": BASE64.encode(cluster.authority().certificate().as_bytes()),
                 },
-                "namespaceSelector": { "matchLabels": { "kubernetes.io/metadata.name": namespace } },
+                "namespaceSelector": {
+                    "matchLabels": { "kubernetes.io/metadata.name": namespace },
+                },
                 "rules": [{
                     "apiGroups": ["apps"], "apiVersions": ["v1"],
                     "operations": ["CREATE", "UPDATE"], "resources": ["deployments"],
                 }],
             }],
         });
-        let (client, params) = (cluster.admin()?, PatchParams::apply(FIELD_MANAGER));
+        let client = cluster.admin()?;
+        let params = PatchParams::apply(FIELD_MANAGER);
         Api::<MutatingWebhookConfiguration>::all(client.clone())
             .patch(namespace, &params, &Patch::Apply(configuration))
             .await
             .map_err(TestbedError::api(format!("register a webhook for {namespace}")))?;
+
         let deployments: Api<Deployment> = Api::namespaced(client, namespace);
         let probe = Workload::deployment("probe").image("app", "registry.example/probe:1");
-        let (probe, params) = (Patch::Apply(probe.json()), params.dry_run());
+        let probe = Patch::Apply(probe.json());
+        let params = params.dry_run();
         wait::until("the API server to call the webhook", wait::SOON, || async {
             deployments.patch("probe", &params, &probe).await.map_err(|error| chain(&error))?;
             if was_called.load(Ordering::Relaxed) { Ok(()) } else { Err("no call".to_owned()) }

@@ -23,18 +23,18 @@ enum Command {
     /// The scripted GitHub.
     #[command(subcommand)]
     Github(GithubCommand),
-    /// Starts one component, prints process ids, and waits to be killed: for tests of the clean-up.
+    /// Starts one component, prints process IDs, and waits to be killed, to test the clean-up.
     #[command(hide = true)]
     Hold,
 }
 
 fn main() -> ExitCode {
-    let done = match Arguments::parse().command {
+    let result = match Arguments::parse().command {
         Command::Cluster(command) => standing::run(command),
         Command::Github(command) => belay_testkit::github::command::run(command),
         Command::Hold => standing::hold(),
     };
-    match done {
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("error: {error:#}");

@@ -35,19 +35,23 @@ impl Place {
         let mut file = Kubeconfig::read_from(path)?;
         let name = file.current_context.take().ok_or("it has no current context")?;
         let mut contexts = file.contexts.into_iter();
-        let context = contexts.find(|one| one.name == name).and_then(|one| one.context);
+        let context = contexts.find(|entry| entry.name == name).and_then(|entry| entry.context);
         let context = context.ok_or_else(|| format!("its context {name} is not there"))?;
+
         let mut clusters = file.clusters.into_iter();
-        let cluster = clusters.find(|one| one.name == context.cluster).and_then(|one| one.cluster);
+        let cluster =
+            clusters.find(|entry| entry.name == context.cluster).and_then(|entry| entry.cluster);
         let cluster = cluster.ok_or_else(|| format!("it has no cluster {}", context.cluster))?;
+
         let user = context.user.unwrap_or_default();
         let mut users = file.auth_infos.into_iter();
-        let found = users.find(|one| one.name == user).and_then(|one| one.auth_info);
-        let found = found.ok_or_else(|| format!("it has no user {user:?}"))?;
+        let auth_info = users.find(|entry| entry.name == user).and_then(|entry| entry.auth_info);
+        let auth_info = auth_info.ok_or_else(|| format!("it has no user {user:?}"))?;
+
         let access = Access {
             authority: authority(&cluster)?,
             server: cluster.server.ok_or_else(|| format!("{} has no server", context.cluster))?,
-            credential: Credential::Entry(serde_json::to_value(found)?),
+            credential: Credential::Entry(serde_json::to_value(auth_info)?),
             act_as: None,
             namespace: context.namespace.unwrap_or_else(|| "default".to_owned()),
         };
@@ -55,14 +59,14 @@ impl Place {
     }
 }
 
-/// Returns the CA as PEM, or empty to use the system's.
+/// Returns the CA as PEM. An empty string means that the system's CAs apply.
 fn authority(cluster: &ClusterEntry) -> Result<String, Box<dyn std::error::Error + Send + Sync>> {
-    let unknown = [
+    let unsupported = [
         ("insecure-skip-tls-verify", cluster.insecure_skip_tls_verify == Some(true)),
         ("tls-server-name", cluster.tls_server_name.is_some()),
         ("proxy-url", cluster.proxy_url.is_some()),
     ];
-    if let Some((key, _)) = unknown.iter().find(|(_, is_set)| *is_set) {
+    if let Some((key, _)) = unsupported.iter().find(|(_, is_set)| *is_set) {
         return Err(format!("its cluster sets {key}, which is not supported here").into());
     }
     match (&cluster.certificate_authority_data, &cluster.certificate_authority) {
@@ -141,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn without_an_authority_that_of_the_system_counts() {
+    fn a_cluster_without_a_ca_uses_those_of_the_system() {
         let mut file = file();
         file["current-context"] = json!("one");
         let written = read(&file).unwrap().access.kubeconfig();
@@ -156,12 +160,16 @@ mod tests {
     #[case::no_user("/users/0/name", json!("v"), "no user \"u\"")]
     #[case::proxy("/clusters/1/cluster/proxy-url", json!("http://p"), "sets proxy-url")]
     #[case::insecure("/clusters/1/cluster/insecure-skip-tls-verify", json!(true), "insecure-skip")]
-    fn what_it_lacks_is_told(#[case] at: &str, #[case] value: Value, #[case] says: &str) {
+    fn an_unusable_kubeconfig_is_rejected_with_the_reason(
+        #[case] pointer: &str,
+        #[case] value: Value,
+        #[case] expected: &str,
+    ) {
         let mut file = file();
-        let (parent, key) = at.rsplit_once('/').unwrap();
+        let (parent, key) = pointer.rsplit_once('/').unwrap();
         file.pointer_mut(parent).unwrap()[key] = value;
         let error = read(&file).unwrap_err();
         let source = std::error::Error::source(&error).unwrap().to_string();
-        assert!(source.contains(says), "{source}");
+        assert!(source.contains(expected), "{source}");
     }
 }

@@ -19,10 +19,11 @@ use crate::{
 pub(super) const START: Duration = Duration::from_mins(2);
 
 /// The controllers that workloads, Helm's hooks and admission policies need.
-const CONTROLLERS: &str = "deployment-controller,replicaset-controller,garbage-collector-controller,\
-namespace-controller,serviceaccount-controller,horizontal-pod-autoscaler-controller,\
-validatingadmissionpolicy-status-controller,statefulset-controller,daemonset-controller,\
-job-controller,resourcequota-controller,node-lifecycle-controller,clusterrole-aggregation-controller";
+const CONTROLLERS: &str = "deployment-controller,replicaset-controller,\
+    garbage-collector-controller,namespace-controller,serviceaccount-controller,\
+    horizontal-pod-autoscaler-controller,validatingadmissionpolicy-status-controller,\
+    statefulset-controller,daemonset-controller,job-controller,resourcequota-controller,\
+    node-lifecycle-controller,clusterrole-aggregation-controller";
 
 pub(super) struct ControlPlane {
     pub(super) access: Access,
@@ -55,6 +56,7 @@ async fn feature_gates(
     if ask(Binary::Etcd, "--version").await?.stdout.contains("etcd Version: 3.4.") {
         features.extend(NEED_NEWER_ETCD);
     }
+
     let help = ask(Binary::KubeApiserver, "--help").await?.stdout;
     features.retain(|feature| help.contains(&format!("{feature}=true|false")));
     let off: Vec<_> = features.iter().map(|feature| format!("{feature}=false")).collect();
@@ -66,13 +68,7 @@ pub(super) async fn start(
     run: &Run,
     options: &Options,
 ) -> Result<ControlPlane, TestbedError> {
-    let api_port = match options.ports.kube_apiserver {
-        Some(port) => {
-            require_port("kube-apiserver", port)?;
-            port
-        }
-        None => free_port()?,
-    };
+    let api_port = wanted_or_free_port("kube-apiserver", options.ports.kube_apiserver)?;
     let starter = Starter {
         components,
         run,
@@ -81,6 +77,7 @@ pub(super) async fn start(
         gates: feature_gates(components, options.without_features).await?,
     };
     let admin = starter.access("belay-admin", &["system:masters"])?;
+
     let (etcd, etcd_url) = starter.etcd(options.ports.etcd).await?;
     let apiserver = starter.apiserver(api_port, &etcd_url, options)?;
     let client = super::client(&admin, "the administrator")?;
@@ -95,6 +92,7 @@ pub(super) async fn start(
                 .map(drop)
         })
         .await?;
+
     let mut processes = vec![etcd, apiserver];
     if options.scheduler {
         processes.push(starter.scheduler()?);
@@ -113,6 +111,12 @@ pub(super) async fn start(
         processes.push(manager);
     }
     Ok(ControlPlane { access: admin, authority: starter.authority, processes })
+}
+
+fn wanted_or_free_port(name: &str, wanted: Option<u16>) -> Result<u16, TestbedError> {
+    let Some(port) = wanted else { return free_port() };
+    require_port(name, port)?;
+    Ok(port)
 }
 
 fn request(path: &str) -> http::Request<Vec<u8>> {
@@ -166,13 +170,7 @@ impl Starter<'_> {
     }
 
     async fn etcd(&self, wanted: Option<u16>) -> Result<(Process, String), TestbedError> {
-        let client_port = match wanted {
-            Some(port) => {
-                require_port("etcd", port)?;
-                port
-            }
-            None => free_port()?,
-        };
+        let client_port = wanted_or_free_port("etcd", wanted)?;
         let client = format!("http://127.0.0.1:{client_port}");
         let peer = format!("http://127.0.0.1:{}", free_port()?);
         let mut command = self.command(Binary::Etcd)?;
@@ -189,6 +187,7 @@ impl Starter<'_> {
             "--logger=zap",
             "--log-level=warn",
         ]);
+
         let process = self.run.spawn("etcd", command)?;
         let health = format!("{client}/health");
         let http = reqwest::Client::new();
@@ -218,10 +217,13 @@ impl Starter<'_> {
         let (crt, key) = serving.write(folder, "apiserver")?;
         let ca = folder.join("ca.crt");
         write_private(&ca, self.authority.certificate())?;
+
         let (private, public) = service_account_keys()?;
-        let (sa_key, sa_pub) = (folder.join("sa.key"), folder.join("sa.pub"));
+        let sa_key = folder.join("sa.key");
+        let sa_pub = folder.join("sa.pub");
         write_private(&sa_key, &private)?;
         write_private(&sa_pub, &public)?;
+
         let file = |flag: &str, path: &Path| format!("--{flag}={}", path.display());
         let mut command = self.command(Binary::KubeApiserver)?;
         if options.mutating_policies {

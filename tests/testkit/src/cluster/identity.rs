@@ -43,26 +43,29 @@ impl Access {
     pub fn kubeconfig(&self) -> Value {
         let encode = |pem: &str| base64(pem.as_bytes());
         let mut user = match &self.credential {
-            Credential::Certificate(own) => json!({
-                "client-certificate-data": encode(&own.certificate),
-                "client-key-data": encode(&own.key),
+            Credential::Certificate(identity) => json!({
+                "client-certificate-data": encode(&identity.certificate),
+                "client-key-data": encode(&identity.key),
             }),
             Credential::Token(token) => json!({ "token": token }),
             Credential::Entry(entry) => entry.clone(),
         };
-        if let Some(who) = &self.act_as {
-            user["as"] = json!(who.user);
-            if let Some(uid) = &who.uid {
+
+        if let Some(impersonated) = &self.act_as {
+            user["as"] = json!(impersonated.user);
+            if let Some(uid) = &impersonated.uid {
                 user["as-uid"] = json!(uid);
             }
-            if !who.groups.is_empty() {
-                user["as-groups"] = json!(who.groups);
+            if !impersonated.groups.is_empty() {
+                user["as-groups"] = json!(impersonated.groups);
             }
         }
+
         let mut cluster = json!({ "server": self.server });
         if !self.authority.is_empty() {
             cluster["certificate-authority-data"] = json!(encode(&self.authority));
         }
+
         json!({
             "apiVersion": "v1",
             "kind": "Config",
@@ -94,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn impersonation_stands_in_the_user_entry() {
+    fn impersonation_is_written_to_the_user_entry() {
         let access = Access {
             server: "https://127.0.0.1:1".into(),
             authority: "ca".into(),

@@ -106,8 +106,12 @@ impl Options {
 
     fn binaries(&self) -> Vec<Binary> {
         let mut wanted = vec![Binary::Etcd, Binary::KubeApiserver];
-        wanted.extend(self.controllers.then_some(Binary::KubeControllerManager));
-        wanted.extend(self.scheduler.then_some(Binary::KubeScheduler));
+        if self.controllers {
+            wanted.push(Binary::KubeControllerManager);
+        }
+        if self.scheduler {
+            wanted.push(Binary::KubeScheduler);
+        }
         wanted
     }
 }
@@ -147,6 +151,7 @@ impl Cluster {
             Some(components) => components.clone(),
             None => Components::from_env()?,
         };
+
         // Building may take minutes, and must not block concurrent tests.
         let building = components.clone();
         let wanted = options.binaries();
@@ -159,6 +164,7 @@ impl Cluster {
             program: PathBuf::from("go"),
             source: panic.into(),
         })??;
+
         let run = Arc::new(Run::start(components.cache(), &program_name())?);
         let plane = control_plane::start(&components, &run, &options).await?;
         let mut cluster = Self {
@@ -191,8 +197,8 @@ impl Cluster {
         self.kubeconfig_path("admin")
     }
 
-    /// Authenticates as a ServiceAccount through a TokenRequest, so RBAC applies. Creates the ServiceAccount
-    /// if it is missing.
+    /// Authenticates as a ServiceAccount through a TokenRequest, so RBAC applies. Creates the
+    /// ServiceAccount if it is missing.
     pub async fn service_account(
         &self,
         namespace: &str,
@@ -214,7 +220,8 @@ impl Cluster {
         let accounts: Api<ServiceAccount> = Api::namespaced(self.admin()?, namespace);
         let request = TokenRequest {
             metadata: ObjectMeta::default(),
-            // Nothing renews this token, so it must last as long as a standing cluster might.
+            // Nothing renews this token, so it must last as long as `cargo xtask cluster up` may
+            // run.
             spec: TokenRequestSpec {
                 expiration_seconds: Some(24 * 60 * 60),
                 ..TokenRequestSpec::default()
@@ -225,6 +232,7 @@ impl Cluster {
             accounts.create_token_request(name, &PostParams::default(), &request).await.map_err(
                 TestbedError::api(format!("request a token of ServiceAccount {namespace}/{name}")),
             )?;
+
         let token = answer.status.map(|status| status.token).unwrap_or_default();
         Ok(Access {
             credential: Credential::Token(token),
@@ -240,8 +248,8 @@ impl Cluster {
 
     /// A user with its own client certificate and only its groups' permissions.
     pub fn user(&self, name: &str, groups: &[&str]) -> Result<Access, TestbedError> {
-        let own = self.authority.client(name, groups)?;
-        Ok(Access { credential: Credential::Certificate(own), ..self.access.clone() })
+        let identity = self.authority.client(name, groups)?;
+        Ok(Access { credential: Credential::Certificate(identity), ..self.access.clone() })
     }
 
     /// A client with these credentials, for the current runtime.
@@ -273,6 +281,7 @@ impl Cluster {
         if !self.controllers {
             return Ok(name);
         }
+
         let accounts: Api<ServiceAccount> = Api::namespaced(client, &name);
         wait::until(&format!("the default ServiceAccount of {name}"), wait::SOON, || async {
             accounts.get("default").await.map(drop).map_err(|error| chain(&error))
@@ -281,7 +290,8 @@ impl Cluster {
         Ok(name)
     }
 
-    /// Applies CRDs and waits until each is served, and listed in the discovery that kubectl and Helm read.
+    /// Applies CRDs and waits until each is served, and listed in the discovery that kubectl and
+    /// Helm read.
     pub async fn apply_crds(&self, crds: &[CustomResourceDefinition]) -> Result<(), TestbedError> {
         let client = self.admin()?;
         let api: Api<CustomResourceDefinition> = Api::all(client.clone());
@@ -291,8 +301,10 @@ impl Cluster {
                 .await
                 .map_err(TestbedError::api(format!("apply CRD {name}")))?;
         }
+
         for crd in crds {
-            let (name, group) = (crd.name_any(), &crd.spec.group);
+            let name = crd.name_any();
+            let group = &crd.spec.group;
             for version in crd.spec.versions.iter().filter(|version| version.served) {
                 let path = format!("/apis/{group}/{}/{}", version.name, crd.spec.names.plural);
                 let what = format!("CRD {name} to be served");
@@ -362,8 +374,7 @@ impl Cluster {
     }
 }
 
-/// Timeout of one request.
-const REQUEST: Duration = Duration::from_secs(30);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A client for the current runtime.
 pub(crate) fn client(access: &Access, identity: &str) -> Result<Client, TestbedError> {
@@ -372,7 +383,7 @@ pub(crate) fn client(access: &Access, identity: &str) -> Result<Client, TestbedE
         source,
     };
     let mut config = config(access).map_err(|error| failed(Box::new(error)))?;
-    config.connect_timeout = Some(REQUEST);
+    config.connect_timeout = Some(CONNECT_TIMEOUT);
     Client::try_from(config).map_err(|error| failed(Box::new(error)))
 }
 
@@ -418,5 +429,5 @@ async fn is_discovered(client: &Client, crd: &CustomResourceDefinition) -> Resul
         .flat_map(|group| &group.versions)
         .flat_map(|version| &version.resources)
         .any(|listed| listed.resource.as_ref() == Some(&crd.spec.names.plural));
-    is_listed.then_some(()).ok_or_else(|| "discovery does not list it".to_owned())
+    if is_listed { Ok(()) } else { Err("discovery does not list it".to_owned()) }
 }

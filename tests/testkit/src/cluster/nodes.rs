@@ -15,7 +15,8 @@ use crate::{TestbedError, kubelet::Kubelet, wait};
 pub(super) async fn start(cluster: &Cluster, count: u32) -> Result<Kubelet, TestbedError> {
     let nodes: Api<Node> = Api::all(cluster.admin()?);
     let names: Vec<_> = (0..count).map(|number| format!("node-{number}")).collect();
-    let (now, room) = (Timestamp::now(), json!({ "cpu": "1k", "memory": "1Ti", "pods": "10k" }));
+    let now = Timestamp::now();
+    let capacity = json!({ "cpu": "1k", "memory": "1Ti", "pods": "10k" });
     for name in &names {
         let node = json!({
             "apiVersion": "v1", "kind": "Node",
@@ -24,7 +25,7 @@ pub(super) async fn start(cluster: &Cluster, count: u32) -> Result<Kubelet, Test
                 "kubernetes.io/hostname": name,
             }},
             "status": {
-                "capacity": room, "allocatable": room,
+                "capacity": capacity, "allocatable": capacity,
                 "nodeInfo": { "architecture": "amd64", "operatingSystem": "linux" },
                 "conditions": [{
                     "type": "Ready", "status": "True", "reason": "KubeletReady",
@@ -38,6 +39,7 @@ pub(super) async fn start(cluster: &Cluster, count: u32) -> Result<Kubelet, Test
             .await
             .map_err(TestbedError::api(format!("create node {name}")))?;
     }
+
     for name in &names {
         wait::until(&format!("{name} to lose its taints"), wait::SOON, || async {
             let node = nodes.get(name).await.map_err(|error| chain(&error))?;
@@ -46,5 +48,6 @@ pub(super) async fn start(cluster: &Cluster, count: u32) -> Result<Kubelet, Test
         })
         .await?;
     }
+
     Kubelet::of_nodes(cluster.admin_access(), names)
 }

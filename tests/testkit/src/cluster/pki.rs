@@ -34,6 +34,7 @@ impl Authority {
         params.distinguished_name.push(DnType::CommonName, subject);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+
         let key = KeyPair::generate().map_err(&failed)?;
         let certificate = params.self_signed(&key).map_err(&failed)?.pem();
         Ok(Self { certificate, issuer: Issuer::new(params, key) })
@@ -77,6 +78,7 @@ impl Authority {
         }
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.use_authority_key_identifier_extension = true;
+
         let key = KeyPair::generate().map_err(&failed)?;
         let certificate = params.signed_by(&key, &self.issuer).map_err(&failed)?.pem();
         Ok(Identified { certificate, key: key.serialize_pem() })
@@ -91,7 +93,8 @@ fn failed(subject: &str) -> impl Fn(rcgen::Error) -> TestbedError {
 impl Identified {
     /// Writes `NAME.crt` and `NAME.key`.
     pub fn write(&self, folder: &Path, name: &str) -> Result<(PathBuf, PathBuf), TestbedError> {
-        let (crt, key) = (folder.join(format!("{name}.crt")), folder.join(format!("{name}.key")));
+        let crt = folder.join(format!("{name}.crt"));
+        let key = folder.join(format!("{name}.key"));
         write_private(&crt, &self.certificate)?;
         write_private(&key, &self.key)?;
         Ok((crt, key))

@@ -10,19 +10,19 @@ use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
 use tower::BoxError;
 
-use super::{End, plan::Life};
+use super::{End, plan::SimulatedProcess};
 
 /// The body of an answer that came through a [`super::FaultLayer`].
 ///
 /// It stalls once its client's simulated process has ended.
 pub struct FaultBody<C> {
-    kind: Kind<C>,
-    life: Life,
+    content: Content<C>,
+    process: SimulatedProcess,
 }
 
-enum Kind<C> {
+enum Content<C> {
     /// The body of an injected response.
-    Own(Bytes),
+    Injected(Bytes),
     /// The server's whole body.
     Whole(Pin<Box<C>>),
     /// The server's body, truncated.
@@ -32,16 +32,17 @@ enum Kind<C> {
 }
 
 impl<C> FaultBody<C> {
-    pub(crate) fn own(bytes: Bytes, life: Life) -> Self {
-        Self { kind: if bytes.is_empty() { Kind::Done } else { Kind::Own(bytes) }, life }
+    pub(crate) fn injected(bytes: Bytes, process: SimulatedProcess) -> Self {
+        let content = if bytes.is_empty() { Content::Done } else { Content::Injected(bytes) };
+        Self { content, process }
     }
 
-    pub(crate) fn whole(body: C, life: Life) -> Self {
-        Self { kind: Kind::Whole(Box::pin(body)), life }
+    pub(crate) fn whole(body: C, process: SimulatedProcess) -> Self {
+        Self { content: Content::Whole(Box::pin(body)), process }
     }
 
-    pub(crate) fn cut(body: C, left: u64, end: End, life: Life) -> Self {
-        Self { kind: Kind::Cut { body: Box::pin(body), left, end }, life }
+    pub(crate) fn cut(body: C, left: u64, end: End, process: SimulatedProcess) -> Self {
+        Self { content: Content::Cut { body: Box::pin(body), left, end }, process }
     }
 
     /// Ends a truncated body as `end` specifies.
@@ -49,12 +50,13 @@ impl<C> FaultBody<C> {
         if end == End::Stall {
             return Poll::Pending;
         }
-        self.kind = Kind::Done;
+
+        self.content = Content::Done;
         let error = io::Error::new(
             io::ErrorKind::UnexpectedEof,
             "connection closed before the message was complete",
         );
-        Poll::Ready((end == End::Error).then(|| Err(error.into())))
+        if end == End::Error { Poll::Ready(Some(Err(error.into()))) } else { Poll::Ready(None) }
     }
 }
 
@@ -70,21 +72,22 @@ where
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
-        if self.life.is_over() {
+        if self.process.is_over() {
             return Poll::Pending;
         }
-        match &mut self.kind {
-            Kind::Own(bytes) => {
+
+        match &mut self.content {
+            Content::Injected(bytes) => {
                 let bytes = std::mem::take(bytes);
-                self.kind = Kind::Done;
+                self.content = Content::Done;
                 Poll::Ready(Some(Ok(Frame::data(bytes))))
             }
-            Kind::Whole(body) => body.as_mut().poll_frame(cx).map_err(Into::into),
-            Kind::Cut { left: 0, end, .. } => {
+            Content::Whole(body) => body.as_mut().poll_frame(cx).map_err(Into::into),
+            Content::Cut { left: 0, end, .. } => {
                 let end = *end;
                 self.finish(end)
             }
-            Kind::Cut { body, left, end } => {
+            Content::Cut { body, left, end } => {
                 let end = *end;
                 match body.as_mut().poll_frame(cx) {
                     Poll::Pending => Poll::Pending,
@@ -100,28 +103,28 @@ where
                     Poll::Ready(None) => self.finish(end),
                 }
             }
-            Kind::Done => Poll::Ready(None),
+            Content::Done => Poll::Ready(None),
         }
     }
 
     fn is_end_stream(&self) -> bool {
-        match &self.kind {
-            Kind::Own(_) => false,
-            Kind::Whole(body) => body.is_end_stream(),
-            Kind::Cut { body, left, end } => {
+        match &self.content {
+            Content::Injected(_) => false,
+            Content::Whole(body) => body.is_end_stream(),
+            Content::Cut { body, left, end } => {
                 *end == End::Eof && (*left == 0 || body.is_end_stream())
             }
-            Kind::Done => true,
+            Content::Done => true,
         }
     }
 
     fn size_hint(&self) -> SizeHint {
-        match &self.kind {
-            Kind::Own(bytes) => SizeHint::with_exact(bytes.len() as u64),
-            Kind::Whole(body) => body.size_hint(),
+        match &self.content {
+            Content::Injected(bytes) => SizeHint::with_exact(bytes.len() as u64),
+            Content::Whole(body) => body.size_hint(),
             // With an exact size, a reader could stop before it reaches the fault.
-            Kind::Cut { .. } => SizeHint::default(),
-            Kind::Done => SizeHint::with_exact(0),
+            Content::Cut { .. } => SizeHint::default(),
+            Content::Done => SizeHint::with_exact(0),
         }
     }
 }

@@ -20,7 +20,7 @@ pub enum Verb {
     Patch(PatchKind),
     Delete,
     DeleteCollection,
-    /// A call that is not about a Kubernetes resource: its method.
+    /// The method of a call that is not about a Kubernetes resource.
     Http(Method),
 }
 
@@ -85,7 +85,7 @@ impl CallId {
     /// Like the API server, this decodes the path before splitting it. A path that names no
     /// resource becomes a [`Target::Path`].
     pub fn kubernetes<B>(request: &Request<B>, prefix: &str) -> Self {
-        let path = decode(below(request.uri().path(), prefix));
+        let path = decode(strip_path_prefix(request.uri().path(), prefix));
         let query = pairs(request);
         let (verb, target) = match Resource::parse(&path) {
             Some((mut resource, watched)) => {
@@ -108,6 +108,7 @@ impl CallId {
             }
             None => (Verb::Http(request.method().clone()), Target::Path { host: None, path }),
         };
+
         let dry_run = query.iter().any(|(key, value)| key == "dryRun" && !value.is_empty());
         Self { verb, target, dry_run, nth: 1 }
     }
@@ -144,10 +145,10 @@ impl CallId {
     /// tokens store nothing, and so are not writes. For other servers, every unsafe HTTP method is
     /// a write.
     pub fn is_write(&self) -> bool {
-        let lasting = self.resource().is_none_or(|resource| {
-            let review =
+        let is_stored = self.resource().is_none_or(|resource| {
+            let is_review =
                 matches!(&*resource.group, "authentication.k8s.io" | "authorization.k8s.io");
-            !review && resource.subresource.as_deref() != Some("token")
+            !is_review && resource.subresource.as_deref() != Some("token")
         });
         match &self.verb {
             Verb::Get | Verb::List | Verb::Watch => false,
@@ -155,7 +156,7 @@ impl CallId {
             | Verb::Update
             | Verb::Patch(_)
             | Verb::Delete
-            | Verb::DeleteCollection => lasting && !self.dry_run,
+            | Verb::DeleteCollection => is_stored && !self.dry_run,
             Verb::Http(method) => !method.is_safe(),
         }
     }
@@ -167,16 +168,16 @@ impl CallId {
 
     /// Replaces a name that differs from run to run.
     pub(crate) fn replace(&mut self, real: &str, shown: &str) {
-        let put = |text: &mut String| {
+        let substitute = |text: &mut String| {
             if text.contains(real) {
                 *text = text.replace(real, shown);
             }
         };
         match &mut self.target {
             Target::Resource(resource) => {
-                resource.namespace.iter_mut().chain(&mut resource.name).for_each(put);
+                resource.namespace.iter_mut().chain(&mut resource.name).for_each(substitute);
             }
-            Target::Path { host, path } => host.iter_mut().chain([path]).for_each(put),
+            Target::Path { host, path } => host.iter_mut().chain([path]).for_each(substitute),
         }
     }
 }
@@ -190,10 +191,12 @@ impl Resource {
             ["apis", group, version, rest @ ..] if !group.is_empty() => (*group, *version, rest),
             _ => return None,
         };
+
         let (watched, rest) = match rest {
             ["watch", rest @ ..] => (true, rest),
             _ => (false, rest),
         };
+
         let (namespace, rest) = match rest {
             // These two belong to the namespace itself, everything else is inside it.
             ["namespaces", _, "status" | "finalize", ..] => (None, rest),
@@ -203,6 +206,7 @@ impl Resource {
             }
             _ => (None, rest),
         };
+
         if version.is_empty() || rest.contains(&"") {
             return None;
         }
@@ -257,7 +261,7 @@ fn selected_name(query: &[(String, String)]) -> Option<String> {
         .filter(|name| !name.is_empty())
 }
 
-fn below<'a>(path: &'a str, prefix: &str) -> &'a str {
+fn strip_path_prefix<'a>(path: &'a str, prefix: &str) -> &'a str {
     match path.strip_prefix(prefix.trim_end_matches('/')) {
         Some(rest) if rest.is_empty() || rest.starts_with('/') => rest,
         _ => path,
@@ -266,7 +270,10 @@ fn below<'a>(path: &'a str, prefix: &str) -> &'a str {
 
 /// A path that does not decode to UTF-8 is left unchanged.
 fn decode(path: &str) -> String {
-    percent_decode_str(path).decode_utf8().map_or_else(|_| path.to_owned(), Into::into)
+    match percent_decode_str(path).decode_utf8() {
+        Ok(decoded) => decoded.into(),
+        Err(_) => path.to_owned(),
+    }
 }
 
 impl fmt::Display for Verb {
@@ -332,18 +339,18 @@ impl fmt::Display for CallId {
 pub(crate) struct Plain<'a>(pub(crate) &'a str);
 
 /// The longest name Kubernetes has is 253 characters.
-const SHOWN: usize = 253;
+const MAX_SHOWN: usize = 253;
 
 impl fmt::Display for Plain<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for character in self.0.chars().take(SHOWN) {
+        for character in self.0.chars().take(MAX_SHOWN) {
             if character.is_control() {
                 write!(f, "{}", character.escape_default())?;
             } else {
                 write!(f, "{character}")?;
             }
         }
-        match self.0.chars().count().saturating_sub(SHOWN) {
+        match self.0.chars().count().saturating_sub(MAX_SHOWN) {
             0 => Ok(()),
             rest => write!(f, "…(+{rest})"),
         }

@@ -50,6 +50,7 @@ fn build(
 ) -> kube::Result<kube::Client> {
     // An error means that a provider is installed already.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
+
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);
     tcp.set_nodelay(true);
@@ -59,6 +60,7 @@ fn build(
     connector.set_write_timeout(config.write_timeout);
     connector.set_reset_reader_on_write(config.reset_reader_on_write);
     let hyper: HyperClient<_, Body> = HyperClient::builder(TokioExecutor::new()).build(connector);
+
     let prefix = config.cluster_url.path().to_owned();
     let service = ServiceBuilder::new()
         .layer(config.base_uri_layer())

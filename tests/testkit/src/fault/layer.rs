@@ -19,7 +19,7 @@ use tower::{BoxError, Layer, Service};
 use super::{
     Answer, CallId, Fault, Outcome,
     body::FaultBody,
-    plan::{Life, Record},
+    plan::{SimulatedProcess, TraceEntry},
 };
 
 /// How requests are identified.
@@ -46,13 +46,13 @@ impl Protocol {
 /// innermost, below retries and directly above the connection.
 #[derive(Clone)]
 pub struct FaultLayer {
-    life: Life,
+    process: SimulatedProcess,
     protocol: Protocol,
 }
 
 impl FaultLayer {
-    pub(crate) fn new(life: Life, protocol: Protocol) -> Self {
-        Self { life, protocol }
+    pub(crate) fn new(process: SimulatedProcess, protocol: Protocol) -> Self {
+        Self { process, protocol }
     }
 }
 
@@ -95,57 +95,62 @@ where
     }
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
-        let FaultLayer { life, protocol } = &self.layer;
-        let Some((fault, record)) = life.admit(protocol, &request) else {
+        let FaultLayer { process, protocol } = &self.layer;
+        let Some((fault, entry)) = process.admit(protocol, &request) else {
             return Box::pin(pending());
         };
-        let life = life.clone();
+        let process = process.clone();
         if fault.sends() {
             let reply = self.inner.call(request);
-            Box::pin(sent(fault, reply, life, record))
+            Box::pin(complete_sent(fault, reply, process, entry))
         } else {
-            Box::pin(kept(fault, life))
+            Box::pin(complete_unsent(fault, process))
         }
     }
 }
 
 /// Completes a call that reaches the server.
-async fn sent<C, E>(
+async fn complete_sent<C, E>(
     fault: Fault,
     reply: impl Future<Output = Result<Response<C>, E>>,
-    life: Life,
-    record: Record,
+    process: SimulatedProcess,
+    entry: TraceEntry,
 ) -> Result<Response<FaultBody<C>>, BoxError>
 where
     E: Into<BoxError>,
 {
-    let reply = life.outlive(async { reply.await.map_err(Into::into) }).await;
-    record.close(match &reply {
+    let reply = process.outlive(async { reply.await.map_err(Into::into) }).await;
+    entry.close(match &reply {
         Ok(response) => Outcome::Status(response.status()),
         Err(error) => Outcome::Failed(error.to_string()),
     });
+
     match fault {
         Fault::CrashAfter => {
-            life.crash();
+            process.crash();
             pending().await
         }
         Fault::HangAfter => pending().await,
         Fault::ResetAfter => reply.and_then(|_| Err(reset())),
-        Fault::AnswerAfter(answer) => reply.map(|_| answered(answer, life)),
-        Fault::Truncate { after_bytes, end } => {
-            reply.map(|response| response.map(|body| FaultBody::cut(body, after_bytes, end, life)))
-        }
+        Fault::AnswerAfter(answer) => reply.map(|_| injected_response(answer, process)),
+        Fault::Truncate { after_bytes, end } => reply
+            .map(|response| response.map(|body| FaultBody::cut(body, after_bytes, end, process))),
         Fault::Pass | Fault::CrashBefore | Fault::Answer(_) | Fault::Hang | Fault::Reset => {
-            reply.map(|response| response.map(|body| FaultBody::whole(body, life)))
+            reply.map(|response| response.map(|body| FaultBody::whole(body, process)))
         }
     }
 }
 
 /// Completes a call that does not reach the server.
-async fn kept<C>(fault: Fault, life: Life) -> Result<Response<FaultBody<C>>, BoxError> {
+async fn complete_unsent<C>(
+    fault: Fault,
+    process: SimulatedProcess,
+) -> Result<Response<FaultBody<C>>, BoxError> {
     match fault {
-        Fault::Answer(answer) => Ok(life.outlive(async { answered(answer, life.clone()) }).await),
-        Fault::Reset => life.outlive(async { Err(reset()) }).await,
+        Fault::Answer(answer) => {
+            Ok(process.outlive(async { injected_response(answer, process.clone()) }).await)
+        }
+        Fault::Reset => process.outlive(async { Err(reset()) }).await,
         Fault::CrashBefore
         | Fault::Hang
         | Fault::Pass
@@ -157,9 +162,9 @@ async fn kept<C>(fault: Fault, life: Life) -> Result<Response<FaultBody<C>>, Box
     }
 }
 
-fn answered<C>(answer: Answer, life: Life) -> Response<FaultBody<C>> {
+fn injected_response<C>(answer: Answer, process: SimulatedProcess) -> Response<FaultBody<C>> {
     let Answer { status, headers, body } = answer;
-    let mut response = Response::new(FaultBody::own(body, life));
+    let mut response = Response::new(FaultBody::injected(body, process));
     *response.status_mut() = status;
     *response.headers_mut() = headers;
     response

@@ -105,8 +105,8 @@ pub enum Fault {
 /// How a truncated body ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum End {
-    /// With an error (`UnexpectedEof`), as when a connection breaks. A body that is shorter than the
-    /// limit ends with it too.
+    /// With an error (`UnexpectedEof`), as when a connection breaks. A body that is shorter than
+    /// the limit ends with that error too.
     Error,
     /// As if it were complete.
     Eof,

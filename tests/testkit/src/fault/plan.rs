@@ -22,17 +22,18 @@ use super::{
 /// processes, even those that another rule decides. The first rule whose count is reached decides.
 #[derive(Clone)]
 pub struct FaultPlan {
-    shared: Arc<Shared>,
+    shared: Arc<SharedPlan>,
 }
 
-struct Shared {
-    state: Mutex<State>,
+struct SharedPlan {
+    state: Mutex<PlanState>,
     /// The last process that has ended. Only updated with the state locked, so that no call gets
     /// through after a crash.
     ended: watch::Sender<u64>,
 }
 
-struct State {
+struct PlanState {
+    /// Each rule, with the number of calls that have matched it.
     rules: Vec<(Rule, u32)>,
     /// The calls to count, and how many more the server may accept before the process ends.
     countdown: Option<(Calls, u32)>,
@@ -51,7 +52,7 @@ impl Default for FaultPlan {
 
 impl FaultPlan {
     pub fn new() -> Self {
-        let state = State {
+        let state = PlanState {
             rules: Vec::new(),
             countdown: None,
             aliases: Vec::new(),
@@ -60,7 +61,9 @@ impl FaultPlan {
             calls: Vec::new(),
             process: 1,
         };
-        Self { shared: Arc::new(Shared { state: Mutex::new(state), ended: watch::Sender::new(0) }) }
+        Self {
+            shared: Arc::new(SharedPlan { state: Mutex::new(state), ended: watch::Sender::new(0) }),
+        }
     }
 
     pub fn inject(&self, calls: Calls, nth: Nth, fault: Fault) {
@@ -118,13 +121,13 @@ impl FaultPlan {
 
     pub(crate) fn layer(&self, protocol: Protocol) -> FaultLayer {
         let process = self.lock().process;
-        FaultLayer::new(Life { plan: self.clone(), process }, protocol)
+        FaultLayer::new(SimulatedProcess { plan: self.clone(), number: process }, protocol)
     }
 
     /// Waits until the current process has crashed. Returns at once if it already has.
     pub async fn crashed(&self) {
         let process = self.lock().process;
-        Life { plan: self.clone(), process }.ended().await;
+        SimulatedProcess { plan: self.clone(), number: process }.ended().await;
     }
 
     pub fn has_crashed(&self) -> bool {
@@ -148,23 +151,23 @@ impl FaultPlan {
         state.process += 1;
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, PlanState> {
         self.shared.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Shared {
+impl SharedPlan {
     /// The caller must hold the state's lock.
     fn end(&self, process: u64) {
         self.ended.send_if_modified(|ended| {
-            let later = process > *ended;
+            let has_changed = process > *ended;
             *ended = process.max(*ended);
-            later
+            has_changed
         });
     }
 }
 
-impl State {
+impl PlanState {
     fn decide(&mut self, id: &CallId) -> Fault {
         let mut fault = None;
         for (rule, count) in &mut self.rules {
@@ -179,24 +182,24 @@ impl State {
     }
 }
 
-/// One process of a plan.
+/// One simulated process of a plan. A crash or a restart ends it.
 #[derive(Clone)]
-pub(crate) struct Life {
+pub(crate) struct SimulatedProcess {
     plan: FaultPlan,
-    process: u64,
+    number: u64,
 }
 
-impl Life {
+impl SimulatedProcess {
     /// Whether the process has ended.
     pub(crate) fn is_over(&self) -> bool {
-        *self.plan.shared.ended.borrow() >= self.process
+        *self.plan.shared.ended.borrow() >= self.number
     }
 
     /// Waits until the process has ended.
     pub(crate) async fn ended(&self) {
         let mut ended = self.plan.shared.ended.subscribe();
         // The plan owns the sender, so this cannot fail.
-        let _ = ended.wait_for(|ended| *ended >= self.process).await;
+        let _ = ended.wait_for(|ended| *ended >= self.number).await;
     }
 
     /// Awaits `future`, but drops it and stays pending forever if the process ends first, as a real
@@ -215,7 +218,7 @@ impl Life {
 
     pub(crate) fn crash(&self) {
         let _state = self.plan.lock();
-        self.plan.shared.end(self.process);
+        self.plan.shared.end(self.number);
     }
 
     /// Records a call and chooses its fault. Returns `None` if the process has already ended.
@@ -223,11 +226,12 @@ impl Life {
         &self,
         protocol: &Protocol,
         request: &Request<B>,
-    ) -> Option<(Fault, Record)> {
+    ) -> Option<(Fault, TraceEntry)> {
         let mut state = self.plan.lock();
         if self.is_over() {
             return None;
         }
+
         let mut id = protocol.identify(request);
         for (real, shown) in &state.aliases {
             id.replace(real, shown);
@@ -235,34 +239,36 @@ impl Life {
         let count = state.seen.entry(id.clone()).or_default();
         *count = count.saturating_add(1);
         id.nth = *count;
+
         let fault = state.decide(&id);
         let body = state.body_limit.and_then(|limit| {
             let body = layer::peek(request.body())?;
             Some(Bytes::copy_from_slice(body.get(..limit).unwrap_or(&body)))
         });
+
         let index = state.calls.len();
         state.calls.push(Call {
             id,
-            process: self.process,
+            process: self.number,
             query: pairs(request),
             body,
-            fault: Some(fault.clone()).filter(|fault| *fault != Fault::Pass),
+            fault: if fault == Fault::Pass { None } else { Some(fault.clone()) },
             outcome: if fault.sends() { Outcome::InFlight } else { Outcome::NotSent },
         });
         if fault == Fault::CrashBefore {
-            self.plan.shared.end(self.process);
+            self.plan.shared.end(self.number);
         }
-        Some((fault, Record { plan: self.plan.clone(), index }))
+        Some((fault, TraceEntry { plan: self.plan.clone(), index }))
     }
 }
 
 /// The place of a call in the trace.
-pub(crate) struct Record {
+pub(crate) struct TraceEntry {
     plan: FaultPlan,
     index: usize,
 }
 
-impl Record {
+impl TraceEntry {
     /// Records the outcome. Later calls do nothing.
     pub(crate) fn close(&self, outcome: Outcome) {
         let state = &mut *self.plan.lock();
@@ -284,7 +290,7 @@ impl Record {
     }
 }
 
-impl Drop for Record {
+impl Drop for TraceEntry {
     fn drop(&mut self) {
         self.close(Outcome::Dropped);
     }
@@ -297,20 +303,24 @@ impl Drop for Record {
 /// (`plans_for(&trace.writes(), …)`). If `plan.trace().faults()` is empty after a run, the fault
 /// never triggered. A trace has no aliases, so set them on each plan.
 pub fn plans_for(trace: &Trace, faults: &[Fault]) -> Vec<FaultPlan> {
-    let single = |call: &Call, fault: &Fault| {
-        let plan = FaultPlan::new();
-        plan.inject(Calls::same_as(&call.id), Nth::Only(call.id.nth), fault.clone());
-        plan
-    };
-    let calls = trace.calls().iter();
-    calls.flat_map(|call| faults.iter().map(move |fault| single(call, fault))).collect()
+    let mut plans = Vec::new();
+    for call in trace.calls() {
+        for fault in faults {
+            let plan = FaultPlan::new();
+            plan.inject(Calls::same_as(&call.id), Nth::Only(call.id.nth), fault.clone());
+            plans.push(plan);
+        }
+    }
+    plans
 }
 
 /// Displays the rules.
 impl fmt::Display for FaultPlan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let rules: Vec<String> = self.rules().iter().map(Rule::to_string).collect();
-        f.write_str(if rules.is_empty() { "no faults" } else { "" })?;
+        if rules.is_empty() {
+            return f.write_str("no faults");
+        }
         f.write_str(&rules.join("; "))
     }
 }

@@ -22,12 +22,12 @@ use crate::{
     server::{self, Server},
 };
 
-/// Hop-by-hop headers.
+/// Headers that describe one connection, and that a proxy must not pass on.
 const HOP_BY_HOP: [HeaderName; 6] =
     [CONNECTION, HeaderName::from_static("keep-alive"), TE, TRAILER, TRANSFER_ENCODING, UPGRADE];
 
-/// An HTTP server on loopback that passes requests on, with a plan's faults. Dropping it ends it and
-/// all its connections.
+/// An HTTP server on loopback that passes requests on, with a plan's faults. Dropping it ends it
+/// and all its connections.
 #[derive(Debug)]
 pub struct Relay {
     host: String,
@@ -41,22 +41,25 @@ impl Relay {
     /// A connection is closed when its process ends, so a call that crashed is never answered.
     ///
     /// # Errors
-    /// [`TestbedError::NoPort`], or [`TestbedError::Client`] where `upstream` is no host.
+    /// [`TestbedError::NoPort`], or [`TestbedError::Client`] if `upstream` is not a valid host.
     pub async fn start(plan: &FaultPlan, upstream: &str) -> Result<Self, TestbedError> {
         let failed = |source: BoxError| TestbedError::Client {
             identity: format!("a relay to {upstream}"),
             source,
         };
         let upstream: Authority = upstream.parse().map_err(|error| failed(Box::new(error)))?;
-        // Redirects are for the caller to follow, or not.
+        // The caller decides whether to follow a redirect.
         let http = reqwest::Client::builder()
             .redirect(reqwest::redirect::Policy::none())
             .no_proxy()
             .build()
             .map_err(|error| failed(Box::new(error)))?;
-        let (plan, service) = (plan.clone(), ReqwestService(http));
+
+        let plan = plan.clone();
+        let service = ReqwestService(http);
         let server = Server::start(move |stream| {
-            let (faulty, plan) = (plan.http().layer(service.clone()), plan.clone());
+            let faulty = plan.http().layer(service.clone());
+            let plan = plan.clone();
             connection(stream, faulty, upstream.clone(), async move { plan.crashed().await })
         })
         .await
@@ -87,14 +90,14 @@ async fn connection(
     if ended.as_mut().now_or_never().is_some() {
         return;
     }
-    let answer = move |request| pass(request, faulty.clone(), upstream.clone());
+    let answer = move |request| forward(request, faulty.clone(), upstream.clone());
     tokio::select! {
         () = ended => {}
         () = server::http(stream, answer) => {}
     }
 }
 
-async fn pass(
+async fn forward(
     request: Request<Bytes>,
     mut faulty: Faulty<ReqwestService>,
     upstream: Authority,
@@ -105,13 +108,14 @@ async fn pass(
     uri.authority = Some(upstream);
     head.uri = Uri::from_parts(uri)?;
     head.headers.remove(HOST);
-    strip(&mut head.headers);
+    remove_hop_by_hop(&mut head.headers);
+
     let mut response = faulty.call(Request::from_parts(head, body)).await?;
-    strip(response.headers_mut());
+    remove_hop_by_hop(response.headers_mut());
     Ok(response)
 }
 
-fn strip(headers: &mut HeaderMap) {
+fn remove_hop_by_hop(headers: &mut HeaderMap) {
     for name in HOP_BY_HOP {
         headers.remove(name);
     }

@@ -98,29 +98,34 @@ impl Calls {
     pub fn contains(&self, id: &CallId) -> bool {
         let Self { writes, verb, group, resource, namespace, name, host, path, segment, same } =
             self;
-        let of = |wanted: &Option<String>, found: Option<&str>| {
-            wanted.as_deref().is_none_or(|wanted| found == Some(wanted))
-        };
-        let found = id.resource();
-        let (found_host, found_path) = match &id.target {
+        let actual = id.resource();
+        let (actual_host, actual_path) = match &id.target {
             Target::Path { host, path } => (host.as_deref(), Some(path)),
             Target::Resource(_) => (None, None),
         };
+
+        let resource_matches = resource.as_ref().is_none_or(|(resource, sub)| {
+            actual.is_some_and(|actual| actual.resource == *resource && actual.subresource == *sub)
+        });
+        let path_matches = path
+            .as_ref()
+            .is_none_or(|prefix| actual_path.is_some_and(|path| path.starts_with(prefix)));
+        let segment_matches = segment.as_ref().is_none_or(|segment| {
+            actual_path.is_some_and(|path| path.split('/').any(|part| part == segment))
+        });
+        let unset_or_equal = |wanted: &Option<String>, value: Option<&str>| {
+            wanted.is_none() || wanted.as_deref() == value
+        };
+
         (!writes || id.is_write())
             && verb.as_ref().is_none_or(|verb| *verb == id.verb)
-            && of(group, found.map(|found| found.group.as_str()))
-            && resource.as_ref().is_none_or(|(resource, sub)| {
-                found.is_some_and(|it| it.resource == *resource && it.subresource == *sub)
-            })
-            && of(namespace, found.and_then(|found| found.namespace.as_deref()))
-            && of(name, found.and_then(|found| found.name.as_deref()))
-            && of(host, found_host)
-            && path
-                .as_ref()
-                .is_none_or(|prefix| found_path.is_some_and(|it| it.starts_with(prefix)))
-            && segment.as_ref().is_none_or(|segment| {
-                found_path.is_some_and(|it| it.split('/').any(|one| one == segment))
-            })
+            && unset_or_equal(group, actual.map(|actual| actual.group.as_str()))
+            && resource_matches
+            && unset_or_equal(namespace, actual.and_then(|actual| actual.namespace.as_deref()))
+            && unset_or_equal(name, actual.and_then(|actual| actual.name.as_deref()))
+            && unset_or_equal(host, actual_host)
+            && path_matches
+            && segment_matches
             && same.as_ref().is_none_or(|same| same.is_same(id))
     }
 }
@@ -143,7 +148,7 @@ impl Nth {
         match self {
             Self::Only(nth) => count == nth,
             Self::From(nth) => count >= nth,
-            Self::First(many) => count <= many,
+            Self::First(limit) => count <= limit,
             Self::Every => true,
         }
     }
@@ -157,7 +162,7 @@ pub struct Rule {
     pub fault: Fault,
 }
 
-/// `crash after: the 2nd …`, for messages of tests that try many plans.
+/// Prints `crash after: number 2 of …`, for the messages of tests that try many plans.
 impl fmt::Display for Rule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { calls, nth, fault } = self;
@@ -170,7 +175,7 @@ impl fmt::Display for Nth {
         match self {
             Self::Only(nth) => write!(f, "number {nth}"),
             Self::From(nth) => write!(f, "number {nth} and later"),
-            Self::First(many) => write!(f, "the first {many}"),
+            Self::First(limit) => write!(f, "the first {limit}"),
             Self::Every => f.write_str("every"),
         }
     }
@@ -181,7 +186,9 @@ impl fmt::Display for Calls {
         let Self { writes, verb, group, resource, namespace, name, host, path, segment, same } =
             self;
         let mut words = Vec::new();
-        words.extend(writes.then(|| "writes".to_owned()));
+        if *writes {
+            words.push("writes".to_owned());
+        }
         words.extend(verb.as_ref().map(ToString::to_string));
         words.extend(group.as_ref().map(|group| format!("group={group}")));
         words.extend(resource.as_ref().map(|(resource, sub)| match sub {
@@ -197,6 +204,7 @@ impl fmt::Display for Calls {
             let dry_run = if id.dry_run { " dryRun" } else { "" };
             format!("{} {}{dry_run}", id.verb, id.target)
         }));
+
         if words.is_empty() {
             words.push("all calls".to_owned());
         }

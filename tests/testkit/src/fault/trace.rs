@@ -82,14 +82,16 @@ impl fmt::Display for Call {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { id, process: _, query, body: _, fault, outcome } = self;
         write!(f, "{id}")?;
+
         let mut show = |key: &str, value: &str| write!(f, " {}={}", Plain(key), Plain(value));
         match id.target {
             Target::Path { .. } => query.iter().try_for_each(|(key, value)| show(key, value))?,
             Target::Resource(_) => SHOWN_PARAMETERS
                 .iter()
-                .flat_map(|telling| query.iter().filter(move |(key, _)| key == telling))
+                .flat_map(|shown| query.iter().filter(move |(key, _)| key == shown))
                 .try_for_each(|(key, value)| show(key, value))?,
         }
+
         f.write_str(" → ")?;
         match outcome {
             Outcome::NotSent => f.write_str("not sent")?,
@@ -98,7 +100,10 @@ impl fmt::Display for Call {
             Outcome::Failed(_) => f.write_str("error")?,
             Outcome::Dropped => f.write_str("dropped")?,
         }
-        fault.as_ref().map_or(Ok(()), |fault| write!(f, ", {fault}"))
+        if let Some(fault) = fault {
+            write!(f, ", {fault}")?;
+        }
+        Ok(())
     }
 }
 
@@ -134,7 +139,7 @@ impl Trace {
         self.filter(|call| call.fault.is_some())
     }
 
-    /// Those made by this process, from 1.
+    /// The calls of one process. The first process has the number 1.
     #[must_use]
     pub fn process(&self, process: u64) -> Self {
         self.filter(|call| call.process == process)
@@ -146,7 +151,7 @@ impl Trace {
     }
 }
 
-/// A line for each call, and one before the first call of each process but the first.
+/// Prints a line for each call, and a separator wherever the process changes.
 impl fmt::Display for Trace {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut process = 1;

@@ -47,8 +47,8 @@ impl Answer {
         Self::json(status, &body)
     }
 
-    /// A secondary rate limit error. GitHub exposes no counter for it, and uses the same message for 403 and
-    /// 429.
+    /// A secondary rate limit error. GitHub exposes no counter for it, and uses the same message
+    /// for 403 and 429.
     pub(crate) fn secondary_limit(status: u16, retry_after: Option<u64>) -> Self {
         let status = StatusCode::from_u16(status).unwrap_or(StatusCode::FORBIDDEN);
         let message = "You have exceeded a secondary rate limit. Please wait a few minutes before \
@@ -82,15 +82,21 @@ impl Answer {
         let digest = Sha256::new().chain_update(fingerprint).chain_update([0]);
         let tag = format!("W/\"{}\"", hex(&digest.chain_update(&self.body).finalize()));
         let mut answer = self.with(ETAG, &tag);
+
         // Weak comparison, RFC 9110 section 13.1.2.
         let opaque = |tag: &str| tag.trim().trim_start_matches("W/").to_owned();
-        let named = |list: &str| list.split(',').any(|it| opaque(it) == opaque(&tag));
         let date = |text: Option<&str>| jiff::fmt::rfc2822::parse(text?).ok();
-        let modified = answer.headers.get("last-modified").and_then(|value| value.to_str().ok());
-        let is_as_old = date(modified)
-            .zip(date(if_modified_since))
-            .is_some_and(|(modified, since)| modified <= since);
-        if if_none_match.map_or(is_as_old, |list| list.trim() == "*" || named(list)) {
+        let is_unchanged = if let Some(list) = if_none_match {
+            list.trim() == "*" || list.split(',').any(|listed| opaque(listed) == opaque(&tag))
+        } else {
+            let modified =
+                answer.headers.get("last-modified").and_then(|value| value.to_str().ok());
+            date(modified)
+                .zip(date(if_modified_since))
+                .is_some_and(|(modified, since)| modified <= since)
+        };
+
+        if is_unchanged {
             answer.status = StatusCode::NOT_MODIFIED;
             answer.headers.remove(CONTENT_TYPE);
             answer.body.clear();
@@ -250,6 +256,7 @@ impl Page {
         if self.number > 1 {
             relations.push(("first", 1));
         }
+
         let link = |(relation, number): &(&str, usize)| {
             let kept = query.iter().filter(|(key, _)| key != "page");
             let mut text = form_urlencoded::Serializer::new(String::new());
@@ -257,6 +264,6 @@ impl Page {
             format!("<{url}?{}>; rel=\"{relation}\"", text.finish())
         };
         let links: Vec<_> = relations.iter().map(link).collect();
-        (!links.is_empty()).then(|| links.join(", "))
+        if links.is_empty() { None } else { Some(links.join(", ")) }
     }
 }

@@ -10,7 +10,7 @@ use http::{HeaderMap, header::AUTHORIZATION};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{error::GitHubError, jwt, state::State};
+use super::{error::GitHubError, jwt, state::GitHubState};
 
 /// Who sent a request, without the secret.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -73,7 +73,8 @@ pub enum Level {
     Write,
 }
 
-/// The permissions of a token or installation, under GitHub's names: `metadata`, `contents`, `deployments` …
+/// The permissions of a token or installation, under GitHub's names: `metadata`, `contents`,
+/// `deployments` …
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Rights {
     /// `OWNER/NAME` of each repository. `None` means all, within the account if there is one.
@@ -121,8 +122,8 @@ impl Rights {
     }
 }
 
-/// [`Rights`] with repositories identified by ID, so that they survive a rename and do not pass to a new
-/// repository with the old name.
+/// [`Rights`] with repositories identified by ID, so that they survive a rename and do not pass to
+/// a new repository with the old name.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Grants {
     /// None for all.
@@ -223,14 +224,16 @@ impl Identity {
     }
 
     /// Reads the `authorization` header: `Bearer` or `token` with a token, `Bearer` with a JWT.
-    pub(crate) fn of(state: &State, headers: &HeaderMap, now: Timestamp) -> Self {
+    pub(crate) fn of(state: &GitHubState, headers: &HeaderMap, now: Timestamp) -> Self {
         let Some(header) = headers.get(AUTHORIZATION) else { return Self::anonymous() };
         let header = header.to_str().unwrap_or_default();
         let (scheme, secret) = header.split_once(' ').unwrap_or((header, ""));
-        let (scheme, secret) = (scheme.to_ascii_lowercase(), secret.trim());
+        let scheme = scheme.to_ascii_lowercase();
+        let secret = secret.trim();
         if scheme != "bearer" && scheme != "token" {
             return Self::rejected(&scheme, jwt::Refused::BadCredentials);
         }
+
         if scheme == "bearer" && secret.matches('.').count() == 2 {
             return match jwt::verify(&state.apps, secret, now) {
                 Ok(app) => Self {
@@ -242,6 +245,7 @@ impl Identity {
                 Err(refused) => Self::rejected(&scheme, refused),
             };
         }
+
         let usable = |token: &&Token| {
             token.secret == secret && token.expires.is_none_or(|expires| now < expires)
         };

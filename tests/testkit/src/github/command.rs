@@ -8,14 +8,15 @@ use serde_json::json;
 use super::{
     NewRelease,
     answer::Answer,
-    state::{Named, State},
+    state::{GitHubState, NameLookup},
 };
 use crate::wait;
 
 /// The environment variable that names a running server.
 pub const URL_VARIABLE: &str = "BELAY_GITHUB_URL";
 
-/// Takes `[REPO, TAG]`. It has no credential: the server listens on loopback and holds only test data.
+/// Takes `[REPO, TAG]`. It has no credential: the server listens on loopback and holds only test
+/// data.
 pub(super) const PATH: &str = "/_belay/publish";
 
 #[derive(Debug, Clone, Subcommand)]
@@ -45,16 +46,16 @@ pub fn run(GithubCommand::Publish { repo, tag, url }: GithubCommand) -> anyhow::
     Ok(())
 }
 
-pub(super) fn answer(state: &mut State, body: &[u8]) -> Answer {
+pub(super) fn answer(state: &mut GitHubState, body: &[u8]) -> Answer {
     match publish(state, body) {
         Ok(id) => Answer::ok(&json!(id)),
         Err(error) => Answer::json(StatusCode::BAD_REQUEST, &json!(error.to_string())),
     }
 }
 
-fn publish(state: &mut State, body: &[u8]) -> anyhow::Result<u64> {
+fn publish(state: &mut GitHubState, body: &[u8]) -> anyhow::Result<u64> {
     let [repo, tag]: [String; 2] = serde_json::from_slice(body)?;
-    if !matches!(state.find(&repo), Some(Named::Here(_))) {
+    if !matches!(state.find(&repo), Some(NameLookup::Here(_))) {
         state.create_repository(&repo, false)?;
     }
     Ok(state.publish(&repo, NewRelease::new(tag))?)

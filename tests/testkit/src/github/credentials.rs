@@ -7,12 +7,12 @@ use super::{
     app::{App, AppCredentials, Installation, key_pair},
     auth::{Credential, Grants, Rights, Token, random_hex},
     error::GitHubError,
-    state::State,
+    state::GitHubState,
 };
 
 pub const INSTALLATION_TOKEN_LIFE: Duration = Duration::from_hours(1);
 
-impl State {
+impl GitHubState {
     /// Creates a personal access token for a new user whose login is the label.
     pub(crate) fn create_token(
         &mut self,
@@ -22,6 +22,7 @@ impl State {
         if self.token_labels().any(|taken| taken == label) || label == "anonymous" {
             return Err(GitHubError::exists("token", label));
         }
+
         let grants = self.grants(rights, None)?;
         self.ensure_account(label, AccountKind::User);
         let credential = Credential::Token { label: label.to_owned() };
@@ -53,6 +54,7 @@ impl State {
         if self.apps.iter().any(|app| app.slug == slug) {
             return Err(GitHubError::exists("app", slug));
         }
+
         let (private_key, public_key) = key_pair(slug)?;
         self.ensure_account(owner, AccountKind::Organization);
         // A bot account acts for the App's installations.
@@ -65,6 +67,7 @@ impl State {
             public_key,
             created_at: self.now(),
         };
+
         let credentials = AppCredentials {
             id: app.id,
             slug: app.slug.clone(),
@@ -112,9 +115,11 @@ impl State {
         grants: Grants,
     ) -> Result<&Token, GitHubError> {
         let expires = self.now().saturating_add(INSTALLATION_TOKEN_LIFE).ok();
-        let app = self.installation_mut(id)?.app;
-        let slug = self.apps.iter().find(|candidate| candidate.id == app);
-        let actor = bot(&slug.ok_or_else(|| GitHubError::missing("app", app.to_string()))?.slug);
+        let app_id = self.installation_mut(id)?.app;
+        let app = self.apps.iter().find(|app| app.id == app_id);
+        let app = app.ok_or_else(|| GitHubError::missing("app", app_id.to_string()))?;
+        let actor = bot(&app.slug);
+
         let installation = self.installation_mut(id)?;
         installation.tokens += 1;
         let credential = Credential::Installation { id, serial: installation.tokens };
@@ -124,13 +129,13 @@ impl State {
     }
 
     pub(crate) fn installation_mut(&mut self, id: u64) -> Result<&mut Installation, GitHubError> {
-        let found = self.installations.iter_mut().find(|installation| installation.id == id);
-        found.ok_or_else(|| GitHubError::missing("installation", id.to_string()))
+        let installation = self.installations.iter_mut().find(|installation| installation.id == id);
+        installation.ok_or_else(|| GitHubError::missing("installation", id.to_string()))
     }
 
     pub(crate) fn app(&self, slug: &str) -> Result<&App, GitHubError> {
-        let found = self.apps.iter().find(|app| app.slug == slug);
-        found.ok_or_else(|| GitHubError::missing("app", slug))
+        let app = self.apps.iter().find(|app| app.slug == slug);
+        app.ok_or_else(|| GitHubError::missing("app", slug))
     }
 
     fn grants(&self, rights: &Rights, account: Option<&str>) -> Result<Grants, GitHubError> {

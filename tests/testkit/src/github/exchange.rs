@@ -9,9 +9,9 @@ use super::{
     clock::http_date,
     log::Request,
     objects::Urls,
-    routes::{self, Call, Matched, Route},
-    script::{Asked, Reply},
-    state::State,
+    routes::{self, Matched, Route, RouteCall},
+    script::{Reply, RequestParts},
+    state::GitHubState,
 };
 
 /// GitHub Enterprise Server's API prefix. The server answers both there and at the root.
@@ -21,7 +21,7 @@ const API_VERSION: &str = "2022-11-28";
 
 /// What to do with the connection.
 #[derive(Debug)]
-pub(crate) enum Outcome {
+pub(crate) enum ConnectionAction {
     Send(Answer),
     Truncate(Answer, usize),
     Drip(Answer),
@@ -54,37 +54,43 @@ impl<'a> Incoming<'a> {
 }
 
 /// Answers one request and writes it into the log.
-pub(crate) fn answer(state: &mut State, request: &Incoming<'_>, origin: &str) -> Outcome {
+pub(crate) fn answer(
+    state: &mut GitHubState,
+    request: &Incoming<'_>,
+    origin: &str,
+) -> ConnectionAction {
     let now = state.now();
     let identity = Identity::of(state, &request.head.headers, now);
     let matched = routes::find(request.head.method.as_str(), request.path);
-    let asked = Asked {
+    let asked = RequestParts {
         method: request.head.method.as_str(),
         path: request.path,
         query: request.query,
         credential: &identity.credential,
     };
     let reply = state.scripts.take(&asked, now);
-    let scripted = reply.is_some();
+    let is_scripted = reply.is_some();
+
     let mut charged = false;
     let outcome = match reply {
-        Some(Reply::Close) => Outcome::Close,
-        Some(Reply::Hang) => Outcome::Hang,
+        Some(Reply::Close) => ConnectionAction::Close,
+        Some(Reply::Hang) => ConnectionAction::Hang,
         reply => {
             let urls = Urls { api: base(origin, request.enterprise) };
             let answer = match canned(reply.as_ref()) {
                 Some(answer) => answer,
-                None => real(state, request, &identity, matched.as_ref(), &urls, now),
+                None => route_answer(state, request, &identity, matched.as_ref(), &urls, now),
             };
             charged = is_charged(matched.as_ref(), &identity, answer.status);
             finish(state, request, &identity, answer, charged, reply.as_ref(), now)
         }
     };
+
     let status = match &outcome {
-        Outcome::Send(answer) | Outcome::Truncate(answer, _) | Outcome::Drip(answer) => {
-            Some(answer.status.as_u16())
-        }
-        Outcome::Close | Outcome::Hang => None,
+        ConnectionAction::Send(answer)
+        | ConnectionAction::Truncate(answer, _)
+        | ConnectionAction::Drip(answer) => Some(answer.status.as_u16()),
+        ConnectionAction::Close | ConnectionAction::Hang => None,
     };
     state.journal.push(Request {
         number: 0,
@@ -92,11 +98,11 @@ pub(crate) fn answer(state: &mut State, request: &Incoming<'_>, origin: &str) ->
         method: request.head.method.to_string(),
         path: request.head.uri.path().to_owned(),
         query: request.query.to_owned(),
-        headers: headers(&request.head.headers, &identity),
+        headers: logged_headers(&request.head.headers, &identity),
         credential: identity.credential,
         route: matched.map(|matched| matched.info.route),
         status,
-        scripted,
+        scripted: is_scripted,
         counted: charged,
         body: String::from_utf8_lossy(request.body).into_owned(),
     });
@@ -115,10 +121,9 @@ fn canned(reply: Option<&Reply>) -> Option<Answer> {
             let status = StatusCode::from_u16(*status).unwrap_or(StatusCode::OK);
             let mut answer = Answer::json(status, &serde_json::Value::Null);
             answer.body = body.clone().into_bytes();
-            let mut headers = headers.iter();
-            answer = headers.try_fold(answer, |answer, (name, value)| {
-                Some(answer.with(HeaderName::try_from(name).ok()?, value))
-            })?;
+            for (name, value) in headers {
+                answer = answer.with(HeaderName::try_from(name).ok()?, value);
+            }
             Some(answer)
         }
         Reply::SecondaryLimit { status, retry_after } => {
@@ -144,8 +149,8 @@ fn canned(reply: Option<&Reply>) -> Option<Answer> {
 }
 
 /// The route's answer.
-fn real(
-    state: &mut State,
+fn route_answer(
+    state: &mut GitHubState,
     request: &Incoming<'_>,
     identity: &Identity,
     matched: Option<&Matched>,
@@ -158,9 +163,11 @@ fn real(
                     rest-api#user-agent-required).";
         return Answer::text(StatusCode::FORBIDDEN, text);
     }
+
     let docs = matched.map_or(DOCS, |matched| matched.info.docs);
     let answer = attempt(state, request, identity, matched, urls, now);
     let answer = answer.unwrap_or_else(|refusal| refusal.into_answer(docs));
+
     let method = request.head.method.as_str();
     if answer.status == StatusCode::OK && matches!(method, "GET" | "HEAD") {
         return answer.tagged(
@@ -173,7 +180,7 @@ fn real(
 }
 
 fn attempt(
-    state: &mut State,
+    state: &mut GitHubState,
     request: &Incoming<'_>,
     identity: &Identity,
     matched: Option<&Matched>,
@@ -183,19 +190,22 @@ fn attempt(
     if let Some(refused) = identity.refusal {
         return Err(Refusal::Rejected(refused));
     }
+
     if let Some(version) = request.header("x-github-api-version")
         && version != API_VERSION
     {
         return Err(Refusal::Version { asked: version.to_owned() });
     }
+
     let matched = matched.ok_or(Refusal::NotFound)?;
     let quota = state.limits.quota(&identity.credential, now);
     if matched.info.route != Route::RateLimit && quota.is_some_and(|quota| quota.remaining() == 0) {
         let status = state.limits.settings.status();
-        return Err(Refusal::Limited { status, whose: whose(state, identity) });
+        return Err(Refusal::Limited { status, whose: quota_owner(state, identity) });
     }
+
     let query: Vec<_> = form_urlencoded::parse(request.query.as_bytes()).into_owned().collect();
-    routes::answer(&mut Call {
+    routes::answer(&mut RouteCall {
         state,
         identity,
         matched,
@@ -207,7 +217,7 @@ fn attempt(
     })
 }
 
-fn whose(state: &State, identity: &Identity) -> String {
+fn quota_owner(state: &GitHubState, identity: &Identity) -> String {
     match &identity.credential {
         Credential::Anonymous | Credential::Rejected { .. } => "127.0.0.1".to_owned(),
         Credential::Token { label } => {
@@ -228,40 +238,42 @@ fn is_charged(matched: Option<&Matched>, identity: &Identity, status: StatusCode
 
 /// Adds the common headers, and applies any scripted fault.
 fn finish(
-    state: &mut State,
+    state: &mut GitHubState,
     request: &Incoming<'_>,
     identity: &Identity,
     mut answer: Answer,
     charged: bool,
     reply: Option<&Reply>,
     now: Timestamp,
-) -> Outcome {
+) -> ConnectionAction {
     if charged {
         state.limits.charge(&identity.credential, now);
     }
+
     let mut headers = common_headers(state, request, now);
     if let Some(quota) = state.limits.quota(&identity.credential, now) {
         quota.write(&mut headers);
     }
     headers.extend(std::mem::take(&mut answer.headers));
     answer.headers = headers;
+
     match reply {
         Some(Reply::Garbage) => {
             answer.body.truncate(answer.body.len() / 2);
-            Outcome::Send(answer)
+            ConnectionAction::Send(answer)
         }
         Some(Reply::Padded { bytes }) => {
             let size = answer.body.len().max(*bytes);
             answer.body.resize(size, b' ');
-            Outcome::Send(answer)
+            ConnectionAction::Send(answer)
         }
-        Some(Reply::Truncated { bytes }) => Outcome::Truncate(answer, *bytes),
-        Some(Reply::Drip) => Outcome::Drip(answer),
-        _ => Outcome::Send(answer),
+        Some(Reply::Truncated { bytes }) => ConnectionAction::Truncate(answer, *bytes),
+        Some(Reply::Drip) => ConnectionAction::Drip(answer),
+        _ => ConnectionAction::Send(answer),
     }
 }
 
-fn common_headers(state: &mut State, request: &Incoming<'_>, now: Timestamp) -> HeaderMap {
+fn common_headers(state: &mut GitHubState, request: &Incoming<'_>, now: Timestamp) -> HeaderMap {
     let number = state.serve();
     let id = format!("C0DE:{number:04X}:BE1A:{:08X}", now.as_second());
     let texts = [
@@ -272,6 +284,7 @@ fn common_headers(state: &mut State, request: &Incoming<'_>, now: Timestamp) -> 
         ("cache-control", "private, max-age=60, s-maxage=60".to_owned()),
         ("vary", "Accept, Authorization, Cookie, X-GitHub-OTP".to_owned()),
     ];
+
     let mut headers = HeaderMap::new();
     for (name, text) in texts {
         if let Ok(value) = HeaderValue::from_str(&text) {
@@ -284,8 +297,8 @@ fn common_headers(state: &mut State, request: &Incoming<'_>, now: Timestamp) -> 
     headers
 }
 
-/// Headers for the log, `authorization` without its secret.
-fn headers(sent: &HeaderMap, identity: &Identity) -> Vec<(String, String)> {
+/// The headers as the log shows them. `authorization` names the credential in place of its secret.
+fn logged_headers(sent: &HeaderMap, identity: &Identity) -> Vec<(String, String)> {
     let entry = |(name, value): (&HeaderName, &HeaderValue)| {
         let value = if name == http::header::AUTHORIZATION {
             identity.credential.to_string()

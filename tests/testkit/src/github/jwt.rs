@@ -70,14 +70,17 @@ impl Issuer {
 /// The App that signed a JWT which is valid now.
 pub(crate) fn verify<'a>(apps: &'a [App], jwt: &str, now: Timestamp) -> Result<&'a App, Refused> {
     // The issuer selects the verification key, so it is read before the signature is checked.
-    let unproven = insecure_decode::<Claims>(jwt).map_err(|_| Refused::Undecodable)?;
-    let app = apps.iter().find(|app| unproven.claims.iss.names(app)).ok_or(Refused::UnknownApp)?;
+    let unverified = insecure_decode::<Claims>(jwt).map_err(|_| Refused::Undecodable)?;
+    let app =
+        apps.iter().find(|app| unverified.claims.iss.names(app)).ok_or(Refused::UnknownApp)?;
+
     // Times are compared below, by the scripted clock instead of the machine's.
     let mut rules = Validation::new(Algorithm::RS256);
     rules.validate_exp = false;
     rules.validate_aud = false;
     let key = DecodingKey::from_rsa_der(&app.public_key);
     let claims = decode::<Claims>(jwt, &key, &rules).map_err(|_| Refused::Undecodable)?.claims;
+
     let now = now.as_second();
     if claims.exp <= now {
         Err(Refused::Expired)

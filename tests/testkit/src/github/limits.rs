@@ -48,7 +48,7 @@ impl LimitSettings {
         }
     }
 
-    fn of(self, credential: &Credential) -> u32 {
+    fn limit_for(self, credential: &Credential) -> u32 {
         if credential.is_authenticated() { self.authenticated } else { self.anonymous }
     }
 }
@@ -94,14 +94,15 @@ struct Window {
 }
 
 impl Limits {
-    /// The quota of a credential, none when limits are off.
+    /// The quota of a credential, or `None` if limits are off.
     pub(crate) fn quota(&mut self, credential: &Credential, now: Timestamp) -> Option<Quota> {
-        let settings = self.settings;
-        settings.enabled.then(|| {
-            let limit = settings.of(credential);
-            let window = self.window(&credential.bucket(), now);
-            Quota { limit, used: window.used.min(limit), reset: window.reset }
-        })
+        if !self.settings.enabled {
+            return None;
+        }
+
+        let limit = self.settings.limit_for(credential);
+        let window = self.window(&credential.bucket(), now);
+        Some(Quota { limit, used: window.used.min(limit), reset: window.reset })
     }
 
     /// Charges one request.

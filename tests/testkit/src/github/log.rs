@@ -50,7 +50,7 @@ impl Request {
         self.status == Some(StatusCode::NOT_MODIFIED.as_u16())
     }
 
-    /// Whether the status is one that the route's entry in the table of routes names.
+    /// Whether the table of routes lists this status for the request's route.
     ///
     /// Scripted answers and unknown paths are outside the table.
     pub fn is_declared(&self) -> bool {
@@ -103,7 +103,7 @@ impl Log {
     pub fn summary(&self) -> String {
         let lines = self.0.iter().map(|request| {
             let status = request.status.map_or_else(|| "-".to_owned(), |status| status.to_string());
-            let (method, path, query) = (&request.method, &request.path, &request.query);
+            let Request { method, path, query, .. } = request;
             let question = if query.is_empty() { "" } else { "?" };
             format!("{status} {method} {path}{question}{query} as {}", request.credential)
         });

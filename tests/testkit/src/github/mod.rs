@@ -48,7 +48,7 @@ use std::{
 
 use jiff::Timestamp;
 
-use self::state::State;
+use self::state::GitHubState;
 pub use self::{
     app::{AppCredentials, PrivateKey},
     auth::{Credential, Level, Rights},
@@ -70,7 +70,7 @@ use crate::server::Server;
 #[derive(Debug)]
 pub struct GitHub {
     _server: Server,
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<GitHubState>>,
     origin: String,
     enterprise: String,
 }
@@ -89,7 +89,7 @@ impl Builder {
 
     /// Starts the server, which is ready when this returns.
     pub fn start(self) -> Result<GitHub, GitHubError> {
-        let state = Arc::new(Mutex::new(State::new(self.clock)?));
+        let state = Arc::new(Mutex::new(GitHubState::new(self.clock)?));
         let served = state.clone();
         let server =
             Server::on_thread("github", move |stream| server::serve(stream, served.clone()))
@@ -121,7 +121,7 @@ impl GitHub {
         &self.enterprise
     }
 
-    fn state(&self) -> std::sync::MutexGuard<'_, State> {
+    fn state(&self) -> std::sync::MutexGuard<'_, GitHubState> {
         server::lock(&self.state)
     }
 }
@@ -152,8 +152,8 @@ impl GitHub {
         self.state().rename_repository(repo, to)
     }
 
-    /// Gives the name to a new, empty repository and returns its new ID. The previous repository is deleted,
-    /// or the redirect to it is removed.
+    /// Gives the name to a new, empty repository and returns its new ID. The previous repository is
+    /// deleted, or the redirect to it is removed.
     pub fn recreate_repository(&self, repo: &str) -> Result<u64, GitHubError> {
         self.state().recreate_repository(repo)
     }
@@ -162,8 +162,8 @@ impl GitHub {
         self.state().set_private(repo, private)
     }
 
-    /// Publishes a release and returns its ID. Fails if the repository is missing, or the tag already has a
-    /// published release.
+    /// Publishes a release and returns its ID. Fails if the repository is missing, or the tag
+    /// already has a published release.
     pub fn publish(&self, repo: &str, release: NewRelease) -> Result<u64, GitHubError> {
         self.state().publish(repo, release)
     }
@@ -214,8 +214,8 @@ impl GitHub {
 
 /// Credentials.
 impl GitHub {
-    /// Creates a personal access token and returns the secret. The label is both its user's login and its
-    /// rate-limit bucket.
+    /// Creates a personal access token and returns the secret. The label is both its user's login
+    /// and its rate-limit bucket.
     pub fn create_token(&self, label: &str, rights: &Rights) -> Result<String, GitHubError> {
         self.state().create_token(label, rights)
     }
@@ -275,7 +275,8 @@ impl GitHub {
         self.state().now()
     }
 
-    /// Answers matching requests with `reply`. If several scripts match, the first that is not used up wins.
+    /// Answers matching requests with `reply`. If several scripts match, the first that is not used
+    /// up wins.
     pub fn script(
         &self,
         matching: Matching,

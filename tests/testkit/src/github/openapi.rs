@@ -47,11 +47,13 @@ impl Description {
 
     /// The body of an operation's answer with a status.
     pub fn answer(&self, method: &str, path: &str, status: u16) -> Described {
-        let responses = self.operation(method, path).and_then(|it| it.get("responses"));
+        let responses =
+            self.operation(method, path).and_then(|operation| operation.get("responses"));
         let response = responses.and_then(|responses| responses.get(status.to_string()));
         let Some(response) = response.map(|response| self.resolve(response)) else {
             return Described::Unmentioned;
         };
+
         // The list's inline schema requires an account to be both a user and an enterprise, which
         // is impossible. Use the schema of a single installation instead.
         let listed = json!({
@@ -93,7 +95,7 @@ impl Description {
     /// A schema with everything it refers to, as one JSON Schema document.
     fn document(&self, schema: &Value) -> Value {
         let mut translation = Translation { description: self, wanted: BTreeSet::new() };
-        let mut document = translation.schema(schema, Extra::Refused);
+        let mut document = translation.schema(schema, ExtraProperties::Refused);
         let mut definitions = Map::new();
         while let Some((name, extra)) = translation.next(&definitions) {
             let pointer = format!("/components/schemas/{name}");
@@ -101,6 +103,7 @@ impl Description {
             let translated = translation.schema(component, extra);
             definitions.insert(key(&name, extra), translated);
         }
+
         document["$schema"] = "https://json-schema.org/draft/2020-12/schema".into();
         document["$defs"] = definitions.into();
         document
@@ -113,7 +116,8 @@ fn correct(properties: &mut Map<String, Value>) {
     if properties.contains_key("documentation_url") {
         properties.entry("status").or_insert_with(|| json!({ "type": "string" }));
     }
-    // The documented default for a deployment status's URLs is the empty string, which is not a URI.
+    // The documented default for a deployment status's URLs is the empty string, which is not a
+    // URI.
     if properties.contains_key("deployment_url") {
         for name in ["target_url", "log_url", "environment_url"] {
             if let Some(property) = properties.get_mut(name) {
@@ -125,42 +129,45 @@ fn correct(properties: &mut Map<String, Value>) {
 
 /// Whether properties that a schema does not name are refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Extra {
+enum ExtraProperties {
     Refused,
     /// Inside `allOf`, where each part names only some of the properties.
     Allowed,
 }
 
-fn key(name: &str, extra: Extra) -> String {
+fn key(name: &str, extra: ExtraProperties) -> String {
     match extra {
-        Extra::Refused => name.to_owned(),
-        Extra::Allowed => format!("{name}~open"),
+        ExtraProperties::Refused => name.to_owned(),
+        ExtraProperties::Allowed => format!("{name}~open"),
     }
 }
 
 struct Translation<'a> {
     description: &'a Description,
-    wanted: BTreeSet<(String, Extra)>,
+    wanted: BTreeSet<(String, ExtraProperties)>,
 }
 
 impl Translation<'_> {
     /// Finds a referenced component that has not been translated yet.
-    fn next(&self, done: &Map<String, Value>) -> Option<(String, Extra)> {
+    fn next(&self, done: &Map<String, Value>) -> Option<(String, ExtraProperties)> {
         self.wanted.iter().find(|(name, extra)| !done.contains_key(&key(name, *extra))).cloned()
     }
 
-    fn schema(&mut self, schema: &Value, extra: Extra) -> Value {
+    fn schema(&mut self, schema: &Value, extra: ExtraProperties) -> Value {
         let Some(object) = schema.as_object() else { return schema.clone() };
         if let Some(reference) = object.get("$ref").and_then(Value::as_str) {
             return self.reference(reference, extra);
         }
+
         let mut translated = Map::new();
         for (keyword, value) in object {
             let value = match keyword.as_str() {
                 "properties" => self.properties(value),
-                "items" | "additionalProperties" | "not" => self.schema(value, Extra::Refused),
+                "items" | "additionalProperties" | "not" => {
+                    self.schema(value, ExtraProperties::Refused)
+                }
                 "anyOf" | "oneOf" => self.list(value, extra),
-                "allOf" => self.list(value, Extra::Allowed),
+                "allOf" => self.list(value, ExtraProperties::Allowed),
                 "type" | "required" | "enum" | "format" | "pattern" | "minLength" | "maxLength"
                 | "minItems" | "maxItems" | "uniqueItems" | "minimum" | "maximum"
                 | "minProperties" | "maxProperties" => value.clone(),
@@ -169,28 +176,30 @@ impl Translation<'_> {
             };
             translated.insert(keyword.clone(), value);
         }
-        let composed = object.contains_key("allOf") || object.contains_key("anyOf");
+
+        let is_composed = object.contains_key("allOf") || object.contains_key("anyOf");
         if object.contains_key("properties")
-            && !composed
-            && extra == Extra::Refused
+            && !is_composed
+            && extra == ExtraProperties::Refused
             && !object.contains_key("additionalProperties")
         {
             translated.insert("additionalProperties".to_owned(), false.into());
         }
+
         if object.get("nullable") == Some(&Value::Bool(true)) {
             return json!({ "anyOf": [translated, { "type": "null" }] });
         }
         Value::Object(translated)
     }
 
-    fn reference(&mut self, reference: &str, extra: Extra) -> Value {
+    fn reference(&mut self, reference: &str, extra: ExtraProperties) -> Value {
         let Some(name) = reference.strip_prefix("#/components/schemas/") else {
             let holder = json!({ "$ref": reference });
             let target = self.description.resolve(&holder).clone();
             return if target == holder { false.into() } else { self.schema(&target, extra) };
         };
         self.wanted.insert((name.to_owned(), extra));
-        // A JSON pointer in a URI: `~` is escaped, names have no other special letter.
+        // A JSON pointer must escape `~`. The names contain no other special character.
         let key = key(name, extra).replace('~', "~0");
         json!({ "$ref": format!("#/$defs/{key}") })
     }
@@ -198,13 +207,13 @@ impl Translation<'_> {
     fn properties(&mut self, value: &Value) -> Value {
         let entries = value.as_object().into_iter().flatten();
         let mut properties = entries
-            .map(|(name, schema)| (name.clone(), self.schema(schema, Extra::Refused)))
+            .map(|(name, schema)| (name.clone(), self.schema(schema, ExtraProperties::Refused)))
             .collect();
         correct(&mut properties);
         Value::Object(properties)
     }
 
-    fn list(&mut self, value: &Value, extra: Extra) -> Value {
+    fn list(&mut self, value: &Value, extra: ExtraProperties) -> Value {
         value.as_array().into_iter().flatten().map(|schema| self.schema(schema, extra)).collect()
     }
 }

@@ -13,7 +13,7 @@ pub const DEFAULT_BRANCH: &str = "main";
 /// Whether a release becomes the one `releases/latest` answers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum MakeLatest {
-    /// It does, whatever its version: GitHub's default.
+    /// It becomes the latest, whatever its version. This is GitHub's default.
     #[default]
     True,
     /// It leaves the latest one as it is.
@@ -26,7 +26,7 @@ pub enum MakeLatest {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewRelease {
     pub tag: String,
-    /// The title; the tag where none is given.
+    /// The title. It defaults to the tag.
     pub name: Option<String>,
     pub notes: String,
     /// Visible only with push access.
@@ -35,10 +35,10 @@ pub struct NewRelease {
     pub prerelease: bool,
     /// Whether it becomes the latest.
     pub make_latest: MakeLatest,
-    /// The date of the *commit* that the tag points to, which is what GitHub sorts by; now where
-    /// none is given.
+    /// The date of the *commit* that the tag points to, which is what GitHub sorts by. It defaults
+    /// to now.
     pub created_at: Option<Timestamp>,
-    /// Names of assets; each has a size that follows from its name.
+    /// The names of the assets. An asset's size is the length of its name.
     pub assets: Vec<String>,
 }
 
@@ -208,9 +208,9 @@ impl Repository {
     /// The release that `releases/latest` returns: the one marked as latest if it is still
     /// eligible, or else the one with the newest commit, with ties going to the higher version.
     pub(crate) fn latest(&self) -> Option<&Release> {
-        let fit = || self.releases.iter().filter(|release| release.may_be_latest());
-        fit().find(|release| Some(release.id) == self.latest).or_else(|| {
-            fit().max_by_key(|release| (release.created_at, version(&release.tag), release.id))
+        let eligible = || self.releases.iter().filter(|release| release.may_be_latest());
+        eligible().find(|release| Some(release.id) == self.latest).or_else(|| {
+            eligible().max_by_key(|release| (release.created_at, version(&release.tag), release.id))
         })
     }
 

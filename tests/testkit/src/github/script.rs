@@ -46,11 +46,13 @@ impl Matching {
         Self { credential: Some(label.into()), ..self }
     }
 
-    fn fits(&self, request: &Asked<'_>) -> bool {
+    fn fits(&self, request: &RequestParts<'_>) -> bool {
         let Self { method, path, query, credential } = self;
         method.as_ref().is_none_or(|method| method == request.method)
             && path.as_ref().is_none_or(|path| matches(path, request.path))
-            && query.as_ref().is_none_or(|wanted| request.query.split('&').any(|it| it == wanted))
+            && query
+                .as_ref()
+                .is_none_or(|wanted| request.query.split('&').any(|pair| pair == wanted))
             && credential.as_ref().is_none_or(|label| *label == request.credential.bucket())
     }
 }
@@ -69,7 +71,7 @@ pub enum Times {
 /// What a script answers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reply {
-    /// Exactly this.
+    /// Exactly this response.
     Answer {
         status: u16,
         /// Names and values; they replace those the server would send.
@@ -96,8 +98,8 @@ pub enum Reply {
         /// Bytes of the body that are sent.
         bytes: usize,
     },
-    /// Sends the real response's head with a large content length, then one byte at a time until the client
-    /// gives up.
+    /// Sends the real response's head with a large content length, then one byte at a time until
+    /// the client gives up.
     Drip,
     /// Closes the connection without a response. The request has no effect.
     Close,
@@ -106,7 +108,7 @@ pub enum Reply {
 }
 
 /// The parts of a request that scripts match on.
-pub(crate) struct Asked<'a> {
+pub(crate) struct RequestParts<'a> {
     pub(crate) method: &'a str,
     pub(crate) path: &'a str,
     pub(crate) query: &'a str,
@@ -149,7 +151,7 @@ impl Scripts {
     }
 
     /// Returns the reply to a request, and counts one use of its script.
-    pub(crate) fn take(&mut self, request: &Asked<'_>, now: Timestamp) -> Option<Reply> {
+    pub(crate) fn take(&mut self, request: &RequestParts<'_>, now: Timestamp) -> Option<Reply> {
         self.0.retain(|script| match script.left {
             Left::Requests(count) => count > 0,
             Left::Until(end) => now < end,
@@ -196,9 +198,14 @@ mod tests {
 
     #[test]
     fn a_script_ends_with_its_count_or_its_time() {
-        let (mut scripts, now) = (Scripts::default(), Timestamp::UNIX_EPOCH);
-        let asked =
-            Asked { method: "GET", path: "/", query: "", credential: &Credential::Anonymous };
+        let mut scripts = Scripts::default();
+        let now = Timestamp::UNIX_EPOCH;
+        let asked = RequestParts {
+            method: "GET",
+            path: "/",
+            query: "",
+            credential: &Credential::Anonymous,
+        };
         scripts.add(Matching::any(), Times::Next(1), Reply::Close, now);
         scripts.add(Matching::any(), Times::Seconds(10), Reply::Hang, now);
         assert_eq!(scripts.take(&asked, now), Some(Reply::Close));

@@ -15,42 +15,44 @@ use tokio::net::TcpStream;
 use super::{
     answer::Answer,
     command,
-    exchange::{self, Incoming, Outcome},
-    state::State,
+    exchange::{self, ConnectionAction, Incoming},
+    state::GitHubState,
 };
 use crate::{server, wait};
 
-type Sent = UnsyncBoxBody<Bytes, io::Error>;
+type ResponseBody = UnsyncBoxBody<Bytes, io::Error>;
 
 /// Ignores poisoning, so that one test's panic does not take the server down.
-pub(super) fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
+pub(super) fn lock(state: &Mutex<GitHubState>) -> MutexGuard<'_, GitHubState> {
     state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-pub(super) async fn serve(stream: TcpStream, state: Arc<Mutex<State>>) {
+pub(super) async fn serve(stream: TcpStream, state: Arc<Mutex<GitHubState>>) {
     let Ok(address) = stream.local_addr() else { return };
     let answer = move |request: Request<Bytes>| {
-        let ((head, body), mut state) = (request.into_parts(), lock(&state));
-        respond(if head.uri.path() == command::PATH {
-            Outcome::Send(command::answer(&mut state, &body))
+        let (head, body) = request.into_parts();
+        let mut state = lock(&state);
+        let outcome = if head.uri.path() == command::PATH {
+            ConnectionAction::Send(command::answer(&mut state, &body))
         } else {
             exchange::answer(&mut state, &Incoming::new(&head, &body), &format!("http://{address}"))
-        })
+        };
+        respond(outcome)
     };
     server::http(stream, answer).await;
 }
 
-async fn respond(outcome: Outcome) -> Result<Response<Sent>, tower::BoxError> {
+async fn respond(outcome: ConnectionAction) -> Result<Response<ResponseBody>, tower::BoxError> {
     match outcome {
-        Outcome::Send(answer) => Ok(whole(answer)),
-        Outcome::Truncate(answer, bytes) => Ok(truncated(answer, bytes)),
-        Outcome::Drip(answer) => Ok(dripping(answer)),
-        Outcome::Close => Err("the script closes the connection".into()),
-        Outcome::Hang => std::future::pending().await,
+        ConnectionAction::Send(answer) => Ok(whole(answer)),
+        ConnectionAction::Truncate(answer, bytes) => Ok(truncated(answer, bytes)),
+        ConnectionAction::Drip(answer) => Ok(dripping(answer)),
+        ConnectionAction::Close => Err("the script closes the connection".into()),
+        ConnectionAction::Hang => std::future::pending().await,
     }
 }
 
-fn whole(answer: Answer) -> Response<Sent> {
+fn whole(answer: Answer) -> Response<ResponseBody> {
     let body = Full::new(Bytes::from(answer.body)).map_err(|never| match never {});
     let mut response = Response::new(body.boxed_unsync());
     *response.status_mut() = answer.status;
@@ -59,7 +61,7 @@ fn whole(answer: Answer) -> Response<Sent> {
 }
 
 /// Announces the whole body, sends part of it and ends the connection.
-fn truncated(answer: Answer, bytes: usize) -> Response<Sent> {
+fn truncated(answer: Answer, bytes: usize) -> Response<ResponseBody> {
     let length = HeaderValue::from(answer.body.len());
     let mut part = Bytes::from(answer.body);
     part.truncate(bytes);
@@ -74,7 +76,7 @@ fn truncated(answer: Answer, bytes: usize) -> Response<Sent> {
 }
 
 /// Announces a megabyte, and sends one space at a time.
-fn dripping(answer: Answer) -> Response<Sent> {
+fn dripping(answer: Answer) -> Response<ResponseBody> {
     let drops = stream::unfold((), |()| async {
         wait::pause().await;
         Some((Ok(Frame::data(Bytes::from_static(b" "))), ()))
@@ -86,9 +88,9 @@ fn dripping(answer: Answer) -> Response<Sent> {
 fn announced(
     status: StatusCode,
     headers: HeaderMap,
-    body: Sent,
+    body: ResponseBody,
     length: HeaderValue,
-) -> Response<Sent> {
+) -> Response<ResponseBody> {
     let mut response = Response::new(body);
     *response.status_mut() = status;
     *response.headers_mut() = headers;

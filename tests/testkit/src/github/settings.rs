@@ -7,12 +7,12 @@ use super::{
     error::GitHubError,
     limits::LimitSettings,
     script::{Matching, Reply, Times},
-    state::State,
+    state::GitHubState,
 };
 
-impl State {
+impl GitHubState {
     pub(crate) fn set_limits(&mut self, settings: LimitSettings) -> Result<(), GitHubError> {
-        throttling("the status above the limit", settings.exceeded_status)?;
+        require_throttling_status("the status above the limit", settings.exceeded_status)?;
         self.limits.settings = settings;
         Ok(())
     }
@@ -34,7 +34,7 @@ impl State {
     ) -> Result<(), GitHubError> {
         match &reply {
             Reply::SecondaryLimit { status, .. } => {
-                throttling("the status of a secondary limit", *status)?;
+                require_throttling_status("the status of a secondary limit", *status)?;
             }
             Reply::Answer { status, headers, .. } => {
                 let invalid = |what, value: &dyn ToString, why| GitHubError::Invalid {
@@ -57,6 +57,7 @@ impl State {
             }
             _ => {}
         }
+
         let now = self.now();
         self.scripts.add(matching, times, reply, now);
         Ok(())
@@ -70,21 +71,22 @@ impl State {
         state: DeploymentState,
     ) -> Result<u64, GitHubError> {
         let repository = self.named(slug)?;
-        let added = self.add_status(repository, deployment, true, |id, now, of| DeploymentStatus {
-            id,
-            state,
-            creator: of.creator.clone(),
-            description: String::new(),
-            environment: of.environment.clone(),
-            environment_url: String::new(),
-            log_url: String::new(),
-            created_at: now,
-        });
+        let added =
+            self.add_status(repository, deployment, true, |id, now, parent| DeploymentStatus {
+                id,
+                state,
+                creator: parent.creator.clone(),
+                description: String::new(),
+                environment: parent.environment.clone(),
+                environment_url: String::new(),
+                log_url: String::new(),
+                created_at: now,
+            });
         added.ok_or_else(|| GitHubError::missing("deployment", format!("{deployment} of {slug}")))
     }
 }
 
-fn throttling(what: &'static str, status: u16) -> Result<(), GitHubError> {
+fn require_throttling_status(what: &'static str, status: u16) -> Result<(), GitHubError> {
     if matches!(status, 403 | 429) {
         return Ok(());
     }

@@ -28,7 +28,7 @@ const AUTHOR: &str = "release-bot";
 const FIRST_ID: u64 = 1_001;
 
 #[derive(Debug)]
-pub(crate) struct State {
+pub(crate) struct GitHubState {
     pub(crate) clock: ScriptedClock,
     next_id: u64,
     accounts: BTreeMap<String, Account>,
@@ -50,12 +50,12 @@ pub(crate) struct State {
 }
 
 /// The result of looking up a repository name.
-pub(crate) enum Named {
+pub(crate) enum NameLookup {
     Here(u64),
     Moved(u64),
 }
 
-impl State {
+impl GitHubState {
     pub(crate) fn new(clock: Clock) -> Result<Self, GitHubError> {
         Ok(Self {
             clock: ScriptedClock::new(clock),
@@ -121,17 +121,17 @@ impl State {
         self.repositories.get_mut(&id)
     }
 
-    pub(crate) fn find(&self, slug: &str) -> Option<Named> {
+    pub(crate) fn find(&self, slug: &str) -> Option<NameLookup> {
         let key = slug.to_ascii_lowercase();
-        let here = self.names.get(&key).copied().map(Named::Here);
-        here.or_else(|| self.moved.get(&key).copied().map(Named::Moved))
+        let here = self.names.get(&key).copied().map(NameLookup::Here);
+        here.or_else(|| self.moved.get(&key).copied().map(NameLookup::Moved))
     }
 
     /// The repository that has this name now.
     pub(crate) fn named(&self, slug: &str) -> Result<u64, GitHubError> {
         match self.find(slug) {
-            Some(Named::Here(id)) => Ok(id),
-            Some(Named::Moved(_)) | None => Err(GitHubError::missing("repository", slug)),
+            Some(NameLookup::Here(id)) => Ok(id),
+            Some(NameLookup::Moved(_)) | None => Err(GitHubError::missing("repository", slug)),
         }
     }
 
@@ -149,11 +149,13 @@ impl State {
         if self.named(slug).is_ok() {
             return Err(GitHubError::exists("repository", slug));
         }
+
         self.ensure_account(owner, AccountKind::Organization);
         let key = slug.to_ascii_lowercase();
         // A new repository takes over the name, which ends any redirect from it.
         self.moved.remove(&key);
-        let (id, now) = (self.new_id(), self.now());
+        let id = self.new_id();
+        let now = self.now();
         let repository = Repository::new(id, owner.to_owned(), name.to_owned(), private, now);
         self.names.insert(key, id);
         self.repositories.insert(id, repository);
@@ -185,10 +187,12 @@ impl State {
     pub(crate) fn rename_repository(&mut self, slug: &str, to: &str) -> Result<(), GitHubError> {
         let (owner, name) = split(to)?;
         let id = self.named(slug)?;
-        let (old, new) = (slug.to_ascii_lowercase(), to.to_ascii_lowercase());
+        let old = slug.to_ascii_lowercase();
+        let new = to.to_ascii_lowercase();
         if old != new && self.names.contains_key(&new) {
             return Err(GitHubError::exists("repository", to));
         }
+
         self.ensure_account(owner, AccountKind::Organization);
         self.names.remove(&old);
         self.moved.insert(old, id);
@@ -245,6 +249,7 @@ impl State {
                 why: "it must not be empty",
             });
         }
+
         self.ensure_account(AUTHOR, AccountKind::User);
         let now = self.now();
         let assets = new.assets.into_iter().map(|name| Asset { id: self.new_id(), name }).collect();
@@ -261,6 +266,7 @@ impl State {
             published_at: (!new.draft).then_some(now),
             assets,
         };
+
         let id = release.id;
         let repository = self.named_mut(slug)?;
         repository.pushed_at = now;
@@ -280,6 +286,7 @@ impl State {
         let now = self.now();
         let repository = self.named_mut(slug)?;
         let release = release_mut(repository, slug, tag)?;
+
         let ReleaseEdit { tag, name, notes, draft, prerelease, make_latest } = edit;
         let was_draft = release.draft;
         release.tag = tag.unwrap_or_else(|| release.tag.clone());
@@ -288,16 +295,19 @@ impl State {
         release.draft = draft.unwrap_or(release.draft);
         release.prerelease = prerelease.unwrap_or(release.prerelease);
         release.updated_at = now;
+
         let newly_published = was_draft && !release.draft;
         if newly_published {
             release.published_at = Some(now);
         } else if release.draft {
             release.published_at = None;
         }
-        let (id, fit) = (release.id, release.may_be_latest());
+
+        let id = release.id;
+        let is_eligible = release.may_be_latest();
         match make_latest.or_else(|| newly_published.then(MakeLatest::default)) {
-            Some(make_latest) if fit => repository.settle_latest(id, make_latest),
-            _ if !fit && repository.latest == Some(id) => repository.latest = None,
+            Some(make_latest) if is_eligible => repository.settle_latest(id, make_latest),
+            _ if !is_eligible && repository.latest == Some(id) => repository.latest = None,
             _ => {}
         }
         Ok(id)
@@ -327,7 +337,8 @@ impl State {
         repository: u64,
         build: impl FnOnce(u64, Timestamp) -> Deployment,
     ) -> Option<u64> {
-        let (id, now) = (self.new_id(), self.now());
+        let id = self.new_id();
+        let now = self.now();
         self.repository_mut(repository)?.deployments.push(build(id, now));
         Some(id)
     }
@@ -340,18 +351,21 @@ impl State {
         auto_inactive: bool,
         build: impl FnOnce(u64, Timestamp, &Deployment) -> DeploymentStatus,
     ) -> Option<u64> {
-        let (id, now) = (self.new_id(), self.now());
+        let id = self.new_id();
+        let now = self.now();
         let deployments = &mut self.repository_mut(repository)?.deployments;
-        let at = deployments.iter().position(|candidate| candidate.id == deployment)?;
-        let (prior, rest) = deployments.split_at_mut(at);
-        let this = rest.first_mut()?;
-        let status = build(id, now, this);
+        let index = deployments.iter().position(|candidate| candidate.id == deployment)?;
+        let (prior, rest) = deployments.split_at_mut(index);
+        let current = rest.first_mut()?;
+
+        let status = build(id, now, current);
         let success = status.state == DeploymentState::Success;
-        this.environment.clone_from(&status.environment);
-        this.updated_at = now;
-        this.statuses.push(status.clone());
+        current.environment.clone_from(&status.environment);
+        current.updated_at = now;
+        current.statuses.push(status.clone());
+
         if success && auto_inactive {
-            let environment = this.environment.clone();
+            let environment = current.environment.clone();
             let mut superseded = Vec::new();
             for deployment in prior.iter().filter(|prior| prior.is_superseded_in(&environment)) {
                 superseded.push(deployment.id);
@@ -365,8 +379,10 @@ impl State {
 
     fn inactivate(&mut self, repository: u64, deployment: u64, by: &DeploymentStatus) {
         let id = self.new_id();
-        let deployments =
-            self.repository_mut(repository).into_iter().flat_map(|it| &mut it.deployments);
+        let deployments = self
+            .repository_mut(repository)
+            .into_iter()
+            .flat_map(|repository| &mut repository.deployments);
         for deployment in deployments.filter(|candidate| candidate.id == deployment) {
             deployment.updated_at = by.created_at;
             deployment.statuses.push(DeploymentStatus {
@@ -390,8 +406,8 @@ fn release_mut<'a>(
     let mut candidates: Vec<_> =
         repository.releases.iter_mut().filter(|release| release.tag == tag).collect();
     candidates.sort_by_key(|release| release.draft);
-    let found = candidates.into_iter().next();
-    found.ok_or_else(|| GitHubError::missing("release", format!("{tag} of {slug}")))
+    let release = candidates.into_iter().next();
+    release.ok_or_else(|| GitHubError::missing("release", format!("{tag} of {slug}")))
 }
 
 fn split(slug: &str) -> Result<(&str, &str), GitHubError> {

@@ -13,7 +13,7 @@ use super::{
     exchange::base,
     objects::{self, Urls},
     repository::Repository,
-    state::State,
+    state::GitHubState,
 };
 
 /// What has happened to a release.
@@ -168,12 +168,17 @@ impl fmt::Debug for Webhook {
 impl Webhook {
     /// Builds a webhook signed with the server's secret. Fails if the event's object does not
     /// exist.
-    pub(crate) fn of(state: &State, origin: &str, event: &Event) -> Result<Self, GitHubError> {
+    pub(crate) fn of(
+        state: &GitHubState,
+        origin: &str,
+        event: &Event,
+    ) -> Result<Self, GitHubError> {
         let urls = Urls { api: base(origin, false) };
         let slug = event.repository();
         let id = state.named(slug)?;
         let missing = || GitHubError::missing("repository", slug);
         let repository = state.repository(id).ok_or_else(missing)?;
+
         let mut payload = payload(state, repository, event, &urls)?;
         payload["repository"] = objects::repository(state, repository, &urls);
         payload["sender"] = objects::account(state, &repository.owner, &urls);
@@ -248,20 +253,20 @@ impl Webhook {
     }
 
     fn signature_header(&self) -> Option<String> {
-        let right = sign(&self.secret, &self.body);
+        let valid = sign(&self.secret, &self.body);
         Some(match self.signature {
-            Signature::Valid => format!("sha256={right}"),
+            Signature::Valid => format!("sha256={valid}"),
             Signature::Missing => return None,
             Signature::Empty => String::new(),
             Signature::WrongSecret => {
                 format!("sha256={}", sign(&format!("not {}", self.secret), &self.body))
             }
             Signature::WrongBody => format!("sha256={}", sign(&self.secret, b"{}")),
-            Signature::Short => format!("sha256={}", &right[..right.len() / 2]),
-            Signature::Long => format!("sha256={right}00"),
-            Signature::NotHex => format!("sha256={}", "z".repeat(right.len())),
-            Signature::NoPrefix => right,
-            Signature::WrongAlgorithm => format!("sha1={right}"),
+            Signature::Short => format!("sha256={}", &valid[..valid.len() / 2]),
+            Signature::Long => format!("sha256={valid}00"),
+            Signature::NotHex => format!("sha256={}", "z".repeat(valid.len())),
+            Signature::NoPrefix => valid,
+            Signature::WrongAlgorithm => format!("sha1={valid}"),
         })
     }
 }
@@ -272,7 +277,7 @@ fn sign(secret: &str, body: &[u8]) -> String {
 }
 
 fn payload(
-    state: &State,
+    state: &GitHubState,
     repository: &Repository,
     event: &Event,
     urls: &Urls,
@@ -319,8 +324,8 @@ fn payload(
             payload
         }
         Event::DeploymentStatus { deployment, repo } => {
-            let found = repository.deployments.iter().find(|it| it.id == *deployment);
-            let status = found.and_then(|it| Some((it, it.statuses.last()?)));
+            let named = repository.deployments.iter().find(|candidate| candidate.id == *deployment);
+            let status = named.and_then(|named| Some((named, named.statuses.last()?)));
             let name = format!("{deployment} of {repo} with a status");
             let (deployment, status) =
                 status.ok_or_else(|| GitHubError::missing("deployment", name))?;

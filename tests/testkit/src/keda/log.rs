@@ -42,7 +42,8 @@ impl Change {
     /// of other kinds. The last state before a revision cannot be determined, because each kind has
     /// its own watch.
     pub fn is_complete(&self) -> bool {
-        let (status, wanted) = (&self.object["status"], &self.object["spec"]["replicas"]);
+        let status = &self.object["status"];
+        let wanted = &self.object["spec"]["replicas"];
         status["observedGeneration"] == self.object["metadata"]["generation"]
             && ["replicas", "updatedReplicas", "availableReplicas"]
                 .iter()
@@ -52,10 +53,10 @@ impl Change {
 
 /// The history of a namespace since `open`. Its watches end with the test's runtime.
 #[derive(Debug, Clone)]
-pub struct Log(Arc<Mutex<State>>);
+pub struct Log(Arc<Mutex<History>>);
 
 #[derive(Debug, Default)]
-struct State {
+struct History {
     changes: BTreeMap<(u64, Kind), Change>,
     broken: Option<String>,
 }
@@ -65,9 +66,13 @@ impl Log {
         let log = Self(Arc::default());
         for kind in Kind::ALL {
             let api = Api::namespaced_with(client.clone(), namespace, &kind.resource());
-            let (seen, log) = (log.clone(), log.clone());
-            let see = move |one: Change| drop(seen.lock().changes.insert((one.version, kind), one));
-            let watch = states::follow(api, kind, WatchParams::default(), see).await?;
+            let recorder = log.clone();
+            let record = move |change: Change| {
+                recorder.lock().changes.insert((change.version, kind), change);
+            };
+            let watch = states::follow(api, kind, WatchParams::default(), record).await?;
+
+            let log = log.clone();
             tokio::spawn(async move {
                 let why = watch.await;
                 log.lock().broken = Some(why);
@@ -76,37 +81,40 @@ impl Log {
         Ok(log)
     }
 
-    /// Waits for the first state of an object after a revision that `look` accepts.
+    /// Waits for the first state of an object that is later than the revision `after` and matches.
     pub async fn first(
         &self,
         after: u64,
         (kind, name): (Kind, &str),
         what: &str,
-        look: impl Fn(&Change) -> bool,
+        matches: impl Fn(&Change) -> bool,
     ) -> Result<Change> {
-        let found = wait::until(&format!("{kind:?} {name}: {what}"), wait::SOON, || {
+        let first = wait::until(&format!("{kind:?} {name}: {what}"), wait::SOON, || {
             let state = self.lock();
-            let of_it =
-                || state.changes.values().filter(|one| one.kind == kind && one.name == name);
-            let found = of_it().find(|one| one.version > after && look(one)).cloned();
-            let last = of_it().next_back().map(|one| one.object.to_string());
-            std::future::ready(found.ok_or_else(|| format!("{last:?}; {:?}", state.broken)))
+            let of_object = || {
+                state.changes.values().filter(|change| change.kind == kind && change.name == name)
+            };
+            let first =
+                of_object().find(|change| change.version > after && matches(change)).cloned();
+            let last = of_object().next_back().map(|change| change.object.to_string());
+            std::future::ready(first.ok_or_else(|| format!("{last:?}; {:?}", state.broken)))
         })
         .await;
-        Ok(found?)
+        Ok(first?)
     }
 
     /// All states of an object after a revision. Fails if a watch has ended.
     pub fn after(&self, version: u64, kind: Kind, name: &str) -> Result<Vec<Change>> {
         let state = self.lock();
         ensure!(state.broken.is_none(), "{:?}", state.broken);
-        let of_it = state.changes.values();
-        let of_it =
-            of_it.filter(|one| one.kind == kind && one.name == name && one.version > version);
-        Ok(of_it.cloned().collect())
+        let changes = state.changes.values();
+        let changes = changes.filter(|change| {
+            change.kind == kind && change.name == name && change.version > version
+        });
+        Ok(changes.cloned().collect())
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, History> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,7 +1,7 @@
 //! The KEDA operator, unmodified, as a host process.
 //!
-//! Its metrics adapter and webhook are not needed. Without an external metrics API, the ScaledObject still
-//! becomes Ready, KEDA creates its HPA, and pausing works. With
+//! Its metrics adapter and webhook are not needed. Without an external metrics API, the
+//! ScaledObject still becomes Ready, KEDA creates its HPA, and pausing works. With
 //! [`ExternalMetrics`](crate::metrics::ExternalMetrics), HPAs also scale.
 
 mod log;
@@ -50,8 +50,8 @@ pub struct Keda {
 pub const NAMESPACE: &str = "keda";
 
 impl Keda {
-    /// Applies KEDA's CRDs from its module, then starts an operator for all namespaces and waits for
-    /// its health probe.
+    /// Applies KEDA's CRDs from its module, then starts an operator for all namespaces and waits
+    /// for its health probe.
     pub async fn start(cluster: &Cluster) -> Result<Self, TestbedError> {
         Self::install(cluster, String::new()).await
     }
@@ -64,6 +64,7 @@ impl Keda {
 
     async fn install(cluster: &Cluster, watched: String) -> Result<Self, TestbedError> {
         Self::apply_crds(cluster).await?;
+
         let client = cluster.admin()?;
         let namespace = json!({
             "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": NAMESPACE },
@@ -72,7 +73,9 @@ impl Keda {
             .patch(NAMESPACE, &PatchParams::apply(FIELD_MANAGER), &Patch::Apply(namespace))
             .await
             .map_err(TestbedError::api("create namespace keda"))?;
-        // KEDA's gRPC server requires certificates, although only the metrics adapter would call it.
+
+        // KEDA's gRPC server requires certificates, although only the metrics adapter would call
+        // it.
         let certificates = cluster.run().folder().join(name(&watched));
         fs::create_dir_all(&certificates).map_err(TestbedError::file("create", &certificates))?;
         let serving = cluster.authority().server("keda-operator", &["keda-operator.keda.svc"])?;
@@ -80,6 +83,7 @@ impl Keda {
         let ca = certificates.join("ca.crt");
         fs::write(&ca, cluster.authority().certificate())
             .map_err(TestbedError::file("write", &ca))?;
+
         let keda = Self {
             run: Arc::clone(cluster.run()),
             program: cluster.components().binary(Binary::KedaOperator)?,
@@ -120,6 +124,7 @@ impl Keda {
     /// Starts it after [`Keda::kill`], and waits for its health probe.
     pub async fn start_again(&self) -> Result<(), TestbedError> {
         self.kill();
+
         let health = free_port()?;
         let mut command = Command::new(&self.program);
         command
@@ -134,8 +139,10 @@ impl Keda {
             .env("POD_NAMESPACE", NAMESPACE)
             .env("POD_NAME", "keda-operator")
             .env("KEDA_CLUSTER_OBJECT_NAMESPACE", NAMESPACE);
+
         let process = self.run.spawn(&name(&self.watched), command)?;
-        let (http, url) = (reqwest::Client::new(), format!("http://127.0.0.1:{health}/readyz"));
+        let http = reqwest::Client::new();
+        let url = format!("http://127.0.0.1:{health}/readyz");
         process
             .ready(wait::SOON, || async {
                 let answer = http.get(&url).send().await.map_err(|error| chain(&error))?;
@@ -170,13 +177,9 @@ pub(crate) fn crds(
     cluster: &Cluster,
     component: Component,
 ) -> Result<Vec<CustomResourceDefinition>, TestbedError> {
+    let paths = cluster.components().crds(component)?;
     let mut crds = Vec::new();
-    for path in cluster
-        .components()
-        .crds(component)?
-        .into_iter()
-        .filter(|path| !path.ends_with("kustomization.yaml"))
-    {
+    for path in paths.into_iter().filter(|path| !path.ends_with("kustomization.yaml")) {
         let text = fs::read_to_string(&path).map_err(TestbedError::file("read", &path))?;
         let crd = serde_yaml::from_str(&text)
             .map_err(|error| TestbedError::file("parse", &path)(std::io::Error::other(error)))?;

@@ -50,9 +50,11 @@ impl HostCommand {
         if pod.init_containers.iter().flatten().next().is_some() {
             return Err("it has init containers".to_owned());
         }
+
         let mut words = container.command.iter().flatten().chain(container.args.iter().flatten());
         let program = words.next().ok_or("its container has no command")?.clone();
         let mut args: Vec<String> = words.map(|word| mounts.on_host(word)).collect();
+
         let addresses = if pod.restart_policy.as_deref() == Some("Never") {
             None
         } else {
@@ -63,6 +65,7 @@ impl HostCommand {
                 admin_url: format!("http://{admin}"),
             })
         };
+
         let env = variables(pod, container, namespace, mounts)?;
         Ok(Self { program, args, env, addresses })
     }
@@ -78,14 +81,15 @@ fn rebind(
         let Some(old) = arg.strip_prefix(flag).and_then(|rest| rest.strip_prefix('=')) else {
             continue;
         };
-        let (old, new) = (old.to_owned(), format!("127.0.0.1:{}", port()?));
+        let old = old.to_owned();
+        let new = format!("127.0.0.1:{}", port()?);
         *arg = format!("{flag}={new}");
         return Ok((old, new));
     }
     Err(format!("it has no argument {flag}=HOST:PORT, so the program would listen on a fixed port"))
 }
 
-/// The path of the readiness probe, if a kubelet would reach `address` by it.
+/// The path of the readiness probe. Fails if a kubelet's probe would not reach `address`.
 fn readiness_path(container: &Container, address: &str) -> Result<String, String> {
     let probe = container.readiness_probe.as_ref().and_then(|probe| probe.http_get.as_ref());
     let probe = probe.ok_or("it has no readiness probe by HTTP")?;
@@ -100,6 +104,7 @@ fn readiness_path(container: &Container, address: &str) -> Result<String, String
             })?
         }
     };
+
     // A program that listens on loopback cannot be probed from outside of its pod.
     let (host, listens) = address.rsplit_once(':').unwrap_or((address, ""));
     if host.starts_with("127.") || listens != port.to_string() {
@@ -120,6 +125,7 @@ fn variables(
     if container.env_from.iter().flatten().next().is_some() {
         return Err("its container has envFrom".to_owned());
     }
+
     let variable = |variable: &EnvVar| {
         let name = variable.name.clone();
         let Some(source) = &variable.value_from else {
@@ -149,11 +155,18 @@ mod tests {
             "name": "operator",
             "command": ["belay-operator"],
             "args": ["run", "--health-bind=0.0.0.0:8080", "--admin-bind=127.0.0.1:8081",
-                     "--github-token-file=/etc/belay/github/token", "--other=/etc/belay/github-not"],
+                     "--github-token-file=/etc/belay/github/token",
+                     "--other=/etc/belay/github-not"],
             "env": [
                 { "name": "PLAIN", "value": "/etc/belay/github" },
-                { "name": "NAMESPACE", "valueFrom": { "fieldRef": { "fieldPath": "metadata.namespace" } } },
-                { "name": "ACCOUNT", "valueFrom": { "fieldRef": { "fieldPath": "spec.serviceAccountName" } } },
+                {
+                    "name": "NAMESPACE",
+                    "valueFrom": { "fieldRef": { "fieldPath": "metadata.namespace" } },
+                },
+                {
+                    "name": "ACCOUNT",
+                    "valueFrom": { "fieldRef": { "fieldPath": "spec.serviceAccountName" } },
+                },
                 { "name": "EMPTY" },
             ],
             "ports": [{ "name": "health", "containerPort": 8080 }],
@@ -210,19 +223,31 @@ mod tests {
     #[case::init("/initContainers", json!([{ "name": "init" }]), "init containers")]
     #[case::no_bind("/containers/0/args/1", json!("--x"), "--health-bind=HOST:PORT")]
     #[case::no_admin("/containers/0/args/2", json!("--x"), "--admin-bind=HOST:PORT")]
-    #[case::other_port("/containers/0/args/1", json!("--health-bind=0.0.0.0:8082"), "listens on 0.0.0.0:8082")]
-    #[case::loopback("/containers/0/args/1", json!("--health-bind=127.0.0.1:8080"), "listens on 127.0.0.1:8080")]
+    #[case::other_port(
+        "/containers/0/args/1",
+        json!("--health-bind=0.0.0.0:8082"),
+        "listens on 0.0.0.0:8082"
+    )]
+    #[case::loopback(
+        "/containers/0/args/1",
+        json!("--health-bind=127.0.0.1:8080"),
+        "listens on 127.0.0.1:8080"
+    )]
     #[case::no_such_port("/containers/0/ports", json!([]), "asks port health")]
     #[case::no_probe("/containers/0/readinessProbe", json!({}), "no readiness probe")]
     #[case::env_from("/containers/0/envFrom", json!([{ "prefix": "A" }]), "envFrom")]
-    #[case::source("/containers/0/env/3", json!({ "name": "S", "valueFrom": { "fieldRef": { "fieldPath": "status.podIP" } } }), "variable S")]
-    fn what_has_no_counterpart_is_an_error(
-        #[case] at: &str,
+    #[case::source(
+        "/containers/0/env/3",
+        json!({ "name": "S", "valueFrom": { "fieldRef": { "fieldPath": "status.podIP" } } }),
+        "variable S"
+    )]
+    fn a_pod_that_a_host_process_cannot_imitate_is_rejected(
+        #[case] pointer: &str,
         #[case] value: Value,
-        #[case] says: &str,
+        #[case] expected: &str,
     ) {
         let mut pod = pod();
-        let (parent, key) = at.rsplit_once('/').unwrap();
+        let (parent, key) = pointer.rsplit_once('/').unwrap();
         match pod.pointer_mut(parent).unwrap() {
             Value::Array(items) => {
                 let index: usize = key.parse().unwrap();
@@ -231,6 +256,6 @@ mod tests {
             object => object[key] = value,
         }
         let error = host(pod).unwrap_err();
-        assert!(error.contains(says), "{error}");
+        assert!(error.contains(expected), "{error}");
     }
 }

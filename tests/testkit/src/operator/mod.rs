@@ -7,18 +7,19 @@
 //!
 //! These are the only differences from a real node:
 //!
-//! * **Addresses.** The values of `--health-bind` and `--admin-bind` become free ports of 127.0.0.1.
-//! * **Mounts.** Volumes from Secrets and ConfigMaps (also projected) and `emptyDir` become folders of
-//!   the run, recreated at each start, and the paths that begin with their mount points are changed to
-//!   those folders, in arguments and variables. Another kind of volume is an error.
-//! * **Identity.** `KUBECONFIG` is added, with a token of the ServiceAccount made by TokenRequest, in
-//!   place of the token that a kubelet mounts. It lives for an hour.
-//! * **Environment.** The environment is the container's alone: `value`, and `valueFrom` with the
-//!   fields `metadata.namespace` and `spec.serviceAccountName`. Another source is an error. `HOSTNAME` is
-//!   added as in every container, the same at each start, and a variable by which the test bed knows
-//!   its processes. Image, resources and security context are ignored.
-//! * **Restarts.** A process that ends is not started again: the test restarts it. Neither does a changed
-//!   Deployment restart it: see [`HostedOperator::restart`].
+//! * **Addresses.** The values of `--health-bind` and `--admin-bind` become free ports of
+//!   127.0.0.1.
+//! * **Mounts.** Volumes from Secrets and ConfigMaps (also projected) and `emptyDir` become folders
+//!   of the run, recreated at each start, and the paths that begin with their mount points are
+//!   changed to those folders, in arguments and variables. Another kind of volume is an error.
+//! * **Identity.** `KUBECONFIG` is added, with a token of the ServiceAccount made by TokenRequest,
+//!   in place of the token that a kubelet mounts. It is valid for a day.
+//! * **Environment.** Only the container's variables are set: those with a `value`, and those whose
+//!   `valueFrom` is the field `metadata.namespace` or `spec.serviceAccountName`. Another source is
+//!   an error. The test bed adds `HOSTNAME`, which is the same at each start, and a variable by
+//!   which it recognises its processes. Image, resources and security context are ignored.
+//! * **Restarts.** Neither the end of the process nor a change of the Deployment restarts it. The
+//!   test does that with [`HostedOperator::restart`].
 //!
 //! If something else installs the chart, as the guide's commands do, a [`ChartNode`] runs its pods
 //! in the same way, and follows upgrades and uninstalls.
@@ -81,11 +82,11 @@ pub struct Installation {
 }
 
 impl Installation {
-    /// The defaults: Helm 4, the release name `belay`, the operator binary built with the test, and waiting
-    /// for readiness.
+    /// The defaults: Helm 4, the release name `belay`, the operator binary built with the test, and
+    /// waiting for readiness.
     ///
-    /// `values` are passed to Helm unchanged. With `crds.install: false`, call [`Cluster::apply_crds`] first.
-    /// Otherwise only one release per cluster can own the CRDs.
+    /// `values` are passed to Helm unchanged. With `crds.install: false`, call
+    /// [`Cluster::apply_crds`] first. Otherwise only one release per cluster can own the CRDs.
     pub fn new(values: Value) -> Self {
         Self {
             values,
@@ -119,8 +120,8 @@ impl Installation {
         Self { kubeconfig: Some(kubeconfig.to_owned()), ..self }
     }
 
-    /// For an operator that does not become ready: neither Helm nor [`HostedOperator::install`] waits
-    /// for that.
+    /// For an operator that does not become ready: neither Helm nor [`HostedOperator::install`]
+    /// waits for that.
     #[must_use]
     pub fn without_wait(self) -> Self {
         Self { wait: false, ..self }
@@ -132,7 +133,7 @@ impl Installation {
 pub struct HostedOperator<'c> {
     // Dropped in this order, so that a pod is never reported ready after its process is killed.
     readiness: Readiness,
-    running: Mutex<Option<Arc<Running>>>,
+    running: Mutex<Option<Arc<RunningPod>>>,
     cluster: &'c Cluster,
     namespace: String,
     installation: Installation,
@@ -141,7 +142,7 @@ pub struct HostedOperator<'c> {
 }
 
 #[derive(Debug)]
-struct Running {
+struct RunningPod {
     process: Process,
     /// `None` for a pod that runs to completion.
     addresses: Option<Addresses>,
@@ -149,7 +150,7 @@ struct Running {
     grace: Duration,
 }
 
-impl Running {
+impl RunningPod {
     /// Starts the program of `pod` as `name`, with a new ServiceAccount token. `program` overrides
     /// the one built beside the test.
     async fn launch(
@@ -163,6 +164,7 @@ impl Running {
         let account = pod.service_account_name.as_deref().unwrap_or("default");
         let access = cluster.token_of(namespace, account).await?;
         let kubeconfig = cluster.write_kubeconfig(name, &access)?;
+
         let folder = cluster.run().folder().join(name);
         let mounts = Mounts::make(&cluster.admin()?, namespace, pod, &folder).await;
         let mounts = mounts.map_err(failed)?;
@@ -170,6 +172,7 @@ impl Running {
             free_port().map_err(|error| error.to_string())
         });
         let host = host.map_err(failed)?;
+
         let program = match program {
             Some(program) => program.to_owned(),
             None => beside_test(&host.program).map_err(|error| failed(format!("{error:#}")))?,
@@ -178,7 +181,9 @@ impl Running {
         command.args(&host.args).env_clear().env("HOSTNAME", name).envs(&host.env);
         command.env("KUBECONFIG", kubeconfig);
         let process = cluster.run().spawn(name, command)?;
-        let grace = pod.termination_grace_period_seconds.and_then(|it| u64::try_from(it).ok());
+
+        let grace =
+            pod.termination_grace_period_seconds.and_then(|seconds| u64::try_from(seconds).ok());
         let grace = Duration::from_secs(grace.unwrap_or(30));
         Ok(Self { process, addresses: host.addresses, access, grace })
     }
@@ -197,8 +202,8 @@ impl Running {
 }
 
 impl<'c> HostedOperator<'c> {
-    /// Installs the chart, starts the operator process, and waits for both. If the process exits, the error
-    /// includes the end of its log.
+    /// Installs the chart, starts the operator process, and waits for both. If the process exits,
+    /// the error includes the end of its log.
     pub async fn install(
         cluster: &'c Cluster,
         namespace: &str,
@@ -213,6 +218,7 @@ impl<'c> HostedOperator<'c> {
             name: format!("operator-{namespace}-{release}"),
             installation,
         };
+
         let helm = operator.helm()?.ok();
         let host = async {
             operator.start().await?;
@@ -232,6 +238,7 @@ impl<'c> HostedOperator<'c> {
             Some(kubeconfig) => self.cluster.tool_as(helm, kubeconfig)?,
             None => self.cluster.tool(helm)?,
         };
+
         let tool = tool.args(["install", &self.installation.release]).arg(chart());
         let tool = tool.args(["--namespace", &self.namespace, "--values"]).arg(values);
         if !self.installation.wait {
@@ -240,17 +247,18 @@ impl<'c> HostedOperator<'c> {
         Ok(tool.args(["--wait", "--timeout", &format!("{}s", INSTALL.as_secs())]))
     }
 
-    /// Starts the operator from the current Deployment, with a new token. Fails if it is already running. Use
-    /// [`HostedOperator::ready`] to wait for readiness.
+    /// Starts the operator from the current Deployment, with a new token. Fails if it is already
+    /// running. Use [`HostedOperator::ready`] to wait for readiness.
     pub async fn start(&self) -> Result<(), TestbedError> {
         let deployment = self.deployment().await?;
         let failed = |why: String| self.failed(why);
         if self.lock().is_some() {
             return Err(failed("it runs already: stop it first".to_owned()));
         }
+
         let pod = deployment.spec.unwrap_or_default().template.spec.unwrap_or_default();
         let program = self.installation.program.as_deref();
-        let running = Running::launch(self.cluster, &self.name, &self.namespace, &pod, program);
+        let running = RunningPod::launch(self.cluster, &self.name, &self.namespace, &pod, program);
         let running = running.await?;
         let addresses =
             running.addresses.as_ref().ok_or_else(|| failed(NO_ADDRESSES.to_owned()))?;
@@ -283,8 +291,8 @@ impl<'c> HostedOperator<'c> {
         }
     }
 
-    /// Stops the process if it is running, starts it from the current Deployment, and waits until it is
-    /// ready.
+    /// Stops the process if it is running, starts it from the current Deployment, and waits until
+    /// it is ready.
     pub async fn restart(&self) -> Result<(), TestbedError> {
         if self.lock().is_some() {
             self.stop().await?;
@@ -293,8 +301,8 @@ impl<'c> HostedOperator<'c> {
         self.ready().await
     }
 
-    /// The exit status if the process exited by itself, or `None` while it runs. Fails if it was stopped,
-    /// killed or never started.
+    /// The exit status if the process exited by itself, or `None` while it runs. Fails if it was
+    /// stopped, killed or never started.
     pub fn ended(&self) -> Result<Option<ExitStatus>, TestbedError> {
         Ok(self.running()?.process.ended())
     }
@@ -347,11 +355,11 @@ impl<'c> HostedOperator<'c> {
         .await
     }
 
-    fn running(&self) -> Result<Arc<Running>, TestbedError> {
+    fn running(&self) -> Result<Arc<RunningPod>, TestbedError> {
         self.lock().clone().ok_or_else(|| self.failed("its program does not run".to_owned()))
     }
 
-    fn addresses(&self, running: &Running) -> Result<Addresses, TestbedError> {
+    fn addresses(&self, running: &RunningPod) -> Result<Addresses, TestbedError> {
         running.addresses.clone().ok_or_else(|| self.failed(NO_ADDRESSES.to_owned()))
     }
 
@@ -359,7 +367,7 @@ impl<'c> HostedOperator<'c> {
         TestbedError::Host { deployment: self.name.clone(), why }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Option<Arc<Running>>> {
+    fn lock(&self) -> MutexGuard<'_, Option<Arc<RunningPod>>> {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

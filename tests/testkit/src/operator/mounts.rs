@@ -29,10 +29,12 @@ impl Mounts {
         pod: &PodSpec,
         folder: &Path,
     ) -> Result<Self, String> {
-        let file = |error: std::io::Error| format!("could not fill {}: {error}", folder.display());
+        let write_error =
+            |error: std::io::Error| format!("could not fill {}: {error}", folder.display());
         if folder.exists() {
-            fs::remove_dir_all(folder).map_err(file)?;
+            fs::remove_dir_all(folder).map_err(write_error)?;
         }
+
         let mut mounts = Self::default();
         let first = pod.containers.first();
         for mount in first.iter().flat_map(|container| container.volume_mounts.iter().flatten()) {
@@ -42,14 +44,15 @@ impl Mounts {
             let mut volumes = pod.volumes.iter().flatten();
             let volume = volumes.find(|volume| volume.name == mount.name);
             let volume = volume.ok_or_else(|| format!("it has no volume {}", mount.name))?;
+
             // The operator names a webhook after the last part of its folder.
             let last = Path::new(&mount.mount_path).file_name().unwrap_or_default();
-            let own = folder.join(&mount.name).join(last);
-            fs::create_dir_all(&own).map_err(file)?;
+            let host_folder = folder.join(&mount.name).join(last);
+            fs::create_dir_all(&host_folder).map_err(write_error)?;
             for (path, text) in files(client, namespace, volume).await? {
-                write(&own, &path, &text)?;
+                write(&host_folder, &path, &text)?;
             }
-            mounts.0.push((mount.mount_path.trim_end_matches('/').to_owned(), own));
+            mounts.0.push((mount.mount_path.trim_end_matches('/').to_owned(), host_folder));
         }
         // The longest first: a mount point may lie within another.
         mounts.0.sort_by_key(|(point, _)| std::cmp::Reverse(point.len()));
@@ -84,6 +87,7 @@ fn write(folder: &Path, path: &str, text: &str) -> Result<(), String> {
     if !inside {
         return Err(format!("its path {path:?} leads out of the volume"));
     }
+
     let path = folder.join(path);
     if let Some(parent) = path.parent() {
         fs::create_dir_all(parent).map_err(|error| format!("{}: {error}", parent.display()))?;
@@ -105,6 +109,7 @@ async fn files(client: &Client, namespace: &str, volume: &Volume) -> Result<File
         return config_map(client, namespace, &source.name, source.items.as_deref(), optional)
             .await;
     }
+
     let mut files = Files::new();
     let projected = volume.projected.as_ref().and_then(|projected| projected.sources.as_ref());
     for source in projected.ok_or_else(|| unknown(volume))? {
@@ -114,7 +119,8 @@ async fn files(client: &Client, namespace: &str, volume: &Volume) -> Result<File
                 secret(client, namespace, &source.name, source.items.as_deref(), optional).await?
             }
             (None, Some(source)) => {
-                let (name, items) = (&source.name, source.items.as_deref());
+                let name = &source.name;
+                let items = source.items.as_deref();
                 let optional = source.optional.unwrap_or_default();
                 config_map(client, namespace, name, items, optional).await?
             }
@@ -134,8 +140,8 @@ where
     K: Clone + DeserializeOwned + Debug,
 {
     let api: Api<K> = Api::namespaced(client.clone(), namespace);
-    let found = api.get_opt(name).await;
-    found.map_err(|error| format!("could not read {} {name}: {}", K::kind(&()), chain(&error)))
+    let object = api.get_opt(name).await;
+    object.map_err(|error| format!("could not read {} {name}: {}", K::kind(&()), chain(&error)))
 }
 
 async fn secret(
@@ -225,17 +231,17 @@ mod tests {
     #[case::no_key_needed(Some(data()), Some(vec![item("c", "token")]), true, Ok(vec![]))]
     #[case::absent(None, None, false, Err("it mounts O, which does not exist"))]
     #[case::absent_and_optional(None, None, true, Ok(vec![]))]
-    fn files_are_those_of_a_kubelet(
+    fn keys_become_files_as_with_a_kubelet(
         #[case] data: Option<Files>,
         #[case] items: Option<Vec<KeyToPath>>,
         #[case] optional: bool,
         #[case] expected: Result<Vec<(&str, &str)>, &str>,
     ) {
-        let found = select("O", data, items.as_deref(), optional);
+        let files = select("O", data, items.as_deref(), optional);
         let expected = expected
             .map(|files| files.into_iter().map(|(k, v)| (k.to_owned(), v.to_owned())).collect())
             .map_err(str::to_owned);
-        assert_eq!(found, expected);
+        assert_eq!(files, expected);
     }
 
     #[test]

@@ -1,9 +1,9 @@
 //! Runs the pods of the `belay` chart, whether `helm install`, an upgrade or a hook created them.
 //!
-//! Each pod that is scheduled is run as [`operator`](super) says, with the command, the environment and
-//! the ServiceAccount that the pod itself has. It is reported Ready exactly while its process answers
-//! the readiness probe. A pod that is deleted ends its process first, as a kubelet does; a pod of a Job
-//! ends with the exit code of its process. A process that ends by itself is not started again.
+//! Each scheduled pod runs as [`operator`](super) describes, with its own command, environment and
+//! ServiceAccount. It is reported Ready exactly while its process answers the readiness probe.
+//! Deleting a pod ends its process, as with a kubelet. A Job's pod ends with the exit code of its
+//! process. A process that ends by itself is not started again.
 
 use std::{
     collections::BTreeMap,
@@ -15,7 +15,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 use tokio::{sync::watch, time::interval};
 
-use super::{LABEL, Running, readiness};
+use super::{LABEL, RunningPod, readiness};
 use crate::{
     TestbedError,
     cluster::Cluster,
@@ -29,7 +29,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Where a pod has the token of its ServiceAccount.
 const TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-const PROBE: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs the chart's pods of one cluster. Dropping it kills their processes.
 #[derive(Debug)]
@@ -52,6 +52,7 @@ impl ChartNode {
         };
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
+
         let (stop, stopped) = watch::channel(false);
         let trouble = Arc::<Mutex<String>>::default();
         let (started, processes) = watch::channel(BTreeMap::new());
@@ -94,31 +95,39 @@ async fn serve(
     processes: &watch::Sender<BTreeMap<String, u32>>,
     mut stopped: watch::Receiver<bool>,
 ) {
-    let http = reqwest::Client::builder().timeout(PROBE).build().unwrap_or_default();
-    let mut running = BTreeMap::<String, Running>::new();
+    let http = reqwest::Client::builder().timeout(PROBE_TIMEOUT).build().unwrap_or_default();
+    let mut running = BTreeMap::<String, RunningPod>::new();
     let mut ticker = interval(POLL_INTERVAL);
     loop {
         let pods = kubelet.all_pods();
-        let there = |uid: &String| pods.iter().any(|pod| pod.uid().as_ref() == Some(uid));
-        let gone: Vec<String> = running.keys().filter(|uid| !there(uid)).cloned().collect();
-        // Before others start: the chart's strategy is `Recreate`.
-        for one in gone.iter().filter_map(|uid| running.remove(uid)) {
-            // One that ignores SIGTERM is killed when it is dropped.
-            let _ = one.terminate().await;
+        let exists = |uid: &String| pods.iter().any(|pod| pod.uid().as_ref() == Some(uid));
+        let gone: Vec<String> = running.keys().filter(|uid| !exists(uid)).cloned().collect();
+        // Old processes end before new ones start, because the chart's strategy is `Recreate`.
+        for deleted in gone.iter().filter_map(|uid| running.remove(uid)) {
+            // A process that ignores SIGTERM is killed when it is dropped.
+            let _ = deleted.terminate().await;
         }
+
         for pod in pods.iter().filter(|pod| is_due(pod)) {
             let uid = pod.uid().unwrap_or_default();
-            if let Some(one) = running.get(&uid) {
-                report(kubelet, &http, pod, one).await;
+            if let Some(hosted) = running.get(&uid) {
+                report(kubelet, &http, pod, hosted).await;
                 continue;
             }
             let started = start(cluster, pod).await;
             let why = started.as_ref().err().map(ToString::to_string).unwrap_or_default();
             *trouble.lock().unwrap_or_else(PoisonError::into_inner) = why;
-            running.extend(started.ok().map(|one| (uid, one)));
+            if let Ok(hosted) = started {
+                running.insert(uid, hosted);
+            }
         }
-        let alive = running.values().map(|one| &one.process).filter(|one| one.ended().is_none());
-        processes.send_replace(alive.map(|one| (one.name().to_owned(), one.id())).collect());
+
+        let alive = running
+            .values()
+            .map(|hosted| &hosted.process)
+            .filter(|process| process.ended().is_none());
+        processes
+            .send_replace(alive.map(|process| (process.name().to_owned(), process.id())).collect());
         tokio::select! {
             _ = stopped.changed() => break,
             _ = ticker.tick() => {}
@@ -134,7 +143,7 @@ fn is_due(pod: &Pod) -> bool {
     scheduled && !ended && pod.metadata.deletion_timestamp.is_none()
 }
 
-async fn start(cluster: &Cluster, pod: &Pod) -> Result<Running, TestbedError> {
+async fn start(cluster: &Cluster, pod: &Pod) -> Result<RunningPod, TestbedError> {
     let namespace = pod.namespace().unwrap_or_default();
     let name = format!("pod-{namespace}-{}", pod.name_any());
     let mut spec = pod.spec.clone().unwrap_or_default();
@@ -143,12 +152,12 @@ async fn start(cluster: &Cluster, pod: &Pod) -> Result<Running, TestbedError> {
         let mounts = container.volume_mounts.iter_mut();
         mounts.for_each(|mounts| mounts.retain(|mount| mount.mount_path != TOKEN));
     }
-    Running::launch(cluster, &name, &namespace, &spec, None).await
+    RunningPod::launch(cluster, &name, &namespace, &spec, None).await
 }
 
-async fn report(kubelet: &Kubelet, http: &reqwest::Client, pod: &Pod, one: &Running) {
-    let ended = one.process.ended();
-    match (&one.addresses, ended) {
+async fn report(kubelet: &Kubelet, http: &reqwest::Client, pod: &Pod, hosted: &RunningPod) {
+    let ended = hosted.process.ended();
+    match (&hosted.addresses, ended) {
         (None, Some(status)) => kubelet.complete(pod, status.code().unwrap_or(137)),
         (Some(addresses), None) if readiness::probe(http, &addresses.ready_url).await.is_ok() => {
             kubelet.become_(pod, Fate::Ready);
@@ -176,7 +185,7 @@ mod tests {
                 "spec": { "nodeName": "n", "containers": [] } }),
         false
     )]
-    fn pods_that_run_are_looked_after(#[case] pod: Value, #[case] expected: bool) {
+    fn only_scheduled_pods_that_have_not_ended_are_due(#[case] pod: Value, #[case] expected: bool) {
         let pod: Pod = serde_json::from_value(pod).unwrap();
         assert_eq!(is_due(&pod), expected);
     }

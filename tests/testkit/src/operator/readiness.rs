@@ -90,10 +90,11 @@ async fn serve(
     mut stopped: watch::Receiver<bool>,
 ) {
     let http = reqwest::Client::builder().timeout(PASSING_INTERVAL).build().unwrap_or_default();
-    let mut eager = interval(FAILING_INTERVAL);
-    let mut calm = interval(PASSING_INTERVAL);
-    eager.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    calm.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut failing_ticker = interval(FAILING_INTERVAL);
+    let mut passing_ticker = interval(PASSING_INTERVAL);
+    failing_ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    passing_ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
     loop {
         let url = urls.borrow_and_update().clone();
         let ready = match &url {
@@ -101,12 +102,14 @@ async fn serve(
             None => false,
         };
         // The process may have been stopped during the probe.
-        let still = ready && *urls.borrow() == url;
-        let fate = if still { Fate::Ready } else { Fate::NeverReady };
+        let is_still_ready = ready && *urls.borrow() == url;
+        let fate = if is_still_ready { Fate::Ready } else { Fate::NeverReady };
         for pod in kubelet.pods(namespace) {
             kubelet.become_(&pod, fate);
         }
-        let pause = async { if ready { calm.tick().await } else { eager.tick().await } };
+
+        let pause =
+            async { if ready { passing_ticker.tick().await } else { failing_ticker.tick().await } };
         tokio::select! {
             _ = stopped.changed() => return,
             _ = urls.changed() => {}

@@ -58,6 +58,7 @@ impl Run {
         fs::create_dir_all(&runs).map_err(TestbedError::file("create", &runs))?;
         let kept_logs = cache.root().join("logs");
         stale::clear(&runs, &kept_logs);
+
         let id = format!("{name}-{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
         let folder = runs.join(&id);
         let logs = folder.join("logs");
@@ -91,6 +92,7 @@ impl Run {
             .open(&log)
             .map_err(TestbedError::file("create", &log))?;
         let copy = output.try_clone().map_err(TestbedError::file("open", &log))?;
+
         let program = PathBuf::from(command.get_program());
         let child = command
             .env(RUN_VARIABLE, &self.folder)
@@ -100,6 +102,7 @@ impl Run {
             .process_group(self.supervisor.group())
             .spawn()
             .map_err(|source| TestbedError::Start { name: name.to_owned(), program, source })?;
+
         self.supervisor.add(child.id());
         stale::record(&self.folder, child.id());
         Ok(Process {
@@ -143,13 +146,13 @@ impl Process {
                 return Err(TestbedError::Died {
                     name: self.name.clone(),
                     status: status.to_string(),
-                    tail: self.last_words(),
+                    tail: self.log_tail(),
                     log: self.log.clone(),
                 });
             }
             if start.elapsed() >= within {
-                let (name, log) = (self.name.clone(), self.log.clone());
-                return Err(TestbedError::NotReady { name, within, last, log });
+                let name = self.name.clone();
+                return Err(TestbedError::NotReady { name, within, last, log: self.log.clone() });
             }
             wait::pause().await;
         }
@@ -173,7 +176,7 @@ impl Process {
         self.child.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn last_words(&self) -> String {
+    fn log_tail(&self) -> String {
         let text = fs::read(&self.log).unwrap_or_default();
         let text = String::from_utf8_lossy(&text);
         let lines: Vec<_> = text.lines().collect();
@@ -193,22 +196,22 @@ const PORTS: std::ops::Range<u32> = 10_240..32_000;
 
 /// Returns a loopback port that was free a moment ago. One process never gets the same port twice.
 ///
-/// Each process starts at a different offset in the range. If another process still takes the port first, the
-/// component exits with "address already in use".
+/// Each process starts at a different offset in the range. If another process still takes the port
+/// first, the component exits with "address already in use".
 pub fn free_port() -> Result<u16, TestbedError> {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let size = PORTS.end - PORTS.start;
     let first = std::process::id().wrapping_mul(97);
-    let mut last = std::io::ErrorKind::AddrInUse.into();
+    let mut last_error = std::io::ErrorKind::AddrInUse.into();
     for _ in 0..size {
         let number = first.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed));
         let Ok(port) = u16::try_from(PORTS.start + number % size) else { continue };
         match TcpListener::bind((Ipv4Addr::LOCALHOST, port)) {
             Ok(_) => return Ok(port),
-            Err(error) => last = error,
+            Err(error) => last_error = error,
         }
     }
-    Err(TestbedError::NoPort(last))
+    Err(TestbedError::NoPort(last_error))
 }
 
 /// Fails if `port` is in use.
@@ -236,13 +239,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_port_is_given_once_and_a_taken_one_never() {
+    fn free_ports_are_distinct_and_never_in_use() {
         let ports: Vec<_> = (0..50).map(|_| free_port().unwrap()).collect();
         let mut distinct = ports.clone();
         distinct.sort_unstable();
         distinct.dedup();
         assert_eq!(distinct.len(), ports.len());
         assert!(ports.iter().all(|port| PORTS.contains(&u32::from(*port))));
+
         let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, free_port().unwrap())).unwrap();
         let taken = taken.local_addr().unwrap().port();
         assert!((0..50).all(|_| free_port().unwrap() != taken));

@@ -1,8 +1,8 @@
 //! Cleans up runs whose owner and supervisor were both killed.
 //!
-//! Each run's folder has a list of its processes, and a lock file that the kernel releases when the owner
-//! exits. A process is killed only if its environment still names the folder, so a reused PID is harmless.
-//! Without `/proc`, only the supervisor cleans up.
+//! Each run's folder has a list of its processes, and a lock file that the kernel releases when the
+//! owner exits. A process is killed only if its environment still names the folder, so a reused PID
+//! is harmless. Without `/proc`, only the supervisor cleans up.
 
 use std::{
     fs::{self, File},
@@ -16,7 +16,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::RUN_VARIABLE;
 use crate::TestbedError;
 
-/// Logs of this many runs are kept; the failed one is among them.
+/// How many runs' logs are kept, so that people can read those of a failed test.
 const KEPT_LOGS: usize = 20;
 
 fn lock_file(folder: &Path) -> PathBuf {
@@ -55,6 +55,7 @@ pub(super) fn clear(runs: &Path, kept_logs: &Path) {
         if owner.try_lock().is_err() {
             continue;
         }
+
         let folder = path.with_extension("");
         for pid in fs::read_to_string(folder.join("pids")).unwrap_or_default().lines() {
             kill_if_ours(pid, &folder);
@@ -63,7 +64,7 @@ pub(super) fn clear(runs: &Path, kept_logs: &Path) {
         let _ = fs::remove_dir_all(&folder);
         let _ = fs::remove_file(&path);
     }
-    thin_out(kept_logs);
+    remove_old_logs(kept_logs);
 }
 
 fn kill_if_ours(pid: &str, folder: &Path) {
@@ -75,7 +76,7 @@ fn kill_if_ours(pid: &str, folder: &Path) {
     }
 }
 
-fn thin_out(kept_logs: &Path) {
+fn remove_old_logs(kept_logs: &Path) {
     let mut folders: Vec<(SystemTime, PathBuf)> = fs::read_dir(kept_logs)
         .into_iter()
         .flatten()
@@ -96,7 +97,8 @@ mod tests {
     #[test]
     fn a_run_that_is_owned_is_left_alone_and_an_orphan_is_removed() {
         let dir = tempfile::tempdir().unwrap();
-        let (owned, orphan) = (dir.path().join("owned-1"), dir.path().join("orphan-2"));
+        let owned = dir.path().join("owned-1");
+        let orphan = dir.path().join("orphan-2");
         let held = claim(&owned).unwrap();
         drop(claim(&orphan).unwrap());
         clear(dir.path(), &dir.path().join("logs"));
@@ -122,7 +124,7 @@ mod tests {
         for number in 0..KEPT_LOGS + 3 {
             fs::create_dir(dir.path().join(format!("run-{number}"))).unwrap();
         }
-        thin_out(dir.path());
+        remove_old_logs(dir.path());
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), KEPT_LOGS);
     }
 }

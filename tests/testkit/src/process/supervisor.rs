@@ -54,6 +54,7 @@ impl Supervisor {
             .process_group(0)
             .spawn()
             .map_err(failed)?;
+
         let pipe =
             child.stdin.take().ok_or_else(|| failed(std::io::ErrorKind::BrokenPipe.into()))?;
         let group = i32::try_from(child.id())
@@ -70,14 +71,14 @@ impl Supervisor {
     }
 
     pub(super) fn add(&self, pid: u32) {
-        self.tell('+', pid);
+        self.send('+', pid);
     }
 
     pub(super) fn remove(&self, pid: u32) {
-        self.tell('-', pid);
+        self.send('-', pid);
     }
 
-    fn tell(&self, sign: char, pid: u32) {
+    fn send(&self, sign: char, pid: u32) {
         let mut pipe = self.pipe.lock().unwrap_or_else(PoisonError::into_inner);
         // If the supervisor is gone, the next run cleans up.
         let _ = writeln!(pipe, "{sign}{pid}").and_then(|()| pipe.flush());

@@ -42,7 +42,8 @@ impl Distribution {
         Ok(Registry::serve(command, address.to_string(), run).await?)
     }
 
-    /// Deletes every manifest without a tag. Version 2.8 also deletes those that a tagged index names.
+    /// Deletes every manifest without a tag. Version 2.8 also deletes those that a tagged index
+    /// names.
     pub async fn delete_untagged(&self, run: &Run) -> Result<()> {
         let command = self.command("garbage-collect", &config(run));
         Tool::new(command).arg("--delete-untagged").ok().await?;

@@ -20,12 +20,12 @@ use crate::server::{self, Server};
 #[derive(Debug)]
 pub struct Front {
     host: String,
-    state: Arc<State>,
+    state: Arc<FrontState>,
     _server: Server,
 }
 
 #[derive(Debug)]
-struct State {
+struct FrontState {
     repository_url: String,
     authorization: Option<String>,
     http: reqwest::Client,
@@ -42,9 +42,14 @@ impl Front {
         let authorization = login.map(|(user, password)| {
             format!("Basic {}", BASE64.encode(format!("{user}:{password}").as_bytes()))
         });
-        let (http, pages) = (reqwest::Client::new(), AtomicUsize::new(0));
-        let next_page = Mutex::default();
-        let state = Arc::new(State { repository_url, authorization, http, pages, next_page });
+        let state = Arc::new(FrontState {
+            repository_url,
+            authorization,
+            http: reqwest::Client::new(),
+            pages: AtomicUsize::new(0),
+            next_page: Mutex::default(),
+        });
+
         let shared = state.clone();
         let server = Server::start(move |stream| {
             let state = shared.clone();
@@ -70,7 +75,7 @@ impl Front {
     }
 }
 
-impl State {
+impl FrontState {
     /// Whether a page may be served now; `None` without a limit.
     fn take_turn(&self) -> Option<bool> {
         let mut next_page = self.next_page.lock().unwrap_or_else(PoisonError::into_inner);
@@ -86,18 +91,22 @@ impl State {
         request: Request<Bytes>,
     ) -> Result<Response<Full<Bytes>>, tower::BoxError> {
         let mut response = Response::new(Full::default());
-        let shown = request.headers().get(header::AUTHORIZATION);
-        if self.authorization.as_ref().is_some_and(|own| shown.is_none_or(|shown| shown != own)) {
+        let sent = request.headers().get(header::AUTHORIZATION);
+        if let Some(expected) = &self.authorization
+            && sent.is_none_or(|sent| sent != expected)
+        {
             *response.status_mut() = StatusCode::UNAUTHORIZED;
             let challenge = HeaderValue::from_static("Basic realm=\"registry\"");
             response.headers_mut().insert(header::WWW_AUTHENTICATE, challenge);
             return Ok(response);
         }
+
         let path = request.uri().to_string();
         let start = ["/tags/", "/manifests/", "/blobs/"].iter().find_map(|part| path.rfind(part));
         let rest = &path[start.unwrap_or_default()..];
         let mut url = format!("{}{rest}", self.repository_url);
-        let turn = rest.starts_with("/tags/").then(|| self.take_turn()).flatten();
+        let is_tag_page = rest.starts_with("/tags/");
+        let turn = if is_tag_page { self.take_turn() } else { None };
         match turn {
             Some(true) => url = url.replace("n=1000", "n=100"),
             Some(false) => {
@@ -106,13 +115,18 @@ impl State {
             }
             None => {}
         }
+
         let answer = self.http.request(request.method().clone(), url).send().await?;
-        self.pages.fetch_add(usize::from(rest.starts_with("/tags/")), Ordering::Relaxed);
+        if is_tag_page {
+            self.pages.fetch_add(1, Ordering::Relaxed);
+        }
         *response.status_mut() = answer.status();
         response.headers_mut().clone_from(answer.headers());
         response.headers_mut().remove(header::TRANSFER_ENCODING);
         let body = answer.bytes().await?;
-        if let Some(link) = turn.and_then(|_| link_after(&body)) {
+        if turn.is_some()
+            && let Some(link) = link_after(&body)
+        {
             response.headers_mut().insert(header::LINK, link);
         }
         *response.body_mut() = Full::new(body);

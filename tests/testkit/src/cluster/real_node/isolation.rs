@@ -39,7 +39,8 @@ exec setpriv --pdeathsig KILL unshare --net --mount --pid --uts --ipc --cgroup -
   --mount-proc bash -c "$PREPARE" - "$@"
 "#;
 
-/// Stays process 1, to reap containerd's shims.
+/// Sets up the mounts and the network, then runs the test. The shell stays process 1, because
+/// something must reap containerd's shims.
 const PREPARE: &str = r#"
 set -eu
 cd "$BELAY_REAL_NODE"
@@ -111,15 +112,21 @@ impl Inside {
 
 /// Runs the named test of this executable inside the namespaces, and fails if it fails.
 pub(super) async fn run(components: &Components, test: &str) -> Result<()> {
-    // One node at a time: its cgroups are named after the process, and it keeps two cores busy.
+    // Nodes run one at a time, because the cgroups are named after the process, and a node keeps
+    // two cores busy.
     static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
     let _turn = TURN.lock().await;
+
     let run = Run::start(components.cache(), "node")?;
-    let (folder, cache) = (run.folder(), run.folder().join("cache"));
+    let folder = run.folder();
+    let cache = folder.join("cache");
     // Process IDs differ inside the namespaces, so those runs need their own cache folder.
     fs::create_dir(&cache)?;
     symlink(components.cache().root().join("components"), cache.join("components"))?;
-    let (before, cgroups) = (sysctls()?, Cgroups::create()?);
+
+    let before = sysctls()?;
+    let cgroups = Cgroups::create()?;
+    let addresses = [API_SERVER, REGISTRY, GITHUB].map(|address| address.ip().to_string());
     let paths: Vec<_> = cgroups.0.iter().map(|group| group.display().to_string()).collect();
     let output = tokio::process::Command::new("bash")
         .args(["-c", ENTER, "-"])
@@ -129,7 +136,7 @@ pub(super) async fn run(components: &Components, test: &str) -> Result<()> {
         .env("CGROUPS", paths.join("\n"))
         .env("SYSCTLS", SYSCTLS.map(|(path, value)| format!("{path}={value}")).join(" "))
         .env("BRIDGE", BRIDGE)
-        .env("ADDRESSES", [API_SERVER, REGISTRY, GITHUB].map(|one| one.ip().to_string()).join(" "))
+        .env("ADDRESSES", addresses.join(" "))
         .env("BELAY_CACHE", &cache)
         .env(FOLDER_VARIABLE, folder)
         .stdin(Stdio::null())
@@ -137,14 +144,16 @@ pub(super) async fn run(components: &Components, test: &str) -> Result<()> {
         .output()
         .await
         .context("start bash")?;
+
     for inner in children(&cache.join("run")).chain(children(&cache.join("logs"))) {
         let logs = if inner.join("logs").is_dir() { inner.join("logs") } else { inner };
-        // Logs are an aid: the result does not depend on them.
+        // The result does not depend on the logs, so errors are ignored.
         let _ = fs::rename(logs, run.logs().join("inside"));
     }
     let _ = fs::rename(folder.join("log/pods"), run.logs().join("pods"));
     cgroups.remove().await?;
     ensure!(sysctls()? == before, "the machine's sysctls have changed from {before:?}");
+
     // Indented, so that the test runner does not count the inner result as well.
     let printed =
         String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).replace('\n', "\n  | ");
@@ -184,8 +193,10 @@ fn sysctls() -> Result<Vec<String>> {
 fn hierarchies(text: &str) -> impl Iterator<Item = (&str, &str)> {
     text.lines().filter_map(|line| {
         let (name, group) = line.split_once(':')?.1.split_once(':')?;
-        (!name.is_empty())
-            .then(|| (name.trim_start_matches("name="), group.trim_start_matches('/')))
+        if name.is_empty() {
+            return None;
+        }
+        Some((name.trim_start_matches("name="), group.trim_start_matches('/')))
     })
 }
 
@@ -195,11 +206,12 @@ struct Cgroups(Vec<PathBuf>);
 impl Cgroups {
     fn create() -> Result<Self> {
         let mut groups = Self(Vec::new());
-        for (name, present) in hierarchies(&fs::read_to_string("/proc/self/cgroup")?) {
-            let parent = Path::new("/sys/fs/cgroup").join(name).join(present);
-            for left in children(&parent).filter(|group| is_abandoned(group)) {
-                let _ = remove(&left);
+        for (name, current) in hierarchies(&fs::read_to_string("/proc/self/cgroup")?) {
+            let parent = Path::new("/sys/fs/cgroup").join(name).join(current);
+            for abandoned in children(&parent).filter(|group| is_abandoned(group)) {
+                let _ = remove(&abandoned);
             }
+
             let group = parent.join(format!("{CGROUP_PREFIX}{}", std::process::id()));
             fs::create_dir(&group).with_context(|| format!("create {}", group.display()))?;
             groups.0.push(group.clone());
@@ -213,10 +225,12 @@ impl Cgroups {
         Ok(groups)
     }
 
-    /// The kernel keeps a group busy for a moment after its last process.
+    /// Removes the groups. It retries, because the kernel keeps a group busy for a moment after its
+    /// last process has ended.
     async fn remove(&self) -> Result<()> {
-        let all = || self.0.iter().filter(|group| group.exists()).try_for_each(|one| remove(one));
-        Ok(wait::until("the node's cgroups to go", wait::SOON, || async { all() }).await?)
+        let remove_all =
+            || self.0.iter().filter(|group| group.exists()).try_for_each(|group| remove(group));
+        Ok(wait::until("the node's cgroups to go", wait::SOON, || async { remove_all() }).await?)
     }
 }
 

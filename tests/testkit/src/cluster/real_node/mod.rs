@@ -63,18 +63,20 @@ pub struct RealNode {
     pub cluster: Cluster,
 }
 
-/// Runs `body` with a real node. `test` is the full name of the calling test, which is started again
-/// inside the namespaces.
+/// Runs `body` with a real node. `test` is the full name of the calling test, which is started
+/// again inside the namespaces.
 pub async fn isolated(test: &str, body: impl AsyncFnOnce(&RealNode) -> Result<()>) -> Result<()> {
     let cgroups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     isolation::require(rustix::process::geteuid().is_root(), &cgroups)?;
     let components = Components::from_env()?;
+
     // There is no network inside.
     components.ensure(&Component::CLUSTER)?;
     let packages = ["containerd", "runc", "containernetworking-plugins"];
     let runtime =
         crate::debian::unpacked(components.cache(), "container-runtime", &packages).await?;
     let distribution = Distribution::unpack(components.cache()).await?;
+
     let Some(inside) = Inside::check()? else { return isolation::run(&components, test).await };
     body(&RealNode::start(&inside, &runtime, distribution).await?).await?;
     inside.passed()
@@ -89,10 +91,12 @@ impl RealNode {
         Ok(())
     }
 
-    /// Lets pods reach a server of the test on this loopback port, until the returned tasks are dropped.
+    /// Lets pods reach a server of the test on this loopback port, until the returned tasks are
+    /// dropped.
     pub async fn expose(&self, port: u16) -> Result<(SocketAddr, JoinSet<()>)> {
         let listener = TcpListener::bind((*GITHUB.ip(), 0)).await?;
-        let (address, mut tasks) = (listener.local_addr()?, JoinSet::new());
+        let address = listener.local_addr()?;
+        let mut tasks = JoinSet::new();
         tasks.spawn(forward(listener, (Ipv4Addr::LOCALHOST, port).into()));
         Ok((address, tasks))
     }
@@ -100,7 +104,9 @@ impl RealNode {
     async fn start(inside: &Inside, runtime: &Path, distribution: Distribution) -> Result<Self> {
         let options = Options { nodes: 0, publishes_root_ca: true, ..Options::default() };
         let cluster = Cluster::start(options).await?;
-        let (registry, github) = (Registry::start(&cluster).await?, GitHub::start().await?);
+        let registry = Registry::start(&cluster).await?;
+        let github = GitHub::start().await?;
+
         let mut forwards = JoinSet::new();
         for (address, server) in [
             (API_SERVER, cluster.admin_access().server.trim_start_matches("https://")),
@@ -109,6 +115,7 @@ impl RealNode {
         ] {
             forwards.spawn(forward(TcpListener::bind(address).await?, server.parse()?));
         }
+
         let containerd = cluster.run().spawn("containerd", containerd(&inside.folder, runtime)?)?;
         let kubelet = cluster.run().spawn("kubelet", kubelet(&inside.folder, &cluster)?)?;
         let nodes: Api<Node> = Api::all(cluster.admin()?);
@@ -142,7 +149,8 @@ async fn forward(listener: TcpListener, server: SocketAddr) {
 }
 
 fn containerd(folder: &Path, runtime: &Path) -> Result<Command> {
-    let (net, config) = (folder.join("net"), folder.join("containerd.toml"));
+    let net = folder.join("net");
+    let config = folder.join("containerd.toml");
     let network = json!({
         "cniVersion": "1.0.0", "name": "pods",
         "plugins": [{
@@ -155,8 +163,10 @@ fn containerd(folder: &Path, runtime: &Path) -> Result<Command> {
     });
     fs::create_dir(&net)?;
     fs::write(net.join("pods.conflist"), network.to_string())?;
+
     // A JSON string is a TOML string.
-    let (plugins, net) = (json!(runtime.join("usr/lib/cni")), json!(net));
+    let plugins = json!(runtime.join("usr/lib/cni"));
+    let net = json!(net);
     let (pause, tag) = PAUSE;
     let text = format!(
         r#"version = 2
@@ -176,11 +186,13 @@ registry.mirrors."{OTHER_REGISTRY}".endpoint = ["http://{OTHER_REGISTRY}"]
 "#
     );
     fs::write(&config, text)?;
-    let own = [runtime.join("usr/bin"), runtime.join("usr/sbin")];
+
+    let runtime_folders = [runtime.join("usr/bin"), runtime.join("usr/sbin")];
     let path = env::var_os("PATH").unwrap_or_default();
     let mut command = Command::new(runtime.join("usr/bin/containerd"));
     command.arg("--config").arg(config);
-    command.env("PATH", env::join_paths(own.into_iter().chain(env::split_paths(&path)))?);
+    command
+        .env("PATH", env::join_paths(runtime_folders.into_iter().chain(env::split_paths(&path)))?);
     without_proxy(&mut command);
     Ok(command)
 }
@@ -207,6 +219,7 @@ fn kubelet(folder: &Path, cluster: &Cluster) -> Result<Command> {
     });
     let file = folder.join("kubelet.json");
     fs::write(&file, config.to_string())?;
+
     let program = cluster.components().binary(Binary::KubeApiserver)?.with_file_name("kubelet");
     let program = program.canonicalize().with_context(|| {
         format!("find {}: only the prebuilt Kubernetes has a kubelet", program.display())

@@ -3,7 +3,7 @@ use serde_json::{Value, json};
 use super::{HTML, Urls};
 use crate::github::{
     account::{Account, AccountKind},
-    state::State,
+    state::GitHubState,
 };
 
 /// Schema `simple-user`.
@@ -33,7 +33,7 @@ fn simple_user(account: &Account, urls: &Urls) -> Value {
 }
 
 /// Returns the account with this login. Every login in an object has one.
-pub(crate) fn account(state: &State, login: &str, urls: &Urls) -> Value {
+pub(crate) fn account(state: &GitHubState, login: &str, urls: &Urls) -> Value {
     let unknown = || Account { id: 0, login: login.to_owned(), kind: AccountKind::User };
     let account = state.account(login).cloned().unwrap_or_else(unknown);
     simple_user(&Account { login: login.to_owned(), ..account }, urls)

@@ -6,12 +6,13 @@ use crate::github::{
     auth::{Grants, Token},
     clock::rfc3339,
     repository::Repository,
-    state::State,
+    state::GitHubState,
 };
 
 /// Schema `integration`.
-pub(crate) fn app(state: &State, app: &App, urls: &Urls) -> Value {
-    let installations = state.installations.iter().filter(|it| it.app == app.id);
+pub(crate) fn app(state: &GitHubState, app: &App, urls: &Urls) -> Value {
+    let installations =
+        state.installations.iter().filter(|installation| installation.app == app.id);
     let slug = &app.slug;
     json!({
         "id": app.id,
@@ -32,35 +33,44 @@ pub(crate) fn app(state: &State, app: &App, urls: &Urls) -> Value {
 }
 
 /// Schema `installation`.
-pub(crate) fn installation(state: &State, app: &App, it: &Installation, urls: &Urls) -> Value {
-    let owner = account(state, &it.account, urls);
+pub(crate) fn installation(
+    state: &GitHubState,
+    app: &App,
+    installation: &Installation,
+    urls: &Urls,
+) -> Value {
+    let owner = account(state, &installation.account, urls);
     json!({
-        "id": it.id,
+        "id": installation.id,
         "client_id": app.client_id,
         "target_id": owner["id"],
         "target_type": owner["type"],
         "account": owner,
-        "repository_selection": selection(&it.grants),
-        "access_tokens_url": format!("{}/app/installations/{}/access_tokens", urls.api, it.id),
+        "repository_selection": selection(&installation.grants),
+        "access_tokens_url":
+            format!("{}/app/installations/{}/access_tokens", urls.api, installation.id),
         "repositories_url": format!("{}/installation/repositories", urls.api),
-        "html_url": format!("{HTML}/organizations/{}/settings/installations/{}", it.account, it.id),
+        "html_url": format!(
+            "{HTML}/organizations/{}/settings/installations/{}",
+            installation.account, installation.id
+        ),
         "app_id": app.id,
         "app_slug": app.slug,
-        "permissions": it.grants.permissions,
+        "permissions": installation.grants.permissions,
         "events": ["release", "deployment_status"],
-        "created_at": rfc3339(it.created_at),
-        "updated_at": rfc3339(it.suspended_at.unwrap_or(it.created_at)),
+        "created_at": rfc3339(installation.created_at),
+        "updated_at": rfc3339(installation.suspended_at.unwrap_or(installation.created_at)),
         "single_file_name": Value::Null,
         "has_multiple_single_files": false,
         "single_file_paths": [],
-        "suspended_by": it.suspended_at.map(|_| account(state, &it.account, urls)),
-        "suspended_at": it.suspended_at.map(rfc3339),
+        "suspended_by": installation.suspended_at.map(|_| &owner),
+        "suspended_at": installation.suspended_at.map(rfc3339),
     })
 }
 
-/// Schema `installation-token`; `repositories` are named where the request asked for some.
+/// Schema `installation-token`. It lists `repositories` only if the request asked for some.
 pub(crate) fn installation_token(
-    state: &State,
+    state: &GitHubState,
     token: &Token,
     repositories: Option<&[&Repository]>,
     urls: &Urls,
@@ -72,7 +82,7 @@ pub(crate) fn installation_token(
         "repository_selection": selection(&token.grants),
     });
     if let (Some(repositories), Some(answer)) = (repositories, answer.as_object_mut()) {
-        let list = repositories.iter().map(|it| repository(state, it, urls));
+        let list = repositories.iter().map(|listed| repository(state, listed, urls));
         answer.insert("repositories".to_owned(), list.collect());
     }
     answer

@@ -4,11 +4,11 @@ use super::{HTML, Urls, account};
 use crate::github::{
     clock::rfc3339,
     repository::{DEFAULT_BRANCH, Repository},
-    state::State,
+    state::GitHubState,
 };
 
 /// A repository's URL templates, each with the suffix that follows the repository's path.
-const BELOW: [(&str, &str); 36] = [
+const URL_TEMPLATES: [(&str, &str); 36] = [
     ("archive_url", "/{archive_format}{/ref}"),
     ("assignees_url", "/assignees{/user}"),
     ("blobs_url", "/git/blobs{/sha}"),
@@ -48,25 +48,25 @@ const BELOW: [(&str, &str); 36] = [
 ];
 
 /// What `full-repository`, `repository` and `repository-webhooks` have in common.
-fn common(state: &State, it: &Repository, urls: &Urls) -> Map<String, Value> {
-    let full_name = it.full_name();
+fn common(state: &GitHubState, repository: &Repository, urls: &Urls) -> Map<String, Value> {
+    let full_name = repository.full_name();
     let base = urls.repository(&full_name);
     let identity = json!({
-        "id": it.id,
-        "node_id": format!("R_{}", it.id),
-        "name": it.name,
+        "id": repository.id,
+        "node_id": format!("R_{}", repository.id),
+        "name": repository.name,
         "full_name": full_name,
-        "private": it.private,
-        "owner": account(state, &it.owner, urls),
+        "private": repository.private,
+        "owner": account(state, &repository.owner, urls),
         "html_url": format!("{HTML}/{full_name}"),
         "description": Value::Null,
         "fork": false,
         "url": base,
     });
     let rest = json!({
-        "created_at": rfc3339(it.created_at),
-        "updated_at": rfc3339(it.pushed_at),
-        "pushed_at": rfc3339(it.pushed_at),
+        "created_at": rfc3339(repository.created_at),
+        "updated_at": rfc3339(repository.pushed_at),
+        "pushed_at": rfc3339(repository.pushed_at),
         "git_url": format!("git://github.com/{full_name}.git"),
         "ssh_url": format!("git@github.com:{full_name}.git"),
         "clone_url": format!("{HTML}/{full_name}.git"),
@@ -92,29 +92,31 @@ fn common(state: &State, it: &Repository, urls: &Urls) -> Map<String, Value> {
         "is_template": false,
         "web_commit_signoff_required": false,
         "topics": [],
-        "visibility": if it.private { "private" } else { "public" },
+        "visibility": if repository.private { "private" } else { "public" },
         "forks": 0,
         "open_issues": 0,
         "watchers": 0,
         "default_branch": DEFAULT_BRANCH,
     });
-    let below = BELOW.iter().map(|(name, path)| ((*name).to_owned(), format!("{base}{path}")));
+
+    let links =
+        URL_TEMPLATES.iter().map(|(name, path)| ((*name).to_owned(), format!("{base}{path}")));
     let mut object = Map::new();
     object.extend(identity.as_object().cloned().unwrap_or_default());
-    object.extend(below.map(|(name, url)| (name, Value::from(url))));
+    object.extend(links.map(|(name, url)| (name, Value::from(url))));
     object.extend(rest.as_object().cloned().unwrap_or_default());
     object
 }
 
-/// Schema `full-repository`. `push` is none for requests without a credential, which see no
+/// Schema `full-repository`. `push` is `None` for requests without a credential, which see no
 /// permissions.
 pub(crate) fn full_repository(
-    state: &State,
-    it: &Repository,
+    state: &GitHubState,
+    repository: &Repository,
     push: Option<bool>,
     urls: &Urls,
 ) -> Value {
-    let mut object = common(state, it, urls);
+    let mut object = common(state, repository, urls);
     if let Some(push) = push {
         let permissions = json!({
             "admin": false, "maintain": false, "push": push, "triage": push, "pull": true,
@@ -128,6 +130,6 @@ pub(crate) fn full_repository(
 }
 
 /// Schemas `repository`, in answers about installations, and `repository-webhooks`, in payloads.
-pub(crate) fn repository(state: &State, it: &Repository, urls: &Urls) -> Value {
-    Value::Object(common(state, it, urls))
+pub(crate) fn repository(state: &GitHubState, repository: &Repository, urls: &Urls) -> Value {
+    Value::Object(common(state, repository, urls))
 }

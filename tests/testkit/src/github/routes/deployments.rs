@@ -6,7 +6,7 @@ use http::StatusCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{Answer, Call, Refusal, created};
+use super::{Answer, Refusal, RouteCall, created};
 use crate::github::{
     deployment::Deployment,
     objects,
@@ -53,7 +53,7 @@ fn yes() -> bool {
 }
 
 /// `POST …/deployments`
-pub(super) fn create(call: &mut Call<'_>) -> Result<Answer, Refusal> {
+pub(super) fn create(call: &mut RouteCall<'_>) -> Result<Answer, Refusal> {
     let repository = call.writable("deployments")?;
     let new: NewDeployment = parse(call, "ref")?;
     if let Some(payload) = &new.payload
@@ -62,7 +62,8 @@ pub(super) fn create(call: &mut Call<'_>) -> Result<Answer, Refusal> {
     {
         return Err(invalid("payload", "an object or a string"));
     }
-    limit("Deployment", new.description.as_deref().unwrap_or_default())?;
+    check_description("Deployment", new.description.as_deref().unwrap_or_default())?;
+
     let sha = repository.commit(&new.reference).ok_or_else(|| Refusal::Invalid {
         message: format!("No ref found for: {}", new.reference),
         errors: None,
@@ -78,10 +79,12 @@ pub(super) fn create(call: &mut Call<'_>) -> Result<Answer, Refusal> {
             Some(Base::Current) | None => {}
         }
     }
+
     if !contexts_passed(repository, &sha, new.required_contexts.as_deref()) {
         let message = format!("Conflict: Commit status checks failed for {}.", new.reference);
         return Err(Refusal::Conflict(message));
     }
+
     let creator = call.actor();
     let added = call.state.add_deployment(id, |id, now| Deployment {
         id,
@@ -105,8 +108,8 @@ pub(super) fn create(call: &mut Call<'_>) -> Result<Answer, Refusal> {
 }
 
 /// The default branch is merged into the ref, and nothing is deployed.
-fn merge(call: &mut Call<'_>, repository: u64, branch: &str) -> Answer {
-    let branches = call.state.repository_mut(repository).map(|it| &mut it.branches);
+fn merge(call: &mut RouteCall<'_>, repository: u64, branch: &str) -> Answer {
+    let branches = call.state.repository_mut(repository).map(|repository| &mut repository.branches);
     if let Some(branch) = branches.and_then(|branches| branches.get_mut(branch)) {
         branch.base = Base::Current;
     }
@@ -126,14 +129,14 @@ fn contexts_passed(repository: &Repository, sha: &str, required: Option<&[String
 }
 
 /// `GET …/deployments`, newest first, filtered by `sha`, `ref`, `task` and `environment`.
-pub(super) fn list(call: &Call<'_>) -> Result<Answer, Refusal> {
+pub(super) fn list(call: &RouteCall<'_>) -> Result<Answer, Refusal> {
     let repository = call.readable("deployments")?;
     let fits = |name: &str, value: &str| call.parameter(name).is_none_or(|wanted| wanted == value);
-    let wanted = |it: &&Deployment| {
-        fits("sha", &it.sha)
-            && fits("ref", &it.reference)
-            && fits("task", &it.task)
-            && fits("environment", &it.environment)
+    let wanted = |deployment: &&Deployment| {
+        fits("sha", &deployment.sha)
+            && fits("ref", &deployment.reference)
+            && fits("task", &deployment.task)
+            && fits("environment", &deployment.environment)
     };
     let deployments: Vec<_> = repository.deployments.iter().rev().filter(wanted).collect();
     let url = format!("{}/deployments", call.by_id(repository));
@@ -143,7 +146,7 @@ pub(super) fn list(call: &Call<'_>) -> Result<Answer, Refusal> {
 }
 
 /// `GET …/deployments/{deployment_id}`
-pub(super) fn show(call: &Call<'_>) -> Result<Answer, Refusal> {
+pub(super) fn show(call: &RouteCall<'_>) -> Result<Answer, Refusal> {
     let repository = call.readable("deployments")?;
     let deployment = of_path(call, repository)?;
     Ok(Answer::ok(&objects::deployment(call.state, repository, deployment, call.urls)))
@@ -151,26 +154,26 @@ pub(super) fn show(call: &Call<'_>) -> Result<Answer, Refusal> {
 
 /// The deployment that the path names.
 pub(super) fn of_path<'a>(
-    call: &Call<'_>,
+    call: &RouteCall<'_>,
     repository: &'a Repository,
 ) -> Result<&'a Deployment, Refusal> {
     let id = call.matched.number("deployment_id").ok_or(Refusal::NotFound)?;
-    repository.deployments.iter().find(|it| it.id == id).ok_or(Refusal::NotFound)
+    repository.deployments.iter().find(|deployment| deployment.id == id).ok_or(Refusal::NotFound)
 }
 
 fn find<'a>(
-    call: &'a Call<'_>,
+    call: &'a RouteCall<'_>,
     repository: u64,
     deployment: u64,
 ) -> Result<(&'a Repository, &'a Deployment), Refusal> {
     let repository = call.state.repository(repository).ok_or(Refusal::NotFound)?;
-    let deployment = repository.deployments.iter().find(|it| it.id == deployment);
+    let deployment = repository.deployments.iter().find(|candidate| candidate.id == deployment);
     Ok((repository, deployment.ok_or(Refusal::NotFound)?))
 }
 
 /// Reads a body with one field that must be there.
 pub(super) fn parse<T: serde::de::DeserializeOwned>(
-    call: &Call<'_>,
+    call: &RouteCall<'_>,
     required: &str,
 ) -> Result<T, Refusal> {
     let mut object = call.object()?;
@@ -187,7 +190,7 @@ pub(super) fn parse<T: serde::de::DeserializeOwned>(
 }
 
 /// Refuses descriptions that are too long.
-pub(super) fn limit(resource: &str, description: &str) -> Result<(), Refusal> {
+pub(super) fn check_description(resource: &str, description: &str) -> Result<(), Refusal> {
     if description.chars().count() <= MAX_DESCRIPTION {
         return Ok(());
     }

@@ -18,12 +18,12 @@ use super::{
     auth::{Credential, Identity, Level},
     objects::{Urls, full_repository},
     repository::Repository,
-    state::{Named, State},
+    state::{GitHubState, NameLookup},
 };
 
 /// A request that is being handled.
-pub(crate) struct Call<'a> {
-    pub(crate) state: &'a mut State,
+pub(crate) struct RouteCall<'a> {
+    pub(crate) state: &'a mut GitHubState,
     pub(crate) identity: &'a Identity,
     pub(crate) matched: &'a Matched,
     pub(crate) query: &'a [(String, String)],
@@ -34,7 +34,7 @@ pub(crate) struct Call<'a> {
 }
 
 /// Answers a request that has a route, a credential that is accepted, and quota.
-pub(crate) fn answer(call: &mut Call<'_>) -> Result<Answer, Refusal> {
+pub(crate) fn answer(call: &mut RouteCall<'_>) -> Result<Answer, Refusal> {
     match call.matched.info.route {
         Route::RateLimit => rate_limit::show(call),
         Route::App => apps::app(call),
@@ -57,19 +57,20 @@ pub(crate) fn answer(call: &mut Call<'_>) -> Result<Answer, Refusal> {
     }
 }
 
-fn repository(call: &Call<'_>) -> Result<Answer, Refusal> {
+fn repository(call: &RouteCall<'_>) -> Result<Answer, Refusal> {
     let repository = call.readable("metadata")?;
     let push = call.identity.credential.is_authenticated().then(|| call.may_push(repository));
     Ok(Answer::ok(&full_repository(call.state, repository, push, call.urls)))
 }
 
-impl Call<'_> {
+impl RouteCall<'_> {
     /// The repository in the path, if the credential can see it.
     pub(crate) fn repository(&self) -> Result<&Repository, Refusal> {
         let (repository, moved) = self.named()?;
         if repository.private && !self.covers(repository) {
             return Err(Refusal::NotFound);
         }
+
         let owner = repository.owner.to_ascii_lowercase();
         if matches!(self.identity.credential, Credential::Token { .. })
             && self.state.sso.contains(&owner)
@@ -111,11 +112,13 @@ impl Call<'_> {
 
     fn covers(&self, repository: &Repository) -> bool {
         // An App itself may ask which installation of it covers a repository.
-        let own = |app| {
-            let mut installations = self.state.installations.iter().filter(|it| it.app == app);
-            installations.any(|it| it.grants.covers(repository.id, &repository.owner))
+        let has_installation = |app| {
+            let mut installations =
+                self.state.installations.iter().filter(|installation| installation.app == app);
+            installations
+                .any(|installation| installation.grants.covers(repository.id, &repository.owner))
         };
-        self.identity.app.is_some_and(own)
+        self.identity.app.is_some_and(has_installation)
             || self.identity.grants.covers(repository.id, &repository.owner)
     }
 
@@ -134,21 +137,23 @@ impl Call<'_> {
         }))
     }
 
+    /// The repository that the path names, and whether the path uses a former name.
     fn named(&self) -> Result<(&Repository, bool), Refusal> {
         let part = |name| self.matched.text(name).unwrap_or_default();
         let by_name = || self.state.find(&format!("{}/{}", part("owner"), part("repo")));
-        let by_id = self.matched.number("repository_id").map(Named::Here);
+        let by_id = self.matched.number("repository_id").map(NameLookup::Here);
         let (id, moved) = match by_id.or_else(by_name) {
-            Some(Named::Here(id)) => (id, false),
-            Some(Named::Moved(id)) => (id, true),
+            Some(NameLookup::Here(id)) => (id, false),
+            Some(NameLookup::Moved(id)) => (id, true),
             None => return Err(Refusal::NotFound),
         };
-        self.state.repository(id).map(|it| (it, moved)).ok_or(Refusal::NotFound)
+        self.state.repository(id).map(|repository| (repository, moved)).ok_or(Refusal::NotFound)
     }
 
     fn moved(&self, repository: &Repository) -> Refusal {
         let question = if self.raw_query.is_empty() { "" } else { "?" };
-        let (base, rest) = (self.by_id(repository), &self.matched.rest);
+        let base = self.by_id(repository);
+        let rest = &self.matched.rest;
         let read = self.matched.info.method == "GET";
         Refusal::Moved { to: format!("{base}{rest}{question}{}", self.raw_query), read }
     }

@@ -2,11 +2,11 @@
 
 use serde_json::json;
 
-use super::{Answer, Call, Refusal};
+use super::{Answer, Refusal, RouteCall};
 
 /// `GET /rate_limit`, which is not charged to the primary limit. A server without limits has no
 /// such page.
-pub(super) fn show(call: &mut Call<'_>) -> Result<Answer, Refusal> {
+pub(super) fn show(call: &mut RouteCall<'_>) -> Result<Answer, Refusal> {
     let quota = call.state.limits.quota(&call.identity.credential, call.now);
     let quota = quota.ok_or(Refusal::NotFound)?;
     let reset = quota.reset.as_second();

@@ -1,6 +1,6 @@
 //! Releases.
 
-use super::{Answer, Call, Refusal};
+use super::{Answer, Refusal, RouteCall};
 use crate::github::{
     clock::http_date,
     objects,
@@ -8,7 +8,7 @@ use crate::github::{
 };
 
 /// `GET …/releases`
-pub(super) fn list(call: &Call<'_>) -> Result<Answer, Refusal> {
+pub(super) fn list(call: &RouteCall<'_>) -> Result<Answer, Refusal> {
     let repository = call.readable("contents")?;
     let releases = repository.newest_first(call.may_push(repository));
     let url = format!("{}/releases", call.by_id(repository));
@@ -18,7 +18,7 @@ pub(super) fn list(call: &Call<'_>) -> Result<Answer, Refusal> {
 }
 
 /// `GET …/tags`: those of the published releases.
-pub(super) fn tags(call: &Call<'_>) -> Result<Answer, Refusal> {
+pub(super) fn tags(call: &RouteCall<'_>) -> Result<Answer, Refusal> {
     let repository = call.readable("contents")?;
     let base = call.by_id(repository);
     let releases = repository.newest_first(false);
@@ -35,29 +35,30 @@ pub(super) fn tags(call: &Call<'_>) -> Result<Answer, Refusal> {
 }
 
 /// `GET …/releases/latest`
-pub(super) fn latest(call: &Call<'_>) -> Result<Answer, Refusal> {
+pub(super) fn latest(call: &RouteCall<'_>) -> Result<Answer, Refusal> {
     let repository = call.readable("contents")?;
     show(call, repository, repository.latest())
 }
 
 /// `GET …/releases/tags/{tag}`: published releases only, whoever asks.
-pub(super) fn by_tag(call: &Call<'_>) -> Result<Answer, Refusal> {
+pub(super) fn by_tag(call: &RouteCall<'_>) -> Result<Answer, Refusal> {
     let repository = call.readable("contents")?;
     let tag = call.matched.text("tag").unwrap_or_default();
-    show(call, repository, repository.releases.iter().find(|it| !it.draft && it.tag == tag))
+    let release = repository.releases.iter().find(|release| !release.draft && release.tag == tag);
+    show(call, repository, release)
 }
 
 /// `GET …/releases/{release_id}`
-pub(super) fn by_id(call: &Call<'_>) -> Result<Answer, Refusal> {
+pub(super) fn by_id(call: &RouteCall<'_>) -> Result<Answer, Refusal> {
     let repository = call.readable("contents")?;
     let id = call.matched.number("release_id").ok_or(Refusal::NotFound)?;
     let drafts = call.may_push(repository);
-    let seen = |release: &&Release| release.id == id && (drafts || !release.draft);
-    show(call, repository, repository.releases.iter().find(seen))
+    let is_visible = |release: &&Release| release.id == id && (drafts || !release.draft);
+    show(call, repository, repository.releases.iter().find(is_visible))
 }
 
 fn show(
-    call: &Call<'_>,
+    call: &RouteCall<'_>,
     repository: &Repository,
     release: Option<&Release>,
 ) -> Result<Answer, Refusal> {

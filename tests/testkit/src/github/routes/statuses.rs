@@ -3,8 +3,8 @@
 use serde::Deserialize;
 
 use super::{
-    Answer, Call, Refusal, created,
-    deployments::{limit, of_path, parse},
+    Answer, Refusal, RouteCall, created,
+    deployments::{check_description, of_path, parse},
 };
 use crate::github::{
     deployment::{DeploymentState, DeploymentStatus},
@@ -34,37 +34,42 @@ fn yes() -> bool {
 }
 
 /// `POST …/deployments/{deployment_id}/statuses`
-pub(super) fn create(call: &mut Call<'_>) -> Result<Answer, Refusal> {
+pub(super) fn create(call: &mut RouteCall<'_>) -> Result<Answer, Refusal> {
     let repository = call.writable("deployments")?;
-    let (repository, deployment) = (repository.id, of_path(call, repository)?.id);
+    let deployment = of_path(call, repository)?.id;
+    let repository = repository.id;
+
     let new: NewStatus = parse(call, "state")?;
     let state = DeploymentState::ALL.into_iter().find(|state| state.name() == new.state);
     let state = state.ok_or_else(|| {
         let names: Vec<_> = DeploymentState::ALL.iter().map(|state| state.name()).collect();
-        let (given, names) = (&new.state, names.join("\", \""));
+        let given = &new.state;
+        let names = names.join("\", \"");
         let message = format!("Invalid request.\n\n{given} is not a member of [\"{names}\"].");
         Refusal::Invalid { message, errors: None }
     })?;
-    limit("DeploymentStatus", &new.description)?;
+    check_description("DeploymentStatus", &new.description)?;
+
     let creator = call.actor();
-    let added = call.state.add_status(repository, deployment, new.auto_inactive, |id, now, of| {
-        DeploymentStatus {
-            id,
-            state,
-            creator,
-            description: new.description,
-            environment: new.environment.unwrap_or_else(|| of.environment.clone()),
-            environment_url: new.environment_url,
-            log_url: if new.log_url.is_empty() { new.target_url } else { new.log_url },
-            created_at: now,
-        }
-    });
+    let added =
+        call.state.add_status(repository, deployment, new.auto_inactive, |id, now, parent| {
+            DeploymentStatus {
+                id,
+                state,
+                creator,
+                description: new.description,
+                environment: new.environment.unwrap_or_else(|| parent.environment.clone()),
+                environment_url: new.environment_url,
+                log_url: if new.log_url.is_empty() { new.target_url } else { new.log_url },
+                created_at: now,
+            }
+        });
     let added = added.ok_or(Refusal::NotFound)?;
     Ok(created(&object(call, added)?))
 }
 
 /// `GET …/deployments/{deployment_id}/statuses`, newest first.
-pub(super) fn list(call: &Call<'_>) -> Result<Answer, Refusal> {
+pub(super) fn list(call: &RouteCall<'_>) -> Result<Answer, Refusal> {
     let repository = call.readable("deployments")?;
     let deployment = of_path(call, repository)?;
     let statuses: Vec<_> = deployment.statuses.iter().rev().collect();
@@ -75,14 +80,15 @@ pub(super) fn list(call: &Call<'_>) -> Result<Answer, Refusal> {
 }
 
 /// `GET …/deployments/{deployment_id}/statuses/{status_id}`
-pub(super) fn show(call: &Call<'_>) -> Result<Answer, Refusal> {
+pub(super) fn show(call: &RouteCall<'_>) -> Result<Answer, Refusal> {
     let id = call.matched.number("status_id").ok_or(Refusal::NotFound)?;
     Ok(Answer::ok(&object(call, id)?))
 }
 
-fn object(call: &Call<'_>, status: u64) -> Result<serde_json::Value, Refusal> {
+fn object(call: &RouteCall<'_>, id: u64) -> Result<serde_json::Value, Refusal> {
     let repository = call.readable("deployments")?;
     let deployment = of_path(call, repository)?;
-    let found = deployment.statuses.iter().find(|it| it.id == status).ok_or(Refusal::NotFound)?;
-    Ok(objects::deployment_status(call.state, repository, deployment, found, call.urls))
+    let status =
+        deployment.statuses.iter().find(|status| status.id == id).ok_or(Refusal::NotFound)?;
+    Ok(objects::deployment_status(call.state, repository, deployment, status, call.urls))
 }

@@ -108,7 +108,7 @@ impl RouteInfo {
         self.path.starts_with(REPOSITORY)
     }
 
-    /// Every status it can answer unless a script does.
+    /// Every status that the route can answer with. A script may answer with any other.
     pub fn statuses(&self) -> Vec<u16> {
         let mut statuses = self.own.to_vec();
         // A wrong API version, a bad credential, no User-Agent, an unknown App.
@@ -133,6 +133,7 @@ impl RouteInfo {
         if !self.is_of_repository() {
             return fits(self.path, path).map(|parameters| (parameters, String::new()));
         }
+
         let below = self.path.strip_prefix(REPOSITORY).unwrap_or_default();
         let (mut parameters, rest) = [REPOSITORY, BY_ID].into_iter().find_map(|prefix| {
             let segments = prefix.split('/').count();
