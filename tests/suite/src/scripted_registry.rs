@@ -75,8 +75,8 @@ impl ScriptedRegistry {
     /// The number of requests for a tag.
     pub fn count(&self, method: &str, tag: &str) -> usize {
         let end = format!("/manifests/{tag}");
-        let is_it = |asked: &&Seen| asked.method == method && asked.path.ends_with(&end);
-        self.asked().iter().filter(is_it).count()
+        let is_for_tag = |asked: &&Seen| asked.method == method && asked.path.ends_with(&end);
+        self.asked().iter().filter(is_for_tag).count()
     }
 }
 
@@ -96,6 +96,7 @@ fn answer(reply: Reply) -> http::Result<Response<String>> {
             ("200 OK", headers, body)
         }
     };
+
     let headers = headers.iter().filter_map(|header| header.split_once(": "));
     let response = Response::builder().status(&status[..3]);
     headers.fold(response, |response, (name, value)| response.header(name, value)).body(body)

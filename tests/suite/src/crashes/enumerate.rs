@@ -7,8 +7,8 @@ use belay_engine::settings::Settings;
 use tokio::{sync::Semaphore, task::JoinSet};
 
 use super::{
-    cuts::{Cut, Writes},
-    ends::Ends,
+    crash_points::{CrashPoint, Writes},
+    final_objects::FinalObjects,
     report::{Breach, Report},
     scenarios::Scenario,
     scene::{Disturbance, Scene},
@@ -33,10 +33,10 @@ pub struct Enumeration {
     pub wanted: &'static [Breach],
 }
 
-struct Outcome {
-    was_cut: bool,
+struct RunResult {
+    has_crashed: bool,
     findings: Vec<(Breach, String)>,
-    ends: Ends,
+    objects: FinalObjects,
     writes: Writes,
 }
 
@@ -54,59 +54,76 @@ impl Enumeration {
         let reference = Arc::new(self.play(None, None).await?);
         report.add("no crash", &reference.findings);
         report.check()?;
-        report.points = reference.writes.cuts.len();
+
+        report.points = reference.writes.crash_points.len();
         ensure!(report.points >= MIN_WRITES, "only {} writes", report.points);
+
         let mut runs = JoinSet::new();
-        for cut in reference.writes.cuts.clone() {
-            let (this, reference) = (self.clone(), reference.clone());
-            runs.spawn(async move { (this.play(Some(&cut), Some(&reference)).await, cut) });
+        for point in reference.writes.crash_points.clone() {
+            let enumeration = self.clone();
+            let reference = reference.clone();
+            runs.spawn(
+                async move { (enumeration.play(Some(&point), Some(&reference)).await, point) },
+            );
         }
         while let Some(ended) = runs.join_next().await {
-            let (outcome, cut) = ended?;
-            let Outcome { was_cut, findings, .. } =
-                outcome.with_context(|| format!("play {cut}"))?;
-            report.reached += usize::from(was_cut);
-            report.add(&cut.to_string(), &findings);
-            if was_cut && findings.iter().any(|(what, _)| self.wanted.contains(what)) {
+            let (outcome, point) = ended?;
+            let RunResult { has_crashed, findings, .. } =
+                outcome.with_context(|| format!("play {point}"))?;
+            report.reached += usize::from(has_crashed);
+            report.add(&point.to_string(), &findings);
+            if has_crashed && findings.iter().any(|(what, _)| self.wanted.contains(what)) {
                 break;
             }
         }
+
         report.took = begin.elapsed();
         Ok(report)
     }
 
-    async fn play(&self, cut: Option<&Cut>, expected: Option<&Outcome>) -> Result<Outcome> {
-        let _room = RUN_SLOTS.acquire().await?;
-        let settings = if cut.is_some() { &self.cut_settings } else { &self.settings };
+    async fn play(
+        &self,
+        point: Option<&CrashPoint>,
+        expected: Option<&RunResult>,
+    ) -> Result<RunResult> {
+        let _slot = RUN_SLOTS.acquire().await?;
+        let settings = if point.is_some() { &self.cut_settings } else { &self.settings };
         let scene =
-            Scene::open(self.scenario, settings, cut.cloned().map(Disturbance::Crash)).await?;
+            Scene::open(self.scenario, settings, point.cloned().map(Disturbance::Crash)).await?;
+
         let mut findings = Vec::new();
         let play = async {
             (self.scenario.play)(&scene).await.map_err(|error| (Breach::End, error))?;
-            let same = || async {
+            let matches_reference = || async {
                 let Some(expected) = expected else { return Ok(()) };
-                let (ends, _) = Ends::of(&scene).await?;
-                let differences = ends.differences(&expected.ends);
+                let (objects, _) = FinalObjects::of(&scene).await?;
+                let differences = objects.differences(&expected.objects);
                 ensure!(differences.is_empty(), "{differences}");
                 Ok(())
             };
-            scene.rest_on(SETTLE_TIMEOUT, same).await.map_err(|error| (Breach::Objects, error))
+            scene
+                .rest_on(SETTLE_TIMEOUT, matches_reference)
+                .await
+                .map_err(|error| (Breach::Objects, error))
         };
         if let Err((breach, error)) = scene.run(play, |error| (Breach::End, error)).await {
             findings.push((breach, format!("{error:#}")));
         }
-        let (ends, broken) = scene.close().await?;
+
+        let (objects, broken) = scene.close().await?;
         findings.extend(broken.into_iter().map(|text| (Breach::Rule, text)));
-        let (writes, was_cut) = (scene.writes(), scene.was_cut());
+        let writes = scene.writes();
+        let has_crashed = scene.was_disturbed();
         let excess = expected.into_iter().flat_map(|expected| writes.excess(&expected.writes));
         findings.extend(excess.map(|text| (Breach::Writes, text)));
-        if findings.is_empty() && !was_cut && cut.is_some_and(|cut| cut.is_certain) {
+        if findings.is_empty() && !has_crashed && point.is_some_and(|point| point.is_certain) {
             findings.push((Breach::Writes, "this write never came".to_owned()));
         }
+
         let trace = scene.plan.trace().to_string();
         for (_, text) in &mut findings {
             *text = format!("{text}\n{trace}");
         }
-        Ok(Outcome { was_cut, findings, ends, writes })
+        Ok(RunResult { has_crashed, findings, objects, writes })
     }
 }

@@ -39,19 +39,20 @@ pub async fn fault_matrix(
     settings: &Settings,
     sample: Option<usize>,
 ) -> Result<Report> {
-    let (begun, mut report) =
-        (Instant::now(), Report { scenario: scenario.name, ..Report::default() });
-    let (calls, findings) =
-        play(scenario, settings, Rule { calls: Calls::any(), nth: Nth::Every, fault: Fault::Pass })
-            .await?;
+    let started = Instant::now();
+    let mut report = Report { scenario: scenario.name, ..Report::default() };
+    let no_fault = Rule { calls: Calls::any(), nth: Nth::Every, fault: Fault::Pass };
+    let (calls, findings) = play(scenario, settings, no_fault).await?;
     report.add("no fault", &findings);
     report.check()?;
+
     let mut cases = cases(&calls);
     let mut random = SplitMix64::new(SEED);
     while sample.is_some_and(|size| cases.len() > size) {
         cases.remove(random.below(cases.len()));
     }
     report.points = cases.len();
+
     let mut runs = stream::iter(cases)
         .map(|rule| async move { (rule.to_string(), play(scenario, settings, rule).await) })
         .buffer_unordered(CONCURRENCY);
@@ -60,7 +61,8 @@ pub async fn fault_matrix(
         report.reached += usize::from(faults(&calls) > 0);
         report.add(&case, &findings);
     }
-    report.took = begun.elapsed();
+
+    report.took = started.elapsed();
     ensure!(2 * report.reached > report.points, "most faults met no call: {report}");
     Ok(report)
 }
@@ -72,32 +74,34 @@ fn cases(calls: &[Call]) -> Vec<Rule> {
     for call in calls {
         let kind = Calls::any().verb(call.id.verb.clone());
         let kind = match &call.id.target {
-            Target::Resource(one) => kind.resource(
-                &one.subresource
-                    .iter()
-                    .fold(one.resource.clone(), |name, sub| format!("{name}/{sub}")),
-            ),
+            Target::Resource(target) => match &target.subresource {
+                Some(sub) => kind.resource(&format!("{}/{sub}", target.resource)),
+                None => kind.resource(&target.resource),
+            },
             Target::Path { path, .. } => kind.path(path.split("sha256:").next().unwrap_or(path)),
         };
-        let counts = call.id.is_write()
+        let is_own_case = call.id.is_write()
             && call.is_taken()
-            && call.id.resource().is_some_and(|one| !matches!(&*one.resource, "events" | "leases"));
+            && call
+                .id
+                .resource()
+                .is_some_and(|target| !matches!(&*target.resource, "events" | "leases"));
         kinds
             .entry(kind.to_string())
-            .and_modify(|(_, count)| *count += u32::from(counts))
+            .and_modify(|(_, count)| *count += u32::from(is_own_case))
             .or_insert((kind, 1));
     }
-    let points =
-        kinds.values().flat_map(|(calls, count)| (1..=*count).map(move |nth| (calls, nth)));
-    points
-        .flat_map(|(calls, nth)| {
-            Fault::matrix().into_iter().map(move |(fault, times)| Rule {
-                calls: calls.clone(),
-                nth: if times == Nth::Every { Nth::From(nth) } else { Nth::Only(nth) },
-                fault,
-            })
-        })
-        .collect()
+
+    let mut rules = Vec::new();
+    for (calls, count) in kinds.values() {
+        for nth in 1..=*count {
+            for (fault, times) in Fault::matrix() {
+                let nth = if times == Nth::Every { Nth::From(nth) } else { Nth::Only(nth) };
+                rules.push(Rule { calls: calls.clone(), nth, fault });
+            }
+        }
+    }
+    rules
 }
 
 fn faults(calls: &[Call]) -> usize {
@@ -113,6 +117,7 @@ async fn play(
     let may_give_up = rule.calls.to_string().ends_with(" deployments")
         && (matches!(rule.nth, Nth::From(_))
             || matches!(&rule.fault, Fault::Answer(answer) if answer.status == 403));
+
     let scene = Scene::open(scenario, settings, Some(Disturbance::Fault(rule))).await?;
     let play = async {
         tokio::select! {
@@ -123,8 +128,10 @@ async fn play(
         if is_reference || faults(&scene.calls()) == 0 { scene.pause().await } else { Ok(()) }
     };
     let end = scene.run(play, |error| error).await;
+
     let mut findings = Vec::from_iter(end.err().map(|error| (Breach::End, format!("{error:#}"))));
-    let (calls, (_, broken)) = (scene.calls(), scene.close().await?);
+    let calls = scene.calls();
+    let (_, broken) = scene.close().await?;
     findings.extend(broken.into_iter().map(|text| (Breach::Rule, text)));
     if faults(&calls) > MAX_ATTEMPTS {
         findings.push((Breach::Writes, format!("the call was tried {} times", faults(&calls))));
@@ -132,12 +139,13 @@ async fn play(
     Ok((calls, findings))
 }
 
-/// Never returns.
+/// Removes the fault once it has lasted for [`OUTAGE`]. It never returns.
 async fn end_outage(scene: &Scene) {
     let mut began = None;
     let over = wait::until("the outage to end", 10 * wait::SOON, || {
-        let is_over = scene.was_cut() && began.get_or_insert_with(Instant::now).elapsed() >= OUTAGE;
-        std::future::ready(is_over.then_some(()).ok_or("it lasts"))
+        let is_over =
+            scene.was_disturbed() && began.get_or_insert_with(Instant::now).elapsed() >= OUTAGE;
+        std::future::ready(if is_over { Ok(()) } else { Err("it lasts") })
     });
     if over.await.is_ok() {
         scene.plan.clear();
@@ -145,23 +153,25 @@ async fn end_outage(scene: &Scene) {
     pending::<()>().await;
 }
 
+/// Waits until a failed Rollback or the stalled target names the fault in its status.
 async fn gave_up(scene: &Scene) -> Result<()> {
     scene
         .until("the operator to say that it cannot patch", |objects| {
-            let target = objects.one(Kind::Target, "web");
-            let failed = objects
+            let mut ended: Vec<_> = objects
                 .all(Kind::Rollback)
-                .map(|(_, one)| one)
-                .filter(|one| condition(one, "Succeeded").starts_with("False/"));
-            let mut ended =
-                failed.chain(condition(target, "Stalled").starts_with("True/").then_some(target));
-            ended
-                .any(|one| {
-                    one["status"].to_string().contains("injected")
-                        || one["status"].to_string().contains("did not get through")
-                })
-                .then_some(())
-                .ok_or_else(String::new)
+                .map(|(_, rollback)| rollback)
+                .filter(|rollback| condition(rollback, "Succeeded").starts_with("False/"))
+                .collect();
+            let target = objects.get(Kind::Target, "web");
+            if condition(target, "Stalled").starts_with("True/") {
+                ended.push(target);
+            }
+
+            let names_fault = ended.iter().any(|object| {
+                let status = object["status"].to_string();
+                status.contains("injected") || status.contains("did not get through")
+            });
+            if names_fault { Ok(()) } else { Err(String::new()) }
         })
         .await
 }

@@ -1,11 +1,11 @@
 //! Crash tests: the operator crashes after each of its writes, and the resulting objects are
 //! compared with those of an undisturbed run. The fault matrix plays the same scenarios.
 
-mod cuts;
-mod ends;
+mod crash_points;
 mod enumerate;
 mod faults;
-mod plain;
+mod final_objects;
+mod normalize;
 mod report;
 mod rules;
 mod scenarios;

@@ -63,11 +63,12 @@ impl fmt::Display for Report {
             took.as_secs(),
             findings.len()
         )?;
-        for (at, Finding { cut, what, text }) in findings.iter().enumerate() {
+
+        for (index, Finding { cut, what, text }) in findings.iter().enumerate() {
             // `cargo xtask test` never retries a test that says "broken rule".
             let class = if *what == Breach::End { "unfinished" } else { "broken rule" };
             write!(f, "\n{class} ({what:?}) after {cut}")?;
-            if at < SHOWN {
+            if index < SHOWN {
                 write!(f, "\n{text}")?;
             }
         }

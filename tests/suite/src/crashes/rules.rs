@@ -13,7 +13,7 @@ const PAUSE_OWNER: &str = "belay.dev/pause-owner";
 
 /// The inputs of the rules besides the objects.
 #[derive(Debug, Default)]
-pub(super) struct Terms {
+pub(super) struct RuleInputs {
     /// Images written by anyone but the operator.
     pub(super) foreign: BTreeSet<String>,
     /// How admission mutates an image.
@@ -21,34 +21,35 @@ pub(super) struct Terms {
 }
 
 /// Every breach of a rule in the history of a namespace.
-pub(super) fn breaches(history: &[Seen], terms: &Terms) -> Vec<String> {
-    let mut world = World::new(terms);
+pub(super) fn breaches(history: &[Seen], inputs: &RuleInputs) -> Vec<String> {
+    let mut checker = Checker::new(inputs);
     for seen in history {
-        world.see(seen);
+        checker.see(seen);
     }
-    world.breaches
+    checker.breaches
 }
 
-struct World<'t> {
-    terms: &'t Terms,
+/// Follows the objects through a history, and collects the breaches.
+struct Checker<'t> {
+    inputs: &'t RuleInputs,
     releases: BTreeMap<String, Value>,
     rollbacks: BTreeMap<String, Value>,
     deployment: Option<Value>,
     scaled: Option<Value>,
-    /// Automatic Rollbacks by the activation that they leave.
-    answered: BTreeMap<(String, u64), String>,
+    /// The name of the automatic Rollback for each Release and activation that was rolled back.
+    automatic_rollbacks: BTreeMap<(String, u64), String>,
     breaches: Vec<String>,
 }
 
-impl<'t> World<'t> {
-    fn new(terms: &'t Terms) -> Self {
+impl<'t> Checker<'t> {
+    fn new(inputs: &'t RuleInputs) -> Self {
         Self {
-            terms,
+            inputs,
             releases: BTreeMap::new(),
             rollbacks: BTreeMap::new(),
             deployment: None,
             scaled: None,
-            answered: BTreeMap::new(),
+            automatic_rollbacks: BTreeMap::new(),
             breaches: Vec::new(),
         }
     }
@@ -63,13 +64,7 @@ impl<'t> World<'t> {
             Kind::Deployment => self.see_deployment(seen),
             Kind::Release => {
                 keep(&mut self.releases, seen);
-                let active: Vec<_> =
-                    self.releases.iter().filter(|(_, one)| is_active(one)).collect();
-                if active.len() > 1 {
-                    let names: Vec<_> = active.iter().map(|(name, _)| name.as_str()).collect();
-                    let names = names.join(" and ");
-                    self.breach(seen, format!("{names} are active at once"));
-                }
+                self.see_release(seen);
             }
             Kind::Rollback => {
                 keep(&mut self.rollbacks, seen);
@@ -80,16 +75,30 @@ impl<'t> World<'t> {
         }
     }
 
+    /// At most one Release is active.
+    fn see_release(&mut self, seen: &Seen) {
+        let active = self.releases.iter().filter(|(_, release)| is_active(release));
+        let names: Vec<_> = active.map(|(name, _)| name.as_str()).collect();
+        if names.len() > 1 {
+            let names = names.join(" and ");
+            self.breach(seen, format!("{names} are active at once"));
+        }
+    }
+
+    /// An activation is rolled back automatically at most once.
     fn see_rollback(&mut self, seen: &Seen) {
-        let is_automatic = seen.object["spec"]["initiatedBy"]["type"] == "system";
-        let from = seen.object["status"]["fromReleaseRef"]["name"].as_str();
-        let Some(from) = from.filter(|_| is_automatic) else { return };
-        let activations = self.releases.get(from).map(|one| &one["status"]["activations"]);
+        if seen.object["spec"]["initiatedBy"]["type"] != "system" {
+            return;
+        }
+        let Some(from) = seen.object["status"]["fromReleaseRef"]["name"].as_str() else { return };
+
+        let activations = self.releases.get(from).map(|release| &release["status"]["activations"]);
         let ordinal = activations
             .and_then(|all| all.as_array()?.last()?["ordinal"].as_u64())
             .unwrap_or_default();
         let key = (from.to_owned(), ordinal);
-        let first = self.answered.entry(key).or_insert_with(|| seen.name.clone()).clone();
+        let first =
+            self.automatic_rollbacks.entry(key).or_insert_with(|| seen.name.clone()).clone();
         if first != seen.name {
             let what = format!("{first} and {} answer activation {ordinal} of {from}", seen.name);
             self.breach(seen, what);
@@ -114,22 +123,26 @@ impl<'t> World<'t> {
         if before.is_some_and(|before| before["spec"] != seen.object["spec"]) {
             self.breach(seen, "more of the ScaledObject changed than its pause");
         }
+
         if !seen.gone {
             self.scaled = Some(seen.object.clone());
         }
     }
 
+    /// The operator changes only the image, and only to that of a Release. It pauses KEDA first,
+    /// and goes to a lower version only for a Rollback.
     fn see_deployment(&mut self, seen: &Seen) {
         let before = self.deployment.take();
         if !seen.gone {
             self.deployment = Some(seen.object.clone());
         }
+
         let image = image(&seen.object).to_owned();
         let is_ours = is_ours(&seen.object);
         let is_named = if is_ours {
             self.is_of_a_release(&image)
         } else {
-            self.terms.foreign.contains(&image)
+            self.inputs.foreign.contains(&image)
         };
         if !is_named {
             let who = if is_ours { "Release" } else { "person" };
@@ -139,9 +152,11 @@ impl<'t> World<'t> {
         if let Some(name) = annotated.as_str().filter(|name| !self.releases.contains_key(*name)) {
             self.breach(seen, format!("the workload names the Release {name}, which is not there"));
         }
+
         let Some(before) = before else { return };
         let is_moved = self::image(&before) != image && is_ours;
-        if let Some(scaled) = self.scaled.as_ref().filter(|_| is_moved)
+        if is_moved
+            && let Some(scaled) = &self.scaled
             && !scaled["metadata"]["annotations"][PAUSE_OWNER].is_string()
         {
             self.breach(seen, format!("{image} was applied without a pause"));
@@ -149,21 +164,22 @@ impl<'t> World<'t> {
         if without_image(&before) != without_image(&seen.object) {
             self.breach(seen, "more of the workload changed than its image");
         }
-        let lower = match (version_of(self::image(&before)), version_of(&image)) {
+        let is_lower = match (version_of(self::image(&before)), version_of(&image)) {
             (Some(before), Some(after)) => after < before,
             _ => false,
         };
-        if lower && is_ours && self.rollbacks.is_empty() {
+        if is_lower && is_ours && self.rollbacks.is_empty() {
             self.breach(seen, format!("{image} is lower, and there is no Rollback"));
         }
     }
 
     fn is_of_a_release(&self, image: &str) -> bool {
-        let admitted = |asked: &str| self.terms.admission.is_some_and(|rule| rule(asked) == image);
-        let images = self.releases.values().filter_map(|one| one["status"]["images"].as_array());
-        images.flatten().any(|one| {
-            let asked = one["asked"].as_str().unwrap_or_default();
-            asked == image || one["stored"] == image || admitted(asked)
+        let admitted = |asked: &str| self.inputs.admission.is_some_and(|rule| rule(asked) == image);
+        let images =
+            self.releases.values().filter_map(|release| release["status"]["images"].as_array());
+        images.flatten().any(|entry| {
+            let asked = entry["asked"].as_str().unwrap_or_default();
+            asked == image || entry["stored"] == image || admitted(asked)
         })
     }
 }
@@ -177,16 +193,16 @@ fn keep(objects: &mut BTreeMap<String, Value>, seen: &Seen) {
 }
 
 fn is_active(release: &Value) -> bool {
-    let conditions = release["status"]["conditions"].as_array().into_iter().flatten();
-    conditions.into_iter().any(|one| one["type"] == "Active" && one["status"] == "True")
+    let mut conditions = release["status"]["conditions"].as_array().into_iter().flatten();
+    conditions.any(|condition| condition["type"] == "Active" && condition["status"] == "True")
 }
 
 /// Whether the operator owns the image.
 fn is_ours(deployment: &Value) -> bool {
     let entries = deployment["metadata"]["managedFields"].as_array().into_iter().flatten();
-    let mut ours =
-        entries.filter(|one| one["manager"] == IMAGE_FIELD_MANAGER && one["operation"] == "Apply");
-    ours.any(|one| one["fieldsV1"].to_string().contains("f:image"))
+    let mut ours = entries
+        .filter(|entry| entry["manager"] == IMAGE_FIELD_MANAGER && entry["operation"] == "Apply");
+    ours.any(|entry| entry["fieldsV1"].to_string().contains("f:image"))
 }
 
 fn image(deployment: &Value) -> &str {
@@ -202,7 +218,7 @@ fn without_image(deployment: &Value) -> Value {
 /// The numbers of a tag such as `1.1.0_no-pull`.
 fn version_of(image: &str) -> Option<Vec<u64>> {
     let (_, tag) = image.split('@').next()?.rsplit_once(':')?;
-    let numbers = tag.split(|one: char| !one.is_ascii_digit() && one != '.').next()?;
+    let numbers = tag.split(|letter: char| !letter.is_ascii_digit() && letter != '.').next()?;
     numbers.split('.').map(|number| number.parse().ok()).collect()
 }
 
@@ -250,12 +266,12 @@ mod tests {
         seen(version, Kind::Rollback, name, object)
     }
 
-    fn terms() -> Terms {
-        Terms { foreign: ["r/web:1.0.0".to_owned()].into(), admission: None }
+    fn inputs() -> RuleInputs {
+        RuleInputs { foreign: ["r/web:1.0.0".to_owned()].into(), admission: None }
     }
 
     #[test]
-    fn an_orderly_roll_and_way_back_breaches_nothing() {
+    fn an_orderly_update_and_rollback_breach_no_rule() {
         let history = [
             deployment(1, "1.0.0", None),
             release(2, "1.0.0", true),
@@ -266,7 +282,7 @@ mod tests {
             rollback(7, "back", "web-1.1.0"),
             deployment(8, "1.0.0", Some("web-1.0.0")),
         ];
-        assert_eq!(breaches(&history, &terms()), [""; 0]);
+        assert_eq!(breaches(&history, &inputs()), [""; 0]);
     }
 
     #[rstest::rstest]
@@ -279,7 +295,10 @@ mod tests {
         vec![release(1, "1.0.0", false), deployment(2, "1.0.0", Some("web-1.0.1"))],
         "which is not there"
     )]
-    #[case::two_active(vec![release(1, "1.0.0", true), release(2, "1.1.0", true)], "active at once")]
+    #[case::two_active(
+        vec![release(1, "1.0.0", true), release(2, "1.1.0", true)],
+        "active at once"
+    )]
     #[case::down(
         vec![
             release(1, "0.9.0", false),
@@ -289,19 +308,23 @@ mod tests {
         "there is no Rollback"
     )]
     #[case::twice(
-        vec![release(1, "1.1.0", true), rollback(2, "a", "web-1.1.0"), rollback(3, "b", "web-1.1.0")],
+        vec![
+            release(1, "1.1.0", true),
+            rollback(2, "a", "web-1.1.0"),
+            rollback(3, "b", "web-1.1.0"),
+        ],
         "answer activation 1"
     )]
     fn each_rule_can_be_breached(#[case] history: Vec<Seen>, #[case] expected: &str) {
-        let found = breaches(&history, &terms());
-        assert!(found.len() == 1 && found[0].contains(expected), "{found:?}");
+        let reported = breaches(&history, &inputs());
+        assert!(reported.len() == 1 && reported[0].contains(expected), "{reported:?}");
     }
 
     #[test]
     fn nothing_but_the_image_may_change() {
         let mut second = deployment(2, "1.0.0", None);
         second.object["spec"]["replicas"] = json!(0);
-        let found = breaches(&[deployment(1, "1.0.0", None), second], &terms());
-        assert!(found[0].contains("more of the workload"), "{found:?}");
+        let reported = breaches(&[deployment(1, "1.0.0", None), second], &inputs());
+        assert!(reported[0].contains("more of the workload"), "{reported:?}");
     }
 }

@@ -79,6 +79,7 @@ fn on_the_mirror(image: &str) -> String {
 async fn first_sight(scene: &Scene) -> Result<()> {
     scene.bed.release("v1.0.0").await?;
     scene.install(&scene.web("1.0.0")).await?;
+
     scene.begin();
     scene.start();
     healthy(scene, "v1.0.0").await
@@ -95,6 +96,7 @@ async fn settled(scene: &Scene) -> Result<()> {
 
 async fn roll(scene: &Scene) -> Result<()> {
     settled(scene).await?;
+
     scene.bed.push("v1.1.0").await?;
     scene.begin();
     scene.bed.publish("v1.1.0")?;
@@ -103,6 +105,7 @@ async fn roll(scene: &Scene) -> Result<()> {
 
 async fn stuck(scene: &Scene) -> Result<()> {
     settled(scene).await?;
+
     scene.bed.push("v1.1.0+no-pull").await?;
     scene.begin();
     scene.bed.publish("v1.1.0+no-pull")?;
@@ -114,6 +117,7 @@ async fn digests(scene: &Scene) -> Result<()> {
     let (_, good) = scene.bed.push_main("1.0.0").await?;
     let repo = format!("oci://{}", scene.image("main"));
     scene.install(&scene.web("main").annotation("belay.dev/repo", &repo)).await?;
+
     scene.begin();
     scene.start();
     healthy(scene, &good).await?;
@@ -135,21 +139,23 @@ async fn scaled(scene: &Scene) -> Result<()> {
 
 async fn keda_roll(scene: &Scene) -> Result<()> {
     scaled(scene).await?;
+
     scene.bed.push("v1.1.0").await?;
     scene.begin();
     scene.bed.publish("v1.1.0")?;
     healthy(scene, "v1.1.0").await?;
-    let_go(scene).await
+    pause_removed(scene).await
 }
 
 async fn keda_stuck(scene: &Scene) -> Result<()> {
     scaled(scene).await?;
+
     scene.bed.push("v1.1.0+no-pull").await?;
     scene.begin();
     scene.bed.publish("v1.1.0+no-pull")?;
     rolled_back(scene).await?;
     healthy(scene, "v1.0.0").await?;
-    let_go(scene).await
+    pause_removed(scene).await
 }
 
 async fn keda_undone(scene: &Scene) -> Result<()> {
@@ -158,18 +164,19 @@ async fn keda_undone(scene: &Scene) -> Result<()> {
     scene.bed.publish("v1.1.0+never-ready")?;
     rolling(scene, "v1.1.0+never-ready").await?;
     scene.pause().await?;
+
     scene.begin();
     ask_for_rollback(scene).await?;
     rolled_back(scene).await?;
     healthy(scene, "v1.0.0").await?;
-    let_go(scene).await
+    pause_removed(scene).await
 }
 
 /// Waits until the operator holds no pause.
-async fn let_go(scene: &Scene) -> Result<()> {
+async fn pause_removed(scene: &Scene) -> Result<()> {
     scene
         .until("the pause to be dropped", |objects| {
-            let annotations = &objects.one(Kind::ScaledObject, "web")["metadata"]["annotations"];
+            let annotations = &objects.get(Kind::ScaledObject, "web")["metadata"]["annotations"];
             let text = annotations.to_string();
             if text.contains("pause") { Err(text) } else { Ok(()) }
         })
@@ -196,7 +203,7 @@ async fn rolling(scene: &Scene, tag: &str) -> Result<()> {
     scene
         .until(&format!("{tag} to roll"), |objects| {
             let active = condition(release(objects, tag), "Active");
-            let progressing = condition(objects.one(Kind::Target, "web"), "Progressing");
+            let progressing = condition(objects.get(Kind::Target, "web"), "Progressing");
             if active == "True/Applied" && progressing == "True/Rolling" {
                 Ok(())
             } else {
@@ -211,6 +218,7 @@ async fn rollback(scene: &Scene) -> Result<()> {
     scene.bed.release("v1.1.0").await?;
     healthy(scene, "v1.1.0").await?;
     scene.pause().await?;
+
     scene.begin();
     ask_for_rollback(scene).await?;
     rolled_back(scene).await?;
@@ -219,31 +227,36 @@ async fn rollback(scene: &Scene) -> Result<()> {
 
 async fn late_image(scene: &Scene) -> Result<()> {
     settled(scene).await?;
+
     scene.begin();
     scene.bed.publish("v1.1.0")?;
     scene
         .until("v1.1.0 to wait for its image", |objects| {
-            let status = &objects.one(Kind::Target, "web")["status"];
+            let status = &objects.get(Kind::Target, "web")["status"];
             let mut candidates = status["candidates"].as_array().into_iter().flatten();
-            let waits =
-                candidates.any(|one| one["tag"] == "v1.1.0" && one["gate"] == "WaitingForImage");
+            let waits = candidates.any(|candidate| {
+                candidate["tag"] == "v1.1.0" && candidate["gate"] == "WaitingForImage"
+            });
             if waits { Ok(()) } else { Err(status.to_string()) }
         })
         .await?;
+
     scene.bed.push("v1.1.0").await?;
     healthy(scene, "v1.1.0").await
 }
 
 async fn changed(scene: &Scene) -> Result<()> {
     settled(scene).await?;
+
     scene.bed.push("v1.1.0+never-ready").await?;
     scene.begin();
     scene.bed.publish("v1.1.0+never-ready")?;
     rolling(scene, "v1.1.0+never-ready").await?;
+
     scene.set_image(&scene.image("0.9.0")).await?;
     scene
         .until("the target to be stalled", |objects| {
-            match condition(objects.one(Kind::Target, "web"), "Stalled").as_str() {
+            match condition(objects.get(Kind::Target, "web"), "Stalled").as_str() {
                 "True/ChangedByPerson" => Ok(()),
                 other => Err(format!("Stalled={other}")),
             }
@@ -259,6 +272,7 @@ async fn rewritten(scene: &Scene) -> Result<()> {
     scene.start();
     healthy(scene, "v1.0.0").await?;
     scene.pause().await?;
+
     scene.bed.push("v1.1.0").await?;
     scene.begin();
     scene.bed.publish("v1.1.0")?;
@@ -267,9 +281,8 @@ async fn rewritten(scene: &Scene) -> Result<()> {
 
 /// The Release of a tag; null if there is none.
 fn release<'o>(objects: &'o Objects, tag: &str) -> &'o Value {
-    let is_of_tag = |one: &Value| one["config"]["revisions"][0]["id"] == tag;
     let mut releases = objects.all(Kind::Release).map(|(_, release)| release);
-    releases.find(|one| is_of_tag(one)).unwrap_or(&Value::Null)
+    releases.find(|release| release["config"]["revisions"][0]["id"] == tag).unwrap_or(&Value::Null)
 }
 
 /// Waits until a release is active and healthy.
@@ -277,7 +290,8 @@ async fn healthy(scene: &Scene, tag: &str) -> Result<()> {
     scene
         .until(&format!("{tag} to be healthy"), |objects| {
             let release = release(objects, tag);
-            let (active, healthy) = (condition(release, "Active"), condition(release, "Healthy"));
+            let active = condition(release, "Active");
+            let healthy = condition(release, "Healthy");
             if active.starts_with("True/") && healthy.starts_with("True/") {
                 Ok(())
             } else {
@@ -291,10 +305,11 @@ async fn healthy(scene: &Scene, tag: &str) -> Result<()> {
 async fn rolled_back(scene: &Scene) -> Result<()> {
     scene
         .until("a Rollback to succeed", |objects| {
-            let all = objects.all(Kind::Rollback);
-            let all: Vec<_> = all.map(|(_, one)| condition(one, "Succeeded")).collect();
-            let is_done = all.iter().any(|one| one.starts_with("True/"));
-            if is_done { Ok(()) } else { Err(format!("{all:?}")) }
+            let rollbacks = objects.all(Kind::Rollback);
+            let results: Vec<_> =
+                rollbacks.map(|(_, rollback)| condition(rollback, "Succeeded")).collect();
+            let is_done = results.iter().any(|result| result.starts_with("True/"));
+            if is_done { Ok(()) } else { Err(format!("{results:?}")) }
         })
         .await
 }

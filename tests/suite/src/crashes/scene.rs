@@ -23,10 +23,10 @@ use tokio::sync::{OnceCell, watch};
 use tower::{Layer as _, ServiceExt as _};
 
 use super::{
-    cuts::{Cut, Writes},
-    ends::Ends,
-    plain::Names,
-    rules::{Terms, breaches},
+    crash_points::{CrashPoint, Writes},
+    final_objects::FinalObjects,
+    normalize::Names,
+    rules::{RuleInputs, breaches},
     scenarios::Scenario,
     timeline::{Objects, Timeline},
 };
@@ -60,7 +60,7 @@ const CONTAINER: &str = "app";
 const FAULT_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) enum Disturbance {
-    Crash(Cut),
+    Crash(CrashPoint),
     Fault(Rule),
 }
 
@@ -78,7 +78,7 @@ pub(super) struct Scene {
     _webhook: Option<Webhook>,
     disturbance: Option<Disturbance>,
     /// How many calls the set-up made.
-    begun: Mutex<usize>,
+    setup_calls: Mutex<usize>,
     /// Images written by anyone but the operator.
     foreign: Mutex<BTreeSet<String>>,
     started: watch::Sender<bool>,
@@ -94,6 +94,7 @@ impl Scene {
         let timeline = Timeline::shared().await?;
         let bed = Bed::in_world(World::with_keda().await?, scenario.name).await?;
         timeline.open(&bed.namespace);
+
         let plan = FaultPlan::new();
         plan.keep_bodies(MAX_BODY_BYTES);
         let upstream = bed.github.base_url().trim_start_matches("http://").trim_end_matches('/');
@@ -102,12 +103,14 @@ impl Scene {
         plan.alias(upstream, GITHUB);
         plan.alias(bed.world.registry.host(), REGISTRY);
         plan.alias(&bed.namespace, NAMESPACE);
+
         let names = Names(vec![
             (registry.host().to_owned(), REGISTRY),
             (github.host().to_owned(), GITHUB),
             (upstream.to_owned(), GITHUB),
             (bed.namespace.clone(), NAMESPACE),
         ]);
+
         let config = config(&bed.world.operator)?;
         let webhook = match scenario.admission {
             Some(rewrite) => {
@@ -127,7 +130,7 @@ impl Scene {
             admission: scenario.admission,
             _webhook: webhook,
             disturbance,
-            begun: Mutex::default(),
+            setup_calls: Mutex::default(),
             foreign: Mutex::default(),
             started: watch::Sender::new(false),
         })
@@ -168,6 +171,7 @@ impl Scene {
             Some(_) => Allow::new(false, Vec::new(), vec![self.registry.host().parse()?]),
             None => Allow::default(),
         };
+
         let has_faults = matches!(self.disturbance, Some(Disturbance::Fault(_)));
         let (lease, timeout) =
             if has_faults { (FAULT_TIMEOUT, FAULT_TIMEOUT) } else { (LEASE, wait::SOON) };
@@ -176,6 +180,7 @@ impl Scene {
         let service = service
             .map_future(move |answer| async move { tokio::time::timeout(timeout, answer).await? });
         let client = cluster::over(&self.config, &clock, service);
+
         Running::start(
             &self.bed,
             Wiring {
@@ -200,9 +205,9 @@ impl Scene {
 
     /// Ends the set-up. Later writes are crash points.
     pub(super) fn begin(&self) {
-        *lock(&self.begun) = self.plan.look(<[_]>::len);
+        *lock(&self.setup_calls) = self.plan.look(<[_]>::len);
         match &self.disturbance {
-            Some(Disturbance::Crash(cut)) => cut.arm(&self.plan),
+            Some(Disturbance::Crash(point)) => point.arm(&self.plan),
             Some(Disturbance::Fault(rule)) => {
                 self.plan.inject(rule.calls.clone(), rule.nth, rule.fault.clone());
             }
@@ -212,23 +217,19 @@ impl Scene {
 
     /// The calls since the set-up.
     pub(super) fn calls(&self) -> Vec<Call> {
-        let begun = *lock(&self.begun);
-        self.plan.look(|calls| calls[begun..].to_vec())
+        let setup_calls = *lock(&self.setup_calls);
+        self.plan.look(|calls| calls[setup_calls..].to_vec())
     }
 
     /// Ends the run. Returns its objects and the rules that it broke.
-    pub(super) async fn close(&self) -> Result<(Ends, Vec<String>)> {
-        let (ends, versions) = Ends::of(self).await?;
+    pub(super) async fn close(&self) -> Result<(FinalObjects, Vec<String>)> {
+        let (objects, versions) = FinalObjects::of(self).await?;
         let history = self.timeline.close(&self.bed.namespace, &versions).await?;
         // Its pods would take capacity from other runs.
         self.bed.deployments().delete("web", &kube::api::DeleteParams::background()).await?;
-        Ok((
-            ends,
-            breaches(
-                &history,
-                &Terms { foreign: lock(&self.foreign).clone(), admission: self.admission },
-            ),
-        ))
+
+        let inputs = RuleInputs { foreign: lock(&self.foreign).clone(), admission: self.admission };
+        Ok((objects, breaches(&history, &inputs)))
     }
 
     /// The writes since the set-up.
@@ -236,8 +237,8 @@ impl Scene {
         Writes::of(&self.calls())
     }
 
-    /// Whether the run reached its crash point.
-    pub(super) fn was_cut(&self) -> bool {
+    /// Whether the run reached its crash point or its fault.
+    pub(super) fn was_disturbed(&self) -> bool {
         self.plan.look(|calls| calls.iter().any(|call| call.fault.is_some()))
     }
 
@@ -259,8 +260,8 @@ impl Scene {
 
     /// Installs a workload as Helm does.
     pub(super) async fn install(&self, workload: &Workload) -> Result<()> {
-        let containers = workload.json().pointer("/spec/template/spec/containers/0/image");
-        self.allow(containers.and_then(serde_json::Value::as_str).unwrap_or_default());
+        let image = workload.json().pointer("/spec/template/spec/containers/0/image");
+        self.allow(image.and_then(serde_json::Value::as_str).unwrap_or_default());
         self.bed.create(workload, "helm").await.map(drop)
     }
 
@@ -280,7 +281,10 @@ impl Scene {
 
     /// Declares an image that someone other than the operator writes.
     fn allow(&self, image: &str) {
-        let image = self.admission.map_or_else(|| image.to_owned(), |rule| rule(image));
+        let image = match self.admission {
+            Some(rewrite) => rewrite(image),
+            None => image.to_owned(),
+        };
         lock(&self.foreign).insert(image);
     }
 
@@ -289,18 +293,18 @@ impl Scene {
         &self.names
     }
 
-    /// Waits until `look` accepts the objects. On timeout, the error includes what `look` last
+    /// Waits until `check` accepts the objects. On timeout, the error includes what `check` last
     /// reported.
     pub(super) async fn until(
         &self,
         what: &str,
-        mut look: impl FnMut(&Objects) -> Result<(), String>,
+        mut check: impl FnMut(&Objects) -> Result<(), String>,
     ) -> Result<()> {
         let namespace = &self.bed.namespace;
-        let found = wait::until(what, wait::SOON, || {
-            std::future::ready(self.timeline.look(namespace, &mut look))
+        let waiting = wait::until(what, wait::SOON, || {
+            std::future::ready(self.timeline.look(namespace, &mut check))
         });
-        match found.await {
+        match waiting.await {
             Ok(()) => Ok(()),
             Err(error) => bail!("{error}\n{}", describe(&self.bed).await),
         }
@@ -311,31 +315,32 @@ impl Scene {
         self.rest_for(PAUSE, Duration::ZERO, || std::future::ready(Ok(()))).await
     }
 
-    /// Waits until the current operator has read its source and stopped writing, and `look` holds.
-    /// Gives up if `look` still fails after a further `timeout` without a write.
-    pub(super) async fn rest_on<F>(&self, timeout: Duration, look: impl FnMut() -> F) -> Result<()>
+    /// Waits until the current operator has read its source and stopped writing, and `check` holds.
+    /// Gives up if `check` still fails after a further `timeout` without a write.
+    pub(super) async fn rest_on<F>(&self, timeout: Duration, check: impl FnMut() -> F) -> Result<()>
     where
         F: Future<Output = Result<()>>,
     {
-        self.rest_for(QUIET, timeout, look).await
+        self.rest_for(QUIET, timeout, check).await
     }
 
     async fn rest_for<F>(
         &self,
         span: Duration,
         timeout: Duration,
-        mut look: impl FnMut() -> F,
+        mut check: impl FnMut() -> F,
     ) -> Result<()>
     where
         F: Future<Output = Result<()>>,
     {
         let begin = Instant::now();
-        let mut watch = Quiet::default();
-        let mut looked = None::<(Instant, String)>;
+        let mut timer = QuietTimer::default();
+        let mut last_failure = None::<(Instant, String)>;
         loop {
             let quiet = wait::until("the operator to come to rest", wait::SOON, || {
-                let quiet = watch.look(&self.plan);
-                let is_early = looked.as_ref().is_some_and(|(at, _)| at.elapsed() < POLL_INTERVAL);
+                let quiet = timer.elapsed(&self.plan);
+                let is_early =
+                    last_failure.as_ref().is_some_and(|(at, _)| at.elapsed() < POLL_INTERVAL);
                 std::future::ready(match quiet {
                     Some(quiet) if quiet >= span && !is_early => Ok(quiet),
                     _ => Err("it is at work"),
@@ -343,14 +348,15 @@ impl Scene {
             });
             let quiet = match quiet.await {
                 Ok(quiet) => quiet,
-                Err(error) => bail!("{error}; {:?}", looked.map(|(_, why)| why)),
+                Err(error) => bail!("{error}; {:?}", last_failure.map(|(_, why)| why)),
             };
-            match look().await {
+
+            match check().await {
                 Ok(()) => return Ok(()),
                 Err(error) if quiet >= span + timeout || begin.elapsed() >= wait::SOON => {
                     return Err(error);
                 }
-                Err(error) => looked = Some((Instant::now(), format!("{error:#}"))),
+                Err(error) => last_failure = Some((Instant::now(), format!("{error:#}"))),
             }
         }
     }
@@ -358,15 +364,26 @@ impl Scene {
 
 /// Tracks the time since the last write.
 #[derive(Default)]
-struct Quiet {
-    /// The current process, the number of writes by all processes, and when both were first seen.
-    since: Option<(u64, usize, Instant)>,
+struct QuietTimer {
+    /// The progress that was last seen, and when it was first seen.
+    since: Option<(Progress, Instant)>,
 }
 
-impl Quiet {
-    fn look(&mut self, plan: &FaultPlan) -> Option<Duration> {
+/// How far a run has come.
+#[derive(PartialEq, Eq)]
+struct Progress {
+    /// The operator's current process.
+    process: u64,
+    /// The number of writes by all processes.
+    writes: usize,
+}
+
+impl QuietTimer {
+    /// How long the operator has not written. Returns `None` if it has crashed, is writing, or has
+    /// not read its source yet.
+    fn elapsed(&mut self, plan: &FaultPlan) -> Option<Duration> {
         let is_over = plan.has_crashed();
-        let now = plan.look(|calls| {
+        let progress = plan.look(|calls| {
             let process = calls.last().map_or(0, |call| call.process);
             let mut own = calls.iter().filter(|call| call.process == process);
             let has_read =
@@ -374,19 +391,20 @@ impl Quiet {
             let is_writing =
                 own.any(|call| call.id.is_write() && call.outcome == Outcome::InFlight);
             let writes = calls.iter().filter(|call| call.id.is_write()).count();
-            (has_read && !is_writing && !is_over).then_some((process, writes))
+            (has_read && !is_writing && !is_over).then_some(Progress { process, writes })
         });
-        match (now, self.since) {
-            (Some((process, writes)), Some((before, written, since)))
-                if process == before && writes == written =>
-            {
-                Some(since.elapsed())
-            }
-            (now, _) => {
-                self.since = now.map(|(process, writes)| (process, writes, Instant::now()));
-                now.map(|_| Duration::ZERO)
-            }
+        let Some(progress) = progress else {
+            self.since = None;
+            return None;
+        };
+
+        if let Some((before, since)) = &self.since
+            && *before == progress
+        {
+            return Some(since.elapsed());
         }
+        self.since = Some((progress, Instant::now()));
+        Some(Duration::ZERO)
     }
 }
 

@@ -70,12 +70,12 @@ pub(super) struct Objects(BTreeMap<(Kind, String), Value>);
 
 impl Objects {
     pub(super) fn all(&self, kind: Kind) -> impl Iterator<Item = (&str, &Value)> {
-        let of_kind = self.0.iter().filter(move |((one, _), _)| *one == kind);
+        let of_kind = self.0.iter().filter(move |((key_kind, _), _)| *key_kind == kind);
         of_kind.map(|((_, name), object)| (name.as_str(), object))
     }
 
     /// Returns null if the object does not exist.
-    pub(super) fn one(&self, kind: Kind, name: &str) -> &Value {
+    pub(super) fn get(&self, kind: Kind, name: &str) -> &Value {
         self.0.get(&(kind, name.to_owned())).unwrap_or(&Value::Null)
     }
 }
@@ -83,19 +83,19 @@ impl Objects {
 /// A condition of an object as `STATUS/REASON`; empty if there is none.
 pub(super) fn condition(object: &Value, kind: &str) -> String {
     let mut conditions = object["status"]["conditions"].as_array().into_iter().flatten();
-    let found = conditions.find(|one| one["type"] == kind);
-    found.map_or_else(String::new, |one| {
-        let part = |key: &str| one[key].as_str().unwrap_or_default().to_owned();
-        format!("{}/{}", part("status"), part("reason"))
-    })
+    let Some(condition) = conditions.find(|condition| condition["type"] == kind) else {
+        return String::new();
+    };
+    let part = |key: &str| condition[key].as_str().unwrap_or_default();
+    format!("{}/{}", part("status"), part("reason"))
 }
 
 /// The history of the objects in all open namespaces.
 #[derive(Default)]
-pub(super) struct Timeline(Mutex<State>);
+pub(super) struct Timeline(Mutex<TimelineState>);
 
 #[derive(Default)]
-struct State {
+struct TimelineState {
     open: HashMap<String, History>,
     /// Why the timeline stopped recording.
     broken: Option<String>,
@@ -128,7 +128,7 @@ impl Timeline {
         Ok(timeline)
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, TimelineState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -155,9 +155,9 @@ impl Timeline {
             let state = self.lock();
             let seen = state.open.get(namespace).map_or(&[][..], |history| &history.all);
             let behind = upto.iter().find(|(kind, name, version)| {
-                !seen
-                    .iter()
-                    .any(|one| one.kind == *kind && one.name == *name && one.version >= *version)
+                !seen.iter().any(|event| {
+                    event.kind == *kind && event.name == *name && event.version >= *version
+                })
             });
             match (&state.broken, behind) {
                 (None, None) => Ok(()),
@@ -165,8 +165,9 @@ impl Timeline {
             }
         })
         .await?;
+
         let mut seen = self.lock().open.remove(namespace).unwrap_or_default().all;
-        seen.sort_by_key(|one| one.version);
+        seen.sort_by_key(|event| event.version);
         Ok(seen)
     }
 
@@ -197,6 +198,7 @@ async fn watch_all(
         let see = |seen| timeline.see(seen);
         watches.spawn(states::follow(api, kind, WatchParams::default(), see).await?);
     }
+
     // The caller may have given up.
     let _ = begun.send(());
     Ok(watches.join_next().await.context("nothing is watched")??)

@@ -46,15 +46,15 @@ impl Desk {
         let mut line = String::new();
         BufReader::new(stream.try_clone()?).read_line(&mut line)?;
         let words: Vec<&str> = line.split_whitespace().collect();
-        let answer = match runtime.block_on(self.obey(&words)) {
-            Ok(said) => format!("0\n{said}\n"),
+        let answer = match runtime.block_on(self.run_gh(&words)) {
+            Ok(output) => format!("0\n{output}\n"),
             Err(error) => format!("1\nerror: {error:#}\n"),
         };
         stream.write_all(answer.as_bytes())?;
         Ok(())
     }
 
-    async fn obey(&self, words: &[&str]) -> Result<String> {
+    async fn run_gh(&self, words: &[&str]) -> Result<String> {
         let option = |name: &str| {
             let mut rest = words.iter().skip_while(|word| **word != name);
             rest.nth(1).copied()

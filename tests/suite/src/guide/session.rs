@@ -1,4 +1,5 @@
-//! The shell that runs a page: one for all of its commands, with the programs that it names on PATH.
+//! The shell that runs a page: one for all of its commands, with the programs that it names on
+//! PATH.
 
 use std::{
     fs,
@@ -35,18 +36,20 @@ impl Session {
     /// page.
     pub async fn run(&self, page: &Page) -> Result<()> {
         ensure!(!page.steps.is_empty(), "the page has no commands");
-        let (home, bin) = (self.folder.join("home"), self.folder.join("bin"));
+        let home = self.folder.join("home");
+        let bin = self.folder.join("bin");
         fs::create_dir_all(&home)?;
         fs::create_dir_all(&bin)?;
         for (name, program) in &self.programs {
             std::os::unix::fs::symlink(program, bin.join(name))
                 .with_context(|| format!("link {}", program.display()))?;
         }
-        // A copy: `kubectl config` writes to it.
+        // The session gets a copy, because `kubectl config` writes to it.
         let kubeconfig = home.join("kubeconfig");
         fs::copy(&self.kubeconfig, &kubeconfig).context("copy the kubeconfig")?;
         let script = self.folder.join("script");
         fs::write(&script, self.script(page)?)?;
+
         let run = tokio::process::Command::new("bash")
             .arg(&script)
             .current_dir(&self.work)
@@ -60,11 +63,12 @@ impl Session {
             .kill_on_drop(true)
             .output();
         let Ok(output) = tokio::time::timeout(DEADLINE, run).await else {
-            bail!("after {DEADLINE:?} it still ran {}", self.under_way(page));
+            bail!("after {DEADLINE:?} it still ran {}", self.running_command(page));
         };
+
         let output = output.context("run the page's commands")?;
-        let odd = String::from_utf8_lossy(&output.stderr);
-        ensure!(odd.is_empty(), "the shell says: {odd}");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        ensure!(stderr.is_empty(), "the shell says: {stderr}");
         self.check(page)
     }
 
@@ -73,17 +77,17 @@ impl Session {
         // A page's alias applies to all later commands, as in an interactive shell.
         let mut script = "shopt -s expand_aliases\n".to_owned();
         for (number, step) in page.steps.iter().enumerate() {
-            let at = self.folder.join(number.to_string()).display().to_string();
+            let path = self.folder.join(number.to_string()).display().to_string();
             let part = match step {
                 Step::File { name, text } => {
-                    fs::write(&at, text).context("write a file of the page")?;
-                    format!("cp '{at}' '{name}'\n")
+                    fs::write(&path, text).context("write a file of the page")?;
+                    format!("cp '{path}' '{name}'\n")
                 }
                 Step::Command { command, shown, .. } => {
-                    let goes_on = if shown::fails(shown) { "-ne" } else { "-eq" };
+                    let comparison = if shown::fails(shown) { "-ne" } else { "-eq" };
                     format!(
-                        "{{\n{command}\n}} >'{at}.out' 2>&1 </dev/null\n_code=$?\n\
-                         echo $_code >'{at}.code'\n[ $_code {goes_on} 0 ] || exit 0\n"
+                        "{{\n{command}\n}} >'{path}.out' 2>&1 </dev/null\n_code=$?\n\
+                         echo $_code >'{path}.code'\n[ $_code {comparison} 0 ] || exit 0\n"
                     )
                 }
             };
@@ -102,6 +106,7 @@ impl Session {
             let checked = shown::check(*line, command, shown, code.trim(), &output);
             wrong.extend(checked.err().map(|error| error.to_string()));
         }
+
         ensure!(wrong.is_empty(), "{}", wrong.join("\n"));
         let last = page.steps.iter().rposition(|step| matches!(step, Step::Command { .. }));
         let ran = last.is_none_or(|number| self.printed(number).is_some());
@@ -118,7 +123,7 @@ impl Session {
     }
 
     /// The command that is still running, with its output so far.
-    fn under_way(&self, page: &Page) -> String {
+    fn running_command(&self, page: &Page) -> String {
         for (number, step) in page.steps.iter().enumerate() {
             if let Step::Command { line, command, .. } = step
                 && self.printed(number).is_none()

@@ -128,15 +128,15 @@ impl Scaling {
     /// The desired replicas of a Deployment.
     pub async fn replicas(&self, deployment: &str) -> Result<i32> {
         let api: Api<Deployment> = Api::namespaced(self.client.clone(), &self.namespace);
-        let found = api.get(deployment).await?;
-        Ok(found.spec.and_then(|spec| spec.replicas).unwrap_or(1))
+        let object = api.get(deployment).await?;
+        Ok(object.spec.and_then(|spec| spec.replicas).unwrap_or(1))
     }
 
     /// Waits until a Deployment's desired replicas are `wanted`.
     pub async fn until_replicas(&self, deployment: &str, wanted: i32) -> Result<()> {
         self.until(&format!("{deployment} to have {wanted} replicas"), || async {
-            let found = self.replicas(deployment).await?;
-            ensure!(found == wanted, "{found}");
+            let replicas = self.replicas(deployment).await?;
+            ensure!(replicas == wanted, "{replicas}");
             Ok(())
         })
         .await
@@ -179,15 +179,15 @@ impl Scaling {
         if key == FULL { self.until_stopped(name).await } else { self.until_frozen(name).await }
     }
 
-    async fn until<F>(&self, what: &str, mut look: impl FnMut() -> F) -> Result<()>
+    async fn until<F>(&self, what: &str, mut check: impl FnMut() -> F) -> Result<()>
     where
         F: Future<Output = Result<()>>,
     {
-        let found = wait::until(what, wait::SOON, || {
-            let look = look();
-            async move { look.await.map_err(|error| format!("{error:#}")) }
+        let waiting = wait::until(what, wait::SOON, || {
+            let check = check();
+            async move { check.await.map_err(|error| format!("{error:#}")) }
         });
-        Ok(found.await?)
+        Ok(waiting.await?)
     }
 }
 
@@ -197,6 +197,7 @@ pub async fn settle(client: &Client, namespace: &str, object: &ScaledObject) -> 
         Api::namespaced_with(client.clone(), namespace, &Kind::ScaledObject.resource());
     let params = PatchParams::apply(AUTHOR).force();
     objects.patch(object.name(), &params, &Patch::Apply(object.json())).await?;
+
     let hpas: Api<HorizontalPodAutoscaler> = Api::namespaced(client.clone(), namespace);
     let name = hpa_name(object.name());
     wait::until(&format!("the HPA {name} to be seen"), wait::SOON, || async {
@@ -217,8 +218,8 @@ pub(super) fn hpa_name(scaled_object: &str) -> String {
 /// The status of a condition in an object's JSON; empty if it is not there.
 pub fn condition<'o>(object: &'o Value, kind: &str) -> &'o str {
     let conditions = object["status"]["conditions"].as_array().into_iter().flatten();
-    let mut of_kind = conditions.filter(|one| one["type"] == kind);
-    of_kind.next().and_then(|one| one["status"].as_str()).unwrap_or_default()
+    let mut of_kind = conditions.filter(|condition| condition["type"] == kind);
+    of_kind.next().and_then(|condition| condition["status"].as_str()).unwrap_or_default()
 }
 
 /// Which policy an HPA has for scale-in.

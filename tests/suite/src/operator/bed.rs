@@ -128,7 +128,8 @@ impl Bed {
         Ok(self.world.registry.push(&repository, &image_tag).await?)
     }
 
-    /// Moves the tag `main` to an image with this version label. Returns its digest, and Belay's name for it.
+    /// Moves the tag `main` to an image with this version label. Returns its digest, and Belay's
+    /// name for it.
     pub async fn push_main(&self, version: &str) -> Result<(String, String)> {
         let repository = format!("{}/web", self.namespace);
         let digest = self.world.registry.push_version(&repository, "main", version).await?;
@@ -219,22 +220,22 @@ impl Bed {
     pub async fn live(&self, name: &str) -> Result<String> {
         let deployment = self.deployments().get(name).await?;
         let pod = deployment.spec.and_then(|spec| spec.template.spec).context("no pod template")?;
-        let image = pod.containers.into_iter().find(|one| one.name == CONTAINER);
-        image.and_then(|one| one.image).context("no image")
+        let container = pod.containers.into_iter().find(|container| container.name == CONTAINER);
+        container.and_then(|container| container.image).context("no image")
     }
 
-    /// Waits until `look` returns a value. On timeout, the error shows the target's state.
-    pub async fn wait<T, F>(&self, what: &str, mut look: impl FnMut() -> F) -> Result<T>
+    /// Waits until `check` returns a value. On timeout, the error shows the target's state.
+    pub async fn wait<T, F>(&self, what: &str, mut check: impl FnMut() -> F) -> Result<T>
     where
         F: Future<Output = Result<T>>,
     {
-        let found = wait::until(what, wait::SOON, || {
-            let look = look();
-            async move { look.await.map_err(|error| format!("{error:#}")) }
+        let result = wait::until(what, wait::SOON, || {
+            let check = check();
+            async move { check.await.map_err(|error| format!("{error:#}")) }
         })
         .await;
-        match found {
-            Ok(found) => Ok(found),
+        match result {
+            Ok(value) => Ok(value),
             Err(error) => Err(anyhow::anyhow!("{error}\n{}", describe(self).await)),
         }
     }
@@ -253,16 +254,18 @@ impl Bed {
     pub async fn wait_for_healthy(&self, target: &str, tag: &str) -> Result<Release> {
         self.wait(&format!("{tag} of {target} to be healthy"), || async {
             let releases = self.releases().list(&kube::api::ListParams::default()).await?;
-            let found = releases.items.into_iter().find(|release| {
+            let release = releases.items.into_iter().find(|release| {
                 let config = release.config();
-                config.target_name == target && config.revisions.iter().any(|one| one.id == tag)
+                config.target_name == target
+                    && config.revisions.iter().any(|revision| revision.id == tag)
             });
-            let found = found.context("no such Release")?;
-            let status = found.status.clone().unwrap_or_default();
+            let release = release.context("no such Release")?;
+
+            let status = release.status.clone().unwrap_or_default();
             let healthy = belay_api::conditions::find(&status.conditions, "Healthy");
-            let is_healthy = healthy.is_some_and(|one| one.status == "True");
+            let is_healthy = healthy.is_some_and(|condition| condition.status == "True");
             anyhow::ensure!(is_healthy, "{:?}", status.conditions);
-            Ok(found)
+            Ok(release)
         })
         .await
     }
@@ -270,8 +273,7 @@ impl Bed {
     /// Waits until a condition of a ReleaseTarget has this reason and is True.
     pub async fn wait_for_condition(&self, target: &str, kind: &str, reason: &str) -> Result<()> {
         self.wait(&format!("{kind} of {target} to be {reason}"), || async {
-            let found = self.targets().get(target).await?;
-            let status = found.status.unwrap_or_default();
+            let status = self.targets().get(target).await?.status.unwrap_or_default();
             let condition = belay_api::conditions::find(&status.conditions, kind);
             let condition = condition.context("no such condition")?;
             let is_right = condition.reason == reason && condition.status == "True";

@@ -42,17 +42,19 @@ async fn install_as(cluster: &Cluster, namespace: &str, marks: &[&str]) -> Resul
     let tool = tool.args(["templates/admission.yaml", "--set", "admissionPolicy.install=true"]);
     let tool = tool.args(["--show-only", "templates/admission-jobs.yaml"]);
     let rendered = tool.input(values.to_string()).ok().await?;
+
     let apply = cluster.tool(Binary::Kubectl)?.args(["apply", "--server-side", "--filename", "-"]);
     let _ = apply.input(rendered).ok().await?;
+
     let user = format!("system:serviceaccount:{namespace}:{ACCOUNT}");
     let access = cluster.user(&user, &["system:masters"])?;
-    take_hold(cluster, &access).await?;
+    wait_until_enforced(cluster, &access).await?;
     Ok(access)
 }
 
 /// The API server loads policies through a watch. Waits until it denies the creation of both kinds,
 /// where they exist.
-async fn take_hold(cluster: &Cluster, access: &Access) -> Result<()> {
+async fn wait_until_enforced(cluster: &Cluster, access: &Access) -> Result<()> {
     let client = cluster.client(access)?;
     let workload = json!({
         "apiVersion": "apps/v1", "kind": "Deployment", "metadata": { "name": "canary" },
@@ -71,7 +73,8 @@ async fn take_hold(cluster: &Cluster, access: &Access) -> Result<()> {
             "triggers": [{ "type": "cpu", "metadata": { "value": "50" } }],
         },
     });
-    let dry = PostParams { dry_run: true, ..PostParams::default() };
+
+    let dry_run = PostParams { dry_run: true, ..PostParams::default() };
     for canary in [workload, scaled] {
         let canary: DynamicObject = serde_json::from_value(canary)?;
         let types = canary.types.clone().unwrap_or_default();
@@ -79,7 +82,7 @@ async fn take_hold(cluster: &Cluster, access: &Access) -> Result<()> {
         let api: Api<DynamicObject> = Api::namespaced_with(client.clone(), "default", &kind);
         let what = format!("the policy of {} to take hold", kind.plural);
         wait::until(&what, wait::SOON, || async {
-            match api.create(&dry, &canary).await {
+            match api.create(&dry_run, &canary).await {
                 Ok(_) => Err("the operator's account may create one".to_owned()),
                 Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
                 Err(error) if error.to_string().contains("ValidatingAdmissionPolicy") => Ok(()),

@@ -171,6 +171,7 @@ fn parts(bed: &Bed, wiring: Wiring) -> Result<Parts> {
         let config = belay_testkit::cluster::config(&bed.world.operator)?;
         cluster::client(&config, &clock)?
     };
+
     let base = github.unwrap_or_else(|| bed.github.base_url().to_owned());
     let token = Credential::TokenFile(bed.token.path().to_owned());
     let forge = ForgeClient::new(ForgeSettings {
@@ -182,9 +183,11 @@ fn parts(bed: &Bed, wiring: Wiring) -> Result<Parts> {
             belay_adapters::egress::builder(&[], None)?.build()?,
         )
     })?;
-    let own = format!("http://{}", bed.world.registry.host());
-    let hosts = std::iter::once(own).chain(registries).map(|host| host.parse());
+
+    let bed_registry = format!("http://{}", bed.world.registry.host());
+    let hosts = std::iter::once(bed_registry).chain(registries).map(|host| host.parse());
     let hosts = HostPolicy::new(hosts.collect::<Result<Vec<_>, _>>()?);
+
     Ok(Parts {
         client,
         clock,

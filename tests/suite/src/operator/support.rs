@@ -68,7 +68,7 @@ pub fn traced(bed: &Bed, plan: &FaultPlan) -> Result<kube::Client> {
 /// The recorded writes, except renewals of the operator's Lease.
 pub fn writes(plan: &FaultPlan) -> Trace {
     let is_lease =
-        |call: &fault::Call| call.id.resource().is_some_and(|it| it.resource == "leases");
+        |call: &fault::Call| call.id.resource().is_some_and(|target| target.resource == "leases");
     plan.trace().writes().filter(|call| !is_lease(call))
 }
 
@@ -85,11 +85,14 @@ pub async fn polls(bed: &Bed, count: usize) -> Result<()> {
 
 pub async fn release(bed: &Bed, target: &str, tag: &str) -> Result<Release> {
     let all = bed.releases().list(&ListParams::default()).await?;
-    let is_it = |release: &Release| {
+    let is_wanted = |release: &Release| {
         let config = release.config();
-        config.target_name == target && config.revisions.iter().any(|one| one.id == tag)
+        config.target_name == target && config.revisions.iter().any(|revision| revision.id == tag)
     };
-    all.items.into_iter().find(is_it).with_context(|| format!("{target} has no Release of {tag}"))
+    all.items
+        .into_iter()
+        .find(is_wanted)
+        .with_context(|| format!("{target} has no Release of {tag}"))
 }
 
 pub async fn release_name(bed: &Bed, target: &str, tag: &str) -> Result<String> {
@@ -106,9 +109,9 @@ pub async fn wait_for_release(
     bed.wait(&format!("{tag} of {target} to be {kind}={status}/{reason}"), || async {
         let release = release(bed, target, tag).await?;
         let conditions = release.status.clone().unwrap_or_default().conditions;
-        let found = condition(&conditions, kind).context("no such condition")?;
-        let is_right = found.status == status && found.reason == reason;
-        ensure!(is_right, "{}/{}", found.status, found.reason);
+        let actual = condition(&conditions, kind).context("no such condition")?;
+        let is_right = actual.status == status && actual.reason == reason;
+        ensure!(is_right, "{}/{}", actual.status, actual.reason);
         Ok(release)
     })
     .await
@@ -125,8 +128,8 @@ pub async fn wait_for_activation(
         let release = release(bed, target, tag).await?;
         let last = release.status.and_then(|status| status.activations.last().cloned());
         let last = last.context("it never was")?;
-        let is_it = last.ordinal == ordinal && last.end_time.is_none();
-        ensure!(is_it, "{last:?}");
+        let is_current = last.ordinal == ordinal && last.end_time.is_none();
+        ensure!(is_current, "{last:?}");
         Ok(last)
     })
     .await
@@ -136,16 +139,16 @@ pub async fn target(bed: &Bed, name: &str) -> Result<TargetStatus> {
     Ok(bed.targets().get(name).await?.status.unwrap_or_default())
 }
 
-/// Waits until `look` accepts the status of a ReleaseTarget.
+/// Waits until `check` accepts the status of a ReleaseTarget.
 pub async fn wait_for_target<T>(
     bed: &Bed,
     name: &str,
     what: &str,
-    look: impl Fn(&TargetStatus) -> Option<T>,
+    check: impl Fn(&TargetStatus) -> Option<T>,
 ) -> Result<T> {
     bed.wait(&format!("{name}: {what}"), || async {
         let status = target(bed, name).await?;
-        look(&status).with_context(|| format!("{status:?}"))
+        check(&status).with_context(|| format!("{status:?}"))
     })
     .await
 }
@@ -154,9 +157,9 @@ pub async fn wait_for_target<T>(
 pub async fn stalled(bed: &Bed, name: &str, reason: StalledReason) -> Result<String> {
     wait_for_target(bed, name, &format!("Stalled/{}", reason.as_str()), |status| {
         let stalled = find(&status.conditions, "Stalled")?;
-        let is_it =
+        let has_reason =
             stalled.reason == reason.as_str() && stalled.status == ConditionStatus::True.as_str();
-        is_it.then(|| stalled.message.clone())
+        has_reason.then(|| stalled.message.clone())
     })
     .await
 }
@@ -179,8 +182,8 @@ pub async fn gated(
     let gate = gate.into();
     let what = gate.map_or("free", |gate| gate.as_str());
     wait_for_target(bed, name, &format!("the candidate {tag} is {what}"), |status| {
-        let found = status.candidates.iter().find(|one| one.tag == tag)?;
-        (found.known_gate() == gate).then(|| found.clone())
+        let candidate = status.candidates.iter().find(|candidate| candidate.tag == tag)?;
+        (candidate.known_gate() == gate).then(|| candidate.clone())
     })
     .await
 }
@@ -209,16 +212,16 @@ pub async fn ask_for(
     Ok(bed.rollbacks().create(&PostParams::default(), &rollback).await?)
 }
 
-/// Waits until `look` accepts the status of a Rollback.
+/// Waits until `check` accepts the status of a Rollback.
 pub async fn wait_for_rollback<T>(
     bed: &Bed,
     name: &str,
     what: &str,
-    look: impl Fn(&RollbackStatus) -> Option<T>,
+    check: impl Fn(&RollbackStatus) -> Option<T>,
 ) -> Result<T> {
     bed.wait(&format!("the Rollback {name}: {what}"), || async {
         let status = bed.rollbacks().get(name).await?.status.unwrap_or_default();
-        look(&status).with_context(|| format!("{status:?}"))
+        check(&status).with_context(|| format!("{status:?}"))
     })
     .await
 }
@@ -229,7 +232,8 @@ pub async fn ended(bed: &Bed, name: &str, reason: &str) -> Result<RollbackStatus
         status.is_terminal().then(|| status.clone())
     })
     .await?;
-    let succeeded = condition(&end.conditions, "Succeeded").map(|one| one.reason.as_str());
+    let succeeded =
+        condition(&end.conditions, "Succeeded").map(|succeeded| succeeded.reason.as_str());
     ensure!(succeeded == Some(reason), "{name} ended as {succeeded:?}: {end:?}");
     Ok(end)
 }
@@ -249,8 +253,8 @@ pub async fn events(bed: &Bed, reason: &str) -> Result<Vec<String>> {
 pub async fn wait_for_event(bed: &Bed, reason: &str, words: &[&str]) -> Result<String> {
     bed.wait(&format!("an event {reason} with {words:?}"), || async {
         let all = events(bed, reason).await?;
-        let is_it = |text: &&String| words.iter().all(|word| text.contains(word));
-        all.iter().find(is_it).cloned().with_context(|| format!("{all:?}"))
+        let has_words = |text: &&String| words.iter().all(|word| text.contains(word));
+        all.iter().find(has_words).cloned().with_context(|| format!("{all:?}"))
     })
     .await
 }
@@ -281,8 +285,8 @@ pub async fn retag(bed: &Bed, from: &str, to: &str) -> Result<()> {
     let host = bed.world.registry.host();
     let url = |tag: &str| format!("http://{host}/v2/{}/web/manifests/{tag}", bed.namespace);
     let kind = "application/vnd.oci.image.manifest.v1+json";
-    let got = http.get(url(from)).header("accept", kind).send().await?.error_for_status()?;
-    let put = http.put(url(to)).header("content-type", kind).body(got.bytes().await?);
+    let manifest = http.get(url(from)).header("accept", kind).send().await?.error_for_status()?;
+    let put = http.put(url(to)).header("content-type", kind).body(manifest.bytes().await?);
     put.send().await?.error_for_status()?;
     Ok(())
 }

@@ -63,7 +63,7 @@ impl Log {
             Raw::Object { kind: Kind::Deployment, object, .. } => Some(object.clone()),
             _ => None,
         });
-        states.map(|one| serde_json::from_value(one).context("read the Deployment")).collect()
+        states.map(|state| serde_json::from_value(state).context("read the Deployment")).collect()
     }
 
     /// The Deployment as last seen.
@@ -110,7 +110,8 @@ impl Log {
 /// Watches the Deployment `web`, its ReplicaSets and its pods until the tasks are dropped. The
 /// namespace must be empty.
 pub async fn watch_namespace(client: &Client, namespace: &str) -> Result<(Arc<Log>, JoinSet<()>)> {
-    let (log, mut watches) = (Arc::new(Log::default()), JoinSet::new());
+    let log = Arc::new(Log::default());
+    let mut watches = JoinSet::new();
     for (kind, resource) in [
         (Kind::Deployment, ApiResource::erase::<Deployment>(&())),
         (Kind::ReplicaSet, ApiResource::erase::<ReplicaSet>(&())),
@@ -118,11 +119,13 @@ pub async fn watch_namespace(client: &Client, namespace: &str) -> Result<(Arc<Lo
     ] {
         let api = Api::namespaced_with(client.clone(), namespace, &resource);
         let params = WatchParams::default().labels(&format!("app={WEB}"));
-        let (seen, log) = (log.clone(), log.clone());
+        let recorder = log.clone();
         let see = move |State { version, kind, name, gone, object }| {
-            seen.note(version, Raw::Object { kind, name, gone, object });
+            recorder.note(version, Raw::Object { kind, name, gone, object });
         };
         let watch = states::follow(api, kind, params, see).await?;
+
+        let log = log.clone();
         watches.spawn(async move {
             let why = watch.await;
             log.lock().trouble.push(why);

@@ -22,13 +22,13 @@ pub fn reason_of(deployment: &Deployment, kind: &str) -> Option<String> {
 }
 
 pub fn has_image(pod: &Pod, image: &str) -> bool {
-    let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
-    containers.into_iter().any(|container| container.image.as_deref() == Some(image))
+    let mut containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+    containers.any(|container| container.image.as_deref() == Some(image))
 }
 
 pub fn is_ready(pod: &Pod) -> bool {
-    let conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    conditions.into_iter().any(|one| one.type_ == "Ready" && one.status == "True")
+    let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
 /// Whether a pod has not terminated and is not being deleted.
@@ -39,6 +39,7 @@ pub fn is_alive(pod: &Pod) -> bool {
 
 pub fn describe(pod: &Pod) -> String {
     let words = [(is_ready(pod), "ready"), (is_alive(pod), "alive")];
-    let words: Vec<_> = words.iter().filter(|(is, _)| *is).map(|(_, word)| *word).collect();
+    let words: Vec<_> =
+        words.iter().filter(|(applies, _)| *applies).map(|(_, word)| *word).collect();
     format!("{} {}", pod.name_any(), words.join(" "))
 }

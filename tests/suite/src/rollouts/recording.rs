@@ -97,7 +97,7 @@ impl Recording {
         let mut names = Vec::new();
         for entry in entries {
             let path = entry.context("read the recordings' folder")?.path();
-            if path.extension().is_some_and(|found| found == EXTENSION) {
+            if path.extension().is_some_and(|extension| extension == EXTENSION) {
                 names.extend(path.file_stem().map(|stem| stem.to_string_lossy().into_owned()));
             }
         }
@@ -138,6 +138,7 @@ impl Recording {
         let path = Self::file(folder, &self.head.scenario);
         let text = self.print()?;
         ensure!(Self::parse(&text)? == *self, "{} would not be read as it was", path.display());
+
         fs::create_dir_all(folder)
             .with_context(|| format!("make the folder {}", folder.display()))?;
         let mut file =
@@ -151,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_says_which_one_it_is() {
+    fn a_parse_error_names_its_line() {
         let head = r#"{"scenario":"a","about":"b","kubernetes":"v1"}"#;
         assert_eq!(Recording::parse(head).unwrap().moments, []);
         let error = Recording::parse(&format!("{head}\n{{}}\n")).unwrap_err();

@@ -82,14 +82,14 @@ impl Rollout {
         let Some(now) = self.samples.get(sample).map(|sample| sample.at) else { return false };
         // A state lasts until the next one, so the last one before the window counts as well.
         let mut until = now;
-        for one in self.samples[..=sample].iter().rev() {
+        for earlier in self.samples[..=sample].iter().rev() {
             if now.duration_since(until) > LAG {
                 return false;
             }
-            if holds(&one.truth) {
+            if holds(&earlier.truth) {
                 return true;
             }
-            until = one.at;
+            until = earlier.at;
         }
         false
     }
@@ -102,7 +102,7 @@ impl Rollout {
 
 /// The rollouts of a recording, in order.
 pub fn rollouts(recording: &Recording) -> Result<Vec<Rollout>> {
-    let mut picture = Picture::default();
+    let mut cluster = ClusterState::default();
     let mut rollouts: Vec<Rollout> = Vec::new();
     let mut needed = None;
     for moment in &recording.moments {
@@ -112,52 +112,63 @@ pub fn rollouts(recording: &Recording) -> Result<Vec<Rollout>> {
                     last.is_superseded = true;
                 }
                 needed = None;
-                let (applied, samples) = (applied.clone(), Vec::new());
-                rollouts.push(Rollout { applied, samples, is_superseded: false });
+                rollouts.push(Rollout {
+                    applied: applied.clone(),
+                    samples: Vec::new(),
+                    is_superseded: false,
+                });
                 continue;
             }
             What::Did(_) => {}
-            What::Deployment(change) => picture.deployments.see(change)?,
-            What::ReplicaSet(change) => picture.sets.see(change)?,
+            What::Deployment(change) => cluster.deployments.see(change)?,
+            What::ReplicaSet(change) => cluster.sets.see(change)?,
             What::Pod(change) => {
-                picture.pods.see(change)?;
-                picture.slim_pods.see(change)?;
+                cluster.pods.see(change)?;
+                cluster.slim_pods.see(change)?;
             }
         }
+
         let Some(rollout) = rollouts.last_mut() else { continue };
-        let Some(mut sample) = picture.sample(moment, &rollout.applied, &mut needed) else {
+        let Some(mut sample) = cluster.sample(moment, &rollout.applied, &mut needed) else {
             continue;
         };
-        // As the operator's watch does.
+        // The operator's watch also remembers how a pod's containers exited before.
         let earlier = rollout.samples.last().and_then(|last| last.facts.pods.as_deref());
         for pod in sample.facts.pods.iter_mut().flatten() {
-            if let Some(earlier) = earlier.into_iter().flatten().find(|one| one.name == pod.name) {
+            if let Some(earlier) =
+                earlier.into_iter().flatten().find(|known| known.name == pod.name)
+            {
                 pod.keep_exits(earlier);
             }
         }
         rollout.samples.push(sample);
     }
-    ensure!(rollouts.iter().all(|one| !one.samples.is_empty()), "a rollout without any event");
+
+    ensure!(
+        rollouts.iter().all(|rollout| !rollout.samples.is_empty()),
+        "a rollout without any event"
+    );
     Ok(rollouts)
 }
 
 /// The current objects of one kind.
 #[derive(Debug)]
-struct Objects<K>(BTreeMap<String, (Map<String, Value>, K)>);
+struct ObjectStore<K>(BTreeMap<String, (Map<String, Value>, K)>);
 
-impl<K> Default for Objects<K> {
+impl<K> Default for ObjectStore<K> {
     fn default() -> Self {
         Self(BTreeMap::new())
     }
 }
 
-impl<K: DeserializeOwned> Objects<K> {
+impl<K: DeserializeOwned> ObjectStore<K> {
     fn see(&mut self, change: &Change) -> Result<()> {
         let name = &change.name;
         let before = self.0.remove(name);
         if change.gone {
             return Ok(());
         }
+
         let mut sections = before.map(|(sections, _)| sections).unwrap_or_default();
         for (section, value) in &change.sections {
             sections.insert(section.clone(), value.clone());
@@ -176,16 +187,17 @@ impl<K: DeserializeOwned> Objects<K> {
     }
 }
 
+/// The objects after the moments that have been replayed so far.
 #[derive(Debug, Default)]
-struct Picture {
-    deployments: Objects<Deployment>,
-    sets: Objects<ReplicaSet>,
-    pods: Objects<Pod>,
+struct ClusterState {
+    deployments: ObjectStore<Deployment>,
+    sets: ObjectStore<ReplicaSet>,
+    pods: ObjectStore<Pod>,
     /// The same pods, as the operator parses them.
-    slim_pods: Objects<slim::Pod>,
+    slim_pods: ObjectStore<slim::Pod>,
 }
 
-impl Picture {
+impl ClusterState {
     /// Returns `None` until the Deployment exists.
     fn sample(
         &self,
@@ -201,6 +213,7 @@ impl Picture {
         };
         let current = self.sets.all().find(has_template).and_then(hash);
         let is_new = |pod: &Pod| current.is_some() && hash(pod) == current;
+
         let wanted = spec.replicas.unwrap_or(1);
         if wanted > 0 {
             needed.get_or_insert(wanted);
@@ -211,6 +224,7 @@ impl Picture {
             needed: needed.unwrap_or(wanted).min(wanted).max(1),
             ..Truth::default()
         };
+
         let min_ready = SignedDuration::from_secs(spec.min_ready_seconds.unwrap_or(0).into());
         for pod in self.pods.all().filter(|pod| is_alive(pod)) {
             if !is_new(pod) {
@@ -222,6 +236,7 @@ impl Picture {
                 .is_some_and(|since| min_ready.is_zero() || moment.at >= since + min_ready);
             truth.available += i32::from(is_available);
         }
+
         let pods = self.slim_pods.all().zip(self.pods.all());
         let facts = Facts {
             images_are_stored: image_of(deployment).as_ref() == Some(&applied.image),
@@ -242,7 +257,9 @@ impl Picture {
 /// When a pod became ready, by its own timestamp; `None` if it is not ready.
 fn ready_since(pod: &Pod) -> Option<Timestamp> {
     let conditions = pod.status.as_ref()?.conditions.as_ref()?;
-    let ready = conditions.iter().find(|one| one.type_ == "Ready" && one.status == "True")?;
+    let ready = conditions
+        .iter()
+        .find(|condition| condition.type_ == "Ready" && condition.status == "True")?;
     ready.last_transition_time.as_ref().map(|time| time.0)
 }
 

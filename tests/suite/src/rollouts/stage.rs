@@ -46,6 +46,7 @@ pub const ROLLER: &str = "belay-operator";
 const TIMEOUT: Duration = Duration::from_mins(2);
 /// A recording ends after this long without an event.
 const QUIET: Duration = Duration::from_millis(1500);
+
 /// Keywords in the tag decide how the image's pods behave.
 pub fn image(tag: &str) -> String {
     format!("registry.example/shop/web:{tag}")
@@ -119,8 +120,13 @@ impl<'c> Stage<'c> {
     pub async fn roll(&self, tag: &str) -> Result<()> {
         let body = json!({
             "apiVersion": "apps/v1", "kind": "Deployment",
-            "metadata": { "name": WEB, "annotations": { "belay.dev/release": format!("web-{tag}") } },
-            "spec": { "template": { "spec": { "containers": [{ "name": APP, "image": image(tag) }] } } },
+            "metadata": {
+                "name": WEB,
+                "annotations": { "belay.dev/release": format!("web-{tag}") },
+            },
+            "spec": { "template": { "spec": {
+                "containers": [{ "name": APP, "image": image(tag) }],
+            }}},
         });
         let params = PatchParams::apply(ROLLER).force();
         let object = self.deployments().patch(WEB, &params, &Patch::Apply(&body)).await;
@@ -135,12 +141,14 @@ impl<'c> Stage<'c> {
         let line = format!("kubectl {} {target}", words.join(" "));
         self.did(&line);
         tool.args(words).args([&target, "-n", &self.namespace]).ok().await?;
+
         let generation = before.metadata.generation;
         let what = format!("what `{line}` wrote");
         self.deployment_until(&what, |now| now.metadata.generation > generation).await?;
         if image_of(&before) == image_of(&self.log.deployment()?) {
             return Ok(());
         }
+
         // Find kubectl's own write, which precedes those of the controllers.
         let states = self.log.deployments()?;
         let written = states.into_iter().find(|state| state.metadata.generation > generation);
@@ -188,6 +196,7 @@ impl<'c> Stage<'c> {
             .map(|time| time.0)
             .max()
             .with_context(|| format!("{by} owns nothing of what it wrote"))?;
+
         let applied = Applied {
             by: by.to_owned(),
             image: image_of(object).unwrap_or_default(),
@@ -211,8 +220,8 @@ impl<'c> Stage<'c> {
         }
         let names: Vec<_> = pods.iter().map(ResourceExt::name_any).collect();
         let what = format!("{names:?} to be ready");
-        let is_one = |pod: &&Pod| names.contains(&pod.name_any());
-        self.pods_until(&what, |pods| pods.iter().filter(is_one).all(is_ready)).await
+        let is_named = |pod: &&Pod| names.contains(&pod.name_any());
+        self.pods_until(&what, |pods| pods.iter().filter(is_named).all(is_ready)).await
     }
 
     /// Releases all held pods, and stops holding new ones.
@@ -227,10 +236,11 @@ impl<'c> Stage<'c> {
         let is_held = |pod: &Pod| has_image(pod, &image) && !is_ready(pod) && is_alive(pod);
         self.pods_until(&what, |pods| pods.iter().filter(|pod| is_held(pod)).count() == count)
             .await?;
+
         // The kubelet must have seen the pods before it can take instructions for them.
         for pod in self.pods()?.iter().filter(|pod| is_held(pod)) {
             let name = pod.name_any();
-            self.kubelet.pod(&what, &self.namespace, |one| one.name_any() == name).await?;
+            self.kubelet.pod(&what, &self.namespace, |seen| seen.name_any() == name).await?;
         }
         Ok(self.pods()?.into_iter().filter(|pod| is_held(pod)).collect())
     }
@@ -269,11 +279,11 @@ impl<'c> Stage<'c> {
     pub async fn deployment_until(
         &self,
         what: &str,
-        is: impl Fn(&Deployment) -> bool,
+        holds: impl Fn(&Deployment) -> bool,
     ) -> Result<()> {
         wait::until(what, TIMEOUT, || {
             std::future::ready(match self.log.deployment() {
-                Ok(deployment) if is(&deployment) => Ok(()),
+                Ok(deployment) if holds(&deployment) => Ok(()),
                 Ok(deployment) => Err(format!("{:?}", deployment.status)),
                 Err(error) => Err(error.to_string()),
             })
@@ -282,10 +292,10 @@ impl<'c> Stage<'c> {
         Ok(())
     }
 
-    pub async fn pods_until(&self, what: &str, are: impl Fn(&[Pod]) -> bool) -> Result<()> {
+    pub async fn pods_until(&self, what: &str, holds: impl Fn(&[Pod]) -> bool) -> Result<()> {
         wait::until(what, TIMEOUT, || {
             std::future::ready(match self.pods() {
-                Ok(pods) if are(&pods) => Ok(()),
+                Ok(pods) if holds(&pods) => Ok(()),
                 Ok(pods) => Err(pods.iter().map(describe).collect::<Vec<_>>().join(", ")),
                 Err(error) => Err(error.to_string()),
             })
@@ -324,7 +334,8 @@ impl<'c> Stage<'c> {
 
     /// Lets time pass, to record that nothing happens.
     pub async fn pass(&self, seconds: u64) -> Result<()> {
-        let (start, time) = (Instant::now(), Duration::from_secs(seconds));
+        let start = Instant::now();
+        let time = Duration::from_secs(seconds);
         wait::until("time to pass", time + TIMEOUT, || {
             let passed = start.elapsed();
             std::future::ready(if passed >= time { Ok(()) } else { Err(format!("{passed:?}")) })
@@ -342,6 +353,7 @@ impl<'c> Stage<'c> {
         })
         .await?;
         self.log.without_gap()?;
+
         self.did("nothing more happens");
         let version = self.cluster.components().version(Component::Kubernetes)?;
         let head =
@@ -356,6 +368,7 @@ impl<'c> Stage<'c> {
             .delete(&self.namespace, &DeleteParams::default())
             .await
             .with_context(|| format!("delete the namespace {}", self.namespace))?;
+
         let pods: Api<Pod> = self.api();
         wait::until("the pods to be gone", TIMEOUT, || async {
             let list =

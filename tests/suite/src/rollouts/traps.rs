@@ -87,10 +87,11 @@ impl Naive {
         let has = |number: i32| number >= facts.wanted;
         let updated = facts.updated == facts.wanted && facts.available == facts.wanted;
         match self {
-            Self::GaveUp => says(facts, "ProgressDeadlineExceeded"),
+            Self::GaveUp => is_progressing_with(facts, "ProgressDeadlineExceeded"),
             Self::GaveUpObserved => is_observed && Self::GaveUp.holds(rollout, sample),
             Self::GaveUpSince => {
-                let last_update = facts.progressing.as_ref().and_then(|one| one.last_update);
+                let last_update =
+                    facts.progressing.as_ref().and_then(|condition| condition.last_update);
                 Self::GaveUpObserved.holds(rollout, sample)
                     && last_update.is_some_and(|last| last >= rollout.applied.time)
             }
@@ -98,10 +99,10 @@ impl Naive {
                 deadline(&rollout.applied, facts).is_some_and(|end| sample.at >= end)
             }
             Self::PodUnready => {
-                let was = rollout.samples.iter().take_while(|one| one.at <= sample.at);
-                let succeeded = was.into_iter().any(|one| one.truth.has_succeeded());
-                let pods = facts.pods.iter().flatten();
-                succeeded && pods.into_iter().any(|pod| pod.is_new && !pod.deleting && !pod.ready)
+                let mut so_far = rollout.samples.iter().take_while(|other| other.at <= sample.at);
+                let succeeded = so_far.any(|other| other.truth.has_succeeded());
+                let mut pods = facts.pods.iter().flatten();
+                succeeded && pods.any(|pod| pod.is_new && !pod.deleting && !pod.ready)
             }
             Self::Available => has(facts.available),
             Self::AvailableCondition => {
@@ -120,7 +121,7 @@ impl Naive {
                 let all_are_new = facts.replicas == facts.updated;
                 is_observed && all_are_new && has(facts.updated) && has(ready)
             }
-            Self::Complete => is_observed && says(facts, "NewReplicaSetAvailable"),
+            Self::Complete => is_observed && is_progressing_with(facts, "NewReplicaSetAvailable"),
             Self::RolloutStatus => {
                 let no_old = facts.replicas <= facts.updated;
                 is_observed && has(facts.updated) && no_old && facts.available >= facts.updated
@@ -164,19 +165,20 @@ impl Trap {
                 let wrong = naive.is_wrong_at(rollout);
                 let ends = wrong.first().zip(wrong.last());
                 ends.is_some_and(|(first, last)| {
-                    let long = samples[*last].at.duration_since(samples[*first].at);
-                    let own = samples[*last].facts.progress_deadline.unwrap_or(i32::MAX);
-                    long + LAG >= SignedDuration::from_secs(own.into())
+                    let duration = samples[*last].at.duration_since(samples[*first].at);
+                    let deadline = samples[*last].facts.progress_deadline.unwrap_or(i32::MAX);
+                    duration + LAG >= SignedDuration::from_secs(deadline.into())
                 })
             }
             Self::NeverGivesUp => {
-                let gave_up =
-                    samples.iter().any(|sample| says(&sample.facts, "ProgressDeadlineExceeded"));
+                let gave_up = samples
+                    .iter()
+                    .any(|sample| is_progressing_with(&sample.facts, "ProgressDeadlineExceeded"));
                 let first = samples.iter().find(|sample| sample.truth.wanted > 0);
                 let is_late = first.zip(samples.last()).is_some_and(|(first, last)| {
-                    let own = last.facts.progress_deadline.unwrap_or(i32::MAX);
-                    let own = SignedDuration::from_secs(own.into());
-                    last.at.duration_since(first.at) > own + LAG
+                    let deadline = last.facts.progress_deadline.unwrap_or(i32::MAX);
+                    let deadline = SignedDuration::from_secs(deadline.into());
+                    last.at.duration_since(first.at) > deadline + LAG
                 });
                 let succeeded = samples.iter().any(|sample| sample.truth.has_succeeded());
                 !gave_up && is_late && !succeeded
@@ -193,11 +195,11 @@ impl Trap {
     }
 }
 
-fn says(facts: &Facts, reason: &str) -> bool {
+fn is_progressing_with(facts: &Facts, reason: &str) -> bool {
     facts.progressing.as_ref().is_some_and(|condition| condition.reason == reason)
 }
 
 fn deadline(applied: &Applied, facts: &Facts) -> Option<Timestamp> {
-    let own = SignedDuration::from_secs(facts.progress_deadline?.into());
-    applied.time.checked_add(own).ok()
+    let duration = SignedDuration::from_secs(facts.progress_deadline?.into());
+    applied.time.checked_add(duration).ok()
 }

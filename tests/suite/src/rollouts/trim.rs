@@ -187,25 +187,28 @@ pub fn trim(head: Head, namespace: &str, mut seen: Vec<Seen>) -> Result<Recordin
     // Watches of different kinds deliver events a few milliseconds out of order, so sort by
     // version. An action goes before the event that it caused or, if it produced no version, after
     // the latest event.
-    seen.sort_by_key(|one| {
-        let rank = match one.what {
+    seen.sort_by_key(|event| {
+        let rank = match event.what {
             Raw::Applied(_) => 0,
             Raw::Object { .. } => 1,
             Raw::Did(_) => 2,
         };
-        (one.version, rank)
+        (event.version, rank)
     });
+
+    // No event may have a later time than one that follows it.
     let mut latest = Timestamp::MAX;
-    for one in seen.iter_mut().rev() {
-        latest = latest.min(one.at);
-        one.at = latest;
+    for event in seen.iter_mut().rev() {
+        latest = latest.min(event.at);
+        event.at = latest;
     }
+
     let first = seen.first().context("nothing was seen")?.version;
     let constants = Constants::of(namespace, &seen)?;
     let mut last: HashMap<(Kind, String), Map<String, Value>> = HashMap::new();
     let mut moments = Vec::new();
-    for one in seen {
-        let what = match one.what {
+    for event in seen {
+        let what = match event.what {
             Raw::Applied(applied) => {
                 What::Applied(Applied { time: constants.time(applied.time), ..applied })
             }
@@ -219,11 +222,11 @@ pub fn trim(head: Head, namespace: &str, mut seen: Vec<Seen>) -> Result<Recordin
                 let before = last.insert((kind, name.clone()), kept.clone()).unwrap_or_default();
                 kept.retain(|section, value| before.get(section) != Some(value));
                 let name = constants.text(&name);
-                let version = one.version - first;
+                let version = event.version - first;
                 kind.moment(Change { name, version, gone, sections: kept })
             }
         };
-        let at = constants.time(one.at).round(Unit::Millisecond).context("round a time")?;
+        let at = constants.time(event.at).round(Unit::Millisecond).context("round a time")?;
         moments.push(Moment { at, what });
     }
     Ok(Recording { head, moments })
@@ -239,9 +242,10 @@ impl Constants {
     fn of(namespace: &str, seen: &[Seen]) -> Result<Self> {
         let mut created = None;
         let mut sets: BTreeMap<String, (String, usize)> = BTreeMap::new();
-        let (mut pods, mut owners) = (Vec::new(), Vec::new());
-        for one in seen {
-            let Raw::Object { kind, name, object, .. } = &one.what else { continue };
+        let mut pods = Vec::new();
+        let mut owners = Vec::new();
+        for event in seen {
+            let Raw::Object { kind, name, object, .. } = &event.what else { continue };
             let hash = object["metadata"]["labels"][HASH].as_str().unwrap_or_default();
             match kind {
                 Kind::Deployment if created.is_none() => {
@@ -264,6 +268,7 @@ impl Constants {
                 _ => {}
             }
         }
+
         let created = created.context("no Deployment was seen")?;
         let beginning = Timestamp::from_second(BEGINNING).context("the constant beginning")?;
         // Longer names first, because a pod's name starts with its ReplicaSet's.
@@ -296,7 +301,7 @@ impl Constants {
     }
 }
 
-/// a, b, c and so on.
+/// Names a ReplicaSet by its number: a, b, c and so on.
 fn letter(number: usize) -> String {
     let offset = u8::try_from(number % 26).unwrap_or_default();
     char::from(b'a' + offset).to_string()
@@ -315,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn names_and_times_are_constant_and_only_what_changed_is_said() {
+    fn a_recording_has_constant_names_and_times_and_only_the_changed_sections() {
         let deployment = |ready: u32| {
             json!({
                 "metadata": { "name": "web", "generation": 1, "uid": "u",

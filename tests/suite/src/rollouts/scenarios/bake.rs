@@ -97,8 +97,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "node-lost-in-bake",
-        about: "The node stops reporting: Kubernetes calls its pods unready in the kubelet's place; \
-                after 5 s it is back.",
+        about: "The node stops reporting: Kubernetes calls its pods unready in the kubelet's \
+                place; after 5 s it is back.",
         bed: Bed::NodesMayDie,
         traps: &[(1, Trap::Wrong(Naive::PodUnready))],
         play: |stage| Box::pin(node_lost(stage)),
@@ -119,8 +119,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "scaled-out-in-bake",
-        about: "An autoscaler goes from 2 to 4 after success and, while the new pods are not ready, \
-                back.",
+        about: "An autoscaler goes from 2 to 4 after success and, while the new pods are not \
+                ready, back.",
         bed: Bed::Nodes,
         traps: &[(1, Trap::Wrong(Naive::PodUnready))],
         play: |stage| {
@@ -209,6 +209,7 @@ async fn preempted(stage: &Stage<'_>) -> Result<()> {
     stage.roll("2.0.0").await?;
     stage.rolled_out().await?;
     stage.pass(2).await?;
+
     let class = unique("urgent");
     let classes: Api<PriorityClass> = Api::all(stage.client().clone());
     let object = serde_json::from_value(json!({ "metadata": { "name": class }, "value": 1000 }))?;
@@ -224,6 +225,7 @@ async fn preempted(stage: &Stage<'_>) -> Result<()> {
             }],
         },
     }))?;
+
     stage.did("a more important pod comes");
     let pods: Api<Pod> = stage.api();
     // Admission sees the new PriorityClass after a short delay.
@@ -237,6 +239,7 @@ async fn preempted(stage: &Stage<'_>) -> Result<()> {
         if is_ready(&pod) { Ok(()) } else { Err(format!("{:?}", pod.status)) }
     })
     .await?;
+
     stage.pass(4).await?;
     stage.did("it leaves");
     pods.delete("urgent", &DeleteParams::default()).await.context("delete the pod")?;
@@ -249,13 +252,15 @@ async fn node_lost(stage: &Stage<'_>) -> Result<()> {
     let nodes: Api<Node> = Api::all(stage.client().clone());
     let node = serde_json::from_value(json!({ "metadata": { "name": name } }))?;
     nodes.create(&PostParams::default(), &node).await.context("create the node")?;
-    report(&nodes, name).await?;
+    send_heartbeat(&nodes, name).await?;
     succeeded(stage, 2).await?;
+
     stage.pods_until("the node to be lost", |pods| !pods.iter().any(is_ready)).await?;
     stage.did("the node is lost");
     stage.pass(5).await?;
+
     stage.did("the node is back");
-    report(&nodes, name).await?;
+    send_heartbeat(&nodes, name).await?;
     let ready = json!({ "conditions": [{ "type": "Ready", "status": "True" }] });
     for pod in stage.pods()?.iter().filter(|pod| is_alive(pod)) {
         stage.pod_status("its kubelet says that a pod is ready", pod, ready.clone()).await?;
@@ -265,7 +270,7 @@ async fn node_lost(stage: &Stage<'_>) -> Result<()> {
 }
 
 /// Sends one heartbeat for a node.
-async fn report(nodes: &Api<Node>, name: &str) -> Result<()> {
+async fn send_heartbeat(nodes: &Api<Node>, name: &str) -> Result<()> {
     let now = jiff::Timestamp::now();
     let status = json!({ "status": { "conditions": [{
         "type": "Ready", "status": "True", "reason": "KubeletReady",

@@ -43,9 +43,9 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "never-given-up",
-        about: "Recreate, an image that cannot be pulled, and somebody who writes a label just when \
-                the controller has made the ReplicaSet: the condition of the last rollout stays, \
-                complete for ever (kubernetes#40496).",
+        about: "Recreate, an image that cannot be pulled, and somebody who writes a label just \
+                when the controller has made the ReplicaSet: the condition of the last rollout \
+                stays, complete for ever (kubernetes#40496).",
         bed: Bed::Nodes,
         traps: &[(1, Trap::NeverGivesUp), (1, Trap::WrongForLong(Naive::Complete))],
         play: |stage| Box::pin(never_given_up(stage)),
@@ -61,7 +61,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "flapping-availability",
         about: "The first new pod is available for 2 s and then not, again and again, while the \
-                second one never is: the same number of available pods, reached again, is no progress.",
+                second one never is: the same number of available pods, reached again, is \
+                no progress.",
         bed: Bed::Nodes,
         traps: &[(1, Trap::NeverGivesUp)],
         play: |stage| Box::pin(flapping_availability(stage)),
@@ -103,6 +104,7 @@ async fn never_given_up(stage: &Stage<'_>) -> Result<()> {
     let web = stage.web("1.0.0", 2).spec("strategy", json!({ "type": "Recreate" }));
     stage.install(&web).await?;
     stage.roll(BAD).await?;
+
     // The controller's write of its condition hits a conflict and is not retried.
     let is_made = |pods: &[Pod]| pods.iter().any(|pod| has_image(pod, &image(BAD)));
     for number in 0..LABELS {
@@ -112,6 +114,7 @@ async fn never_given_up(stage: &Stage<'_>) -> Result<()> {
         let labels = json!({ "metadata": { "labels": { "number": number.to_string() } } });
         stage.change("labelled", labels).await?;
     }
+
     stage.held(BAD, 2).await?;
     let is_counted = |status: &DeploymentStatus| status.updated_replicas == Some(2);
     let counted = |now: &Deployment| now.status.as_ref().is_some_and(is_counted);
@@ -160,6 +163,7 @@ async fn pull_error_passes(stage: &Stage<'_>) -> Result<()> {
     stage.roll("2.0.0").await?;
     let pods = stage.held("2.0.0", 1).await?;
     let pod = pods.first().context("no pod is held")?;
+
     let waiting = json!({
         "reason": "ErrImagePull",
         "message": "failed to pull image: dial tcp 192.0.2.1:443: i/o timeout",

@@ -41,7 +41,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "slow-but-moving",
-        about: "Every pod needs 4 s: in all longer than the deadline, but never so without progress.",
+        about: "Every pod needs 4 s: in all longer than the deadline, but never so \
+                without progress.",
         bed: Bed::Nodes,
         traps: &[(1, Trap::Wrong(Naive::DeadlineSinceWrite))],
         play: |stage| Box::pin(slow_but_moving(stage)),
@@ -77,7 +78,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "recreate-beside-an-ended-pod",
-        about: "Recreate, with a pod of the old template that was evicted and still has its object.",
+        about: "Recreate, with a pod of the old template that was evicted and still has \
+                its object.",
         bed: Bed::Nodes,
         traps: &[(1, Trap::Wrong(Naive::Available))],
         play: |stage| Box::pin(recreate_beside_an_ended_pod(stage)),
@@ -176,6 +178,7 @@ async fn slow_but_moving(stage: &Stage<'_>) -> Result<()> {
 async fn recreate_beside_an_ended_pod(stage: &Stage<'_>) -> Result<()> {
     let web = stage.web("1.0.0", 2).spec("strategy", json!({ "type": "Recreate" }));
     stage.install(&web).await?;
+
     let pods = stage.pods()?;
     let pod = pods.first().context("no pod is there")?;
     stage.hold();
@@ -187,8 +190,10 @@ async fn recreate_beside_an_ended_pod(stage: &Stage<'_>) -> Result<()> {
     stage.let_go(&pods).await?;
     stage.let_all_go();
     stage.rolled_out().await?;
+
     stage.roll("2.0.0").await?;
     stage.rolled_out().await?;
+
     // Nothing else here would remove these pods.
     for pod in stage.pods()?.iter().filter(|pod| !is_alive(pod)) {
         let api: Api<Pod> = stage.api();

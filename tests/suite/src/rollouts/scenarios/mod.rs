@@ -102,6 +102,7 @@ impl Scenario {
         ensure!(recording.head.scenario == self.name, "it is of {}", recording.head.scenario);
         let count = recording.moments.len();
         ensure!(count >= MIN_MOMENTS, "it has {count} moments, fewer than {MIN_MOMENTS}");
+
         let rollouts = rollouts(recording)?;
         for (number, trap) in self.traps {
             let rollout = rollouts

@@ -47,7 +47,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "no-service-account",
-        about: "The ServiceAccount of the pods is gone: the generation is observed, no pod is made.",
+        about: "The ServiceAccount of the pods is gone: the generation is observed, no pod \
+                is made.",
         bed: Bed::Nodes,
         traps: &[(1, Trap::ReplicaFailure), (1, Trap::WrongForLong(Naive::Available))],
         play: |stage| Box::pin(no_service_account(stage)),
@@ -84,6 +85,7 @@ pub(super) fn large(stage: &Stage<'_>, node: &str) -> Workload {
 /// A Deployment fills its quota, which then rejects the pods of a rollout.
 async fn quota(stage: &Stage<'_>) -> Result<()> {
     stage.install(&stage.web("1.0.0", 3)).await?;
+
     let quotas: Api<ResourceQuota> = stage.api();
     let quota = serde_json::from_value(json!({
         "metadata": { "name": QUOTA }, "spec": { "hard": { "pods": "3" } },
@@ -96,6 +98,7 @@ async fn quota(stage: &Stage<'_>) -> Result<()> {
         if used.as_deref() == Some("3") { Ok(()) } else { Err(format!("{used:?}")) }
     })
     .await?;
+
     stage.roll("2.0.0").await?;
     refused(stage).await
 }
@@ -108,7 +111,7 @@ async fn refused(stage: &Stage<'_>) -> Result<()> {
 fn has_failed(deployment: &k8s_openapi::api::apps::v1::Deployment) -> bool {
     let conditions = deployment.status.as_ref().and_then(|status| status.conditions.as_ref());
     let mut conditions = conditions.into_iter().flatten();
-    conditions.any(|one| one.type_ == "ReplicaFailure" && one.status == "True")
+    conditions.any(|condition| condition.type_ == "ReplicaFailure" && condition.status == "True")
 }
 
 async fn no_service_account(stage: &Stage<'_>) -> Result<()> {
@@ -116,10 +119,12 @@ async fn no_service_account(stage: &Stage<'_>) -> Result<()> {
     let account = serde_json::from_value(json!({ "metadata": { "name": "web" } }))?;
     accounts.create(&PostParams::default(), &account).await.context("create a ServiceAccount")?;
     stage.install(&stage.web("1.0.0", 2).pod_spec("serviceAccountName", json!("web"))).await?;
+
     stage.did("the ServiceAccount is deleted");
     accounts.delete("web", &DeleteParams::default()).await.context("delete a ServiceAccount")?;
     // Admission reads from its own cache, which may lag.
     stage.pass(1).await?;
+
     stage.roll("2.0.0").await?;
     refused(stage).await?;
     stage.given_up().await

@@ -28,8 +28,9 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "rollback-recreate",
-        about: "No pod is ready, and the controller sees the new generation before it sees that the \
-                old condition is none of it; in the same second, so that no stamp tells either.",
+        about: "No pod is ready, and the controller sees the new generation before it sees that \
+                the old condition is none of it; in the same second, so that no stamp \
+                tells either.",
         bed: Bed::Nodes,
         traps: &[
             (2, Trap::Wrong(Naive::GaveUp)),

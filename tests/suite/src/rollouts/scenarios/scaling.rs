@@ -13,8 +13,8 @@ use crate::rollouts::{
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "zero-then-one-bad",
-        about: "No replicas, so that a bad image is complete at once; then one: `Progressing` stays \
-                True for ever, and no deadline comes.",
+        about: "No replicas, so that a bad image is complete at once; then one: `Progressing` \
+                stays True for ever, and no deadline comes.",
         bed: Bed::Nodes,
         traps: &[
             (1, Trap::Wrong(Naive::RolloutStatus)),

@@ -7,32 +7,32 @@ use kube::{ResourceExt as _, api::ListParams};
 use serde_json::{Map, Value, json};
 
 use super::{
-    plain::Names,
+    normalize::Names,
     scene::Scene,
     timeline::{Kind, version},
 };
 
 /// The objects of a namespace, without the values that differ between runs.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub(super) struct Ends(BTreeMap<String, Value>);
+pub(super) struct FinalObjects(BTreeMap<String, Value>);
 
 /// The kind, name and resourceVersion of each object.
 pub(super) type Versions = Vec<(Kind, String, u64)>;
 
-impl Ends {
+impl FinalObjects {
     pub(super) async fn of(scene: &Scene) -> Result<(Self, Versions)> {
         let names = scene.names();
-        let mut ends = BTreeMap::new();
+        let mut objects = BTreeMap::new();
         let mut versions = Vec::new();
         for kind in Kind::ALL {
             let api = kind.api(scene.bed.client.clone(), &scene.bed.namespace);
             for object in api.list(&ListParams::default()).await? {
                 versions.push((kind, object.name_any(), version(&object)?));
                 let key = format!("{}/{}", kind.plural(), object.name_any());
-                ends.insert(key, plain(kind, &serde_json::to_value(&object)?, names));
+                objects.insert(key, normalized(kind, &serde_json::to_value(&object)?, names));
             }
         }
-        Ok((Self(ends), versions))
+        Ok((Self(objects), versions))
     }
 
     /// One line for each difference from the expected objects.
@@ -41,55 +41,60 @@ impl Ends {
         let keys = self.0.keys().chain(expected.0.keys().filter(|key| !self.0.contains_key(*key)));
         for key in keys {
             let missing = Value::Null;
-            let found = self.0.get(key).unwrap_or(&missing);
+            let actual = self.0.get(key).unwrap_or(&missing);
             let wanted = expected.0.get(key).unwrap_or(&missing);
-            compare(&mut lines, key, found, wanted);
+            compare(&mut lines, key, actual, wanted);
         }
         lines
     }
 }
 
-fn compare(lines: &mut String, path: &str, found: &Value, wanted: &Value) {
-    match (found, wanted) {
-        (Value::Object(found), Value::Object(wanted)) => {
-            let keys = found.keys().chain(wanted.keys().filter(|key| !found.contains_key(*key)));
+fn compare(lines: &mut String, path: &str, actual: &Value, wanted: &Value) {
+    match (actual, wanted) {
+        (Value::Object(actual), Value::Object(wanted)) => {
+            let keys = actual.keys().chain(wanted.keys().filter(|key| !actual.contains_key(*key)));
             for key in keys {
-                let part = |of: &Map<String, Value>| of.get(key).cloned().unwrap_or_default();
-                compare(lines, &format!("{path}.{key}"), &part(found), &part(wanted));
+                let part =
+                    |fields: &Map<String, Value>| fields.get(key).cloned().unwrap_or_default();
+                compare(lines, &format!("{path}.{key}"), &part(actual), &part(wanted));
             }
         }
-        (Value::Array(found), Value::Array(wanted)) if found.len() == wanted.len() => {
-            for (at, (found, wanted)) in found.iter().zip(wanted).enumerate() {
-                compare(lines, &format!("{path}[{at}]"), found, wanted);
+        (Value::Array(actual), Value::Array(wanted)) if actual.len() == wanted.len() => {
+            for (index, (actual, wanted)) in actual.iter().zip(wanted).enumerate() {
+                compare(lines, &format!("{path}[{index}]"), actual, wanted);
             }
         }
-        _ if found == wanted => {}
+        _ if actual == wanted => {}
         _ => {
-            let _ = writeln!(lines, "  {path}: {found}, not {wanted}");
+            let _ = writeln!(lines, "  {path}: {actual}, not {wanted}");
         }
     }
 }
 
-fn plain(kind: Kind, object: &Value, names: &Names) -> Value {
+/// The parts of an object that a crash must not change, without the values that differ between
+/// runs.
+fn normalized(kind: Kind, object: &Value, names: &Names) -> Value {
     let metadata = &object["metadata"];
-    let mut plain = Map::new();
+    let mut parts = Map::new();
     for field in ["annotations", "labels", "finalizers"] {
-        plain.insert(field.to_owned(), names.value(&metadata[field]));
+        parts.insert(field.to_owned(), names.value(&metadata[field]));
     }
     let owners = metadata["ownerReferences"].as_array().into_iter().flatten();
-    plain.insert("owners".to_owned(), owners.map(|one| names.value(one)).collect());
-    plain.insert("managers".to_owned(), managers(kind, metadata));
+    parts.insert("owners".to_owned(), owners.map(|owner| names.value(owner)).collect());
+    parts.insert("managers".to_owned(), managers(kind, metadata));
+
     for field in ["config", "spec", "status"] {
         // The status that other controllers write is not under test.
         if field != "status" || !matches!(kind, Kind::Deployment | Kind::ScaledObject) {
             let mut value = names.value(&object[field]);
             if let Some(conditions) = value["conditions"].as_array_mut() {
-                conditions.sort_by_key(|one| one["type"].as_str().map(ToOwned::to_owned));
+                conditions
+                    .sort_by_key(|condition| condition["type"].as_str().map(ToOwned::to_owned));
             }
-            plain.insert(field.to_owned(), value);
+            parts.insert(field.to_owned(), value);
         }
     }
-    Value::Object(plain)
+    Value::Object(parts)
 }
 
 /// The field managers, and for server-side apply also the fields that they own.
@@ -97,15 +102,16 @@ fn managers(kind: Kind, metadata: &Value) -> Value {
     let entries = metadata["managedFields"].as_array().into_iter().flatten();
     let entries = entries.map(|entry| {
         let text = |key: &str| entry[key].as_str().unwrap_or_default();
-        let who = format!("{}/{}/{}", text("manager"), text("operation"), text("subresource"));
+        let manager = format!("{}/{}/{}", text("manager"), text("operation"), text("subresource"));
         let fields =
             if text("operation") == "Apply" { entry["fieldsV1"].clone() } else { json!({}) };
-        (who, fields)
+        (manager, fields)
     });
     let mut entries: BTreeMap<String, Value> = entries.collect();
+
     if matches!(kind, Kind::Release) {
-        // Kubernetes 1.34 has this entry only if the block was written after the last status, and that
-        // depends on when GitHub answers.
+        // Kubernetes 1.34 has this entry only if the block was written after the last status, and
+        // that depends on when GitHub answers.
         entries.remove("belay-operator-status/Update/");
     }
     json!(entries)

@@ -67,36 +67,37 @@ impl Names {
 
 /// Images contain the namespace's name, so their digests differ between runs.
 fn without_digests(text: &str) -> String {
-    const SIGN: &str = "sha256:";
-    let mut parts = text.split(SIGN);
+    const PREFIX: &str = "sha256:";
+    let mut parts = text.split(PREFIX);
     let mut plain = parts.next().unwrap_or_default().to_owned();
     for part in parts {
-        plain.push_str(SIGN);
-        plain.push_str(part.trim_start_matches(|one: char| one.is_ascii_hexdigit()));
+        plain.push_str(PREFIX);
+        plain.push_str(part.trim_start_matches(|letter: char| letter.is_ascii_hexdigit()));
     }
     plain
 }
 
 fn without_times_and_pods(text: &str) -> String {
-    let word = |word: &str| -> String {
-        let bare = word.trim_matches(|one: char| !one.is_ascii_alphanumeric());
-        if bare.len() > 10 && bare.parse::<jiff::Timestamp>().is_ok() {
-            return word.replace(bare, "TIME");
+    text.split(' ').map(without_time_or_pod).collect::<Vec<_>>().join(" ")
+}
+
+fn without_time_or_pod(word: &str) -> String {
+    let bare = word.trim_matches(|letter: char| !letter.is_ascii_alphanumeric());
+    if bare.len() > 10 && bare.parse::<jiff::Timestamp>().is_ok() {
+        return word.replace(bare, "TIME");
+    }
+    match bare.strip_prefix("web-").and_then(|rest| rest.split_once('-')) {
+        Some((set, pod)) if pod.len() == 5 && is_generated(set) && is_generated(pod) => {
+            word.replace(bare, "POD")
         }
-        match bare.strip_prefix("web-").and_then(|rest| rest.split_once('-')) {
-            Some((set, pod)) if pod.len() == 5 && is_generated(set) && is_generated(pod) => {
-                word.replace(bare, "POD")
-            }
-            _ => word.to_owned(),
-        }
-    };
-    text.split(' ').map(word).collect::<Vec<_>>().join(" ")
+        _ => word.to_owned(),
+    }
 }
 
 /// Whether a controller generated this part of a pod's name. Such parts have no vowels, and no
 /// digits that look like one.
 fn is_generated(part: &str) -> bool {
-    part.bytes().all(|one| b"bcdfghjklmnpqrstvwxz2456789".contains(&one))
+    part.bytes().all(|byte| b"bcdfghjklmnpqrstvwxz2456789".contains(&byte))
 }
 
 #[cfg(test)]
@@ -106,11 +107,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_differs_from_run_to_run_is_taken_out() {
+    fn values_that_differ_between_runs_are_replaced() {
         let names =
             Names(vec![("127.0.0.1:41".to_owned(), "registry"), ("run-7".to_owned(), "ns")]);
         let block = json!({"from": {"tag": "v2"}, "until": "2026-01-01T00:00:00Z"}).to_string();
-        let found = names.value(&json!({
+        let normalized = names.value(&json!({
             "metadata": {"uid": "1", "name": "web", "annotations": {"belay.dev/blocked": block}},
             "image": "127.0.0.1:41/run-7/web:1@sha256:0a1f",
             "message": "waits until 2026-01-01T00:00:00Z for web-54d75bd5f9-lz6sc of web-61f6f02",
@@ -123,6 +124,6 @@ mod tests {
             "image": "registry/ns/web:1@sha256:",
             "message": "waits until TIME for POD of web-61f6f02",
         });
-        assert_eq!(found, expected);
+        assert_eq!(normalized, expected);
     }
 }

@@ -11,24 +11,25 @@ use belay_testkit::fault::{Call, Calls, FaultPlan};
 use serde_json::Value;
 
 #[derive(Debug, Clone)]
-pub(super) struct Cut {
+pub(super) struct CrashPoint {
     /// The kind of step: a verb and a resource.
     step: Calls,
     /// The number of the write, from 1. Rejected writes do not count, because they may be lost
     /// races.
     nth: u32,
-    /// Whether every run gets this far. A run that sees fewer states of a rollout writes fewer statuses.
+    /// Whether every run gets this far. A run that sees fewer states of a rollout writes fewer
+    /// statuses.
     pub(super) is_certain: bool,
 }
 
-impl Cut {
+impl CrashPoint {
     /// Makes the operator crash at this point, counting writes from now.
     pub(super) fn arm(&self, plan: &FaultPlan) {
         plan.crash_after_taken(self.step.clone(), self.nth);
     }
 }
 
-impl fmt::Display for Cut {
+impl fmt::Display for CrashPoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} #{}", self.step, self.nth)
     }
@@ -37,8 +38,9 @@ impl fmt::Display for Cut {
 #[derive(Debug, Default)]
 pub(super) struct Writes {
     /// One crash point after each write that the API server accepted.
-    pub(super) cuts: Vec<Cut>,
-    /// Writes per object. A [report](reported) counts only if it repeats the previous one.
+    pub(super) crash_points: Vec<CrashPoint>,
+    /// The number of writes to each object. A [report](reported) counts only if it repeats the
+    /// previous one.
     counts: BTreeMap<String, usize>,
 }
 
@@ -48,39 +50,45 @@ impl Writes {
         let mut steps: BTreeMap<String, u32> = BTreeMap::new();
         let mut reports = BTreeMap::new();
         for call in calls.iter().filter(|call| call.id.is_write() && call.is_taken()) {
-            let Some(target) = call.id.resource().filter(|one| one.resource != "events") else {
+            let Some(target) = call.id.resource().filter(|target| target.resource != "events")
+            else {
                 continue;
             };
+
             let is_status = target.subresource.as_deref() == Some("status");
             let resource = format!("{}{}", target.resource, if is_status { "/status" } else { "" });
             let step = Calls::any().writes().verb(call.id.verb.clone()).resource(&resource);
             let nth = *steps.entry(step.to_string()).and_modify(|nth| *nth += 1).or_insert(1);
-            let reported = reported(call, &resource);
-            // A run may be over before the operator is idle enough to save a status.
-            let is_saved =
-                reported.as_ref().is_some_and(|one| one.get("belay.dev/saved-status").is_some());
-            writes.cuts.push(Cut {
-                step,
-                nth,
-                is_certain: reported.is_none() || nth == 1 && !is_saved,
-            });
+            let report = reported(call, &resource);
+            let is_certain = match &report {
+                None => true,
+                // A run may be over before the operator is idle enough to save a status.
+                Some(report) => nth == 1 && report.get("belay.dev/saved-status").is_none(),
+            };
+            writes.crash_points.push(CrashPoint { step, nth, is_certain });
+
             let object = format!("{}/{}", target.resource, call.object_name().unwrap_or_default());
-            let place = (object.clone(), resource);
-            if reported.is_none_or(|value| reports.insert(place, value.clone()) == Some(value)) {
-                *writes.counts.entry(object).or_default() += 1;
+            if let Some(report) = report {
+                let previous = reports.insert((object.clone(), resource), report.clone());
+                if previous != Some(report) {
+                    continue;
+                }
             }
+            *writes.counts.entry(object).or_default() += 1;
         }
         writes
     }
 
     /// One line for each object that has at least two more writes than in `reference`.
     pub(super) fn excess(&self, reference: &Self) -> Vec<String> {
-        let line = |(object, count): (&String, &usize)| {
+        let mut lines = Vec::new();
+        for (object, count) in &self.counts {
             let expected = reference.counts.get(object).copied().unwrap_or_default();
-            (*count > expected + 1)
-                .then(|| format!("{object}: {count} writes, {expected} without a crash"))
-        };
-        self.counts.iter().filter_map(line).collect()
+            if *count > expected + 1 {
+                lines.push(format!("{object}: {count} writes, {expected} without a crash"));
+            }
+        }
+        lines
     }
 }
 
@@ -126,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_is_cut_after_each_write_that_changed_an_object() {
+    fn each_write_that_changed_an_object_is_a_crash_point() {
         let writes = writes(&[
             ("GET", "releases/a", 200, ""),
             ("PUT", "releases/a/status", 409, "Rolling"),
@@ -136,19 +144,20 @@ mod tests {
             ("PUT", "releases/b/status", 200, "Baking"),
             ("POST", "releases", 201, ""),
         ]);
-        let cuts: Vec<_> = writes.cuts.iter().map(|cut| (cut.nth, cut.is_certain)).collect();
-        assert_eq!(cuts, [(1, true), (1, true), (2, false), (2, true)]);
+        let points: Vec<_> =
+            writes.crash_points.iter().map(|point| (point.nth, point.is_certain)).collect();
+        assert_eq!(points, [(1, true), (1, true), (2, false), (2, true)]);
     }
 
     #[test]
     fn a_crash_may_cost_one_more_write_and_any_number_of_new_reports() {
         let step = ("PUT", "releases/a", 200, "");
-        let status = |says| ("PUT", "releases/a/status", 200, says);
+        let status = |text| ("PUT", "releases/a/status", 200, text);
         let excess = |calls: &[_]| writes(calls).excess(&writes(&[step]));
         assert!(excess(&[step, step, status("a"), status("b"), status("c")]).is_empty());
         assert_eq!(excess(&[step; 3]), ["releases/a: 3 writes, 1 without a crash"]);
         assert_eq!(excess(&[step, status("a"), status("a"), status("a")]).len(), 1);
-        let block = |says| ("PATCH", "releases/a", 200, says);
+        let block = |text| ("PATCH", "releases/a", 200, text);
         assert!(excess(&[step, step, block("a"), block("b")]).is_empty());
         assert_eq!(excess(&[step, step, block("a"), status("b"), block("a")]).len(), 1);
     }
