@@ -1,8 +1,8 @@
 //! Measures the CPU time, wall-clock time and peak memory of one run of a program.
 //!
-//! A separate program, `meter`, starts the child, serves its pipes, and gets its resource usage from `wait4`.
-//! The meter must be small, because Linux never reports a child's peak memory as lower than its parent's
-//! memory at the time of the fork.
+//! A separate program, `meter`, starts the child, serves its pipes, and gets its resource usage
+//! from `wait4`. The meter must be small, because Linux never reports a child's peak memory as
+//! lower than its parent's memory at the time of the fork.
 
 use std::{
     ffi::{OsStr, OsString},
@@ -30,7 +30,8 @@ pub struct Usage {
     pub floor: Option<u64>,
 }
 
-/// Runs a program with its stdin piped from `input` and its stdout piped to `output`. Helm uses pipes too.
+/// Runs a program with its stdin piped from `input` and its stdout piped to `output`. Helm uses
+/// pipes too.
 ///
 /// The program must exit successfully, but need not read all of its input.
 pub fn run(input: &Path, output: &Path, program: &OsStr, arguments: &[OsString]) -> Result<Usage> {
@@ -38,6 +39,7 @@ pub fn run(input: &Path, output: &Path, program: &OsStr, arguments: &[OsString])
     let mut output =
         File::create(output).with_context(|| format!("create {}", output.display()))?;
     let name = Path::new(program).display().to_string();
+
     let start = Instant::now();
     let mut child = Command::new(program)
         .args(arguments)
@@ -48,13 +50,16 @@ pub fn run(input: &Path, output: &Path, program: &OsStr, arguments: &[OsString])
     let (Some(stdin), Some(mut stdout)) = (child.stdin.take(), child.stdout.take()) else {
         bail!("{name} has no pipes");
     };
+
     let feeder = thread::spawn(|| feed(input, stdin));
     io::copy(&mut stdout, &mut output).with_context(|| format!("read from {name}"))?;
     let ended = child.wait4().with_context(|| format!("wait for {name}"))?;
     let wall = start.elapsed();
+
     let fed = feeder.join().unwrap_or_else(|_| Err(io::Error::other("the feeder panicked")));
     fed.with_context(|| format!("write to {name}"))?;
     ensure!(ended.status.success(), "{name} ended with {}", ended.status);
+
     let used = ended.rusage;
     let floor = fs::read_to_string("/proc/self/status").ok().as_deref().and_then(peak);
     Ok(Usage { wall, cpu: used.utime + used.stime, peak: used.maxrss, floor })
@@ -86,8 +91,8 @@ pub struct Job {
 }
 
 impl Job {
-    /// The program reads the file `input`, and its output is saved in `output`. Its environment has only
-    /// `PATH`.
+    /// The program reads the file `input`, and its output is saved in `output`. Its environment has
+    /// only `PATH`.
     pub fn new(meter: &Path, program: &Path, input: &Path, output: &Path) -> Self {
         Self {
             meter: meter.to_owned(),
@@ -127,7 +132,8 @@ impl Job {
         &self.output
     }
 
-    /// Runs the program once. Fails if it exits with an error or its output is not the expected one.
+    /// Runs the program once. Fails if it exits with an error or its output is not the expected
+    /// one.
     pub fn run(&self) -> Result<Usage> {
         let name = self.program.file_name().unwrap_or_default().display().to_string();
         let ended = Command::new(&self.meter)
@@ -140,16 +146,17 @@ impl Job {
             .stdin(Stdio::null())
             .output()
             .with_context(|| format!("start {}", self.meter.display()))?;
-        let said = String::from_utf8_lossy(&ended.stderr);
-        ensure!(ended.status.success(), "{name} could not be measured: {}", said.trim());
+
+        let stderr = String::from_utf8_lossy(&ended.stderr);
+        ensure!(ended.status.success(), "{name} could not be measured: {}", stderr.trim());
         let usage = serde_json::from_slice(&ended.stdout).context("read what the meter printed")?;
         if let Some(expected) = &self.expected {
             let written = fs::read(&self.output)
                 .with_context(|| format!("read {}", self.output.display()))?;
-            if let Some(at) = first_difference(&written, expected) {
+            if let Some(offset) = first_difference(&written, expected) {
                 bail!(
-                    "{name} wrote something else than was expected, from byte {at} on: {}",
-                    said.trim()
+                    "{name} wrote something else than was expected, from byte {offset} on: {}",
+                    stderr.trim()
                 );
             }
         }
@@ -196,7 +203,8 @@ mod tests {
     fn a_program_need_not_read_its_input() {
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join("long"), vec![b'x'; 1 << 20]).unwrap();
-        let (input, output) = (folder.path().join("long"), folder.path().join("out"));
+        let input = folder.path().join("long");
+        let output = folder.path().join("out");
         run(&input, &output, "true".as_ref(), &[]).unwrap();
     }
 
@@ -219,9 +227,11 @@ mod tests {
         assert_eq!(error.unwrap_err().to_string(), format!("start {}", missing.display()));
     }
 
-    /// Uses a shell as the meter: the input is its script, the output is `$1` and the program is `$2`.
+    /// Uses a shell as the meter: the input is its script, the output is `$1` and the program is
+    /// `$2`.
     fn job(folder: &Path, script: &str) -> Job {
-        let (input, output) = (folder.join("in"), folder.join("out"));
+        let input = folder.join("in");
+        let output = folder.join("out");
         fs::write(&input, script).unwrap();
         Job::new("/bin/sh".as_ref(), "/some/program".as_ref(), &input, &output).expecting("fine\n")
     }
@@ -230,7 +240,7 @@ mod tests {
         r#"{"wall":{"secs":1,"nanos":5},"cpu":{"secs":0,"nanos":7},"peak":9,"floor":null}"#;
 
     #[test]
-    fn a_job_returns_what_the_meter_says_and_hands_arguments_and_variables_on() {
+    fn a_job_passes_on_arguments_and_variables_and_returns_the_meters_usage() {
         let folder = tempfile::tempdir().unwrap();
         let script = format!("echo $3 > $1; echo '{MEASURED}'; test $2$HOME$A = /some/programb");
         let job = job(folder.path(), &script).args(["fine"]).env("A", "b");
@@ -247,7 +257,10 @@ mod tests {
     )]
     #[case::no_output("", "read ")]
     #[case::failed("echo 'no server' >&2; exit 1", "program could not be measured: no server")]
-    fn a_job_that_does_the_wrong_thing_is_no_measurement(#[case] script: &str, #[case] why: &str) {
+    fn a_job_that_fails_or_writes_the_wrong_output_is_an_error(
+        #[case] script: &str,
+        #[case] why: &str,
+    ) {
         let folder = tempfile::tempdir().unwrap();
         let script = format!("echo '{MEASURED}'; {script}");
         let error = job(folder.path(), &script).run().unwrap_err().to_string();

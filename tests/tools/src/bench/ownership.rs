@@ -1,4 +1,5 @@
-//! Benchmarks of `managedFields` lookups, on a Deployment with 20 field managers of 300 fields each.
+//! Benchmarks of `managedFields` lookups, on a Deployment with 20 field managers of 300 fields
+//! each.
 
 use std::{
     hint::black_box,
@@ -16,8 +17,8 @@ const WARM_UP: usize = 5;
 const MANAGERS: usize = 20;
 const LOOKUPS: usize = 1_000;
 
-/// Each manager owns 300 fields: 3 labels, and 3 containers with 3 fields (counting the list item itself) and
-/// 32 variables of 3 fields each.
+/// Each manager owns 300 fields: 3 labels, and 3 containers with 3 fields (counting the list item
+/// itself) and 32 variables of 3 fields each.
 const CONTAINERS: usize = 3;
 const VARIABLES: usize = 32;
 const LABELS: usize = 3;

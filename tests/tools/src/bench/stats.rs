@@ -1,8 +1,8 @@
 //! Medians with confidence intervals, and ratios of interleaved measurements.
 //!
-//! Timings on a shared machine are skewed and drift. This module therefore uses the median, estimates its
-//! uncertainty with the percentile bootstrap (Efron and Tibshirani, "An Introduction to the Bootstrap",
-//! chapter 13), and compares two programs pair by pair.
+//! Timings on a shared machine are skewed and drift. This module therefore uses the median,
+//! estimates its uncertainty with the percentile bootstrap (Efron and Tibshirani, "An Introduction
+//! to the Bootstrap", chapter 13), and compares two programs pair by pair.
 
 use std::time::Duration;
 
@@ -29,6 +29,7 @@ pub struct Estimate {
 pub fn estimate(samples: &[f64]) -> Result<Estimate> {
     ensure!(!samples.is_empty(), "there are no samples");
     ensure!(samples.iter().all(|sample| sample.is_finite()), "a sample is no finite number");
+
     // The seed is fixed so that a figure can be recomputed from its samples.
     let mut random = SplitMix64::new(0x6265_6c61_7921);
     let mut resample = vec![0.0; samples.len()];
@@ -40,6 +41,7 @@ pub fn estimate(samples: &[f64]) -> Result<Estimate> {
             median(&mut resample)
         })
         .collect();
+
     medians.sort_by(f64::total_cmp);
     let [low, high] = TAILS.map(|tail| quantile(&medians, tail));
     Ok(Estimate { median: median(&mut samples.to_vec()), low, high })
@@ -86,8 +88,8 @@ impl Ratio {
 
 /// Measures `a` and `b` alternately, and returns the ratio of `a`'s time to `b`'s.
 ///
-/// The order changes with each pair, so that neither always benefits from caches that the other warmed. Fails
-/// with fewer than [`MIN_PAIRS`] pairs, or if `b` takes zero time.
+/// The order changes with each pair, so that neither always benefits from caches that the other
+/// warmed. Fails with fewer than [`MIN_PAIRS`] pairs, or if `b` takes zero time.
 pub fn interleaved(
     mut a: impl FnMut() -> Result<Duration>,
     mut b: impl FnMut() -> Result<Duration>,
@@ -146,27 +148,27 @@ mod tests {
 
     #[test]
     fn equal_samples_leave_no_uncertainty() {
-        let found = estimate(&[4.0; 50]).unwrap();
-        assert_eq!(found, Estimate { median: 4.0, low: 4.0, high: 4.0 });
+        let result = estimate(&[4.0; 50]).unwrap();
+        assert_eq!(result, Estimate { median: 4.0, low: 4.0, high: 4.0 });
     }
 
     #[test]
     fn one_outlier_moves_neither_median_nor_interval() {
         let mut samples = vec![1.0; 49];
         samples.push(1_000.0);
-        let found = estimate(&samples).unwrap();
-        assert_eq!(found, Estimate { median: 1.0, low: 1.0, high: 1.0 });
+        let result = estimate(&samples).unwrap();
+        assert_eq!(result, Estimate { median: 1.0, low: 1.0, high: 1.0 });
     }
 
-    /// For n = 101, order statistics (binomial) put the median's interval between the 41st and the 61st
-    /// value. The bootstrap must come close to that.
+    /// For n = 101, order statistics (binomial) put the median's interval between the 41st and the
+    /// 61st value. The bootstrap must come close to that.
     #[test]
     fn the_interval_is_that_of_the_binomial_distribution() {
         let samples: Vec<f64> = (1..=101).map(f64::from).collect();
-        let found = estimate(&samples).unwrap();
-        assert!(close(found.median, 51.0), "{found:?}");
-        assert!((39.0..=43.0).contains(&found.low), "{found:?}");
-        assert!((59.0..=63.0).contains(&found.high), "{found:?}");
+        let result = estimate(&samples).unwrap();
+        assert!(close(result.median, 51.0), "{result:?}");
+        assert!((39.0..=43.0).contains(&result.low), "{result:?}");
+        assert!((59.0..=63.0).contains(&result.high), "{result:?}");
     }
 
     #[test]
@@ -187,7 +189,7 @@ mod tests {
     fn a_ratio_is_the_median_of_pairs_measured_in_turn() {
         let order = RefCell::new(String::new());
         let mut drift = 0;
-        let found = interleaved(
+        let ratio = interleaved(
             || {
                 order.borrow_mut().push('a');
                 Ok(Duration::from_millis(30))
@@ -200,9 +202,9 @@ mod tests {
             MIN_PAIRS,
         )
         .unwrap();
-        assert_eq!(found.pairs.len(), MIN_PAIRS);
+        assert_eq!(ratio.pairs.len(), MIN_PAIRS);
         assert_eq!(*order.borrow(), "abba".repeat(MIN_PAIRS / 2));
-        assert!(close(found.estimate.median, 3.0) && close(found.estimate.high, 3.0), "{found:?}");
+        assert!(close(ratio.estimate.median, 3.0) && close(ratio.estimate.high, 3.0), "{ratio:?}");
     }
 
     #[test]

@@ -1,5 +1,5 @@
-//! The baseline for the post-renderer's benchmarks: a minimal program that does only the work that `belay`
-//! cannot avoid, with the same language, client libraries and build profile.
+//! The baseline for the post-renderer's benchmarks: a minimal program that does only the work that
+//! `belay` cannot avoid, with the same language, client libraries and build profile.
 //!
 //! It parses no document or response, except the list of release records, to find the newest.
 //! `cargo xtask bench` runs it.
@@ -112,7 +112,8 @@ async fn get_all(client: &Client, paths: &[&str]) -> Result<()> {
         .await
 }
 
-/// Lists the release records' metadata by label, then gets the newest, which has Helm's apply method.
+/// Lists the release records' metadata by label, then gets the newest, which has Helm's apply
+/// method.
 async fn get_record(client: &Client, namespace: &str, release: &str) -> Result<()> {
     let secrets = format!("/api/v1/namespaces/{namespace}/secrets");
     let selected = format!("{secrets}?labelSelector=owner%3Dhelm%2Cname%3D{release}");

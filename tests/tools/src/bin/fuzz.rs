@@ -43,11 +43,12 @@ fn main() -> ExitCode {
 fn fuzz(arguments: Arguments) -> Result<()> {
     let Arguments { name, seconds, seed, corpus } = arguments;
     let targets: Vec<_> =
-        TARGETS.into_iter().filter(|(own, _)| name == ALL || *own == name).collect();
+        TARGETS.into_iter().filter(|(target, _)| name == ALL || *target == name).collect();
     if targets.is_empty() {
         let names: Vec<_> = TARGETS.iter().map(|(name, _)| *name).collect();
         bail!("there is no target {name}; there are: {}, or {ALL}", names.join(", "));
     }
+
     for target in targets {
         let files = match &corpus {
             Some(folder) => Files::in_folder(folder),

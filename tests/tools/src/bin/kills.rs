@@ -47,6 +47,7 @@ fn kill(arguments: &Arguments) -> Result<()> {
     let seed = seed.unwrap_or(now.as_secs());
     let mut out = std::io::stdout();
     writeln!(out, "kills: seed {seed}")?;
+
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let soak = Soak { targets, releases, life: shortest..longest, seed };
     let outcome = runtime.block_on(soak.run())?;

@@ -1,4 +1,5 @@
-//! Runs one program for `cargo xtask bench` and prints what it used: see `belay_tools::bench::meter`.
+//! Runs one program for `cargo xtask bench` and prints what it used: see
+//! `belay_tools::bench::meter`.
 
 use std::{env, process::ExitCode};
 

@@ -1,5 +1,5 @@
-//! `cargo xtask record-rollouts` runs the rollout scenarios on a real control plane, and records what its
-//! controllers do.
+//! `cargo xtask record-rollouts` runs the rollout scenarios on a real control plane, and records
+//! what its controllers do.
 
 use std::{
     path::{Path, PathBuf},
@@ -43,16 +43,20 @@ async fn main() -> ExitCode {
 async fn record(arguments: Arguments) -> Result<()> {
     let out = arguments.out.unwrap_or_else(folder);
     let prefix = arguments.only.unwrap_or_default();
-    let wanted: Vec<_> = scenarios::all().filter(|one| one.name.starts_with(&prefix)).collect();
+    let wanted: Vec<_> =
+        scenarios::all().filter(|scenario| scenario.name.starts_with(&prefix)).collect();
     ensure!(!wanted.is_empty(), "no scenario's name starts with {prefix:?}");
+
     let start = Instant::now();
-    let on = |bed| wanted.iter().copied().filter(move |one| one.bed == bed).collect::<Vec<_>>();
+    let on = |bed| {
+        wanted.iter().copied().filter(move |scenario| scenario.bed == bed).collect::<Vec<_>>()
+    };
     let (nodes, may_die) = (on(Bed::Nodes), on(Bed::NodesMayDie));
-    let (one, other) = tokio::try_join!(
+    let (failed_with_nodes, failed_without_nodes) = tokio::try_join!(
         record_all(Bed::Nodes, &nodes, &out),
         record_all(Bed::NodesMayDie, &may_die, &out),
     )?;
-    let failed = [one, other].concat();
+    let failed = [failed_with_nodes, failed_without_nodes].concat();
     ensure!(
         failed.is_empty(),
         "{} of {} failed:\n{}",
@@ -60,6 +64,7 @@ async fn record(arguments: Arguments) -> Result<()> {
         wanted.len(),
         failed.join("\n")
     );
+
     let bytes = size(&out)?;
     ensure!(bytes <= MAX_BYTES, "{} holds {bytes} bytes, more than {MAX_BYTES}", out.display());
     let (count, seconds) = (wanted.len(), start.elapsed().as_secs());
@@ -84,6 +89,7 @@ async fn record_all(bed: Bed, wanted: &[&Scenario], out: &Path) -> Result<Vec<St
             anyhow::Ok((scenario.name, recording.moments.len()))
         })
         .buffer_unordered(CONCURRENCY);
+
     let mut failed = Vec::new();
     while let Some(result) = ended.next().await {
         match result {

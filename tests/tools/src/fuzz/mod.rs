@@ -1,7 +1,8 @@
 //! A fuzzer for stable Rust. It mutates a corpus from a printed seed, and reports panics.
 //!
-//! A target takes bytes and panics when an invariant is broken. The same seed and corpus give the same
-//! inputs, so even a failure that kills the process, such as a stack overflow, can be reproduced.
+//! A target takes bytes and panics when an invariant is broken. The same seed and corpus give the
+//! same inputs, so even a failure that kills the process, such as a stack overflow, can be
+//! reproduced.
 
 #[cfg(test)]
 mod corpus_tests;
@@ -109,7 +110,7 @@ fn inputs(folder: &Path) -> Result<Vec<Input>> {
             let file = entry?.path();
             inputs.push(Input { bytes: fs::read(&file)?, file });
         }
-        inputs.sort_by(|one, other| one.file.cmp(&other.file));
+        inputs.sort_by(|left, right| left.file.cmp(&right.file));
         Ok(inputs)
     };
     read().with_context(|| format!("read the inputs in {}", folder.display()))
@@ -133,8 +134,8 @@ pub struct Summary {
     pub slowest: Duration,
 }
 
-/// Runs a target on its saved inputs, then on mutations until the time is up and [`MIN_EXECUTIONS`] is
-/// reached. Prints its progress. On a failure, the error names the file with the input.
+/// Runs a target on its saved inputs, then on mutations until the time is up and [`MIN_EXECUTIONS`]
+/// is reached. Prints its progress. On a failure, the error names the file with the input.
 pub fn run(
     (name, run): Target,
     Options { time, seed, files }: &Options,
@@ -143,33 +144,39 @@ pub fn run(
     writeln!(out, "fuzz {name}: seed {seed}")?;
     let corpus = files.corpus()?;
     let mut mutator = Mutator::new(*seed, files.dictionary()?);
+
     let start = Instant::now();
-    let mut execute =
+    let mut executor =
         Executor { name, run, seed: *seed, files, executions: 0, slowest: Duration::ZERO };
     for input in corpus.iter().chain(&files.crashes()?) {
-        execute.once(&input.bytes, Some(&input.file))?;
+        executor.execute(&input.bytes, Some(&input.file))?;
     }
-    let first = corpus.len();
+
+    let corpus_size = corpus.len();
     let mut pool: Vec<Vec<u8>> = corpus.into_iter().map(|input| input.bytes).collect();
-    while start.elapsed() < *time || execute.executions < MIN_EXECUTIONS {
+    while start.elapsed() < *time || executor.executions < MIN_EXECUTIONS {
         let input = mutator.mutate(&pool);
-        execute.once(&input, None)?;
+        executor.execute(&input, None)?;
         if mutator.random.below(KEEP_ONE_IN) == 0 {
-            if pool.len() < first + MAX_POOL {
+            if pool.len() < corpus_size + MAX_POOL {
                 pool.push(input);
             } else {
-                // Never replace corpus entries, because repeated mutation alone degrades into noise.
-                let place = first + mutator.random.below(MAX_POOL);
+                // Never replace corpus entries, because repeated mutation alone degrades into
+                // noise.
+                let place = corpus_size + mutator.random.below(MAX_POOL);
                 pool[place] = input;
             }
         }
     }
-    let (executions, slowest, time) = (execute.executions, execute.slowest, start.elapsed());
+
+    let Executor { executions, slowest, .. } = executor;
+    let time = start.elapsed();
     #[expect(clippy::cast_precision_loss, reason = "for people to read")]
     let rate = executions as f64 / time.as_secs_f64();
     writeln!(
         out,
-        "fuzz {name}: {executions} executions in {:.1} s, {rate:.0} a second, the slowest took {:.1} ms",
+        "fuzz {name}: {executions} executions in {:.1} s, {rate:.0} a second, the slowest took \
+         {:.1} ms",
         time.as_secs_f64(),
         slowest.as_secs_f64() * 1e3,
     )?;
@@ -187,12 +194,13 @@ struct Executor<'a> {
 
 impl Executor<'_> {
     /// Runs one input, and saves it if it fails and is not saved already.
-    fn once(&mut self, input: &[u8], on_file: Option<&Path>) -> Result<()> {
+    fn execute(&mut self, input: &[u8], on_file: Option<&Path>) -> Result<()> {
         let before = Instant::now();
         let outcome = catch_unwind(|| (self.run)(input));
         self.executions += 1;
         self.slowest = self.slowest.max(before.elapsed());
         let Err(panic) = outcome else { return Ok(()) };
+
         let file = match on_file {
             Some(file) => file.to_owned(),
             None => self.files.keep(input)?,

@@ -26,13 +26,13 @@ impl Mutator {
     pub(super) fn mutate(&mut self, pool: &[Vec<u8>]) -> Vec<u8> {
         let mut input = self.random.one_of(pool).clone();
         for _ in 0..=self.random.below(MAX_MUTATIONS) {
-            self.once(&mut input, pool);
+            self.mutate_once(&mut input, pool);
         }
         input.truncate(MAX_INPUT);
         input
     }
 
-    fn once(&mut self, input: &mut Vec<u8>, pool: &[Vec<u8>]) {
+    fn mutate_once(&mut self, input: &mut Vec<u8>, pool: &[Vec<u8>]) {
         let place = self.random.below(input.len() + 1);
         match self.random.below(10) {
             0 => {

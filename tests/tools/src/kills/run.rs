@@ -23,7 +23,7 @@ use serde_json::json;
 use tokio::{sync::watch, task::JoinSet};
 
 use super::{
-    eyes::{Eyes, held},
+    recorder::{Recorder, held},
     targets::Target,
 };
 
@@ -66,43 +66,49 @@ impl Soak {
         let begin = Instant::now();
         let bed = Arc::new(Bed::in_world(World::with_keda().await?, "kills").await?);
         let _keda = Keda::of_namespace(bed.world.cluster, &bed.namespace).await?;
-        let eyes = Eyes::open(&bed.client, &bed.namespace);
+        let recorder = Recorder::open(&bed.client, &bed.namespace);
+
         let names: Vec<String> = (0..self.targets).map(|number| format!("app-{number}")).collect();
         for name in &names {
             bed.github.create_repository(&Target::repo(name))?;
         }
         stream::iter(&names)
             .map(|name| {
-                let (bed, eyes, name) = (&*bed, &eyes, name.clone());
-                async move { Target { bed, eyes, name }.create().await }
+                let target = Target { bed: &bed, recorder: &recorder, name: name.clone() };
+                async move { target.create().await }
             })
             .buffer_unordered(CONCURRENCY)
             .try_collect::<()>()
             .await?;
         let operator = self.install(&bed, &names).await?;
+
         let mut random = SplitMix64::new(self.seed);
         let (ended, is_over) = watch::channel(false);
         let mut rolling = JoinSet::new();
         for name in names {
-            let (bed, eyes) = (Arc::clone(&bed), eyes.clone());
-            let (releases, random) = (self.releases, SplitMix64::new(random.next_u64()));
+            let bed = Arc::clone(&bed);
+            let recorder = recorder.clone();
+            let releases = self.releases;
+            let random = SplitMix64::new(random.next_u64());
             rolling.spawn(async move {
-                Target { bed: &bed, eyes: &eyes, name }.roll(releases, random).await
+                Target { bed: &bed, recorder: &recorder, name }.roll(releases, random).await
             });
         }
         let all = async {
             let mut bad = 0;
-            while let Some(one) = rolling.join_next().await {
-                bad += one??;
+            while let Some(failures) = rolling.join_next().await {
+                bad += failures??;
             }
             ended.send_replace(true);
             anyhow::Ok(bad)
         };
+
         let outcome = tokio::try_join!(all, self.kill(&operator, is_over, random));
         let (bad, kills) = match outcome {
             Ok(both) => both,
             Err(error) => anyhow::bail!("seed {}: {error:#}\n{}", self.seed, describe(&bed).await),
         };
+
         // Kill it one last time. Anything that remains after this restart has leaked.
         operator.kill();
         operator.start().await?;
@@ -114,7 +120,8 @@ impl Soak {
         })
         .await
         .with_context(|| format!("seed {}", self.seed))?;
-        let rollbacks = eyes.lock().rollbacks.len();
+
+        let rollbacks = recorder.lock().rollbacks.len();
         ensure!(rollbacks == bad, "seed {}: {rollbacks} Rollbacks, {bad} failures", self.seed);
         operator.ready().await?;
         operator.stop().await?;
@@ -133,6 +140,7 @@ impl Soak {
         };
         let secrets: Api<Secret> = Api::namespaced(bed.client.clone(), &bed.namespace);
         secrets.create(&PostParams::default(), &secret).await?;
+
         let values = json!({
             "crds": { "install": false }, "scope": "namespace", "pollInterval": "1s",
             "github": {

@@ -10,7 +10,7 @@ use belay_testkit::{
 };
 use kube::{ResourceExt as _, api::DeleteParams};
 
-use super::eyes::{Eyes, is_true, verdict};
+use super::recorder::{Recorder, is_true, verdict};
 
 /// Allows for the operator being killed during the rollout.
 const ROLLOUT_TIMEOUT: std::time::Duration = std::time::Duration::from_mins(5);
@@ -21,7 +21,7 @@ const BAD_ONE_IN: usize = 5;
 
 pub(super) struct Target<'b> {
     pub(super) bed: &'b Bed,
-    pub(super) eyes: &'b Eyes,
+    pub(super) recorder: &'b Recorder,
     pub(super) name: String,
 }
 
@@ -60,13 +60,14 @@ impl Target<'_> {
         keda::settle(&self.bed.client, &self.bed.namespace, &object).await
     }
 
-    /// Publishes releases one at a time, waiting for each to finish, then checks which images ran. Returns
-    /// the number of bad releases.
+    /// Publishes releases one at a time, waiting for each to finish, then checks which images ran.
+    /// Returns the number of bad releases.
     pub(super) async fn roll(&self, releases: usize, mut random: SplitMix64) -> Result<usize> {
         self.until("v1.0.0 to be healthy", |this| this.is_healthy("v1.0.0")).await?;
         let mut images = vec![self.image("1.0.0")];
         let mut good = "v1.0.0".to_owned();
-        let (mut bad, mut bad_in_turn) = (0, 0);
+        let mut bad = 0;
+        let mut bad_in_turn = 0;
         for minor in 1..=releases {
             let turn = (minor - 1) % BAD_ONE_IN;
             if turn == 0 {
@@ -80,6 +81,7 @@ impl Target<'_> {
                 good = tag;
                 continue;
             }
+
             bad += 1;
             let tag = format!("v1.{minor}.0+no-pull");
             self.release(&tag).await?;
@@ -89,15 +91,17 @@ impl Target<'_> {
                 .await?;
             images.push(self.image(&format!("1.{minor}.0_no-pull")));
             images.push(images[images.len() - 2].clone());
-            // Two Rollbacks within a day would hold back later releases, which this soak does not test.
+            // Two Rollbacks within a day would hold back later releases, which this soak does not
+            // test.
             self.bed.rollbacks().delete(&rollback, &DeleteParams::default()).await?;
         }
+
         self.compare(&images)?;
         Ok(bad)
     }
 
     fn is_healthy(&self, tag: &str) -> Result<(), String> {
-        let seen = self.eyes.lock();
+        let seen = self.recorder.lock();
         let release = seen.release(&self.name, tag).ok_or("there is no such Release")?;
         let conditions = release.status.clone().unwrap_or_default().conditions;
         match verdict(release) {
@@ -108,24 +112,26 @@ impl Target<'_> {
 
     /// The name of the Rollback for a failed release.
     fn rollback_of(&self, tag: &str) -> Result<String, String> {
-        let seen = self.eyes.lock();
+        let seen = self.recorder.lock();
         let release = seen.release(&self.name, tag).ok_or("there is no such Release")?;
         if verdict(release) != Some(Verdict::Failed) {
             return Err(format!("{:?}", release.status));
         }
+
         let from = release.name_any();
-        let mut answers = seen.rollbacks.values().filter(|one| {
-            let status = one.status.as_ref();
+        let mut rollbacks = seen.rollbacks.values().filter(|rollback| {
+            let status = rollback.status.as_ref();
             let left = status.and_then(|status| status.from_release_ref.as_ref());
             left.is_some_and(|left| left.name == from)
         });
-        let answer = answers.next().ok_or("there is no Rollback")?;
-        if let Some(second) = answers.next() {
-            return Err(format!("{} and {} answer it", answer.name_any(), second.name_any()));
+        let rollback = rollbacks.next().ok_or("there is no Rollback")?;
+        if let Some(second) = rollbacks.next() {
+            return Err(format!("{} and {} answer it", rollback.name_any(), second.name_any()));
         }
-        let conditions = answer.status.clone().unwrap_or_default().conditions;
+
+        let conditions = rollback.status.clone().unwrap_or_default().conditions;
         if is_true(&conditions, "Succeeded") {
-            Ok(answer.name_any())
+            Ok(rollback.name_any())
         } else {
             Err(format!("{conditions:?}"))
         }
@@ -133,7 +139,7 @@ impl Target<'_> {
 
     /// Checks that exactly these images ran, in this order.
     fn compare(&self, images: &[String]) -> Result<()> {
-        let seen = self.eyes.lock();
+        let seen = self.recorder.lock();
         let ran = seen.images.get(&self.name).context("it was never seen")?;
         ensure!(ran == images, "{} ran {ran:#?}, not {images:#?}", self.name);
         let mut undecided = seen.undecided.iter();

@@ -17,7 +17,7 @@ use super::{
 
 const TARGETS: usize = 1_000;
 
-/// The resident memory of an operator with everything switched on, less that of one without.
+/// The resident memory that policies, analysis and the drivers add to an operator at rest.
 pub fn automation_memory() -> Result<Vec<f64>> {
     wait::block_on(async {
         let mut scene = Scene::start(Size { repositories: 100, ..size(TARGETS, &[]) }).await?;
@@ -25,6 +25,7 @@ pub fn automation_memory() -> Result<Vec<f64>> {
         scene.settled_at("1.0.0").await?;
         drop(first);
         let without = at_rest(&scene).await?;
+
         switch_on(&mut scene).await?;
         let (second, _) = scene.operator().await?;
         let releases = Api::<Release>::all(scene.client.clone());
@@ -32,7 +33,7 @@ pub fn automation_memory() -> Result<Vec<f64>> {
             let all = releases.list(&ListParams::default()).await?;
             let done = all
                 .iter()
-                .filter_map(|one| find(&one.status.as_ref()?.conditions, ANALYSIS_PASSED))
+                .filter_map(|release| find(&release.status.as_ref()?.conditions, ANALYSIS_PASSED))
                 .count();
             ensure!(done == TARGETS, "{done}");
             Ok(())
@@ -40,6 +41,7 @@ pub fn automation_memory() -> Result<Vec<f64>> {
         .await?;
         scene.settled_at("1.0.0").await?;
         drop(second);
+
         Ok(vec![at_rest(&scene).await? - without])
     })?
 }
@@ -63,6 +65,7 @@ async fn switch_on(scene: &mut Scene) -> Result<()> {
         let objects: Vec<_> = (first..first + 100).map(policy).chain([template.clone()]).collect();
         argo::apply(&scene.cluster, namespace, &objects).await?;
     }
+
     scene.size.options = vec![
         "--analysis".to_owned(),
         "--allow-deployment=*=*/*".to_owned(),

@@ -32,7 +32,7 @@ fn of_status(process: u32, key: &str) -> Result<f64> {
 pub(super) fn ticks(process: u32) -> Result<f64> {
     let path = format!("/proc/{process}/stat");
     let text = fs::read_to_string(&path).with_context(|| format!("read {path}"))?;
-    // The name, in parentheses, may hold anything.
+    // The process's name, which is in parentheses, may contain any character.
     let (_, rest) = text.rsplit_once(')').context("a stat without a name")?;
     let fields: Vec<&str> = rest.split_whitespace().collect();
     let field =
@@ -49,7 +49,7 @@ pub(super) async fn writes(client: &Client) -> Result<f64> {
 }
 
 fn count(metrics: &str) -> f64 {
-    let of_writes = |line: &&str| {
+    let is_write = |line: &&str| {
         let has = |label: &str, values: &[&str]| {
             values.iter().any(|value| line.contains(&format!("{label}=\"{value}\"")))
         };
@@ -59,7 +59,7 @@ fn count(metrics: &str) -> f64 {
             && !line.contains("subresource=\"scale\"")
     };
     let value = |line: &str| line.rsplit(' ').next()?.parse::<f64>().ok();
-    metrics.lines().filter(of_writes).filter_map(value).sum()
+    metrics.lines().filter(is_write).filter_map(value).sum()
 }
 
 #[cfg(test)]

@@ -58,10 +58,11 @@ async fn measure() -> Result<Costs> {
     let repositories = usize::try_from(TAGS)?;
     let mut scene =
         Scene::start(Size { targets: TARGETS, repositories, options: Vec::new(), bake: 1 }).await?;
-    let (host, plan) = (scene.registry.host().to_owned(), FaultPlan::new());
+    let host = scene.registry.host().to_owned();
+    let plan = FaultPlan::new();
     let relay = Relay::start(&plan, &host).await?;
-    let (secret, address) =
-        (tempfile::NamedTempFile::new()?, format!("127.0.0.1:{}", free_port()?));
+    let secret = tempfile::NamedTempFile::new()?;
+    let address = format!("127.0.0.1:{}", free_port()?);
     std::fs::write(&secret, "secret")?;
     scene.size.options = vec![
         format!("--allow-host={}", relay.url()),
@@ -71,6 +72,7 @@ async fn measure() -> Result<Costs> {
         format!("--poll-interval={}s", INTERVAL.as_secs()),
         "--max-concurrent-rollouts=100".to_owned(),
     ];
+
     // All tags share a digest, so that one wait covers every target.
     let mut digest = String::new();
     for number in 0..repositories {
@@ -81,6 +83,7 @@ async fn measure() -> Result<Costs> {
         scene.annotate_target(number, &json!({ "belay.dev/repo": source })).await?;
     }
     let pinned = format!("{TAG}@{}", &digest[.."sha256:".len() + 12]);
+
     // The first start pins the targets, and its peak is not what they need at rest.
     let first = scene.operator().await?;
     scene.settled_at(&pinned).await?;
@@ -91,28 +94,33 @@ async fn measure() -> Result<Costs> {
     let mut polls = tokio::time::interval(INTERVAL);
     polls.tick().await;
     polls.tick().await;
-    let (before, written) = (plan.look(<[_]>::len), writes(&scene.client).await?);
+    let before = plan.look(<[_]>::len);
+    let written = writes(&scene.client).await?;
     for _ in 0..POLLS {
         polls.tick().await;
     }
+
     let calls: Vec<_> =
-        plan.look(|all| all[before..].iter().map(|one| one.id.to_string()).collect());
-    let other = calls.iter().find(|one| !one.contains("HEAD") || one.contains("sha256"));
+        plan.look(|all| all[before..].iter().map(|call| call.id.to_string()).collect());
+    let other = calls.iter().find(|call| !call.contains("HEAD") || call.contains("sha256"));
     ensure!(other.is_none(), "a request at rest that is no poll: {other:?}");
     // The window may cut a poll in two.
     let requests =
         (f64::from(u32::try_from(calls.len())?) / f64::from(TAGS * POLLS) * 4.0).round() / 4.0;
-    let (memory, writes) = (resident(operator.id())?, writes(&scene.client).await? - written);
+    let memory = resident(operator.id())?;
+    let writes = writes(&scene.client).await? - written;
 
-    let (http, mut slowest) = (reqwest::Client::new(), Duration::ZERO);
+    let http = reqwest::Client::new();
+    let mut slowest = Duration::ZERO;
     for number in 0..10 {
-        let (repo, begun) = (repo(number), Instant::now());
+        let repo = repo(number);
+        let begun = Instant::now();
         let digest = scene.registry.push_version(&repo, TAG, "second").await?;
         let url = format!("http://{address}/registry/secret?repository={host}/{repo}");
         http.post(url).send().await?.error_for_status()?;
         wait::until("the new digest", TIMEOUT, || async {
-            let found = scene.deployments(number).get(&format!("web-{number}")).await?;
-            ensure!(has_tag(&found, &format!("{TAG}@{digest}")), "another one");
+            let deployment = scene.deployments(number).get(&format!("web-{number}")).await?;
+            ensure!(has_tag(&deployment, &format!("{TAG}@{digest}")), "another one");
             Ok(())
         })
         .await?;

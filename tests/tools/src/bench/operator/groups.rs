@@ -29,9 +29,10 @@ pub(super) async fn measure(scene: &mut Scene) -> Result<(f64, f64)> {
         .try_collect::<()>()
         .await?;
     settle(scene).await?;
+
     let before = writes(&scene.client).await?;
-    let with = at_rest(scene).await?;
-    Ok((with, writes(&scene.client).await? - before))
+    let memory = at_rest(scene).await?;
+    Ok((memory, writes(&scene.client).await? - before))
 }
 
 async fn settle(scene: &Scene) -> Result<()> {

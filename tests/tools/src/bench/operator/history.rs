@@ -1,4 +1,5 @@
-//! Full histories, made of copies of a Release that the operator itself has rolled out and replaced.
+//! Gives targets full histories. Each Release is a copy of a model: a Release that the operator
+//! itself has rolled out and replaced.
 
 use std::sync::OnceLock;
 
@@ -20,7 +21,7 @@ use super::{
 
 /// The image tag of the newest earlier Release.
 pub(super) const PREVIOUS: &str = "0.28.0";
-/// With the one that runs, the default limit.
+/// Together with the active Release, these reach the default limit of a history.
 const EARLIER: usize = 29;
 const DRY_RUN: PostParams = PostParams { dry_run: true, field_manager: None };
 
@@ -41,10 +42,11 @@ async fn record_model() -> Result<String> {
         scene.release(tag).await?;
         scene.healthy(tag).await?;
     }
+
     let all = Api::<Release>::all(scene.client.clone()).list(&ListParams::default()).await?;
     let model = all
         .into_iter()
-        .find(|one| one.config().revisions[0].id == "v1.1.0")
+        .find(|release| release.config().revisions[0].id == "v1.1.0")
         .context("no v1.1.0")?;
     let model = serde_json::to_string(&Release { metadata: ObjectMeta::default(), ..model })?;
     Ok(model.replace(scene.registry.host(), REGISTRY))
@@ -55,40 +57,40 @@ pub(super) async fn fill(scene: &Scene, model: &str) -> Result<()> {
     let model = &model.replace(REGISTRY, scene.registry.host());
     let repository = scene.github.repository_id("acme/web-0")?.try_into()?;
     let create = async |number: usize, dry_run| {
-        let (target, age) = (number / EARLIER, number % EARLIER);
+        let target = number / EARLIER;
+        let age = number % EARLIER;
         let api = Api::namespaced(scene.client.clone(), &scene.namespaces[target / 100]);
-        anyhow::Ok(
-            api.create(
-                &PostParams { dry_run, ..PostParams::default() },
-                &copy(model, target, age, repository)?,
-            )
-            .await?,
-        )
+        let params = PostParams { dry_run, ..PostParams::default() };
+        let release = copy(model, target, age, repository)?;
+        anyhow::Ok(api.create(&params, &release).await?)
     };
+
     // Without the status subresource one request makes a Release, which halves the time.
     let usual = crd::all(&AnnotationPrefix::default());
-    let mut open = usual.clone();
-    open.iter_mut().flat_map(|one| &mut one.spec.versions).for_each(|one| one.subresources = None);
-    scene.cluster.apply_crds(&open).await?;
+    let mut without_subresource = usual.clone();
+    for version in without_subresource.iter_mut().flat_map(|crd| &mut crd.spec.versions) {
+        version.subresources = None;
+    }
+    scene.cluster.apply_crds(&without_subresource).await?;
     wait::until("a status to be kept", wait::SOON, || async {
         create(0, true).await?.status.context("dropped")
     })
     .await?;
+
     stream::iter(0..scene.size.targets * EARLIER)
         .map(|number| create(number, false))
         .buffer_unordered(CONCURRENCY)
         .map_ok(drop)
         .try_collect::<()>()
         .await?;
+
     // `apply_crds` would list all Releases in one request, which times out.
     let crds = Api::<CustomResourceDefinition>::all(scene.client.clone());
-    for one in usual {
-        crds.patch(&one.name_any(), &PatchParams::default(), &Patch::Merge(&one)).await?;
+    for crd in usual {
+        crds.patch(&crd.name_any(), &PatchParams::default(), &Patch::Merge(&crd)).await?;
     }
-    let (releases, cached) = (
-        Api::<Release>::namespaced(scene.client.clone(), "default"),
-        ListParams::default().match_any(),
-    );
+    let releases = Api::<Release>::namespaced(scene.client.clone(), "default");
+    let cached = ListParams::default().match_any();
     Ok(wait::until("Releases to be served again", TIMEOUT, || async {
         ensure!(
             releases.create(&DRY_RUN, &copy(model, 0, 0, repository)?).await?.status.is_none(),
@@ -99,23 +101,29 @@ pub(super) async fn fill(scene: &Scene, model: &str) -> Result<()> {
     .await?)
 }
 
-/// What differs between real Releases differs here too, so that they do not compress better.
+/// Copies the model for one target. The fields that differ between real Releases differ here too,
+/// so that the copies do not compress better.
 fn copy(model: &str, target: usize, age: usize, repository: i64) -> Result<Release> {
     let text = model
         .replace(&format!("\"{WEB}"), &format!("\"web-{target}"))
         .replace("1.1.0", &format!("0.{age}.0"));
     let mut release: Release = serde_json::from_str(&text)?;
+
     let signature = release.config().signature().to_string();
     let digest = data_encoding::HEXLOWER.encode(&<sha2::Sha256 as sha2::Digest>::digest(&text));
     let name = format!("web-{target}-{}", &signature[..7]);
     let status = release.status.as_mut().context("no status")?;
-    (status.signature, status.repository_id) = (Some(signature[..10].to_owned()), Some(repository));
+    status.signature = Some(signature[..10].to_owned());
+    status.repository_id = Some(repository);
     status.images[0].digest = Some(format!("sha256:{digest}"));
+
     let activation = &mut status.activations[0];
-    let conditions = status.conditions.iter_mut().map(|one| &mut one.last_transition_time);
+    let conditions =
+        status.conditions.iter_mut().map(|condition| &mut condition.last_transition_time);
     for time in conditions.chain([&mut activation.start_time]).chain(&mut activation.end_time) {
         time.0 -= std::time::Duration::from_secs(((EARLIER - age) * 100_003 + target).try_into()?);
     }
+
     let saved = json!({ "name": name, "status": status }).to_string();
     release.metadata.annotations = Some([("belay.dev/saved-status".to_owned(), saved)].into());
     release.metadata.name = Some(name);

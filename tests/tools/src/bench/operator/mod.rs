@@ -40,7 +40,7 @@ fn once<T: Send>(
     measure: impl Future<Output = Result<T>> + Send,
 ) -> Result<&'static T> {
     let result = cell.get_or_init(|| {
-        let result = wait::block_on(measure).map_err(anyhow::Error::from).and_then(|one| one);
+        let result = wait::block_on(measure).unwrap_or_else(|error| Err(error.into()));
         result.map_err(|error| format!("{error:#}"))
     });
     result.as_ref().map_err(|error| anyhow!("{error}"))

@@ -21,14 +21,15 @@ pub(super) fn size(targets: usize, options: &[&str]) -> Size {
     Size { targets, repositories: targets, options, bake: 1 }
 }
 
-/// From the publication of a release to the patched Deployment, with the default interval; one
-/// sample for each of ten repositories, whose polls are spread.
+/// The time from the publication of a release to the patched Deployment, with the default poll
+/// interval. It is the slowest of ten repositories, whose polls are spread over the interval.
 pub fn publish_to_patched() -> Result<Vec<Duration>> {
     wait::block_on(async {
         let scene = Scene::start(size(10, &[])).await?;
         let (operator, _) = scene.operator().await?;
         scene.healthy("v1.0.0").await?;
         scene.push("v1.1.0").await?;
+
         let begun = Instant::now();
         scene.publish("v1.1.0")?;
         let patched: Mutex<Vec<Option<Duration>>> = Mutex::new(vec![None; 10]);
@@ -40,10 +41,11 @@ pub fn publish_to_patched() -> Result<Vec<Duration>> {
                     *took = Some(begun.elapsed());
                 }
             }
-            let left = patched.iter().filter(|one| one.is_none()).count();
+            let left = patched.iter().filter(|took| took.is_none()).count();
             if left == 0 { Ok(()) } else { Err(format!("{left} are not")) }
         })
         .await?;
+
         let patched = patched.into_inner().unwrap_or_else(PoisonError::into_inner);
         drop(operator);
         // The goal applies to the slowest, not to the median.
@@ -51,42 +53,43 @@ pub fn publish_to_patched() -> Result<Vec<Duration>> {
     })?
 }
 
-/// The same with GitHub's webhook: the slowest of ten.
+/// Like `publish_to_patched`, with GitHub's webhook.
 pub fn webhook_to_patched() -> Result<Vec<Duration>> {
     wait::block_on(async {
-        let (secret, address) =
-            (tempfile::NamedTempFile::new()?, format!("127.0.0.1:{}", free_port()?));
+        let secret = tempfile::NamedTempFile::new()?;
+        let address = format!("127.0.0.1:{}", free_port()?);
         let options =
             ["--webhook-bind", &address, "--webhook-secret-file", &secret.path().to_string_lossy()];
         let scene = Scene::start(size(10, &options)).await?;
         std::fs::write(&secret, scene.github.webhook_secret())?;
         let _operator = scene.operator().await?;
         scene.healthy("v1.0.0").await?;
+
         let mut slowest = Duration::ZERO;
         for number in 0..10 {
-            let (repo, version) = (format!("acme/web-{number}"), format!("1.1.{number}"));
+            let repo = format!("acme/web-{number}");
+            let version = format!("1.1.{number}");
+            let tag = format!("v{version}");
             scene.push(&version).await?;
-            let (tag, begun) = (format!("v{version}"), Instant::now());
+
+            let begun = Instant::now();
             scene.github.publish(&repo, NewRelease::new(&tag))?;
-            scene
-                .github
-                .deliver(
-                    &format!("http://{address}"),
-                    &Event::Release { repo, tag, action: ReleaseAction::Published },
-                )
-                .await?;
+            let event = Event::Release { repo, tag, action: ReleaseAction::Published };
+            scene.github.deliver(&format!("http://{address}"), &event).await?;
             slowest = slowest.max(scene.runs(&version).await? - begun);
         }
         Ok(vec![slowest])
     })?
 }
 
-/// From the patch with an image that cannot be pulled to the old image, with default settings.
+/// The time from applying an image that cannot be pulled until the old image is back, with default
+/// settings.
 pub fn pull_error_to_reverted() -> Result<Vec<Duration>> {
     wait::block_on(async {
         let scene = Scene::start(size(1, &["--poll-interval", "5s"])).await?;
         let (operator, _) = scene.operator().await?;
         scene.healthy("v1.0.0").await?;
+
         scene.release("v1.1.0+no-pull").await?;
         let bad = scene.runs("1.1.0_no-pull").await?;
         let back = scene.runs("1.0.0").await?;
@@ -95,15 +98,14 @@ pub fn pull_error_to_reverted() -> Result<Vec<Duration>> {
     })?
 }
 
-/// The time of fifty releases at once over fifty targets, against the time of one.
+/// The time that fifty targets take to update at once, relative to the time that one takes.
 pub fn fifty_at_once() -> Result<Vec<f64>> {
     let many = roll(MANY)?;
-    let one = roll(1)?;
-    Ok(vec![many.div_duration_f64(one)])
+    let single = roll(1)?;
+    Ok(vec![many.div_duration_f64(single)])
 }
 
-/// From the publication to all healthy. The interval is short, so that waiting for a poll is not
-/// what is measured.
+/// The time from the publication until all targets are healthy. It includes the wait for a poll.
 fn roll(targets: usize) -> Result<Duration> {
     wait::block_on(async {
         let limit = MANY.to_string();
@@ -112,6 +114,7 @@ fn roll(targets: usize) -> Result<Duration> {
         let (operator, _) = scene.operator().await?;
         scene.healthy("v1.0.0").await?;
         scene.push("v1.1.0").await?;
+
         let begun = Instant::now();
         scene.publish("v1.1.0")?;
         let healthy = scene.healthy("v1.1.0").await?;

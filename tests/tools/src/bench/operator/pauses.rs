@@ -27,7 +27,9 @@ pub fn pause_adds() -> Result<Vec<Duration>> {
         scene.scaled().await?;
         let (operator, _) = scene.operator().await?;
         scene.healthy("v1.0.0").await?;
-        let (mut plain, mut paused) = (Vec::new(), Vec::new());
+
+        let mut plain = Vec::new();
+        let mut paused = Vec::new();
         for number in 1..=2 * ROLLS {
             let is_paused = number % 2 == 0;
             scene.annotate("scaledobject", is_paused.then_some(WEB)).await?;
@@ -36,8 +38,13 @@ pub fn pause_adds() -> Result<Vec<Duration>> {
             scene.publish(&tag)?;
             let begun = scene.begins(&tag).await?;
             let took = scene.healthy(&tag).await?.duration_since(begun);
-            if is_paused { &mut paused } else { &mut plain }.push(took);
+            if is_paused {
+                paused.push(took);
+            } else {
+                plain.push(took);
+            }
         }
+
         drop(operator);
         drop(keda);
         Ok(vec![median(paused).saturating_sub(median(plain))])
@@ -52,6 +59,7 @@ pub fn scaled_objects_memory() -> Result<Vec<f64>> {
         let (first, _) = scene.operator().await?;
         scene.healthy("v1.0.0").await?;
         drop(first);
+
         let none = at_rest(&scene).await?;
         scene.scaled_objects(MANY).await?;
         let many = at_rest(&scene).await?;
@@ -63,7 +71,8 @@ pub fn scaled_objects_memory() -> Result<Vec<f64>> {
 pub(super) async fn at_rest(scene: &Scene) -> Result<f64> {
     let (operator, _) = scene.operator().await?;
     let mut samples = tokio::time::interval(SAMPLE_INTERVAL);
-    let (mut memory, begun) = (0.0_f64, Instant::now());
+    let mut memory = 0.0_f64;
+    let begun = Instant::now();
     while begun.elapsed() < REST {
         samples.tick().await;
         memory = memory.max(resident(operator.id())?);
@@ -83,8 +92,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_median_is_the_one_in_the_middle() {
-        let seconds = |all: &[u64]| all.iter().map(|one| Duration::from_secs(*one)).collect();
+    fn the_median_is_the_middle_sample() {
+        let seconds = |all: &[u64]| all.iter().map(|count| Duration::from_secs(*count)).collect();
         assert_eq!(median(seconds(&[9, 1, 2])), Duration::from_secs(2));
         assert_eq!(median(Vec::new()), Duration::ZERO);
     }

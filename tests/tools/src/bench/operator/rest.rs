@@ -1,4 +1,5 @@
-//! A thousand targets with 30 Releases each, all following one repository: adopted, restarted, at rest.
+//! A thousand targets with 30 Releases each, all following one repository: adopted, restarted, at
+//! rest.
 
 use k8s_openapi::api::apps::v1::Deployment;
 use serde_json::json;
@@ -54,8 +55,18 @@ fn rest() -> Result<&'static Rest> {
     once(&RUN, measure(history::model()?))
 }
 
-/// A scene whose operator was started again, the peak memory of the first, and the second's time to ready.
-async fn restarted(targets: usize, model: &str) -> Result<(Scene, Process, f64, Duration)> {
+struct Restarted {
+    scene: Scene,
+    /// The second operator.
+    operator: Process,
+    /// The peak memory of the first operator, in bytes.
+    adoption: f64,
+    /// The time that the second operator took to become ready.
+    ready: Duration,
+}
+
+/// Adopts the targets and restarts the operator.
+async fn restarted(targets: usize, model: &str) -> Result<Restarted> {
     let scene =
         Scene::start(Size { targets, repositories: 1, options: Vec::new(), bake: 10 }).await?;
     history::fill(&scene, model).await?;
@@ -63,33 +74,40 @@ async fn restarted(targets: usize, model: &str) -> Result<(Scene, Process, f64, 
     scene.settled_at("1.0.0").await?;
     let adoption = peak_resident(first.id())?;
     drop(first);
+
     let (operator, ready) = scene.operator().await?;
-    let (mut samples, quiet) = (tokio::time::interval(SAMPLE_INTERVAL), Instant::now());
+    let mut samples = tokio::time::interval(SAMPLE_INTERVAL);
+    let quiet = Instant::now();
     while quiet.elapsed() < QUIET {
         samples.tick().await;
     }
-    Ok((scene, operator, adoption, ready))
+    Ok(Restarted { scene, operator, adoption, ready })
 }
 
 async fn measure(model: &str) -> Result<Rest> {
-    let (mut scene, operator, adoption, ready) = restarted(TARGETS, model).await?;
+    let Restarted { mut scene, operator, adoption, ready } = restarted(TARGETS, model).await?;
+
     let mut samples = tokio::time::interval(SAMPLE_INTERVAL);
     let mark = scene.github.mark();
-    let (before, begun) = (ticks(operator.id())?, Instant::now());
+    let before = ticks(operator.id())?;
+    let begun = Instant::now();
     let written = writes(&scene.client).await?;
     let mut memory = 0.0_f64;
     while begun.elapsed() < REST {
         samples.tick().await;
         memory = memory.max(resident(operator.id())?);
     }
+
     let took = begun.elapsed();
     let cpu = ticks(operator.id())? - before;
     let written = writes(&scene.client).await? - written;
     let log = scene.github.log().since(mark);
-    let (all, unchanged) = (log.len(), log.count(|request| request.status == Some(304)));
+    let all = log.len();
+    let unchanged = log.count(|request| request.status == Some(304));
     let share = |part: usize| f64::from(u32::try_from(part).unwrap_or(u32::MAX));
     let adoption = adoption.max(peak_resident(operator.id())?);
     drop(operator);
+
     let text = |error: anyhow::Error| format!("{error:#}");
     let can_roll_back = roll_back_after_start(&mut scene).await.map_err(text);
     let can_deploy = deploy_after_start(&mut scene).await.map_err(text);
@@ -111,14 +129,16 @@ async fn measure(model: &str) -> Result<Rest> {
 /// From the start of the program until it has applied a Rollback of the target that it lists last.
 async fn roll_back_after_start(scene: &mut Scene) -> Result<Duration> {
     let last = scene.all().await?.pop().context("no Deployments")?.metadata;
-    let (namespace, name) = (last.namespace.unwrap_or_default(), last.name.unwrap_or_default());
+    let namespace = last.namespace.unwrap_or_default();
+    let name = last.name.unwrap_or_default();
     scene.push(history::PREVIOUS).await?;
     let mut request = rollback("back", "");
     request.spec.to_release_ref.target.clone_from(&name);
     let rollbacks: Api<Rollback> = Api::namespaced(scene.client.clone(), &namespace);
     rollbacks.create(&PostParams::default(), &request).await?;
-    let (deployments, started) =
-        (Api::namespaced(scene.client.clone(), &namespace), Instant::now());
+
+    let deployments = Api::namespaced(scene.client.clone(), &namespace);
+    let started = Instant::now();
     let _operator = scene.spawn_operator()?;
     wait::until("the rollback to be applied", Duration::from_mins(2), || async {
         let status = rollbacks.get("back").await?.status;
@@ -126,6 +146,7 @@ async fn roll_back_after_start(scene: &mut Scene) -> Result<Duration> {
         Ok(())
     })
     .await?;
+
     let took = started.elapsed();
     // The next measurement expects all targets on one version.
     deployments.delete(&name, &DeleteParams::default()).await?;
@@ -133,11 +154,12 @@ async fn roll_back_after_start(scene: &mut Scene) -> Result<Duration> {
     Ok(took)
 }
 
-/// From the start of the program until it has applied a release that appeared while it was down, to the
-/// target that it lists last.
+/// From the start of the program until it has applied a release that appeared while it was down, to
+/// the target that it lists last.
 async fn deploy_after_start(scene: &mut Scene) -> Result<Duration> {
     let last = scene.all().await?.pop().context("no Deployments")?.metadata;
-    let (namespace, name) = (last.namespace.unwrap_or_default(), last.name.unwrap_or_default());
+    let namespace = last.namespace.unwrap_or_default();
+    let name = last.name.unwrap_or_default();
     let deployments: Api<Deployment> = Api::namespaced(scene.client.clone(), &namespace);
     // Only this target takes the release, so that the next measurement finds the others unchanged.
     let prerelease = json!({ "belay.dev/range": ">=1.0.0", "belay.dev/prereleases": "true" });
@@ -145,12 +167,15 @@ async fn deploy_after_start(scene: &mut Scene) -> Result<Duration> {
     deployments.patch(&name, &PatchParams::default(), &patch).await?;
     scene.push("v1.1.0").await?;
     scene.github.publish("acme/web-0", NewRelease::new("v1.1.0").prerelease())?;
-    let (_operator, started) = (scene.spawn_operator()?, Instant::now());
+
+    let _operator = scene.spawn_operator()?;
+    let started = Instant::now();
     wait::until("the release to be applied", Duration::from_mins(2), || async {
         ensure!(has_tag(&deployments.get(&name).await?, "1.1.0"), "another image");
         Ok(())
     })
     .await?;
+
     let took = started.elapsed();
     deployments.delete(&name, &DeleteParams::default()).await?;
     scene.size.targets -= 1;
@@ -214,6 +239,7 @@ pub fn restart_cpu() -> Result<Vec<Duration>> {
 /// CPU time of a restart with 1,000 targets, divided by that with 100.
 pub fn restart_growth() -> Result<Vec<f64>> {
     let model = history::model()?;
-    let few = wait::block_on(async { ticks(restarted(TARGETS / 10, model).await?.1.id()) })??;
+    let few =
+        wait::block_on(async { ticks(restarted(TARGETS / 10, model).await?.operator.id()) })??;
     Ok(vec![rest()?.restart.as_secs_f64() * 100.0 / few])
 }

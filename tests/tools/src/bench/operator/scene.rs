@@ -57,7 +57,7 @@ pub(super) struct Scene {
 }
 
 impl Scene {
-    /// Targets that run `v1.0.0` and are complete; no operator yet.
+    /// Creates targets that run `v1.0.0`, and waits for their pods. It starts no operator.
     pub(super) async fn start(size: Size) -> Result<Self> {
         Self::with_replicas(size, 1).await
     }
@@ -66,6 +66,7 @@ impl Scene {
         let cluster = Cluster::start(Options::default()).await?;
         cluster.apply_crds(&crd::all(&AnnotationPrefix::default())).await?;
         let registry = Registry::start(&cluster).await?;
+
         let github = GitHub::start().await?;
         github.set_limits(LimitSettings::default())?;
         let repos: Vec<String> = (0..size.repositories).map(repo).collect();
@@ -75,12 +76,14 @@ impl Scene {
         let token = tempfile::NamedTempFile::new()?;
         let rights = Rights::read(repos.iter().map(String::as_str));
         std::fs::write(token.path(), github.create_token("bench", &rights)?)?;
+
         let client = cluster.admin()?;
         let mut namespaces = Vec::new();
         for _ in 0..size.targets.div_ceil(100) {
             namespaces.push(cluster.namespace("bench").await?);
         }
         let scene = Self { cluster, client, github, registry, size, token, namespaces };
+
         scene.release("v1.0.0").await?;
         stream::iter(0..scene.size.targets)
             .map(|number| scene.create(number, replicas))
@@ -144,7 +147,7 @@ impl Scene {
     pub(super) async fn complete(&self, tag: &str) -> Result<Instant> {
         wait::until(&format!("{} Deployments of {tag}", self.size.targets), TIMEOUT, || async {
             let all = self.all().await.map_err(|error| format!("{error:#}"))?;
-            let done = all.iter().filter(|one| is_complete(one, tag)).count();
+            let done = all.iter().filter(|deployment| is_complete(deployment, tag)).count();
             if done == self.size.targets { Ok(Instant::now()) } else { Err(format!("{done}")) }
         })
         .await
@@ -155,7 +158,7 @@ impl Scene {
     pub(super) async fn runs(&self, tag: &str) -> Result<Instant> {
         wait::until(&format!("an image with the tag {tag}"), TIMEOUT, || async {
             let all = self.all().await.map_err(|error| format!("{error:#}"))?;
-            let runs = all.iter().any(|one| has_tag(one, tag));
+            let runs = all.iter().any(|deployment| has_tag(deployment, tag));
             if runs { Ok(Instant::now()) } else { Err("another one".to_owned()) }
         })
         .await
@@ -172,37 +175,45 @@ impl Scene {
             });
             let healthy: BTreeSet<_> = of_tag
                 .filter(|release| {
-                    let conditions = release.status.iter().flat_map(|status| &status.conditions);
-                    conditions.into_iter().any(|one| one.type_ == "Healthy" && one.status == "True")
+                    let mut conditions =
+                        release.status.iter().flat_map(|status| &status.conditions);
+                    conditions
+                        .any(|condition| condition.type_ == "Healthy" && condition.status == "True")
                 })
                 .map(|release| (release.metadata.namespace.clone(), release.metadata.name.clone()))
                 .collect();
-            let found = healthy.len();
-            if found == self.size.targets { Ok(Instant::now()) } else { Err(format!("{found}")) }
+            let count = healthy.len();
+            if count == self.size.targets { Ok(Instant::now()) } else { Err(format!("{count}")) }
         })
         .await
         .map_err(Into::into)
     }
 
-    /// Waits until every target is ready on this tag and nothing was written for a while. It lists no Releases, of which
-    /// there may be many.
+    /// Waits until every target is ready on this tag and nothing was written for a while. It lists
+    /// no Releases, of which there may be many.
     pub(super) async fn settled_at(&self, image_tag: &str) -> Result<()> {
         let api: Api<belay_api::ReleaseTarget> = Api::all(self.client.clone());
-        let (mut samples, mut written, begun) =
-            (tokio::time::interval(Duration::from_secs(4)), 0.0, Instant::now());
+        let mut samples = tokio::time::interval(Duration::from_secs(4));
+        let mut written = 0.0;
+        let begun = Instant::now();
         samples.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             samples.tick().await;
             let all = api.list(&ListParams::default()).await?;
             let conditions = all
                 .iter()
-                .filter_map(|one| one.status.as_ref())
+                .filter_map(|target| target.status.as_ref())
                 .filter(|status| {
-                    status.current.as_ref().is_some_and(|one| one.tag.as_deref() == Some(image_tag))
+                    status
+                        .current
+                        .as_ref()
+                        .is_some_and(|current| current.tag.as_deref() == Some(image_tag))
                 })
                 .flat_map(|status| &status.conditions);
-            let ready =
-                conditions.filter(|one| one.type_ == "Ready" && one.status == "True").count();
+            let ready = conditions
+                .filter(|condition| condition.type_ == "Ready" && condition.status == "True")
+                .count();
+
             let before =
                 std::mem::replace(&mut written, super::counts::writes(&self.client).await?);
             if ready == self.size.targets && written <= before {
@@ -273,10 +284,14 @@ impl Scene {
         let api: Api<Release> = Api::all(self.client.clone());
         wait::until(&format!("a Release of {tag}"), TIMEOUT, || async {
             let all = api.list(&ListParams::default()).await.map_err(|error| error.to_string())?;
-            let is_it = |release: &Release| {
+            let is_of_tag = |release: &Release| {
                 release.config().revisions.iter().any(|revision| revision.id == tag)
             };
-            if all.items.iter().any(is_it) { Ok(Instant::now()) } else { Err("none".to_owned()) }
+            if all.items.iter().any(is_of_tag) {
+                Ok(Instant::now())
+            } else {
+                Err("none".to_owned())
+            }
         })
         .await
         .map_err(Into::into)
@@ -284,7 +299,8 @@ impl Scene {
 
     /// Starts the program, and returns it with the URL of its readiness probe.
     pub(super) fn spawn_operator(&self) -> Result<(Process, String)> {
-        let (health, admin) = (free_port()?, free_port()?);
+        let health = free_port()?;
+        let admin = free_port()?;
         let kubeconfig = self.cluster.write_kubeconfig("operator", self.cluster.admin_access())?;
         let mut command = Command::new(Programs::find()?.path("belay-operator")?);
         command
@@ -303,7 +319,8 @@ impl Scene {
 
     /// Starts the program; returns it once it is ready, with the time that took.
     pub(super) async fn operator(&self) -> Result<(Process, Duration)> {
-        let (http, begun) = (reqwest::Client::new(), Instant::now());
+        let http = reqwest::Client::new();
+        let begun = Instant::now();
         let (process, url) = self.spawn_operator()?;
         process
             .ready(TIMEOUT, || async {

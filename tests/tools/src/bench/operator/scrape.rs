@@ -17,6 +17,7 @@ pub fn scrape() -> Result<Vec<Duration>> {
         let scene = Scene::with_replicas(size, 0).await?;
         let (_operator, ready) = scene.spawn_operator()?;
         scene.settled_at("1.0.0").await?;
+
         let url = ready.replace("/readyz", "/metrics");
         let http = reqwest::Client::new();
         let mut times = Vec::new();

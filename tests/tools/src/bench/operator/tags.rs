@@ -14,7 +14,8 @@ use super::{
 const REPOSITORIES: usize = 100;
 const TAGS: usize = 20_000;
 
-/// Peak resident memory over two polls behind a password, less that of a restarted operator whose targets follow GitHub.
+/// The peak resident memory over two polls of a registry with a password, minus that of a restarted
+/// operator whose targets follow GitHub.
 pub fn tags_memory() -> Result<Vec<f64>> {
     Ok(vec![wait::block_on(measure())??])
 }
@@ -30,13 +31,15 @@ async fn measure() -> Result<f64> {
         scene.settled_at("1.0.0").await?;
         without = peak_resident(operator.id())?;
     }
-    // All but 1.0.0 are below it, so the targets stay at rest.
+
+    // All other tags are lower than 1.0.0, so the targets stay at rest.
     let lower = (1..TAGS).map(|number| format!("0.{}.{}", number / 100, number % 100));
     scene.registry.push_tags("large", lower.chain(["1.0.0".to_owned()])).await?;
     let front = scene.registry.front("large", Some(("bench", "secret"))).await?;
     let credentials = tempfile::NamedTempFile::new()?;
     let login = json!({ "username": "bench", "password": "secret" });
     std::fs::write(&credentials, json!({ "auths": { front.host(): login } }).to_string())?;
+
     scene.size.options = vec![
         format!("--allow-host=http://{}", front.host()),
         format!("--registry-mirror={}={}", scene.registry.host(), front.host()),
@@ -49,6 +52,7 @@ async fn measure() -> Result<f64> {
         let annotations = json!({ "belay.dev/repo": repo, "belay.dev/range": ">=0.1" });
         scene.annotate_target(number, &annotations).await?;
     }
+
     let (operator, _) = scene.operator().await?;
     let pages = 2 * REPOSITORIES * (TAGS / 1_000 + 1);
     wait::until("two polls of every repository", TIMEOUT, || async {
@@ -72,6 +76,7 @@ async fn measure_throttled() -> Result<Duration> {
     scene.registry.push_tags("large", lower.chain(["1.0.0".to_owned()])).await?;
     let front = scene.registry.front("large", None).await?;
     front.throttle();
+
     scene.size.options = vec![
         format!("--allow-host=http://{}", front.host()),
         format!("--registry-mirror={}={}", scene.registry.host(), front.host()),
@@ -81,6 +86,7 @@ async fn measure_throttled() -> Result<Duration> {
     scene
         .annotate_target(0, &json!({ "belay.dev/repo": repo, "belay.dev/range": ">=0.1" }))
         .await?;
+
     let _operator = scene.spawn_operator()?;
     let served = async |pages: usize| {
         wait::until(&format!("{pages} pages"), TIMEOUT, || async {

@@ -44,6 +44,7 @@ async fn measure() -> Result<Window> {
         .buffer_unordered(CONCURRENCY)
         .try_collect::<()>()
         .await?;
+
     scene.release("v1.1.0").await?;
     let _operator = scene.operator().await?;
     scene.settled_at("1.0.0").await?;
@@ -56,13 +57,16 @@ async fn measure() -> Result<Window> {
     })
     .await?;
     let written = writes(&scene.client).await? - before;
+
     scene.runs("1.1.0").await?;
     let start = Timestamp::now().duration_since(opens).try_into()?;
+
     let mut most = 0;
     loop {
         let all = scene.all().await?;
-        let moved: Vec<_> = all.iter().filter(|one| has_tag(one, "1.1.0")).collect();
-        most = most.max(moved.iter().filter(|one| !is_complete(one, "1.1.0")).count());
+        let moved: Vec<_> = all.iter().filter(|deployment| has_tag(deployment, "1.1.0")).collect();
+        most =
+            most.max(moved.iter().filter(|deployment| !is_complete(deployment, "1.1.0")).count());
         if moved.len() >= MOVED {
             return Ok(Window {
                 writes: written,

@@ -82,13 +82,14 @@ pub(super) struct Bed {
 }
 
 impl Bed {
-    /// Starts an API server without controllers, so that the measured programs are its only clients.
+    /// Starts an API server without controllers, so that the measured programs are its only
+    /// clients.
     pub(super) fn start() -> Result<Self> {
         let workspace = Workspace::new()?;
         wait::block_on(async {
             let cluster = Cluster::start(Options::server_alone()).await?;
             let namespace = cluster.namespace("bench").await?;
-            let access = all_powerful(&cluster, &namespace).await?;
+            let access = cluster_admin(&cluster, &namespace).await?;
             let kubeconfig = cluster.write_kubeconfig("bench", &access)?;
             Ok(Self { workspace, cluster, namespace, kubeconfig })
         })?
@@ -98,7 +99,8 @@ impl Bed {
         Ok(self.cluster.components().binary(binary)?)
     }
 
-    /// Creates the targets' live objects, as if Helm had installed them and the operator had updated them.
+    /// Creates the targets' live objects, as if Helm had installed them and the operator had
+    /// updated them.
     pub(super) fn targets(&self, indices: &[usize]) -> Result<()> {
         let namespace = &self.namespace;
         self.apply(
@@ -137,6 +139,7 @@ impl Bed {
             let api: Api<Deployment> = Api::namespaced(self.cluster.admin()?, namespace);
             api.get(&name).await.with_context(|| format!("read Deployment {namespace}/{name}"))
         })??;
+
         let containers =
             live.spec.and_then(|spec| spec.template.spec).unwrap_or_default().containers;
         let image = containers
@@ -165,7 +168,7 @@ impl Bed {
     }
 }
 
-async fn all_powerful(cluster: &Cluster, namespace: &str) -> Result<Access> {
+async fn cluster_admin(cluster: &Cluster, namespace: &str) -> Result<Access> {
     let access = cluster.service_account(namespace, "bench").await?;
     let binding = json!({
         "apiVersion": "rbac.authorization.k8s.io/v1",
@@ -203,9 +206,13 @@ impl Forbidden {
             "apiVersion": "v1",
             "kind": "Config",
             "current-context": "nobody",
-            "clusters": [{ "name": "nobody", "cluster": { "server": format!("https://{address}") } }],
+            "clusters": [{
+                "name": "nobody", "cluster": { "server": format!("https://{address}") },
+            }],
             "users": [{ "name": "nobody", "user": { "token": "none" } }],
-            "contexts": [{ "name": "nobody", "context": { "cluster": "nobody", "user": "nobody" } }],
+            "contexts": [{
+                "name": "nobody", "context": { "cluster": "nobody", "user": "nobody" },
+            }],
         });
         Ok(kubeconfig.to_string())
     }

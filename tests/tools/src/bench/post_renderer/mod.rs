@@ -1,8 +1,9 @@
-//! Compares the post-renderer with `bare`, a minimal program that makes the same requests and is built with
-//! it.
+//! Compares the post-renderer with `bare`, a minimal program that makes the same requests and is
+//! built with it.
 //!
-//! Short runs are measured in CPU time, because scheduling dominates a few milliseconds of wall-clock time.
-//! Runs that a user waits for are measured in wall-clock time. Each figure has its own API server.
+//! Short runs are measured in CPU time, because scheduling dominates a few milliseconds of
+//! wall-clock time. Runs that a user waits for are measured in wall-clock time. Each figure has its
+//! own API server.
 
 mod bed;
 mod beside;
@@ -69,13 +70,14 @@ pub fn no_target_cpu() -> Result<Vec<Duration>> {
     Ok(used)
 }
 
-/// CPU time of a Helm 4 run that must read the apply method from the release record, relative to the same
-/// three requests by the bare program.
+/// CPU time of a Helm 4 run that must read the apply method from the release record, relative to
+/// the same three requests by the bare program.
 pub fn record_evidence_cpu_ratio() -> Result<Ratio> {
     const TARGET: usize = 1;
     let bed = Bed::start()?;
     install(&bed, TARGET)?;
     bed.roll(&bed.namespace, &[TARGET])?;
+
     let (document, stripped) = stream::helm4(TARGET);
     let input = bed.workspace.file("stream.yaml", &document)?;
     let belay = bed.belay(&input)?.expecting(stripped);
@@ -99,8 +101,8 @@ fn install(bed: &Bed, target: usize) -> Result<()> {
     Ok(())
 }
 
-/// Wall-clock time to edit every target in the large stream, relative to the bare program, which splits the
-/// stream and makes the same requests.
+/// Wall-clock time to edit every target in the large stream, relative to the bare program, which
+/// splits the stream and makes the same requests.
 pub fn large_time_ratio() -> Result<Ratio> {
     let (bed, stream, belay) = with_targets(LARGE, LARGE_TARGETS)?;
     let bare = bare(&bed, "split-get", &stream)?.expecting(stream.bytes);
@@ -113,8 +115,8 @@ pub fn large_time() -> Result<Vec<Duration>> {
     samples(&belay, |usage| usage.wall, LARGE_PAIRS)
 }
 
-/// Peak memory on the large stream minus that on empty input, as a multiple of the input size. Fails if the
-/// system's measurement is unreliable.
+/// Peak memory on the large stream minus that on empty input, as a multiple of the input size.
+/// Fails if the system's measurement is unreliable.
 pub fn large_memory() -> Result<Vec<f64>> {
     const RUNS: usize = 11;
     let (bed, stream, belay) = with_targets(LARGE, LARGE_TARGETS)?;
@@ -214,22 +216,22 @@ fn warm_up(jobs: &[&Job]) -> Result<()> {
     Ok(())
 }
 
-/// Runs a job repeatedly. `what` selects the time to record.
-fn samples(job: &Job, what: impl Fn(&Usage) -> Duration, runs: usize) -> Result<Vec<Duration>> {
+/// Runs a job repeatedly. `time_of` selects the time to record.
+fn samples(job: &Job, time_of: impl Fn(&Usage) -> Duration, runs: usize) -> Result<Vec<Duration>> {
     warm_up(&[job])?;
-    (0..runs).map(|_| Ok(what(&job.run()?))).collect()
+    (0..runs).map(|_| Ok(time_of(&job.run()?))).collect()
 }
 
 /// The ratio of `a`'s time to `b`'s.
-fn against(a: &Job, b: &Job, what: impl Fn(&Usage) -> Duration, pairs: usize) -> Result<Ratio> {
+fn against(a: &Job, b: &Job, time_of: impl Fn(&Usage) -> Duration, pairs: usize) -> Result<Ratio> {
     warm_up(&[a, b])?;
-    interleaved(|| Ok(what(&a.run()?)), || Ok(what(&b.run()?)), pairs)
+    interleaved(|| Ok(time_of(&a.run()?)), || Ok(time_of(&b.run()?)), pairs)
 }
 
 /// Like `against`, with fewer pairs. Too imprecise for a ratio close to 1.
-fn few(a: &Job, b: &Job, what: impl Fn(&Usage) -> Duration, pairs: usize) -> Result<Vec<f64>> {
+fn few(a: &Job, b: &Job, time_of: impl Fn(&Usage) -> Duration, pairs: usize) -> Result<Vec<f64>> {
     a.run()?;
-    let pair = |_| Ok(what(&a.run()?).div_duration_f64(what(&b.run()?)));
+    let pair = |_| Ok(time_of(&a.run()?).div_duration_f64(time_of(&b.run()?)));
     (0..pairs).map(pair).collect()
 }
 

@@ -1,8 +1,8 @@
 //! Generates manifests of any size as Helm passes them to a post-renderer, and their live objects.
 //!
-//! The output is deterministic. Documents other than targets imitate a large umbrella chart. Some look like
-//! targets to a text search: CronJobs have containers, an HPA names the kind Deployment, and one in
-//! [`LOOKALIKE`] documents is a ConfigMap that contains a manifest.
+//! The output is deterministic. Documents other than targets imitate a large umbrella chart. Some
+//! look like targets to a text search: CronJobs have containers, an HPA names the kind Deployment,
+//! and one in [`LOOKALIKE`] documents is a ConfigMap that contains a manifest.
 
 use std::fmt::Write as _;
 
@@ -87,10 +87,12 @@ pub fn live(index: usize, namespace: &str) -> String {
 
 /// The operator's apply patch: the image, and the name of the running Release.
 pub fn rolled(index: usize) -> String {
-    let (name, repository) = (name(index), repository(index));
+    let name = name(index);
+    let repository = repository(index);
     format!(
         "---\napiVersion: apps/v1\nkind: Deployment\nmetadata:\n  name: {name}\n  \
-         annotations:\n    belay.dev/release: {name}-1\nspec:\n  template:\n    spec:\n      containers:\n      - name: app\n        \
+         annotations:\n    belay.dev/release: {name}-1\nspec:\n  template:\n    spec:\n      \
+         containers:\n      - name: app\n        \
          image: \"{repository}:{LIVE_TAG}\"\n"
     )
 }
@@ -165,7 +167,8 @@ spec:
     )
 }
 
-/// A document of a kind that is common in charts. ConfigMaps are padded to reach the requested size.
+/// A document of a kind that is common in charts. ConfigMaps are padded to reach the requested
+/// size.
 fn other(index: usize, missing: usize) -> String {
     let name = name(index);
     let head = |api: &str, kind: &str| {
@@ -244,14 +247,15 @@ mod tests {
     ) {
         let stream = stream(Size { documents, bytes }, targets);
         assert_eq!(split::split(stream.bytes.as_bytes()).len(), documents);
-        let (least, most) = (bytes / 10 * 9, bytes / 10 * 11);
+        let least = bytes / 10 * 9;
+        let most = bytes / 10 * 11;
         assert!((least..most).contains(&stream.bytes.len()), "{}", stream.bytes.len());
         let manifest = scan::read(stream.bytes.as_bytes(), "belay.dev").unwrap();
-        let found = manifest.targets.iter().filter(|target| target.kind.as_str() != "CronJob");
-        let found: Vec<_> = found.map(|target| target.name.clone()).collect();
+        let names = manifest.targets.iter().filter(|target| target.kind.as_str() != "CronJob");
+        let names: Vec<_> = names.map(|target| target.name.clone()).collect();
         let expected: Vec<_> = stream.targets.iter().map(|index| Some(name(*index))).collect();
-        assert_eq!(found.len(), targets);
-        assert_eq!(format!("{found:?}"), format!("{expected:?}"));
+        assert_eq!(names.len(), targets);
+        assert_eq!(format!("{names:?}"), format!("{expected:?}"));
     }
 
     #[test]

@@ -1,5 +1,5 @@
-//! Compares `helm upgrade` through belay with the same upgrade through `cat`, for a target in its steady
-//! state.
+//! Compares `helm upgrade` through belay with the same upgrade through `cat`, for a target in its
+//! steady state.
 
 use std::{ffi::OsString, path::PathBuf};
 
@@ -14,7 +14,8 @@ use super::{
 };
 use crate::bench::{meter::Job, stats::Ratio};
 
-/// An upgrade takes half a second and varies by 10%, so this gives a confidence interval of a few per cent.
+/// An upgrade takes half a second and varies by 10%, so this gives a confidence interval of a few
+/// per cent.
 const PAIRS: usize = 80;
 
 /// The size of the chart with `--fields all`.
@@ -26,10 +27,10 @@ const TARGET: usize = 1;
 
 /// Wall-clock time of `helm upgrade --post-renderer belay`, relative to `--post-renderer cat`.
 ///
-/// Each side has its own namespace and release, in which the operator owns and has updated the image. With
-/// belay, the chart keeps its old tag. With `cat`, the chart is given the live tag, to avoid a conflict. The
-/// same applies to the replicas, which an HPA outside the chart has set, and to the `foreign` injected
-/// fields, for which belay gets `--fields all`.
+/// Each side has its own namespace and release, in which the operator owns and has updated the
+/// image. With belay, the chart keeps its old tag. With `cat`, the chart is given the live tag, to
+/// avoid a conflict. The same applies to the replicas, which an HPA outside the chart has set, and
+/// to the `foreign` injected fields, for which belay gets `--fields all`.
 ///
 /// Fails if an upgrade takes a field from its owner.
 pub(super) fn ratio(helm: Binary, workloads: usize, foreign: usize) -> Result<Ratio> {
@@ -39,6 +40,7 @@ pub(super) fn ratio(helm: Binary, workloads: usize, foreign: usize) -> Result<Ra
         .steady("cat", &["--set".into(), format!("tag={LIVE_TAG},replicas=5,ca=pem").into()])?;
     let all = (foreign > 0).then(|| "--post-renderer-args=--fields=all".into());
     let belay = release.steady("belay", all.as_slice())?;
+
     let ratio = against(&belay.job, &cat.job, |usage| usage.wall, PAIRS)?;
     for side in [&belay, &cat] {
         release.require_kept(&side.namespace)?;
@@ -48,12 +50,12 @@ pub(super) fn ratio(helm: Binary, workloads: usize, foreign: usize) -> Result<Ra
 
 /// ConfigMaps with one key each.
 fn injected(count: usize, value: &str) -> String {
-    let one = |index| {
+    let config_map = |index| {
         format!(
             "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: ca-{index}\ndata:\n  ca: {value}\n"
         )
     };
-    (0..count).map(one).collect::<Vec<_>>().join("---\n")
+    (0..count).map(config_map).collect::<Vec<_>>().join("---\n")
 }
 
 struct Release<'a> {
@@ -86,6 +88,7 @@ impl<'a> Release<'a> {
             .replace("replicas: 2", "replicas: {{ .Values.replicas }}");
         workspace.file("chart/templates/injected.yaml", &injected(foreign, "{{ .Values.ca }}"))?;
         workspace.file("chart/templates/deployment.yaml", &template)?;
+
         let further: Vec<_> = (OBJECTS..).take(workloads - 1).collect();
         for index in &further {
             let template = stream::target(*index, "{{ .Values.tag }}");
@@ -95,6 +98,7 @@ impl<'a> Release<'a> {
         let documents = if foreign > 0 { OBJECTS - foreign - 1 } else { 4 };
         let others = stream::stream(Size { documents, bytes: documents * 1_000 }, 0).bytes;
         workspace.file("chart/templates/others.yaml", &others)?;
+
         for name in ["belay", "cat"] {
             // A bare name is looked up on PATH, where Helm 3 finds it too.
             let plugin = format!(
@@ -103,6 +107,7 @@ impl<'a> Release<'a> {
             );
             workspace.file(&format!("plugins/{name}/plugin.yaml"), &plugin)?;
         }
+
         let mut path = vec![workspace.programs.folder().to_owned()];
         path.extend(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
         let path = std::env::join_paths(path).context("join PATH")?;
@@ -145,6 +150,7 @@ impl<'a> Release<'a> {
         let namespace = wait::block_on(self.bed.cluster.namespace(post_renderer))??;
         self.helm("install", &namespace)?.run()?;
         self.bed.roll(&namespace, &self.targets)?;
+
         let name = stream::name(TARGET);
         self.kubectl(&namespace, &format!("autoscale deployment/{name} --name=outside --max=9"))?;
         self.kubectl(&namespace, &format!("scale deployment/{name} --replicas=5"))?;
@@ -155,6 +161,7 @@ impl<'a> Release<'a> {
                 &injected(self.foreign, "pem"),
             )?;
         }
+
         let job = self.helm("upgrade", &namespace)?.args(["--post-renderer", post_renderer]);
         let job = job.args(values.to_vec());
         job.run().with_context(|| format!("upgrade with {post_renderer}"))?;

@@ -4,10 +4,10 @@ use std::fmt::Write as _;
 
 use anyhow::Result;
 
-/// A program by its page, with numbers and meanings.
+/// A program's name, its page, and its exit codes with their meanings.
 type Program = (&'static str, &'static str, Vec<(u8, &'static str)>);
 
-/// What the programs end with.
+/// The exit codes of each program.
 pub(crate) fn programs() -> [Program; 3] {
     let belay = belay_post_renderer::program::exit::Exit::ALL;
     let operator = belay_operator::exit::Exit::ALL;

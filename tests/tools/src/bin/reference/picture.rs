@@ -43,6 +43,7 @@ pub(crate) fn draw(output: &str) -> Result<String> {
         columns = columns.max(column);
         body.push_str("</text>\n");
     }
+
     let width = 2 * MARGIN + columns * WIDTH;
     let height = 2 * MARGIN + output.lines().count() * HEIGHT;
     Ok(format!(

@@ -1,8 +1,8 @@
-//! Pages are whole, and no row breaks a table.
+//! Checks that the pages are complete, and that no row breaks a table.
 
 use super::*;
 
-/// Rows of all tables; each must have so many bars.
+/// The rows of all tables. Each must have this number of bars.
 fn rows(page: &str, bars: usize) -> Vec<&str> {
     let rows: Vec<_> = page.lines().filter(|line| line.starts_with("| `")).collect();
     for row in &rows {
@@ -32,7 +32,7 @@ fn every_option_of_the_operator_has_its_row_but_annotations() {
         "| `OWNER/NAME` | – | – | ",
         "| `-o`, `--output table\\|json` | – | `table` | ",
     ] {
-        assert!(rows.iter().any(|one| one.starts_with(row)), "{row} is not in {page}");
+        assert!(rows.iter().any(|actual| actual.starts_with(row)), "{row} is not in {page}");
     }
     assert!(!page.contains("--tag-pattern"), "annotations have a page of their own");
     assert!(!page.contains("replay"), "it is for contributors");
@@ -59,7 +59,7 @@ fn every_verb_and_option_of_the_plugin_is_on_its_page_once() {
         "| `--to RELEASE\\|TAG\\|-N` | – | – | ",
         "| `-o`, `--output FORMAT` | – | – | ",
     ] {
-        assert!(rows.iter().any(|one| one.starts_with(row)), "{row} is not in {page}");
+        assert!(rows.iter().any(|actual| actual.starts_with(row)), "{row} is not in {page}");
     }
     let contexts = rows.iter().filter(|row| row.contains("--context ")).count();
     assert_eq!(contexts, 1, "an option of every verb is told once");
@@ -88,10 +88,11 @@ fn every_exit_code_has_its_row_and_stands_in_the_help() {
         [belay_post_renderer::program::cli::Cli::command(), belay_operator::cli::Cli::command()];
     for (command, (name, _, codes)) in help.iter().zip(exits::programs()) {
         let about = command.get_long_about().unwrap().to_string();
-        let (_, told) = about.split_once("Exit codes: ").unwrap();
-        let told: Vec<_> = told.split("; ").filter_map(|one| one[..1].parse::<u8>().ok()).collect();
+        let (_, documented) = about.split_once("Exit codes: ").unwrap();
+        let documented: Vec<_> =
+            documented.split("; ").filter_map(|entry| entry[..1].parse::<u8>().ok()).collect();
         let codes: Vec<_> = codes.iter().map(|(code, _)| *code).collect();
-        assert_eq!(told, codes, "{name}");
+        assert_eq!(documented, codes, "{name}");
     }
     assert!(page.contains("| `124` | --timeout passed |"), "{page}");
 }

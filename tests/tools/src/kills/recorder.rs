@@ -21,7 +21,7 @@ use kube::{
 use serde::de::DeserializeOwned;
 
 #[derive(Debug, Clone)]
-pub(super) struct Eyes(Arc<Mutex<Seen>>);
+pub(super) struct Recorder(Arc<Mutex<Seen>>);
 
 #[derive(Debug, Default)]
 pub(super) struct Seen {
@@ -31,15 +31,15 @@ pub(super) struct Seen {
     pub(super) releases: BTreeMap<String, Release>,
     /// The last state of each Rollback by name, including deleted ones.
     pub(super) rollbacks: BTreeMap<String, Rollback>,
-    /// Releases that had both verdicts.
+    /// Releases that were judged healthy after they had failed.
     pub(super) undecided: BTreeSet<String>,
 }
 
-impl Eyes {
+impl Recorder {
     /// Starts watching a namespace. The watches end with the runtime.
     pub(super) fn open(client: &Client, namespace: &str) -> Self {
-        let eyes = Self(Arc::default());
-        eyes.follow(client, namespace, |seen, workload: Deployment| {
+        let recorder = Self(Arc::default());
+        recorder.follow(client, namespace, |seen, workload: Deployment| {
             let pod = workload.spec.as_ref().and_then(|spec| spec.template.spec.as_ref());
             let image = pod.and_then(|pod| pod.containers.first()?.image.clone());
             let all = seen.images.entry(workload.name_any()).or_default();
@@ -47,20 +47,19 @@ impl Eyes {
                 all.push(image);
             }
         });
-        eyes.follow(client, namespace, |seen, release: Release| {
+        recorder.follow(client, namespace, |seen, release: Release| {
             let name = release.name_any();
             let before = seen.releases.get(&name).and_then(verdict);
             let now = verdict(&release);
-            // A Release that is rolled back to gets a new verdict.
             if before == Some(Verdict::Failed) && now == Some(Verdict::Healthy) {
                 seen.undecided.insert(name.clone());
             }
             seen.releases.insert(name, release);
         });
-        eyes.follow(client, namespace, |seen, rollback: Rollback| {
+        recorder.follow(client, namespace, |seen, rollback: Rollback| {
             seen.rollbacks.insert(rollback.name_any(), rollback);
         });
-        eyes
+        recorder
     }
 
     fn follow<K>(&self, client: &Client, namespace: &str, see: fn(&mut Seen, K))
@@ -74,14 +73,14 @@ impl Eyes {
         K::DynamicType: Default,
     {
         let api: Api<K> = Api::namespaced(client.clone(), namespace);
-        let seen = self.clone();
+        let recorder = self.clone();
         tokio::spawn(async move {
             let events = watcher(api, watcher::Config::default()).default_backoff();
             let mut objects = std::pin::pin!(events.applied_objects());
             while let Some(object) = objects.next().await {
                 // The watcher retries after an error.
                 if let Ok(object) = object {
-                    see(&mut seen.lock(), object);
+                    see(&mut recorder.lock(), object);
                 }
             }
         });
@@ -96,7 +95,8 @@ impl Seen {
     pub(super) fn release(&self, target: &str, tag: &str) -> Option<&Release> {
         self.releases.values().find(|release| {
             let config = release.config();
-            config.target_name == target && config.revisions.iter().any(|one| one.id == tag)
+            config.target_name == target
+                && config.revisions.iter().any(|revision| revision.id == tag)
         })
     }
 }
@@ -111,8 +111,9 @@ pub(super) fn is_true(
     conditions: &[k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition],
     kind: &str,
 ) -> bool {
-    find(conditions, kind)
-        .is_some_and(|one| one.status == belay_api::conditions::ConditionStatus::True.as_str())
+    find(conditions, kind).is_some_and(|condition| {
+        condition.status == belay_api::conditions::ConditionStatus::True.as_str()
+    })
 }
 
 /// The ScaledObjects in a namespace that the operator has paused.
