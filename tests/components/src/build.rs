@@ -79,10 +79,12 @@ impl Build<'_> {
             .stamps(&self.pin.version, client_go.as_deref())
             .iter()
             .fold("-s -w".to_owned(), |flags, (name, value)| format!("{flags} -X {name}={value}"));
+
         let bin = folder.join("bin");
         create_dir(&bin)?;
         for binary in self.component.binaries() {
-            let (name, version) = (binary.file_name(), &self.pin.version);
+            let name = binary.file_name();
+            let version = &self.pin.version;
             eprintln!("components: building {name} {version} …");
             let start = Instant::now();
             let mut command = self.go(work_dir);
@@ -100,18 +102,9 @@ impl Build<'_> {
             }
             eprintln!("components: built {name} {version} in {} s", start.elapsed().as_secs());
         }
+
         if let Some(crds) = self.component.crds() {
-            let target = folder.join("crds");
-            create_dir(&target)?;
-            for file in files_with_extension(&module.join(crds), "yaml")? {
-                let Some(name) = file.file_name() else {
-                    continue;
-                };
-                // Not `fs::copy`, which would keep the module cache's read-only mode.
-                let text = fs::read(&file).map_err(ComponentError::cache("read", &file))?;
-                let copy = target.join(name);
-                fs::write(&copy, text).map_err(ComponentError::cache("write", &copy))?;
-            }
+            copy_crds(&module.join(crds), &folder.join("crds"))?;
         }
         Ok(())
     }
@@ -121,8 +114,8 @@ impl Build<'_> {
         let module = format!("{}@{}", self.component.module(), self.pin.version);
         let mut command = self.go(&self.pin.folder);
         command.args(["mod", "download", "-json", &module]);
-        let started = command.output().map_err(|source| self.not_started(&module, source));
-        let output = started?;
+        let output = command.output().map_err(|source| self.not_started(&module, source))?;
+
         let failed = |why: String| ComponentError::Download { module: module.clone(), why };
         let Ok(answer) = serde_json::from_slice::<Value>(&output.stdout) else {
             if let Some(found) = self.too_old() {
@@ -134,9 +127,10 @@ impl Build<'_> {
         if let Some(error) = answer["Error"].as_str() {
             return Err(failed(error.to_owned()));
         }
-        let found = answer["Sum"].as_str().unwrap_or_default();
-        if found != self.pin.checksum {
-            return Err(failed(format!("checksum {found}, pinned {}", self.pin.checksum)));
+
+        let checksum = answer["Sum"].as_str().unwrap_or_default();
+        if checksum != self.pin.checksum {
+            return Err(failed(format!("checksum {checksum}, pinned {}", self.pin.checksum)));
         }
         answer["Dir"]
             .as_str()
@@ -168,16 +162,19 @@ impl Build<'_> {
             .stderr(Stdio::piped())
             .spawn()
             .map_err(|source| self.not_started(name, source))?;
-        let (start, mut told) = (Instant::now(), Instant::now());
-        let (mut text, mut packages) = (Vec::new(), 0_u32);
+
+        let start = Instant::now();
+        let mut last_report = Instant::now();
+        let mut text = Vec::new();
+        let mut packages = 0_u32;
         if let Some(stderr) = child.stderr.take() {
             for line in BufReader::new(stderr).split(b'\n') {
                 let line = line.map_err(|source| self.not_started(name, source))?;
                 packages += u32::from(is_package(&String::from_utf8_lossy(&line)));
                 text.extend(line);
                 text.push(b'\n');
-                if told.elapsed() >= HEARTBEAT {
-                    told = Instant::now();
+                if last_report.elapsed() >= HEARTBEAT {
+                    last_report = Instant::now();
                     let seconds = start.elapsed().as_secs();
                     eprintln!(
                         "components: … {packages} packages of {name} compiled in {seconds} s"
@@ -185,6 +182,7 @@ impl Build<'_> {
                 }
             }
         }
+
         let status = child.wait().map_err(|source| self.not_started(name, source))?;
         Ok(Output { status, stdout: Vec::new(), stderr: text })
     }
@@ -226,6 +224,20 @@ impl Build<'_> {
     }
 }
 
+fn copy_crds(source: &Path, target: &Path) -> Result<(), ComponentError> {
+    create_dir(target)?;
+    for file in files_with_extension(source, "yaml")? {
+        let Some(name) = file.file_name() else {
+            continue;
+        };
+        // `fs::copy` would keep the module cache's read-only mode.
+        let text = fs::read(&file).map_err(ComponentError::cache("read", &file))?;
+        let copy = target.join(name);
+        fs::write(&copy, text).map_err(ComponentError::cache("write", &copy))?;
+    }
+    Ok(())
+}
+
 pub(crate) fn no_go(wanted: &str) -> ComponentError {
     ComponentError::ToolMissing {
         tool: "go",
@@ -241,8 +253,8 @@ fn is_package(line: &str) -> bool {
 
 /// Returns the end of a tool's output, without progress lines.
 pub(crate) fn tail(text: &str) -> String {
-    let is_told = |line: &&str| !line.starts_with("go: downloading") && !is_package(line);
-    let lines: Vec<_> = text.lines().filter(is_told).collect();
+    let is_message = |line: &&str| !line.starts_with("go: downloading") && !is_package(line);
+    let lines: Vec<_> = text.lines().filter(is_message).collect();
     lines[lines.len().saturating_sub(20)..].join("\n")
 }
 

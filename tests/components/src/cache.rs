@@ -94,11 +94,13 @@ impl Cache {
             .write(true)
             .open(&path)
             .map_err(ComponentError::cache("open", &path))?;
+
         match file.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
                 eprintln!(
-                    "{part}: waiting for another run that holds {}; set BELAY_CACHE to run beside it",
+                    "{part}: waiting for another run that holds {}; set BELAY_CACHE to run \
+                     beside it",
                     path.display()
                 );
                 file.lock().map_err(ComponentError::cache("lock", &path))?;
@@ -164,7 +166,7 @@ pub(crate) fn files_with_extension(
     let mut files = Vec::new();
     for entry in entries {
         let path = entry.map_err(ComponentError::cache("list", folder))?.path();
-        if path.extension().is_some_and(|found| found == extension) {
+        if path.extension().is_some_and(|actual| actual == extension) {
             files.push(path);
         }
     }
@@ -176,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_disk_is_told_before_the_build() {
+    fn a_full_disk_is_reported_before_the_build() {
         let dir = tempfile::tempdir().unwrap();
         let cache = Cache::at(dir.path());
         cache.require(1).unwrap();

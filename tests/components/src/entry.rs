@@ -37,10 +37,13 @@ impl Entry {
         if self.is_complete() {
             return Ok(self.folder);
         }
+
+        // Another process may fill it while this one waits for the lock.
         let _lock = self.cache.lock()?;
         if self.is_complete() {
             return Ok(self.folder);
         }
+
         let scratch = self.folder.with_added_extension("partial");
         // A killed run may have left one behind.
         remove(&scratch)?;

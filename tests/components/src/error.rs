@@ -1,3 +1,5 @@
+//! Errors in providing a component.
+
 use std::{io, path::PathBuf};
 
 use thiserror::Error;
@@ -9,16 +11,22 @@ pub enum ComponentError {
     #[error("no cache folder: set BELAY_CACHE (or XDG_CACHE_HOME, or HOME)")]
     NoCacheFolder,
     #[error(
-        "the real servers need a package manager or Go, and PATH has neither: install micromamba, mamba, conda or pixi (then they take under a minute), or set BELAY_COMPONENTS to a folder of ready binaries"
+        "the real servers need a package manager or Go, and PATH has neither: install \
+         micromamba, mamba, conda or pixi (then they take under a minute), or set \
+         BELAY_COMPONENTS to a folder of ready binaries"
     )]
     NoInstaller,
     /// The requested version is only available prebuilt.
     #[error(
-        "{wanted} comes from conda-forge: put micromamba, mamba, conda or pixi on PATH, or pass `--kubernetes source` to build with Go"
+        "{wanted} comes from conda-forge: put micromamba, mamba, conda or pixi on PATH, or pass \
+         `--kubernetes source` to build with Go"
     )]
     NoManager { wanted: String },
     #[error(
-        "{} could not install {wanted}:\n{tail}\ncheck that it reaches the channel conda-forge and that this version is there for your platform, or pass `--kubernetes source` to build with Go", manager.display()
+        "{} could not install {wanted}:\n{tail}\ncheck that it reaches the channel conda-forge \
+         and that this version is there for your platform, or pass `--kubernetes source` to build \
+         with Go",
+        manager.display()
     )]
     Install {
         manager: PathBuf,
@@ -27,28 +35,35 @@ pub enum ComponentError {
         tail: String,
     },
     #[error(
-        "could not get {package} from conda-forge, for the reason above: try again, put micromamba, mamba, conda or pixi on PATH, pass `--kubernetes source` to build with Go, or set BELAY_COMPONENTS to a folder of ready binaries"
+        "could not get {package} from conda-forge, for the reason above: try again, put \
+         micromamba, mamba, conda or pixi on PATH, pass `--kubernetes source` to build with Go, \
+         or set BELAY_COMPONENTS to a folder of ready binaries"
     )]
     Fetch { package: &'static str },
     /// An install or a build succeeded, but a program is missing.
     #[error(
-        "what was installed for {component} lacks {program}: clear the package manager's cache and try again, or set BELAY_COMPONENTS to a folder of ready binaries"
+        "what was installed for {component} lacks {program}: clear the package manager's cache \
+         and try again, or set BELAY_COMPONENTS to a folder of ready binaries"
     )]
     Incomplete { component: &'static str, program: &'static str },
     #[error(
-        "there is no Kubernetes {wanted:?} to test against: choose one of {known}, or an exact version that conda-forge has"
+        "there is no Kubernetes {wanted:?} to test against: choose one of {known}, or an exact \
+         version that conda-forge has"
     )]
     UnknownKubernetes { wanted: String, known: String },
     #[error(
-        "this test needs {0}, which its group does not install: move it to another in tests/xtask/src/test/groups.rs"
+        "this test needs {0}, which its group does not install: move it to another in \
+         tests/xtask/src/test/groups.rs"
     )]
     NotInGroup(&'static str),
     #[error(
-        "{tool} is not on PATH, and {wanted} is built with it: install {tool} ({from}), or set BELAY_COMPONENTS to a folder of ready binaries"
+        "{tool} is not on PATH, and {wanted} is built with it: install {tool} ({from}), or set \
+         BELAY_COMPONENTS to a folder of ready binaries"
     )]
     ToolMissing { tool: &'static str, wanted: String, from: &'static str },
     #[error(
-        "{tool} {found} is too old to build {wanted}: install 1.21 or newer (https://go.dev/dl), which fetches the rest"
+        "{tool} {found} is too old to build {wanted}: install 1.21 or newer (https://go.dev/dl), \
+         which fetches the rest"
     )]
     ToolOld { tool: &'static str, found: String, wanted: String },
     /// A tool exists but could not be started.
@@ -70,11 +85,18 @@ pub enum ComponentError {
         /// The end of the tool's output.
         tail: String,
     },
-    #[error("{} is full ({why}): free space there, or set BELAY_CACHE to another folder", folder.display())]
+    #[error(
+        "{} is full ({why}): free space there, or set BELAY_CACHE to another folder",
+        folder.display()
+    )]
     CacheFull { folder: PathBuf, why: String },
     #[error("could not {what} {}", path.display())]
     Cache { what: &'static str, path: PathBuf, source: io::Error },
-    #[error("{what} is not in {}: put it there, or unset BELAY_COMPONENTS and KUBEBUILDER_ASSETS to have it built", folder.display())]
+    #[error(
+        "{what} is not in {}: put it there, or unset BELAY_COMPONENTS and KUBEBUILDER_ASSETS to \
+         have it built",
+        folder.display()
+    )]
     NotGiven { what: String, folder: PathBuf },
 }
 

@@ -89,11 +89,12 @@ impl Components {
         if wanted.is_empty() {
             let mut packages = Component::CLUSTER
                 .into_iter()
-                .filter_map(|one| Package::of(one, DEFAULT_KUBERNETES));
+                .filter_map(|component| Package::of(component, DEFAULT_KUBERNETES));
             let is_available = self.installer.is_some()
                 || packages.all(|package| package.entry(&self.cache).is_complete());
             return Ok(is_available.then(|| DEFAULT_KUBERNETES.to_owned()));
         }
+
         let wanted = wanted.trim_start_matches('v');
         let is_meant = |version: &str| {
             version == wanted || version.rsplit_once('.').is_some_and(|(minor, _)| minor == wanted)
@@ -102,12 +103,10 @@ impl Components {
         if wanted == "source" || is_meant(&source) {
             return Ok(None);
         }
+
         let is_exact = wanted.split('.').map(|part| part.parse::<u32>().is_ok()).eq([true; 3]);
-        match prebuilt::KUBERNETES
-            .into_iter()
-            .find(|one| is_meant(one))
-            .or(is_exact.then_some(wanted))
-        {
+        let known = prebuilt::KUBERNETES.into_iter().find(|version| is_meant(version));
+        match known.or(is_exact.then_some(wanted)) {
             Some(version) => Ok(Some(version.to_owned())),
             None => Err(ComponentError::UnknownKubernetes {
                 wanted: wanted.to_owned(),
@@ -147,6 +146,7 @@ impl Components {
                 missing.push(component);
             }
         }
+
         match missing.first() {
             Some(first) if on_path(&self.go).is_none() => {
                 Err(if self.manager_would_help(&missing) {
@@ -161,25 +161,28 @@ impl Components {
 
     fn manager_would_help(&self, missing: &[Component]) -> bool {
         self.installer.is_none()
-            && missing.iter().any(|one| Package::of(*one, DEFAULT_KUBERNETES).is_some())
+            && missing.iter().any(|component| Package::of(*component, DEFAULT_KUBERNETES).is_some())
     }
 
     /// Installs or builds the missing components, and reports progress on stderr.
     pub fn ensure(&self, wanted: &[Component]) -> Result<(), ComponentError> {
         let to_build = self.to_build(wanted)?;
         if !to_build.is_empty() {
-            let names: Vec<_> = to_build.iter().map(|one| one.name()).collect();
-            let minutes: u32 = to_build.iter().map(|one| one.build_minutes()).sum();
+            let names: Vec<_> = to_build.iter().map(|component| component.name()).collect();
+            let minutes: u32 = to_build.iter().map(|component| component.build_minutes()).sum();
             eprintln!(
-                "components: building {} from source, once; this takes about {minutes} min on two cores",
+                "components: building {} from source, once; this takes about {minutes} min on two \
+                 cores",
                 names.join(", ")
             );
         }
         if self.manager_would_help(&to_build) {
             eprintln!(
-                "components: to get Kubernetes and Helm prebuilt in under a minute, put micromamba, mamba, conda or pixi on PATH"
+                "components: to get Kubernetes and Helm prebuilt in under a minute, put \
+                 micromamba, mamba, conda or pixi on PATH"
             );
         }
+
         for binary in wanted.iter().flat_map(|component| component.binaries()) {
             self.binary(*binary)?;
         }
@@ -224,14 +227,14 @@ impl Components {
         npm::file(&self.npm, &self.pins.join("github-openapi"), &self.cache, file)
     }
 
+    /// The binary's path in a folder of ready binaries, or `None` if it must be installed.
     fn given(&self, binary: Binary) -> Result<Option<PathBuf>, ComponentError> {
-        let folders = [
-            self.ready.as_deref(),
-            self.kubebuilder.as_deref().filter(|_| binary.in_kubebuilder_assets()),
-        ];
-        let Some(folder) = folders.into_iter().flatten().next() else {
-            return Ok(None);
+        let folder = match (&self.ready, &self.kubebuilder) {
+            (Some(ready), _) => ready.as_path(),
+            (None, Some(assets)) if binary.in_kubebuilder_assets() => assets.as_path(),
+            (None, _) => return Ok(None),
         };
+
         let path = folder.join(binary.file_name());
         if path.is_file() {
             Ok(Some(path))
@@ -252,10 +255,8 @@ impl Components {
     }
 
     fn folder(&self, component: Component) -> Result<PathBuf, ComponentError> {
-        if self
-            .allowed
-            .as_ref()
-            .is_some_and(|list| !list.split(',').any(|one| one == component.name()))
+        if let Some(allowed) = &self.allowed
+            && !allowed.split(',').any(|name| name == component.name())
         {
             return Err(ComponentError::NotInGroup(component.name()));
         }
@@ -374,7 +375,8 @@ mod tests {
 
     #[test]
     fn a_folder_of_ready_binaries_goes_before_kubebuilders_assets() {
-        let (ready, assets) = (folder_with(&["etcd"]), folder_with(&["etcd"]));
+        let ready = folder_with(&["etcd"]);
+        let assets = folder_with(&["etcd"]);
         let own = components(Some(ready.path()), Some(assets.path()));
         assert_eq!(own.binary(Binary::Etcd).unwrap(), ready.path().join("etcd"));
     }

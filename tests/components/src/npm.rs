@@ -30,6 +30,7 @@ pub(crate) fn file(
             .map_err(|error| ComponentError::Pin { file: path, why: error.to_string() })?;
         files.push((file, text));
     }
+
     let path = wanted.as_os_str().as_encoded_bytes();
     let key = digest(files.iter().map(|(_, text)| text.as_slice()).chain([path]));
     let place = cache.entry(&name, &key);
@@ -40,12 +41,14 @@ pub(crate) fn file(
     if place.is_file() {
         return Ok(place);
     }
+
     let scratch = place.with_extension("partial");
     create_dir(&scratch)?;
     for (file, text) in files {
         let path = scratch.join(file);
         fs::write(&path, text).map_err(ComponentError::cache("write", &path))?;
     }
+
     eprintln!("components: installing {name} …");
     let output = Command::new(npm)
         .args(["ci", "--ignore-scripts", "--no-audit", "--no-fund"])
@@ -68,8 +71,9 @@ pub(crate) fn file(
             tail: tail(&String::from_utf8_lossy(&output.stderr)),
         });
     }
-    let found = scratch.join("node_modules").join(wanted);
-    let moved = fs::rename(&found, &place).map_err(ComponentError::cache("keep", &found));
+
+    let installed = scratch.join("node_modules").join(wanted);
+    let moved = fs::rename(&installed, &place).map_err(ComponentError::cache("keep", &installed));
     // A failed removal only wastes space until the next install.
     let _ = fs::remove_dir_all(&scratch);
     moved?;

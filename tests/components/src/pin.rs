@@ -24,7 +24,9 @@ impl Pin {
             fs::read_to_string(&file)
                 .map_err(|error| ComponentError::Pin { file, why: error.to_string() })
         };
-        let (go_mod, go_sum) = (read("go.mod")?, read("go.sum")?);
+        let go_mod = read("go.mod")?;
+        let go_sum = read("go.sum")?;
+
         let module = component.module();
         let version = required_version(&go_mod, module).ok_or_else(|| ComponentError::Pin {
             file: folder.join("go.mod"),
@@ -46,18 +48,17 @@ pub(crate) fn required_version(go_mod: &str, module: &str) -> Option<String> {
         if first == "require" {
             first = words.next()?;
         }
-        (first == module)
-            .then(|| words.next())
-            .flatten()
-            .filter(|version| version.starts_with('v'))
-            .map(str::to_owned)
+        if first != module {
+            return None;
+        }
+        words.next().filter(|version| version.starts_with('v')).map(str::to_owned)
     })
 }
 
 /// The checksum of the module's zip (not of its `go.mod`) in a `go.sum`.
 fn checksum(go_sum: &str, module: &str, version: &str) -> Option<String> {
     go_sum.lines().find_map(|line| match line.split(' ').collect::<Vec<_>>()[..] {
-        [name, found, sum] if name == module && found == version => Some(sum.to_owned()),
+        [name, listed, sum] if name == module && listed == version => Some(sum.to_owned()),
         _ => None,
     })
 }
@@ -68,7 +69,9 @@ mod tests {
 
     #[test]
     fn every_pin_of_this_tree_names_its_module_and_its_checksum() {
-        for component in Component::ALL.into_iter().filter(|one| !one.is_only_prebuilt()) {
+        for component in
+            Component::ALL.into_iter().filter(|component| !component.is_only_prebuilt())
+        {
             let pin = Pin::read(crate::pins(), component).unwrap();
             assert!(pin.checksum.starts_with("h1:"), "{component:?}: {}", pin.checksum);
         }

@@ -22,7 +22,7 @@ use crate::{
     on_path,
 };
 
-/// Only the name. The installer supplies the URL.
+/// The channel's name. The installer supplies the URL.
 pub(crate) const CHANNEL: &str = "conda-forge";
 
 /// The package managers, in the order they are looked for.
@@ -162,18 +162,21 @@ impl<'v> Package<'v> {
         cache: &Cache,
         scratch: &Path,
     ) -> Result<PathBuf, ComponentError> {
-        let (name, wanted) = (self.component.name(), self.specs().join(" "));
+        let name = self.component.name();
+        let wanted = self.specs().join(" ");
         eprintln!("components: installing {wanted} from {CHANNEL} …");
+
         // pixi always uses this path, and the others accept any.
         let prefix = scratch.join("envs").join(name);
         let mut command = Command::new(manager);
         if manager.ends_with("pixi") {
             command.args(["global", "install", "--environment", name]).env("PIXI_HOME", scratch);
         } else {
-            // Not `--quiet`, which makes mamba fail silently.
+            // `--quiet` is left out, because it makes mamba fail silently.
             command.args(["create", "--yes", "--override-channels", "--prefix"]).arg(&prefix);
             command.env("CONDA_REGISTER_ENVS", "false");
         }
+
         let output =
             command.args(["--channel", CHANNEL]).args(self.specs()).stdin(Stdio::null()).output();
         let output = output.map_err(|source| ComponentError::Start {
@@ -184,6 +187,7 @@ impl<'v> Package<'v> {
         if output.status.success() {
             return Ok(prefix);
         }
+
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         if text.to_lowercase().contains("no space left on device") {
             let why = format!("while installing {wanted}");

@@ -21,7 +21,8 @@ pub enum Component {
     /// The KEDA operator, unmodified.
     Keda,
     ArgoRollouts,
-    /// Argo CD, with the Redis that it needs. Its module cannot be built, so it comes only prebuilt.
+    /// Argo CD, with the Redis that it needs. Its module cannot be built, so it comes only
+    /// prebuilt.
     ArgoCd,
     /// yq, the baseline in the post-renderer's benchmarks.
     Yq,
@@ -29,7 +30,8 @@ pub enum Component {
     Krew,
     /// helmfile, kustomize, Ansible, and OpenTofu with its Helm provider. Only prebuilt.
     Tools,
-    /// A Rust compiler with the standard libraries of macOS and Windows, and actionlint. Only prebuilt.
+    /// A Rust compiler with the standard libraries of macOS and Windows, and actionlint. Only
+    /// prebuilt.
     Cross,
     /// cargo-deny and lychee. Only prebuilt.
     Linters,
@@ -176,9 +178,13 @@ impl Component {
 
     /// The flags of `go build`, without the version stamps.
     pub(crate) fn build_flags(self) -> Vec<&'static str> {
-        // CI builds KEDA, and nearly all of it is scalers that no test runs, so it is not optimised.
-        let quick = (self == Self::Keda).then_some("-gcflags=all=-N -l -dwarf=false");
-        ["-trimpath", "-buildvcs=false"].into_iter().chain(quick).collect()
+        let mut flags = vec!["-trimpath", "-buildvcs=false"];
+        // CI builds KEDA, and nearly all of it is scalers that no test runs, so it is not
+        // optimised.
+        if self == Self::Keda {
+            flags.push("-gcflags=all=-N -l -dwarf=false");
+        }
+        flags
     }
 
     pub(crate) fn recipe(self) -> Recipe {
@@ -203,7 +209,7 @@ impl Component {
     /// `version` is the pinned version. `client_go` is that of the module's `k8s.io/client-go`,
     /// from which Helm's release builds also derive their default Kubernetes version.
     pub(crate) fn stamps(self, version: &str, client_go: Option<&str>) -> Vec<(String, String)> {
-        let own = |variable: &str, value: &str| (variable.to_owned(), value.to_owned());
+        let stamp = |variable: &str, value: &str| (variable.to_owned(), value.to_owned());
         match self {
             Self::Kubernetes => {
                 let (major, minor) = major_minor(version);
@@ -218,7 +224,7 @@ impl Component {
                 ]
             }
             Self::Helm3 => {
-                let mut stamps = vec![own("helm.sh/helm/v3/internal/version.version", version)];
+                let mut stamps = vec![stamp("helm.sh/helm/v3/internal/version.version", version)];
                 if let Some(client_go) = client_go {
                     let (_, minor) = major_minor(client_go);
                     for package in ["pkg/chartutil", "pkg/lint/rules"] {
@@ -230,9 +236,9 @@ impl Component {
                 stamps
             }
             // Helm 4 derives the Kubernetes version from its build information.
-            Self::Helm4 => vec![own("helm.sh/helm/v4/internal/version.version", version)],
-            Self::Keda => vec![own("github.com/kedacore/keda/v2/version.Version", version)],
-            Self::Krew => vec![own("sigs.k8s.io/krew/internal/version.gitTag", version)],
+            Self::Helm4 => vec![stamp("helm.sh/helm/v4/internal/version.version", version)],
+            Self::Keda => vec![stamp("github.com/kedacore/keda/v2/version.Version", version)],
+            Self::Krew => vec![stamp("sigs.k8s.io/krew/internal/version.gitTag", version)],
             // Their versions are constants in the source.
             Self::Etcd
             | Self::Registry
