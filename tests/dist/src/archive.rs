@@ -6,9 +6,17 @@ use anyhow::{Context as _, Result};
 use flate2::{Compression, write::GzEncoder};
 use tar::{EntryType, Header};
 
-/// Files that belong to root and that everybody can read: kind, mode and content by path.
+/// Files by path. They belong to root, and everybody can read them.
 #[derive(Debug, Default)]
-pub struct Archive(BTreeMap<PathBuf, (EntryType, u32, Vec<u8>)>);
+pub struct Archive(BTreeMap<PathBuf, Member>);
+
+/// A file or a folder in an archive.
+#[derive(Debug)]
+struct Member {
+    kind: EntryType,
+    mode: u32,
+    content: Vec<u8>,
+}
 
 impl Archive {
     /// Adds a plain file.
@@ -23,9 +31,10 @@ impl Archive {
 
     fn add(&mut self, path: PathBuf, mode: u32, content: Vec<u8>) {
         for folder in path.ancestors().skip(1).filter(|folder| folder.file_name().is_some()) {
-            self.0.insert(folder.to_owned(), (EntryType::Directory, 0o755, Vec::new()));
+            let member = Member { kind: EntryType::Directory, mode: 0o755, content: Vec::new() };
+            self.0.insert(folder.to_owned(), member);
         }
-        self.0.insert(path, (EntryType::Regular, mode, content));
+        self.0.insert(path, Member { kind: EntryType::Regular, mode, content });
     }
 
     /// The bytes of the `.tar.gz`.
@@ -40,7 +49,7 @@ impl Archive {
 
     fn write<W: Write>(&self, out: W) -> Result<W> {
         let mut archive = tar::Builder::new(out);
-        for (path, (kind, mode, content)) in &self.0 {
+        for (path, Member { kind, mode, content }) in &self.0 {
             let mut header = Header::new_gnu();
             header.set_entry_type(*kind);
             header.set_mode(*mode);
@@ -62,13 +71,13 @@ mod tests {
 
     #[test]
     fn the_order_of_adding_does_not_change_the_bytes() {
-        let [one, other] = [["a/b", "c"], ["c", "a/b"]].map(|paths| {
+        let [forward, backward] = [["a/b", "c"], ["c", "a/b"]].map(|paths| {
             let mut archive = Archive::default();
             for path in paths {
                 archive.file(path, path);
             }
             archive.pack(Compression::default()).unwrap()
         });
-        assert_eq!(one, other);
+        assert_eq!(forward, backward);
     }
 }

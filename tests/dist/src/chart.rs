@@ -8,8 +8,8 @@ use glob::Pattern;
 
 use super::{Archive, Image, LOCAL_REPOSITORY, VERSION, files_below, read, root};
 
-/// Packs `charts/NAME`. `image` is the operator that it installs, and `repository` where that is
-/// pushed.
+/// Packs `charts/NAME`. `image` is the operator that the chart installs, and `repository` is where
+/// that image is pushed.
 pub fn pack(
     name: &str,
     url: Option<&str>,
@@ -19,14 +19,20 @@ pub fn pack(
     let folder = root().join("charts").join(name);
     let templates = files_below(&folder.join("templates"))?;
     ensure!(!templates.is_empty(), "cannot pack charts/{name}: it has no templates");
+
     let text = |file: &str| anyhow::Ok(String::from_utf8(read(&folder.join(file))?)?);
     let ignored =
         if folder.join(".helmignore").exists() { text(".helmignore")? } else { String::new() };
     let ignored = ignored.lines().map(Pattern::new).collect::<Result<Vec<_>, _>>()?;
-    let (mut archive, top) = (Archive::default(), Path::new(name));
+
+    let mut archive = Archive::default();
+    let top = Path::new(name);
     for file in files_below(&folder)? {
         let path = file.strip_prefix(&folder)?;
-        if !path.iter().any(|part| ignored.iter().any(|it| it.matches_path(part.as_ref()))) {
+        let is_ignored = path
+            .iter()
+            .any(|part| ignored.iter().any(|pattern| pattern.matches_path(part.as_ref())));
+        if !is_ignored {
             archive.file(top.join(path), read(&file)?);
         }
     }
@@ -48,8 +54,9 @@ pub fn pack(
         }
     }
     archive.file(top.join("Chart.yaml"), chart);
+
     if let Some(repository) = repository {
-        // As text, because `helm show values` shows the comments.
+        // The file is edited as text, because `helm show values` shows its comments.
         let values = text("values.yaml")?;
         let default = format!("repository: {LOCAL_REPOSITORY}");
         ensure!(values.contains(&default), "charts/{name}/values.yaml lacks `{default}`");

@@ -21,7 +21,7 @@ use super::{Archive, Files, Platform, VERSION, sha256};
 
 pub(super) const PROGRAM: &str = "belay-operator";
 
-/// Numeric, so that the kubelet can check `runAsNonRoot`; the chart names no user.
+/// The user is a number, so that the kubelet can check `runAsNonRoot`. The chart names no user.
 const USER: u32 = 65532;
 
 /// An image, in the order in which a registry accepts its parts.
@@ -61,7 +61,10 @@ impl Image {
         if let Some(url) = url {
             labels[ORG_OPENCONTAINERS_IMAGE_SOURCE] = url.into();
         }
-        let (mut blobs, mut manifests, mut entries) = (Vec::new(), Vec::new(), Vec::new());
+
+        let mut blobs = Vec::new();
+        let mut manifests = Vec::new();
+        let mut entries = Vec::new();
         let mut platforms = Vec::new();
         for platform in Platform::ALL {
             let name = platform.archive(PROGRAM);
@@ -70,6 +73,7 @@ impl Image {
             GzDecoder::new(layer)
                 .read_to_end(&mut tar)
                 .with_context(|| format!("unpack {name}"))?;
+
             let config = json!({
                 "architecture": platform.arch,
                 "os": platform.os,
@@ -91,6 +95,7 @@ impl Image {
                 "layers": [layer.descriptor()],
             });
             let manifest = Blob::new(OCI_IMAGE_MEDIA_TYPE, manifest.to_string());
+
             let mut entry = manifest.descriptor();
             entry["platform"] = json!({ "architecture": platform.arch, "os": platform.os });
             entries.push(entry);
@@ -98,12 +103,11 @@ impl Image {
             manifests.push(manifest);
             platforms.push(platform);
         }
-        Ok((!entries.is_empty()).then(|| Self {
-            blobs,
-            manifests,
-            index: index(&entries),
-            platforms,
-        }))
+
+        if entries.is_empty() {
+            return Ok(None);
+        }
+        Ok(Some(Self { blobs, manifests, index: index(&entries), platforms }))
     }
 
     /// A tar that containerd, Docker and Podman load as `repository` with the version's tag.
@@ -111,8 +115,9 @@ impl Image {
     /// Docker's older format holds one platform: `preferred` if the image has it.
     pub fn archive(&self, repository: &str, preferred: Platform) -> Result<Vec<u8>> {
         let name = format!("{repository}:{VERSION}");
-        let at = self.platforms.iter().position(|one| one.arch == preferred.arch).unwrap_or(0);
-        let manifest = self.manifests.get(at).context("the image has no manifest")?;
+        let position = self.platforms.iter().position(|platform| platform.arch == preferred.arch);
+        let manifest =
+            self.manifests.get(position.unwrap_or(0)).context("the image has no manifest")?;
         let manifest: Value = serde_json::from_slice(&manifest.bytes)?;
         let path = |part: &Value| part["digest"].as_str().map(blob_path);
         let for_docker = json!([{
@@ -120,6 +125,7 @@ impl Image {
             "RepoTags": [name],
             "Layers": [path(&manifest["layers"][0])],
         }]);
+
         let mut archive = Archive::default();
         archive.file("manifest.json", for_docker.to_string());
         let annotations =
@@ -159,7 +165,8 @@ fn index(manifests: &[Value]) -> Blob {
     Blob::new(kind, index.to_string())
 }
 
-/// Adds what a base image would bring. The CA roots are Mozilla's: the build machine's may include private ones.
+/// Adds what a base image would bring. It takes Mozilla's CA roots, because those of the build
+/// machine may include private ones.
 pub(super) fn add_system_files(layer: &mut Archive) {
     let mut roots = String::new();
     for certificate in webpki_root_certs::TLS_SERVER_ROOT_CERTS {

@@ -18,13 +18,15 @@ pub fn install(programs: &Path, folder: &Path) -> Result<Option<String>> {
     let names =
         PROGRAMS.into_iter().filter(|name| *name != image::PROGRAM || platform.os == "linux");
     for name in names.map(|name| platform.program(name)) {
-        let (new, file) = (folder.join(format!(".{name}.new")), folder.join(&name));
+        let new = folder.join(format!(".{name}.new"));
+        let file = folder.join(&name);
         // A program that is running can be replaced, but not overwritten.
         fs::create_dir_all(folder)
             .and_then(|()| fs::copy(programs.join(&name), &new))
             .and_then(|_| fs::rename(&new, &file))
             .with_context(|| format!("install {}", file.display()))?;
     }
+
     let belay = folder.join(platform.program("belay"));
     let output = Command::new(&belay).arg("install-plugin").stdout(Stdio::inherit()).output();
     let output = output.with_context(|| format!("start {}", belay.display()))?;
@@ -34,5 +36,5 @@ pub fn install(programs: &Path, folder: &Path) -> Result<Option<String>> {
             "Once you have Helm 4, run `belay install-plugin`. Helm 3 needs no plugin.\n",
         );
     }
-    Ok(Some(note).filter(|note| !note.is_empty()))
+    Ok(if note.is_empty() { None } else { Some(note) })
 }

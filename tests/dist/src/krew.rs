@@ -16,12 +16,13 @@ const NO_URL: &str = "https://belay.invalid";
 /// `digest` is asked for each archive by its file name; platforms without one are left out.
 ///
 /// # Errors
-/// The template has something that is not understood here, or no platform is left.
+/// Fails on an unknown expression in the template, or if no platform has an archive.
 pub fn manifest(url: Option<&str>, digest: impl Fn(&str) -> Option<String>) -> Result<String> {
     const PLATFORM: &str = "\n  - selector:";
     let file = root().join("plugins/krew").join(MANIFEST);
     let template = String::from_utf8(read(&file)?)?;
     let template = template.replace("{{ .TagName }}", TAG).replace(NO_URL, url.unwrap_or(NO_URL));
+
     let mut parts = template.trim_end().split(PLATFORM);
     let mut text = parts.next().unwrap_or_default().to_owned();
     let head = text.len();
@@ -32,10 +33,11 @@ pub fn manifest(url: Option<&str>, digest: impl Fn(&str) -> Option<String>) -> R
             rest.split_once("\" .TagName }}").context("an address has no end")?;
         let name = address.rsplit('/').next().unwrap_or_default();
         if let Some(digest) = digest(name) {
-            // The indentation is the bot's own.
+            // krew-release-bot indents the same way.
             write!(text, "{PLATFORM}{before}uri: {address}\n    sha256: {digest}{after}")?;
         }
     }
+
     ensure!(text.len() > head, "there is an archive for none of the platforms of {TAG}");
     ensure!(!text.contains("{{"), "{} has a template of another kind", file.display());
     Ok(text + "\n")
@@ -54,8 +56,8 @@ mod tests {
         for archive in &archives {
             assert!(all.contains(&format!("{url}/releases/download/{TAG}/{archive}\n")), "{all}");
         }
-        let one = manifest(None, |name| (name == archives[0]).then(|| "d".repeat(64))).unwrap();
-        assert_eq!(one.matches("uri: ").count(), 1, "{one}");
+        let single = manifest(None, |name| (name == archives[0]).then(|| "d".repeat(64))).unwrap();
+        assert_eq!(single.matches("uri: ").count(), 1, "{single}");
         manifest(None, |_| None).unwrap_err();
     }
 }

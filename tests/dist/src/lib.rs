@@ -1,4 +1,5 @@
-//! The packages of a release. They are put together in memory, and written once nothing else can fail.
+//! The packages of a release. They are put together in memory, and written once nothing else can
+//! fail.
 
 pub mod archive;
 pub mod chart;
@@ -35,7 +36,7 @@ pub const TAG: &str = concat!("v", env!("CARGO_PKG_VERSION"));
 /// The chart's default image, unless `--push` names another. No registry serves it.
 pub const LOCAL_REPOSITORY: &str = "localhost/belay-operator";
 
-/// Each has an archive. The operator's is the layer of its image.
+/// The programs that get an archive. The operator's archive is the layer of its image.
 const PROGRAMS: [&str; 3] = ["belay", "kubectl-release", image::PROGRAM];
 
 /// Contents by relative path.
@@ -50,8 +51,9 @@ pub struct Packages {
 }
 
 impl Packages {
-    /// Packs the `programs` of this platform, and takes in the archives of `other_platforms` from that folder.
-    /// `url` is the project's address and `repository` the image's, where they are known.
+    /// Packs the `programs` of this platform, and takes in the archives of `other_platforms` from
+    /// that folder. `url` is the project's address and `repository` the image's, where they are
+    /// known.
     pub fn pack(
         programs: &Path,
         other_platforms: &Path,
@@ -69,6 +71,7 @@ impl Packages {
                 }
             }
         }
+
         let image = Image::of(&files, url)?;
         for (name, image, repository) in
             [("belay", image.as_ref(), repository), ("belay-image", None, None)]
@@ -82,6 +85,7 @@ impl Packages {
             let archive = image.archive(repository.unwrap_or(LOCAL_REPOSITORY), here)?;
             files.insert(format!("{}-{TAG}-image.tar", image::PROGRAM), archive);
         }
+
         let manifest = krew::manifest(url, |name| Some(sha256(files.get(name)?)))?;
         files.insert(krew::MANIFEST.to_owned(), manifest.into());
         let mut sums = String::new();
@@ -109,16 +113,19 @@ impl Packages {
 fn archives(platform: Platform, programs: &Path, url: Option<&str>) -> Result<Files> {
     let licences = Licences::find()?;
     let with_program = |folder: &str, name: &str, licence_folder: &str| {
-        let (mut archive, file) = (Archive::default(), platform.program(name));
+        let mut archive = Archive::default();
+        let file = platform.program(name);
         archive.program(format!("{folder}{file}"), read(&programs.join(&file))?);
         archive.file(format!("{licence_folder}LICENSE"), read(&root().join("LICENSE"))?);
         archive.file(format!("{licence_folder}THIRD-PARTY-LICENSES"), licences.of(name)?);
         anyhow::Ok(archive)
     };
+
     let mut archives = Vec::new();
     for name in ["belay", "kubectl-release"] {
         archives.push((platform.archive(name), with_program("", name, "")?));
     }
+
     let mut plugin = with_program("belay/", "belay", "belay/")?;
     let source = url.map(|url| format!("sourceURL: {url}\n")).unwrap_or_default();
     plugin.file("belay/plugin.yaml", install_plugin::manifest() + &source);
@@ -130,10 +137,14 @@ fn archives(platform: Platform, programs: &Path, url: Option<&str>) -> Result<Fi
         layer.file("usr/share/doc/ca-certificates/LICENSE", licences.of("webpki_root_certs")?);
         archives.push((platform.archive(image::PROGRAM), layer));
     }
-    archives.into_iter().map(|(name, it)| Ok((name, it.pack(Compression::default())?))).collect()
+
+    archives
+        .into_iter()
+        .map(|(name, archive)| Ok((name, archive.pack(Compression::default())?)))
+        .collect()
 }
 
-/// A digest in lower case.
+/// The SHA-256 digest in lower-case hex.
 pub fn sha256(bytes: &[u8]) -> String {
     HEXLOWER.encode(&Sha256::digest(bytes))
 }

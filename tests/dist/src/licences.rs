@@ -16,9 +16,11 @@ use super::{files_below, read, root};
 /// How the names of licence files begin, in upper case.
 const NAMES: [&str; 5] = ["LICENSE", "LICENCE", "COPYING", "COPYRIGHT", "NOTICE"];
 
-const STANDARD_LIBRARY: &str = "Rust standard library: MIT OR Apache-2.0; The Rust Project Developers; https://github.com/rust-lang/rust";
+const STANDARD_LIBRARY: &str = "Rust standard library: MIT OR Apache-2.0; \
+    The Rust Project Developers; https://github.com/rust-lang/rust";
 
-const GLIBC: &str = "GNU C Library: LGPL-2.1-or-later; Free Software Foundation, Inc.; https://sourceware.org/glibc\n  \
+const GLIBC: &str = "GNU C Library: LGPL-2.1-or-later; Free Software Foundation, Inc.; \
+    https://sourceware.org/glibc\n  \
     It is linked statically. To link another version, run `cargo xtask dist` in Belay's source.";
 
 /// Where Debian, Fedora and Arch keep glibc's terms.
@@ -30,7 +32,8 @@ const GLIBC_FILES: [&str; 5] = [
     "/usr/share/licenses/spdx/LGPL-2.1-or-later.txt",
 ];
 
-/// What `cargo metadata` says. It resolves features for the whole workspace, so it may name a crate too many.
+/// What `cargo metadata` says. It resolves features for the whole workspace, so it may name a crate
+/// too many.
 #[derive(Deserialize)]
 pub(super) struct Licences {
     packages: Vec<Package>,
@@ -91,8 +94,9 @@ impl Licences {
             .output()
             .context("start cargo")?;
         ensure!(output.status.success(), "`cargo metadata` failed ({})", output.status);
+
         let glibc: Vec<_> =
-            GLIBC_FILES.iter().map(PathBuf::from).filter(|it| it.is_file()).collect();
+            GLIBC_FILES.iter().map(PathBuf::from).filter(|file| file.is_file()).collect();
         if cfg!(target_env = "gnu") && glibc.is_empty() {
             eprintln!(
                 "warning: found no text of glibc's licence: add it if you distribute the packages"
@@ -106,8 +110,12 @@ impl Licences {
 
     /// For a program or a library: the list of its parts, then each licence text once.
     pub(super) fn of(&self, target: &str) -> Result<String> {
-        let top = self.packages.iter().find(|it| it.targets.iter().any(|it| it.name == target));
+        let top = self
+            .packages
+            .iter()
+            .find(|package| package.targets.iter().any(|built| built.name == target));
         let top = top.with_context(|| format!("no crate builds {target}"))?;
+
         let mut page = format!("{target} may contain these works of others.\n\n");
         let mut files = Vec::new();
         if top.has("bin") {
@@ -121,13 +129,12 @@ impl Licences {
             let Package { name, version, license, authors, repository, .. } = package;
             let facts: Vec<_> = license.iter().chain(authors).chain(repository).cloned().collect();
             writeln!(page, "{name} {version}: {}", facts.join("; "))?;
-            // Also below the top, where bundled C code has its own.
-            let found =
-                files_below(package.manifest_path.parent().context("a crate has no folder")?)?;
-            files.extend(
-                found.into_iter().filter(|it| is_licence(it)).map(|it| (name.as_str(), it)),
-            );
+            // Subfolders count too, because bundled C code has its own licences there.
+            let folder = package.manifest_path.parent().context("a crate has no folder")?;
+            let licences = files_below(folder)?.into_iter().filter(|file| is_licence(file));
+            files.extend(licences.map(|file| (name.as_str(), file)));
         }
+
         let mut texts = BTreeMap::<_, BTreeSet<_>>::new();
         for (name, file) in files {
             let text = String::from_utf8_lossy(&read(&file)?).trim().to_owned();
@@ -141,15 +148,18 @@ impl Licences {
 
     /// A crate and its dependencies, without those that run only in the compiler.
     fn linked<'a>(&'a self, top: &'a Package) -> impl Iterator<Item = &'a Package> {
-        let (mut linked, mut queue) = (BTreeMap::new(), vec![top]);
+        let mut linked = BTreeMap::new();
+        let mut queue = vec![top];
         while let Some(package) = queue.pop() {
             if package.has("proc-macro") || linked.insert(&package.id, package).is_some() {
                 continue;
             }
             let node = self.resolve.nodes.iter().filter(|node| node.id == package.id);
             for dependency in node.flat_map(|node| &node.deps) {
-                if dependency.dep_kinds.iter().any(|it| it.kind.is_none()) {
-                    queue.extend(self.packages.iter().find(|it| it.id == dependency.pkg));
+                if dependency.dep_kinds.iter().any(|usage| usage.kind.is_none()) {
+                    queue.extend(
+                        self.packages.iter().find(|candidate| candidate.id == dependency.pkg),
+                    );
                 }
             }
         }
@@ -159,12 +169,13 @@ impl Licences {
 
 impl Package {
     fn has(&self, kind: &str) -> bool {
-        self.targets.iter().flat_map(|target| &target.kind).any(|it| it == kind)
+        self.targets.iter().flat_map(|target| &target.kind).any(|actual| actual == kind)
     }
 }
 
 fn is_licence(file: &Path) -> bool {
     let name = file.file_name().unwrap_or_default().to_string_lossy().to_uppercase();
-    let is_code = file.extension().is_some_and(|it| it == "rs" || it == "json");
+    let is_code =
+        file.extension().is_some_and(|extension| extension == "rs" || extension == "json");
     !is_code && NAMES.iter().any(|start| name.starts_with(start))
 }

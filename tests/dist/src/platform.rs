@@ -14,7 +14,7 @@ pub struct Platform {
 }
 
 impl Platform {
-    /// Those that are released.
+    /// The platforms that are released.
     pub const ALL: [Self; 5] = [
         Self { os: "linux", arch: "amd64" },
         Self { os: "linux", arch: "arm64" },
@@ -23,12 +23,10 @@ impl Platform {
         Self { os: "windows", arch: "amd64" },
     ];
 
-    /// That of the program that runs here.
-    ///
-    /// # Errors
-    /// It is none that is released.
+    /// The platform of the running program. Fails if nothing is released for it.
     pub fn here() -> Result<Self> {
-        let (os, arch) = (std::env::consts::OS, std::env::consts::ARCH);
+        let os = std::env::consts::OS;
+        let arch = std::env::consts::ARCH;
         let os_of_go = if os == "macos" { "darwin" } else { os };
         let arch_of_go = match arch {
             "x86_64" => "amd64",
@@ -37,7 +35,7 @@ impl Platform {
         };
         Self::ALL
             .into_iter()
-            .find(|one| (one.os, one.arch) == (os_of_go, arch_of_go))
+            .find(|platform| platform.os == os_of_go && platform.arch == arch_of_go)
             .with_context(|| format!("nothing is released for {os} on {arch}"))
     }
 
@@ -51,7 +49,8 @@ impl Platform {
         format!("{name}-{TAG}-{}-{}.tar.gz", self.os, self.arch)
     }
 
-    /// The file name of the Helm plugin. Helm takes what precedes the version for the plugin's name.
+    /// The file name of the Helm plugin. Helm takes what precedes the version for the plugin's
+    /// name.
     pub fn helm_plugin(self) -> String {
         format!("belay-{VERSION}-helm-plugin-{}-{}.tgz", self.os, self.arch)
     }

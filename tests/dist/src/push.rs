@@ -26,21 +26,25 @@ pub struct Destination {
 impl Destination {
     /// `HOST/PATH`, with the credentials in the environment.
     pub fn new(repository: &str, plain_http: bool) -> Result<Self> {
-        // The name of a GitHub owner may have capitals; that of its images may not.
+        // The name of a GitHub owner may have capitals, but the name of an image may not.
         let name = format!("{}:{VERSION}", repository.to_lowercase());
         // A name without a host would silently mean somebody's repository on Docker Hub.
-        let has_host = |it: &Reference| name.starts_with(&format!("{}/", it.registry()));
+        let has_host =
+            |reference: &Reference| name.starts_with(&format!("{}/", reference.registry()));
         let Some(tagged) = name.parse().ok().filter(has_host) else {
             bail!(
-                "--push takes HOST/PATH without a scheme or a tag, such as registry.example/belay-operator"
+                "--push takes HOST/PATH without a scheme or a tag, such as \
+                 registry.example/belay-operator"
             );
         };
-        let auth =
-            match [USERNAME, PASSWORD].map(|it| env::var(it).ok().filter(|it| !it.is_empty())) {
-                [Some(username), Some(password)] => RegistryAuth::Basic(username, password),
-                [None, None] => RegistryAuth::Anonymous,
-                _ => bail!("set both {USERNAME} and {PASSWORD}, or neither"),
-            };
+
+        let variable = |name| env::var(name).ok().filter(|value| !value.is_empty());
+        let auth = match [USERNAME, PASSWORD].map(variable) {
+            [Some(username), Some(password)] => RegistryAuth::Basic(username, password),
+            [None, None] => RegistryAuth::Anonymous,
+            _ => bail!("set both {USERNAME} and {PASSWORD}, or neither"),
+        };
+
         let client = Client::try_from(ClientConfig {
             protocol: if plain_http { ClientProtocol::Http } else { ClientProtocol::Https },
             // Not every registry takes chunks.
@@ -77,8 +81,10 @@ impl Destination {
                 pushed => drop(pushed?),
             }
         }
+
         let untagged = image.manifests.iter().map(|manifest| {
-            // With such a registry, oci-client 0.18 panics unless the URL ends in the tag. Only the digest is sent.
+            // With a registry that sends no location, oci-client 0.18 panics unless the URL ends in
+            // the tag. So the digest is also given as the tag. Only the digest is sent.
             let [host, path, tag, digest] =
                 [tagged.registry(), tagged.repository(), &manifest.digest, &manifest.digest]
                     .map(str::to_owned);

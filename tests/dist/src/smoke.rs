@@ -10,16 +10,19 @@ use super::{Packages, Platform, root};
 impl Packages {
     /// Unpacks this platform's archives of `belay` and `kubectl release`, and checks their output.
     pub fn smoke_test(&self) -> Result<()> {
-        let (platform, examples) = (Platform::here()?, root().join("docs/examples/post-renderer"));
+        let platform = Platform::here()?;
+        let examples = root().join("docs/examples/post-renderer");
         for (name, arguments, expected) in [
             ("belay", &["--live", "live.yaml"][..], "web:1.1.0"),
             ("kubectl-release", &["owners", "--filename", "live.yaml"], "belay-operator"),
         ] {
-            let (archive, folder) = (platform.archive(name), tempfile::tempdir()?);
+            let archive = platform.archive(name);
+            let folder = tempfile::tempdir()?;
             let bytes =
                 self.files.get(&archive).with_context(|| format!("{archive} is missing"))?;
             let unpacked = tar::Archive::new(GzDecoder::new(bytes.as_slice())).unpack(&folder);
             unpacked.with_context(|| format!("unpack {archive}"))?;
+
             let output = Command::new(folder.path().join(platform.program(name)))
                 .args(arguments)
                 .current_dir(&examples)

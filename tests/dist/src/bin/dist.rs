@@ -1,4 +1,5 @@
-//! Makes the packages. Run by `cargo xtask dist`, which builds the programs and explains the options.
+//! Makes the packages. Run by `cargo xtask dist`, which builds the programs and explains the
+//! options.
 
 use std::{
     io::{self, Write as _},
@@ -53,11 +54,13 @@ async fn run(
     let destination =
         push.map(|repository| Destination::new(&repository, plain_http)).transpose()?;
     let repository = destination.as_ref().map(Destination::repository);
+
     let packages = Packages::pack(&programs, &out, url, repository.as_deref())?;
     if smoke_test {
         packages.smoke_test()?;
     }
-    // First, so that no chart names an image that is not there.
+
+    // The image is pushed before the files are written, so that no chart names a missing image.
     if let Some(destination) = destination {
         let image = packages.image.as_ref().context("there is no image to push: build on Linux")?;
         writeln!(io::stdout(), "pushed {}", destination.push(image).await?)?;
@@ -65,8 +68,10 @@ async fn run(
     for path in packages.write(&out)? {
         writeln!(io::stdout(), "wrote {}", path.display())?;
     }
+
     if let Some(image) = &packages.image {
-        let platforms = image.platforms.iter().map(|one| format!("{}/{}", one.os, one.arch));
+        let platforms =
+            image.platforms.iter().map(|platform| format!("{}/{}", platform.os, platform.arch));
         let platforms = platforms.collect::<Vec<_>>().join(" and ");
         writeln!(io::stdout(), "the operator's image runs on {platforms} nodes")?;
     }
