@@ -1,5 +1,8 @@
 //! Analysis with Argo Rollouts: selects the templates for a Release and builds an AnalysisRun from
 //! each.
+//!
+//! Pods that stay available do not prove that a release works. Analysis lets a team add its own
+//! checks, such as an error rate, whose failure can roll the release back.
 
 mod template;
 
@@ -16,6 +19,8 @@ use serde_json::{Value, json};
 const PURPOSES: [&str; 2] = ["health", "rollback"];
 /// An Argo Rollouts controller with an instance ID ignores runs that lack this label.
 const INSTANCE_LABEL: &str = "argo-rollouts.argoproj.io/controller-instance-id";
+/// The longest stored reason for a skipped template.
+const MAX_MESSAGE: usize = 500;
 
 /// The label on Belay's AnalysisRuns. Its value is the activation's ordinal.
 pub fn activation_label(prefix: &AnnotationPrefix) -> String {
@@ -113,12 +118,12 @@ pub struct Templates {
 pub(crate) struct Checks {
     pub(crate) ordinal: i64,
     /// Keyed by `KIND/NAME`.
-    pub(crate) templates: BTreeMap<String, Check>,
+    pub(crate) templates: BTreeMap<String, TemplateCheck>,
 }
 
 /// A template that applies to the activation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Check {
+pub(crate) struct TemplateCheck {
     pub(crate) health: bool,
     pub(crate) rollback: bool,
     #[serde(flatten)]
@@ -134,7 +139,7 @@ pub(crate) enum CheckState {
     Skipped(String),
 }
 
-impl Check {
+impl TemplateCheck {
     pub(crate) fn run(&self) -> Option<&str> {
         match &self.state {
             CheckState::Run(name) => Some(name),
@@ -144,7 +149,7 @@ impl Check {
 }
 
 /// The activation of a Release that is being analysed.
-pub(crate) struct Subject<'a> {
+pub(crate) struct AnalysisSubject<'a> {
     pub(crate) release: &'a Release,
     pub(crate) labels: BTreeMap<String, String>,
     pub(crate) activation: &'a Activation,
@@ -152,7 +157,7 @@ pub(crate) struct Subject<'a> {
     pub(crate) instance_id: Option<&'a str>,
 }
 
-impl Subject<'_> {
+impl AnalysisSubject<'_> {
     /// Returns the checks for these templates, and the runs that must be created before the checks
     /// are stored.
     pub(crate) fn checks(
@@ -161,47 +166,45 @@ impl Subject<'_> {
         old: Option<&Checks>,
         runs: &[Run],
     ) -> (Checks, Vec<Value>) {
-        let result = |name: &str| runs.iter().find(|run| run.name == name).map(|run| run.result);
         // A run still counts after its template is deleted.
         let mut checks = old.map(|old| old.templates.clone()).unwrap_or_default();
         checks.retain(|_, check| check.run().is_some());
+
         let mut missing = Vec::new();
         for (id, template) in &templates.found {
             let name = self.run_name(id, template, &template["spec"].to_string());
-            let stored = checks.get(id).and_then(Check::run).map(str::to_owned);
+            let stored = checks.get(id).and_then(TemplateCheck::run);
             // Earlier versions of Belay stored no checks, and did not hash the spec into the name.
-            let earlier = self.run_name(id, template, "");
-            // If the run ended in an error and the spec has changed since, the new name starts a
-            // new run.
-            let is_usable = |run: &str| result(run).is_some_and(|is| is != RunResult::Error);
-            let kept = if stored.as_ref().is_some_and(|run| *run == name || is_usable(run)) {
-                stored
-            } else if old.is_none() && is_usable(&earlier) {
-                Some(earlier)
-            } else {
-                result(&name).map(|_| name.clone())
-            };
-            let state = match (kept, self.run(&name, template)) {
-                (Some(run), _) => CheckState::Run(run),
+            let earlier = old.is_none().then(|| self.run_name(id, template, ""));
+
+            let state = match (
+                existing_run(&name, stored, earlier.as_deref(), runs),
+                self.run(&name, template),
+            ) {
+                (Some(run), _) => CheckState::Run(run.to_owned()),
                 (None, Err(why)) => {
-                    CheckState::Skipped(clip(&format!("{id} is skipped: {why}"), 500))
+                    CheckState::Skipped(clip(&format!("{id} is skipped: {why}"), MAX_MESSAGE))
                 }
                 (None, Ok(_)) if self.activation.end_time.is_some() => {
                     CheckState::Skipped(format!("the Release was replaced before {id} ran"))
                 }
                 (None, Ok(run)) => {
                     missing.push(run);
-                    CheckState::Run(name)
+                    CheckState::Run(name.clone())
                 }
             };
             let [health, rollback] =
                 PURPOSES.map(|label| template["metadata"]["labels"][label] == "true");
-            checks.insert(id.clone(), Check { health, rollback, state });
+            checks.insert(id.clone(), TemplateCheck { health, rollback, state });
         }
+
         if let Some(why) = &templates.bad_selector {
             // An invalid selector might have been meant to select either kind of check.
-            let state = CheckState::Skipped(clip(why, 500));
-            checks.insert("selector".to_owned(), Check { health: true, rollback: true, state });
+            let state = CheckState::Skipped(clip(why, MAX_MESSAGE));
+            checks.insert(
+                "selector".to_owned(),
+                TemplateCheck { health: true, rollback: true, state },
+            );
         }
         (Checks { ordinal: self.activation.ordinal, templates: checks }, missing)
     }
@@ -216,7 +219,7 @@ impl Subject<'_> {
     }
 
     /// Builds the AnalysisRun for a template, or returns why that is impossible.
-    fn run(&self, name: &str, template: &Value) -> Result<Value, String> {
+    fn run(&self, name: &str, template: &Value) -> Result<Value, template::UnusableTemplate> {
         let metadata = &self.release.metadata;
         let mut labels = self.labels.clone();
         for purpose in PURPOSES {
@@ -226,6 +229,7 @@ impl Subject<'_> {
         }
         labels.insert(activation_label(self.prefix), self.activation.ordinal.to_string());
         labels.extend(self.instance_id.map(|id| (INSTANCE_LABEL.to_owned(), id.to_owned())));
+
         // Setting `blockOwnerDeletion` would require permission to update the Release's finalizers.
         let owner = json!({
             "apiVersion": format!("{GROUP}/{VERSION}"), "kind": "Release",
@@ -247,6 +251,30 @@ impl Subject<'_> {
             }
             _ => self.labels.get(name.strip_prefix("label_")?).cloned(),
         }
+    }
+}
+
+/// The run that already stands for a template, if one does. `name` is what a new run would be
+/// called, `stored` is the run in the stored checks, and `earlier` is the name that an earlier
+/// version of Belay used.
+///
+/// If a run ended in an error and the template's spec has changed since, the new name starts a new
+/// run.
+fn existing_run<'n>(
+    name: &'n str,
+    stored: Option<&'n str>,
+    earlier: Option<&'n str>,
+    runs: &[Run],
+) -> Option<&'n str> {
+    let result = |name: &str| runs.iter().find(|run| run.name == name).map(|run| run.result);
+    let is_usable = |name: &str| result(name).is_some_and(|result| result != RunResult::Error);
+
+    if stored.is_some_and(|stored| stored == name || is_usable(stored)) {
+        stored
+    } else if earlier.is_some_and(is_usable) {
+        earlier
+    } else {
+        result(name).is_some().then_some(name)
     }
 }
 

@@ -3,25 +3,28 @@
 //! A block is stored as JSON in the `blocked` annotation of the Release that was abandoned. That
 //! Release is never culled while the block is in effect.
 
+use std::cmp::Ordering;
+
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, reasons::BlockedReason};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::{
     annotations::annotation,
-    history::{activations, last_activation, tag},
+    history::{activations, end_time, last_activation, tag},
     migration::Record,
     selection::Versions,
-    version::{Rank, TagPattern, Version, VersionId},
+    version::{Rank, TagPattern, VersionId},
 };
 
 /// Size limit of the annotation.
 const MAX_LENGTH: usize = 4096;
 
-/// Tells users why a block for which [`Block::needs_person`] holds does not end.
+/// Tells users why a temporary block has no end. See [`Block::needs_person`].
 pub const NEEDS_PERSON: &str = "another try would stop every pod, so a person must allow it";
 
-/// The ordinal in the block of a failed migration, which comes before any activation.
+/// The ordinal that the block of a failed migration has, because a migration comes before any
+/// activation.
 pub const MIGRATION: i64 = 0;
 
 /// Refuses the versions above `to`, up to and including `from`, that existed when `from` was
@@ -49,8 +52,9 @@ pub struct Block {
     /// annotations that older versions wrote.
     #[serde(skip)]
     pub left: Option<Timestamp>,
-    /// For versions without dates: the highest patch of the minor version of `to` that existed when `from`
-    /// was abandoned. Higher patches were published later, so the block does not refuse them.
+    /// For versions without dates: the highest patch of the minor version of `to` that existed when
+    /// `from` was abandoned. Higher patches were published later, so the block does not refuse
+    /// them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_patch: Option<String>,
 }
@@ -86,15 +90,16 @@ impl Mark {
 }
 
 impl Block {
-    /// The value of `last_patch` for a return to `to`; `None` if the versions have dates, or none of
-    /// that minor version is listed.
+    /// The value of `last_patch` for a return to `to`; `None` if the versions have dates, or none
+    /// of that minor version is listed.
     pub fn last_patch(to: &str, versions: &Versions, pattern: &TagPattern) -> Option<String> {
         let to = Rank::of(to, pattern, None).version?;
-        let undated = versions.items.iter().filter(|one| one.published.is_none() && !one.draft);
-        let patches = undated.filter_map(|one| {
-            let version = Rank::of(&one.tag, pattern, None).version?;
+        let undated =
+            versions.items.iter().filter(|listed| listed.published.is_none() && !listed.draft);
+        let patches = undated.filter_map(|listed| {
+            let version = Rank::of(&listed.tag, pattern, None).version?;
             (version.is_in_line_of(&to) && !version.is_prerelease())
-                .then_some((version, one.tag.as_str()))
+                .then_some((version, listed.tag.as_str()))
         });
         patches.max().map(|(_, tag)| tag.to_owned())
     }
@@ -113,11 +118,12 @@ impl Block {
             left: None,
             last_patch: None,
         });
+
         let left = if block.ordinal == MIGRATION {
             Record::of(release, prefix).and_then(Result::ok).map(|record| record.since)
         } else {
-            let activation = activations(release).iter().find(|one| one.ordinal == block.ordinal);
-            activation.and_then(|one| Some(one.end_time.as_ref()?.0))
+            let activation = activations(release).iter().find(|run| run.ordinal == block.ordinal);
+            activation.and_then(end_time)
         };
         Some(Self { left, ..block })
     }
@@ -144,6 +150,11 @@ impl Block {
         self.until.is_none_or(|until| now < until)
     }
 
+    /// Whether the target went back to this version from the blocked one.
+    pub(crate) fn went_back_to(&self, version: &str) -> bool {
+        self.to.as_ref().is_some_and(|to| to.tag == version)
+    }
+
     /// Whether the release is not to blame, but Belay will not try it again by itself.
     pub fn needs_person(&self) -> bool {
         self.reason == BlockedReason::BlockedTemporarily && self.until.is_none()
@@ -160,28 +171,32 @@ impl Block {
         if rank.digest.is_some() || self.from.tag.is_digest() {
             return false;
         }
-        if self.left.zip(rank.published).is_some_and(|(left, published)| published > left) {
+        let Some(to) = &self.to else { return false };
+        if tag == to.tag || self.is_hotfix(rank, pattern) {
             return false;
         }
-        let last_patch = self.last_patch.as_ref().map(|tag| Rank::of(tag, pattern, None));
-        let is_later = |(own, last): (&Version, &Version)| {
+
+        let lower_end = to.rank(pattern);
+        !rank.is_above(&self.from.rank(pattern))
+            && !rank.is_below(&lower_end)
+            && rank.compare(&lower_end) != Some(Ordering::Equal)
+    }
+
+    /// Whether a version was published after `from` was abandoned. Without dates, `last_patch`
+    /// shows that.
+    fn is_hotfix(&self, rank: &Rank, pattern: &TagPattern) -> bool {
+        if self.left.zip(rank.published).is_some_and(|(left, published)| published > left) {
+            return true;
+        }
+
+        let Some(last_patch) = &self.last_patch else { return false };
+        let last_patch = Rank::of(last_patch, pattern, None);
+        rank.versions(&last_patch).is_some_and(|(own, last)| {
             own.is_in_line_of(last)
                 && own > last
                 && !own.is_sibling_of(last)
                 && !own.is_prerelease()
-        };
-        if last_patch.is_some_and(|last| rank.versions(&last).is_some_and(is_later)) {
-            return false;
-        }
-        match &self.to {
-            None => false,
-            Some(to) => {
-                tag != to.tag
-                    && !rank.is_above(&self.from.rank(pattern))
-                    && !rank.is_below(&to.rank(pattern))
-                    && rank.compare(&to.rank(pattern)) != Some(std::cmp::Ordering::Equal)
-            }
-        }
+        })
     }
 }
 
@@ -214,15 +229,15 @@ mod tests {
     }
 
     #[rstest]
-    #[case::f_itself("v2.0.0", None, true)]
+    #[case::abandoned_version("v2.0.0", None, true)]
     #[case::between("v1.9.3", None, true)]
-    #[case::just_above_t("v1.9.3-rc.1", None, true)]
-    #[case::t_itself("v1.9.2", None, false)]
-    #[case::below_t("v1.9.1", None, false)]
-    #[case::above_f("v2.0.1", None, false)]
-    #[case::another_spelling_of_t("1.9.2", None, false)]
+    #[case::just_above_the_destination("v1.9.3-rc.1", None, true)]
+    #[case::destination("v1.9.2", None, false)]
+    #[case::below_the_destination("v1.9.1", None, false)]
+    #[case::above_the_abandoned_version("v2.0.1", None, false)]
+    #[case::another_spelling_of_the_destination("1.9.2", None, false)]
     #[case::not_comparable("nightly", None, true)]
-    fn a_block_refuses_what_is_above_t_up_to_f(
+    fn a_block_refuses_versions_above_its_destination_up_to_the_abandoned_one(
         #[case] tag: &str,
         #[case] published: Option<i64>,
         #[case] expected: bool,
@@ -251,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn without_t_only_f_is_refused() {
+    fn a_block_without_a_destination_refuses_only_the_abandoned_version() {
         let block = block(mark("v2.0.0", None), None);
         let pattern = TagPattern::default();
         for (tag, expected) in [("v2.0.0", true), ("v1.9.9", false), ("v2.0.1", false)] {
@@ -260,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_survives_its_annotation() {
+    fn a_block_is_read_back_from_its_annotation_with_its_expiry() {
         let mut block = block(mark("v2.0.0", Some(7)), Some(mark("v1.9.2", None)));
         block.until = Some(at(3600));
         block.allowed = Some(Allowed { value: "v2.0.0".to_owned(), ordinal: 2 });

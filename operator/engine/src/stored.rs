@@ -1,21 +1,24 @@
-//! Sentences that are stored format.
+//! Sentences that are part of a stored format.
 //!
 //! The operator writes these into a status and recognises them in a later reconcile, possibly after
 //! an upgrade. Rewording one changes what Belay does with objects that users already have. No other
 //! message of Belay's may steer a decision: use an enum, a reason or a field.
 //!
-//! Those about why a run began or ended are read only by `history::causes`, for runs that have no
-//! stored cause. One of them is public API and so lives in `belay-api`: `Activation::changed_by`.
+//! Only `history::causes` reads the sentences about why a run began or ended, and only for runs
+//! that have no stored cause. One more such sentence is public API, and so lives in `belay-api`:
+//! see `Activation::changed_by`.
 
 use belay_api::{AnnotationPrefix, names::is_dns1123_subdomain};
 
-/// Message of a Release's `Healthy`. Any other message of a running rollout describes a pod.
+/// The message of a Release's `Healthy` during `spec.paused`. Any other message that a running
+/// rollout has there describes a pod.
 pub const WORKLOAD_PAUSED: &str = "the workload is paused (spec.paused)";
 
-/// Part of the message with which versions that moved only one image per pod stalled a target.
+/// Part of the message with which earlier versions of Belay stalled a target whose containers came
+/// from several repositories.
 pub const ONE_REPOSITORY: &str = "the containers must be of one image repository";
 
-/// Part of the message of `SourceUnread`, before the time that ends it.
+/// The part of the message of `SourceUnread` that comes before the time at its end.
 pub fn last_read_clause(repo: &str) -> String {
     format!("; {repo} was last read at ")
 }
@@ -47,7 +50,8 @@ pub fn updated_with(group: &str) -> String {
     format!("updated with the group {group}")
 }
 
-/// Message of `Progressing`. The deadline of that rollout counts from the condition's transition time.
+/// Message of `Progressing`. The deadline of that rollout counts from the condition's transition
+/// time.
 pub const FOREIGN_ROLLOUT: &str = "a rollout that Belay did not begin is under way";
 
 /// Message of a pipeline's activation that ended in favour of the Release `name`. It orders

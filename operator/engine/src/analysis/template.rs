@@ -6,43 +6,60 @@ use serde_json::{Value, json};
 
 use super::text;
 
-/// Fails if the run would never produce a result. `supplied` returns the arguments that Belay fills
-/// in.
+/// Why a run of a template would never produce a result.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum UnusableTemplate {
+    #[error("it refers to other templates; label those instead")]
+    Nested,
+    #[error("the argument {0:?} has no value; give it a default")]
+    NoValue(String),
+    #[error("the metric {metric} uses {{{{{placeholder}}}}}, which is not among its arguments")]
+    UnknownArgument { metric: String, placeholder: String },
+    #[error("the metric {0} never ends; give it a count")]
+    Endless(String),
+}
+
+/// The text between the braces of a placeholder that matches no argument.
+struct UnknownPlaceholder(String);
+
+/// Builds the spec. `supplied` returns the arguments that Belay fills in.
 pub(super) fn run_spec(
     template: &Value,
     supplied: impl Fn(&str) -> Option<String>,
-) -> Result<Value, String> {
+) -> Result<Value, UnusableTemplate> {
     let list = |field: &str| template[field].as_array().map(Vec::as_slice).unwrap_or_default();
     if !list("templates").is_empty() {
-        return Err("it refers to other templates; label those instead".to_owned());
+        return Err(UnusableTemplate::Nested);
     }
-    let args = list("args").iter().map(|argument| {
+
+    let mut args = Vec::new();
+    for argument in list("args") {
         let name = text(&argument["name"]);
+        // A `fieldRef` does not count, because only a Rollout can resolve one.
+        let has_value =
+            !argument["value"].is_null() || !argument["valueFrom"]["secretKeyRef"].is_null();
         match supplied(name) {
-            Some(value) => Ok(json!({ "name": name, "value": value })),
-            // Only a Rollout can resolve a `fieldRef`.
-            None if argument["value"].is_null()
-                && argument["valueFrom"]["secretKeyRef"].is_null() =>
-            {
-                Err(format!("the argument {name:?} has no value; give it a default"))
-            }
-            None => Ok(argument.clone()),
+            Some(value) => args.push(json!({ "name": name, "value": value })),
+            None if has_value => args.push(argument.clone()),
+            None => return Err(UnusableTemplate::NoValue(name.to_owned())),
         }
-    });
-    let args = args.collect::<Result<Vec<_>, _>>()?;
+    }
+
     // Argo Rollouts also validates a metric's limits without reading Secrets.
-    let values =
-        args.iter().map(|one| (text(&one["name"]), one["value"].as_str().unwrap_or("secret")));
-    let values = values.collect();
+    let values = args
+        .iter()
+        .map(|argument| (text(&argument["name"]), argument["value"].as_str().unwrap_or("secret")))
+        .collect();
     for metric in list("metrics") {
         let name = &metric["name"];
-        let metric = resolve(metric, &values).map_err(|tag| {
-            format!("the metric {name} uses {{{{{tag}}}}}, which is not among its arguments")
+        let resolved = resolve(metric, &values).map_err(|UnknownPlaceholder(placeholder)| {
+            UnusableTemplate::UnknownArgument { metric: name.to_string(), placeholder }
         })?;
-        if is_endless(&metric) {
-            return Err(format!("the metric {name} never ends; give it a count"));
+        if is_endless(&resolved) {
+            return Err(UnusableTemplate::Endless(name.to_string()));
         }
     }
+
     Ok(json!({
         "args": args,
         "metrics": list("metrics"),
@@ -51,26 +68,32 @@ pub(super) fn run_spec(
     }))
 }
 
-/// Replaces each `{{args.NAME}}`. The error is the first placeholder that matches no argument.
-fn resolve(value: &Value, args: &BTreeMap<&str, &str>) -> Result<Value, String> {
-    Ok(match value {
-        Value::String(all) => {
-            let (mut done, mut rest) = (String::new(), all.as_str());
-            while let Some((before, after)) = rest.split_once("{{") {
-                let (tag, after) = after.split_once("}}").unwrap_or(("", ""));
-                let value = tag.trim().strip_prefix("args.").and_then(|name| args.get(name));
-                done.extend([before, value.ok_or_else(|| format!("{tag:.100}"))?]);
-                rest = after;
-            }
-            (done + rest).into()
+/// Replaces each `{{args.NAME}}` in every string of `value`.
+fn resolve(value: &Value, args: &BTreeMap<&str, &str>) -> Result<Value, UnknownPlaceholder> {
+    match value {
+        Value::String(text) => resolve_text(text, args).map(Value::String),
+        Value::Array(items) => items.iter().map(|item| resolve(item, args)).collect(),
+        Value::Object(fields) => {
+            fields.iter().map(|(key, field)| Ok((key.clone(), resolve(field, args)?))).collect()
         }
-        Value::Array(all) => all.iter().map(|one| resolve(one, args)).collect::<Result<_, _>>()?,
-        Value::Object(all) => all
-            .iter()
-            .map(|(key, one)| Ok((key.clone(), resolve(one, args)?)))
-            .collect::<Result<_, String>>()?,
-        other => other.clone(),
-    })
+        other => Ok(other.clone()),
+    }
+}
+
+fn resolve_text(text: &str, args: &BTreeMap<&str, &str>) -> Result<String, UnknownPlaceholder> {
+    let mut resolved = String::new();
+    let mut rest = text;
+    while let Some((before, after)) = rest.split_once("{{") {
+        let (placeholder, after) = after.split_once("}}").unwrap_or(("", ""));
+        let Some(value) = placeholder.trim().strip_prefix("args.").and_then(|name| args.get(name))
+        else {
+            return Err(UnknownPlaceholder(format!("{placeholder:.100}")));
+        };
+        resolved.push_str(before);
+        resolved.push_str(value);
+        rest = after;
+    }
+    Ok(resolved + rest)
 }
 
 /// Without a `count`, a repeated metric ends only at `consecutiveSuccessLimit` for a good release,

@@ -1,15 +1,17 @@
-//! Why each run of a Release began and ended. The annotation `run-causes` is a stored format.
+//! Records why each run of a Release began and ended, in the annotation `run-causes`. This is a
+//! stored format.
 //!
-//! A run's `initiator` and `message` are for people, and hold names that anybody can choose. Rules
-//! ask this module instead. It reads those texts only for a run that has no stored cause, because
-//! an earlier version of Belay or a pipeline began it.
+//! A run (an `Activation` in the status) also has an `initiator` and a `message`. Those are written
+//! for people and contain names that anybody can choose, so rules must not depend on them. They are
+//! read only for a run without a stored cause, which an earlier version of Belay or a pipeline
+//! began.
 
-use std::collections::BTreeMap;
+use std::{borrow::Cow, collections::BTreeMap, ptr};
 
 use belay_api::{NamedValue as _, Release, annotations::AnnotationKey, release::Activation};
 use serde::{Deserialize, Serialize};
 
-use super::{condition, tag};
+use super::{History, condition, tag};
 use crate::stored;
 
 /// Why a run began.
@@ -22,15 +24,16 @@ pub enum Began {
     Rollback,
     /// Helm wrote an image that a person had accepted.
     Accepted,
-    /// The same, with an image of another repository.
+    /// Helm wrote an accepted image that comes from another repository.
     AcceptedRepository,
     /// Helm undid the upgrade that had replaced the image.
     Undone,
-    /// Somebody else wrote the image, or a later version of Belay knows the cause.
+    /// Somebody else wrote the image, or the cause is one that only a later version of Belay knows.
     #[serde(other)]
     Other,
 }
 
+/// Why a run began, and who ended it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Cause {
@@ -45,13 +48,15 @@ pub struct Cause {
 
 /// The stored causes, by the run's ordinal. Belay stores a cause before the run begins.
 pub(crate) fn causes(release: &Release) -> BTreeMap<i64, Cause> {
+    parse_causes(release).unwrap_or_default()
+}
+
+fn parse_causes(release: &Release) -> Option<BTreeMap<i64, Cause>> {
     // Only one operator follows a target, so every program can find the key without its prefix.
-    let is_the_key = |key: &str| {
+    let (_, text) = release.metadata.annotations.iter().flatten().find(|(key, _)| {
         key.rsplit_once('/').is_some_and(|(_, name)| name == AnnotationKey::RunCauses.as_str())
-    };
-    let mut annotations = release.metadata.annotations.iter().flatten();
-    let text = annotations.find(|(key, _)| is_the_key(key));
-    text.and_then(|(_, text)| serde_json::from_str(text).ok()).unwrap_or_default()
+    })?;
+    serde_json::from_str(text).ok()
 }
 
 pub(crate) fn causes_annotation(causes: &BTreeMap<i64, Cause>) -> String {
@@ -84,7 +89,9 @@ impl Cause {
             text if text == stored::registry_initiator(tag(release)) => Began::Update,
             _ => Began::Other,
         };
-        let active = condition(release, "Active").filter(|_| run.end_time.is_none());
+
+        // The condition `Active` describes only the run that is still open.
+        let active = if run.end_time.is_none() { condition(release, "Active") } else { None };
         let group =
             active.and_then(|active| active.message.strip_prefix(&stored::updated_with("")));
         Self {
@@ -92,6 +99,40 @@ impl Cause {
             group: group.map(str::to_owned),
             changed_by: run.changed_by().map(str::to_owned),
         }
+    }
+}
+
+/// These methods parse a Release's annotation at most once in a plan.
+impl History<'_> {
+    fn cause(&self, release: &Release, run: &Activation) -> Cow<'_, Cause> {
+        let mut caches = self.releases.iter().zip(&self.causes);
+        let Some((_, cache)) = caches.find(|(own, _)| ptr::eq(**own, release)) else {
+            // The Release belongs to another member of the group.
+            return Cow::Owned(Cause::of(release, run));
+        };
+
+        match cache.get_or_init(|| causes(release)).get(&run.ordinal) {
+            Some(stored) => Cow::Borrowed(stored),
+            None => Cow::Owned(Cause::from_texts(release, run)),
+        }
+    }
+
+    pub(crate) fn began(&self, release: &Release, run: &Activation) -> Began {
+        self.cause(release, run).began
+    }
+
+    /// Whether Belay began the run by itself: with an update, a first pin, a restore or a repair.
+    pub(crate) fn is_applied(&self, release: &Release, run: &Activation) -> bool {
+        matches!(
+            self.began(release, run),
+            Began::Update | Began::FirstPin | Began::Restore | Began::Repair
+        )
+    }
+
+    /// The field manager whose change of the image ended the run, if any.
+    pub(crate) fn changed_by(&self, release: &Release, run: &Activation) -> Option<String> {
+        run.end_time.as_ref()?;
+        self.cause(release, run).changed_by.clone()
     }
 }
 

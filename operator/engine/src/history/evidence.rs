@@ -1,4 +1,8 @@
-//! What all runs of a Release say about it. Blocks, ways back and stalls follow from this.
+//! Sums up all runs of a Release.
+//!
+//! The last run alone can mislead. For example, a version that was healthy for weeks may fail
+//! during an outage when Belay rolls back to it, and it is still a good version. Blocks, rollback
+//! destinations and stalls therefore follow from [`Evidence`].
 
 use belay_api::{
     NamedValue as _, Release,
@@ -13,11 +17,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use super::{activations, analysis_failure, condition, is_update, must_roll_back, reason, verdict};
 use crate::judge::is_environmental;
 
+/// What the runs of a Release have shown about it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Evidence {
     /// No run has got a verdict.
     Unjudged,
-    /// It is known to work, so it is a way back.
+    /// The Release is known to work, so a rollback may go to it.
     Proven,
     /// It has failed, and its surroundings explain that.
     Excused,
@@ -36,7 +41,8 @@ impl Evidence {
                     Self::Proven
                 }
                 Some(Verdict::Failed) => Self::Faulty,
-                // Its owner deployed it. Without replicas it is replaced before any verdict.
+                // The version was running before Belay followed the workload, so its owner trusted
+                // it. It gets no verdict if the workload has no replicas until the next update.
                 Some(Verdict::Superseded) if is_baseline(release, run) => Self::Proven,
                 _ => evidence,
             };
@@ -44,6 +50,7 @@ impl Evidence {
         if evidence != Self::Faulty && analysis_failure(release).is_none() {
             return evidence;
         }
+
         let not_started = reason(release, CONTAINERS_STARTED);
         let is_the_clusters_fault = reason(release, "Healthy")
             .is_some_and(|cause| is_environmental(cause, not_started, fail_fast));
@@ -56,12 +63,13 @@ impl Evidence {
     }
 }
 
+/// Whether the Release is known to work.
 pub fn is_proven(release: &Release) -> bool {
     Evidence::of(release, false) == Evidence::Proven
 }
 
-/// Whether its last run has failed, and no earlier one speaks for it. Only an update tries it
-/// again.
+/// Whether the last run has failed and no earlier run proves that the Release works. Only an update
+/// may try such a Release again.
 pub fn is_known_to_fail(release: &Release) -> bool {
     must_roll_back(release) && !is_proven(release)
 }
@@ -71,7 +79,8 @@ pub fn was_crashing(release: &Release) -> bool {
     condition(release, Note::CrashLoop.as_str()).is_some()
 }
 
-/// What a comparison has shown to be the cause of the last run's failure, in place of the release.
+/// The condition `AtFault`, if a comparison has shown that something other than the release caused
+/// the last run's failure.
 pub fn excuse(release: &Release) -> Option<&Condition> {
     condition(release, AT_FAULT).filter(|at_fault| at_fault.status == "False")
 }
@@ -90,8 +99,9 @@ fn is_baseline(release: &Release, run: &Activation) -> bool {
 
 /// Drops the oldest runs above `limit`, but not the last healthy or the last failed one.
 pub(crate) fn forget_runs(runs: &mut Vec<Activation>, limit: usize) {
-    let last = |wanted| Some(runs.iter().rfind(|run| verdict(run) == Some(wanted))?.ordinal);
-    let needed = [Verdict::Healthy, Verdict::Failed].map(last);
+    let last_with = |wanted| Some(runs.iter().rfind(|run| verdict(run) == Some(wanted))?.ordinal);
+    let needed = [Verdict::Healthy, Verdict::Failed].map(last_with);
+
     while runs.len() > limit
         && let Some(oldest) = runs.iter().position(|run| !needed.contains(&Some(run.ordinal)))
     {

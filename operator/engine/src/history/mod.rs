@@ -1,16 +1,22 @@
 //! A target's Releases and Rollbacks, read in the same way by every program.
 //!
-//! A missing status reads as an empty one.
+//! Each time that a Release becomes active, its status gets another `Activation`. This crate calls
+//! that a *run* of the Release, and numbers the runs by their *ordinal*. A missing status reads as
+//! an empty one.
 
 mod causes;
 mod evidence;
 mod release;
 mod rollback;
 
-use std::cmp::Ordering;
+use std::{cell::OnceCell, cmp::Ordering, collections::BTreeMap};
 
 use belay_api::{
-    Release, Rollback, TargetName, annotations::AnnotationKey, gates::Verdict, release::ReleaseRef,
+    Release, Rollback, TargetName,
+    annotations::AnnotationKey,
+    gates::Verdict,
+    names::{self, ShortHash},
+    release::ReleaseRef,
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -28,6 +34,8 @@ pub(crate) struct History<'a> {
     pub(crate) active: Option<&'a Release>,
     pub(crate) settings: &'a Settings,
     pub(crate) now: Timestamp,
+    /// For each of `releases`, its stored causes, which are parsed when a rule first needs them.
+    causes: Vec<OnceCell<BTreeMap<i64, Cause>>>,
 }
 
 pub fn created(metadata: &ObjectMeta) -> Option<Timestamp> {
@@ -35,6 +43,20 @@ pub fn created(metadata: &ObjectMeta) -> Option<Timestamp> {
 }
 
 impl<'a> History<'a> {
+    /// The caller sets `active` afterwards.
+    pub(crate) fn new(
+        namespace: &'a str,
+        target: TargetName,
+        releases: Vec<&'a Release>,
+        mut rollbacks: Vec<&'a Rollback>,
+        settings: &'a Settings,
+        now: Timestamp,
+    ) -> Self {
+        rollbacks.sort_by_key(|rollback| (created(&rollback.metadata), &rollback.metadata.name));
+        let causes = vec![OnceCell::new(); releases.len()];
+        Self { namespace, target, releases, rollbacks, active: None, settings, now, causes }
+    }
+
     pub(crate) fn release(&self, wanted: &str) -> Option<&'a Release> {
         self.releases.iter().copied().find(|release| name(release) == wanted)
     }
@@ -53,8 +75,8 @@ impl<'a> History<'a> {
         release: &'r Release,
         key: AnnotationKey,
     ) -> Option<&'r str> {
-        let value = annotation(&release.metadata, &self.settings.prefix, key)?;
-        Some(value.trim()).filter(|value| !value.is_empty())
+        let value = annotation(&release.metadata, &self.settings.prefix, key)?.trim();
+        if value.is_empty() { None } else { Some(value) }
     }
 
     /// The Rollbacks that have not ended.
@@ -69,18 +91,19 @@ impl<'a> History<'a> {
     /// The automatic Rollback from the last activation of a Release.
     pub(crate) fn system_rollback(&self, from: &Release) -> Option<&'a Rollback> {
         let name = Some(self.system_rollback_name(from, last_activation(from)?.ordinal));
-        self.rollbacks.iter().copied().find(|one| one.metadata.name == name)
+        self.rollbacks.iter().copied().find(|rollback| rollback.metadata.name == name)
     }
 
     /// The name follows from the activation, so that each activation gets at most one.
     pub(crate) fn system_rollback_name(&self, from: &Release, ordinal: i64) -> String {
-        use belay_api::names::{ShortHash, rollback_name};
         let hash = ShortHash::of_release(&self.target, name(from))
             .unwrap_or_else(|_| from.config().signature().short());
-        // Reuse the start of a user's Rollback name, which shortens a long target name.
-        let users = rollback_name(&self.target, &hash, &hash, None);
-        let head = users.strip_suffix(&format!("-to-{hash}")).unwrap_or(&users);
-        format!("{head}-failed-{ordinal}")
+
+        // Start like the name of a user's Rollback, so that a long target name is shortened in the
+        // same way.
+        let users_name = names::rollback_name(&self.target, &hash, &hash, None);
+        let stem = users_name.strip_suffix(&format!("-to-{hash}")).unwrap_or(&users_name);
+        format!("{stem}-failed-{ordinal}")
     }
 
     /// The Rollback that brought a Release back for its last activation. If that rollout failed and
@@ -93,6 +116,7 @@ impl<'a> History<'a> {
         [last].into_iter().chain(failed).find_map(|run| self.rollback_at(release, run.start_time.0))
     }
 
+    /// The Rollback to this Release that was under way at the time `activated`.
     fn rollback_at(&self, release: &Release, activated: Timestamp) -> Option<&'a Rollback> {
         self.rollbacks.iter().copied().rfind(|rollback| {
             let Some(status) = &rollback.status else { return false };
@@ -103,35 +127,38 @@ impl<'a> History<'a> {
         })
     }
 
-    /// The Releases that a Rollback may go to, in the order in which to try them. This follows the chain of
-    /// `previousRelease`. If the chain names a deleted Release, the remaining Releases come next, newest
-    /// first.
+    /// The Releases that a Rollback may go to, in the order in which to try them. This follows the
+    /// chain of `previousRelease`. If the chain names a deleted Release, the remaining Releases
+    /// come next, newest first.
     pub(crate) fn destinations(
         &self,
         from: &'a Release,
         is_eligible: impl Fn(&Release) -> bool,
         by_age: impl Fn(&Release, &Release) -> Ordering,
     ) -> Vec<&'a Release> {
-        let mut seen: Vec<&Release> = vec![from];
-        let mut found = Vec::new();
-        let mut at = from;
+        let mut visited: Vec<&Release> = vec![from];
+        let mut destinations = Vec::new();
+        let mut current = from;
         loop {
-            let previous = at.status.as_ref().and_then(|status| status.previous_release.as_ref());
-            let Some(previous) = previous else { return found };
-            let Some(release) = self.release(&previous.release_ref.name) else { break };
-            if seen.iter().any(|one| is_same(one, release)) {
-                return found;
+            let Some(previous) = previous_release(current) else { return destinations };
+            let Some(release) = self.release(previous) else { break };
+            if visited.iter().any(|visited| is_same(visited, release)) {
+                return destinations;
             }
-            seen.push(release);
+
+            visited.push(release);
             if is_eligible(release) {
-                found.push(release);
+                destinations.push(release);
             }
-            at = release;
+            current = release;
         }
+
         let mut others = self.releases.clone();
-        others.retain(|other| !seen.iter().any(|one| is_same(one, other)) && is_eligible(other));
-        others.sort_by(|one, other| by_age(other, one));
-        found.extend(others);
-        found
+        others.retain(|other| {
+            !visited.iter().any(|visited| is_same(visited, other)) && is_eligible(other)
+        });
+        others.sort_by(|left, right| by_age(right, left));
+        destinations.extend(others);
+        destinations
     }
 }

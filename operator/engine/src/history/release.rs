@@ -9,6 +9,7 @@ use belay_api::{
     reasons::{ActiveReason, HealthyReason},
     release::{Activation, ContainerImage, Revision},
 };
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{Began, Cause, began};
@@ -19,36 +20,34 @@ pub fn name(release: &Release) -> &str {
     release.metadata.name.as_deref().unwrap_or_default()
 }
 
-pub fn is_same(one: &Release, other: &Release) -> bool {
-    name(one) == name(other)
+pub fn is_same(left: &Release, right: &Release) -> bool {
+    name(left) == name(right)
 }
 
 /// The revision `application`, or else the first revision.
 pub fn revision(release: &Release) -> Option<&Revision> {
     let revisions = &release.config().revisions;
-    revisions.iter().find(|one| one.name == APPLICATION).or(revisions.first())
+    revisions.iter().find(|revision| revision.name == APPLICATION).or(revisions.first())
 }
 
 pub fn tag(release: &Release) -> &str {
-    revision(release).map(|one| one.id.as_str()).unwrap_or_default()
+    revision(release).map(|revision| revision.id.as_str()).unwrap_or_default()
 }
 
 pub fn version(release: &Release) -> VersionId {
     VersionId::from(tag(release))
 }
 
-/// The remark that Belay stored when it created the Release from an image: the image's labels, or why its
-/// digest is unknown.
+/// The remark that Belay stored when it created the Release from an image: the image's labels, or
+/// why its digest is unknown.
 pub fn remark(release: &Release) -> Option<&str> {
     revision(release)?.metadata.as_ref()?.message.as_deref()
 }
 
 /// For the Release of a digest: the version and the commit that the image's labels state.
 fn labels(release: &Release) -> impl Iterator<Item = &str> {
-    remark(release)
-        .filter(|_| version(release).is_digest())
-        .into_iter()
-        .flat_map(str::split_whitespace)
+    let labels = if version(release).is_digest() { remark(release) } else { None };
+    labels.unwrap_or_default().split_whitespace()
 }
 
 fn is_full_commit(label: &str) -> bool {
@@ -57,17 +56,22 @@ fn is_full_commit(label: &str) -> bool {
 
 /// The labels in a short form that helps people tell digests apart: `1.4.2, 0b3e8d1`.
 pub fn label(release: &Release) -> Option<String> {
-    let short =
-        labels(release).map(|one| one.get(..7).filter(|_| is_full_commit(one)).unwrap_or(one));
-    text::one_line(&short.collect::<Vec<_>>().join(", "), 140)
+    let short: Vec<_> = labels(release).map(abbreviate).collect();
+    text::one_line(&short.join(", "), 140)
 }
 
-/// Whether `text`, which a user typed, names this Release of a digest, by the digest or by one of the
-/// image's labels.
+/// Shortens a commit as Git does, and leaves any other label whole.
+fn abbreviate(label: &str) -> &str {
+    if is_full_commit(label) { label.get(..7).unwrap_or(label) } else { label }
+}
+
+/// Whether `text`, which a user typed, names this Release of a digest, by the digest or by one of
+/// the image's labels.
 pub fn is_digest_called(release: &Release, text: &str) -> bool {
-    let is_start =
+    let is_abbreviation_of =
         |label: &str| is_full_commit(label) && text.len() >= 7 && label.starts_with(text);
-    version(release).is_called(text) || labels(release).any(|one| one == text || is_start(one))
+    version(release).is_called(text)
+        || labels(release).any(|label| label == text || is_abbreviation_of(label))
 }
 
 pub fn images(release: &Release) -> &[ContainerImage] {
@@ -89,10 +93,36 @@ pub fn last_activation(release: &Release) -> Option<&Activation> {
 
 /// The last activation, unless it has ended.
 pub fn open_activation(release: &Release) -> Option<&Activation> {
-    last_activation(release).filter(|one| one.end_time.is_none())
+    last_activation(release).filter(|last| last.end_time.is_none())
 }
 
-/// The activation's verdict. Returns `None` if it has none, or one that only a later version of Belay knows.
+pub(crate) fn end_time(run: &Activation) -> Option<Timestamp> {
+    run.end_time.as_ref().map(|time| time.0)
+}
+
+/// The ordinal that the run after these will get.
+pub(crate) fn next_ordinal(runs: &[Activation]) -> i64 {
+    runs.last().map_or(1, |last| last.ordinal.saturating_add(1))
+}
+
+/// The name of the Release that was active before this one's first run.
+pub(crate) fn previous_release(release: &Release) -> Option<&str> {
+    Some(&release.status.as_ref()?.previous_release.as_ref()?.release_ref.name)
+}
+
+/// When the rollout of the last run succeeded. The time is dropped once the run is healthy.
+pub(crate) fn succeeded_time(release: &Release) -> Option<Timestamp> {
+    Some(release.status.as_ref()?.progress.as_ref()?.succeeded_time.as_ref()?.0)
+}
+
+/// When the last run was judged healthy, if it was.
+pub(crate) fn healthy_since(release: &Release) -> Option<Timestamp> {
+    let healthy = condition(release, "Healthy")?;
+    is_healthy(release).then_some(healthy.last_transition_time.0)
+}
+
+/// The activation's verdict. Returns `None` if it has none, or one that only a later version of
+/// Belay knows.
 pub fn verdict(activation: &Activation) -> Option<Verdict> {
     activation.verdict.as_ref()?.known()
 }
@@ -146,20 +176,12 @@ pub fn is_update(release: &Release, activation: &Activation) -> bool {
     began(release, activation) == Began::Update
 }
 
-/// Whether Belay began the activation by itself: with an update, a first pin, a restore or a repair.
-pub fn is_applied(release: &Release, activation: &Activation) -> bool {
-    matches!(
-        began(release, activation),
-        Began::Update | Began::FirstPin | Began::Restore | Began::Repair
-    )
-}
-
-/// Whether the Release exists only because Belay pinned the digest that was already running, and no update
-/// has deployed it since.
+/// Whether the Release exists only because Belay pinned the digest that was already running, and no
+/// update has deployed it since.
 pub fn is_first_pin(release: &Release) -> bool {
-    let all = activations(release);
-    all.first().is_some_and(|first| began(release, first) == Began::FirstPin)
-        && !all.iter().any(|run| is_update(release, run))
+    let runs = activations(release);
+    runs.first().is_some_and(|first| began(release, first) == Began::FirstPin)
+        && !runs.iter().any(|run| is_update(release, run))
 }
 
 /// The open activation, if it is an update that has passed the gates of this group.
@@ -167,8 +189,9 @@ pub fn group_update<'r>(release: &'r Release, group: &str) -> Option<&'r Activat
     open_activation(release).filter(|run| Cause::of(release, run).group.as_deref() == Some(group))
 }
 
-/// The reason with which the Release is about to become active, unless that is an update or a Rollback.
+/// The reason with which the Release is about to become active. Belay stores it before a restore, a
+/// repair or a first pin, but not before an update or a Rollback.
 pub fn announced(release: &Release) -> Option<ActiveReason> {
-    let active = condition(release, "Active").filter(|one| one.status == "Unknown")?;
+    let active = condition(release, "Active").filter(|active| active.status == "Unknown")?;
     active.reason.parse().ok().filter(|reason| *reason != ActiveReason::NotActivated)
 }

@@ -33,6 +33,12 @@ pub fn attempts(rollback: &Rollback) -> Option<i32> {
     rollback.status.as_ref()?.attempt_count
 }
 
+/// The name of the Release that its spec asks for. Without one, Belay chooses.
+pub(crate) fn named_destination(rollback: &Rollback) -> Option<&str> {
+    let name = rollback.spec.to_release_ref.name.as_str();
+    if name.is_empty() { None } else { Some(name) }
+}
+
 /// The name of the Release that it leaves, known once it has started.
 pub fn from_release(rollback: &Rollback) -> Option<&str> {
     Some(&rollback.status.as_ref()?.from_release_ref.as_ref()?.name)

@@ -46,15 +46,18 @@ pub struct Facts {
 }
 
 impl Facts {
-    /// Whether the controller has seen the last change, and all pods are new and available.
-    pub fn is_settled(&self) -> bool {
+    /// Whether the workload's controller has seen the last change, so that the status describes it.
+    pub(crate) fn is_observed(&self) -> bool {
         self.observed_generation >= self.generation
-            && !self.is_unfinished()
-            && self.available >= self.wanted
     }
 
-    /// Whether pods of an earlier template are left, or the current one has not come up. A scale-out
-    /// after a finished rollout does not count.
+    /// Whether the controller has seen the last change, and all pods are new and available.
+    pub fn is_settled(&self) -> bool {
+        self.is_observed() && !self.is_unfinished() && self.available >= self.wanted
+    }
+
+    /// Whether pods of an earlier template are left, or the current one has not come up. A
+    /// scale-out after a finished rollout does not count.
     pub fn is_unfinished(&self) -> bool {
         let has_not_come_up = match &self.kind {
             KindFacts::Deployment => {
@@ -72,21 +75,21 @@ impl Facts {
         self.recreates || (1..=self.max_unavailable).contains(&self.wanted)
     }
 
-    /// How long a Ready pod takes to become available, during which the rollout shows no progress. Only a
-    /// StatefulSet needs this extra time: Kubernetes requires a Deployment's deadline to exceed its
-    /// `minReadySeconds`.
+    /// How long a Ready pod takes to become available, during which the rollout shows no progress.
+    /// Only a StatefulSet needs this extra time: Kubernetes requires a Deployment's deadline to
+    /// exceed its `minReadySeconds`.
     pub(super) fn min_ready(&self) -> SignedDuration {
         let KindFacts::StatefulSet(set) = &self.kind else { return SignedDuration::ZERO };
         SignedDuration::from_secs(set.min_ready_seconds)
     }
 
-    /// How long the controller may wait on purpose during a whole rollout, for pods to stop and to become
-    /// available. It extends the deadline of a rollout whose pods Belay does not watch.
+    /// How long the controller may wait on purpose during a whole rollout, for pods to stop and to
+    /// become available. It extends the deadline of a rollout whose pods Belay does not watch.
     pub(crate) fn planned_waits(&self) -> SignedDuration {
         let KindFacts::StatefulSet(set) = &self.kind else { return SignedDuration::ZERO };
-        let each =
+        let per_pod =
             SignedDuration::from_secs(set.min_ready_seconds.saturating_add(set.grace_seconds));
-        each.saturating_mul(self.wanted)
+        per_pod.saturating_mul(self.wanted)
     }
 }
 

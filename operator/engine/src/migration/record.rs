@@ -37,23 +37,31 @@ pub enum Outcome {
     Failed(String),
 }
 
+impl Outcome {
+    /// Whether the migration has started and not failed, so that its update has begun.
+    pub(crate) fn is_under_way(&self) -> bool {
+        matches!(self, Self::Running | Self::Succeeded)
+    }
+}
+
 impl Record {
     /// `None` if the migration never began. A damaged annotation is an error, because the migration
     /// may have run.
     pub fn of(release: &Release, prefix: &AnnotationPrefix) -> Option<Result<Self, String>> {
         let text = annotation(&release.metadata, prefix, AnnotationKey::Migration)?;
+        if text.len() <= MAX_LENGTH
+            && let Ok(record) = serde_json::from_str::<Self>(text)
+            && is_dns1123_subdomain(&record.job)
+        {
+            return Some(Ok(record));
+        }
+
         let key = prefix.key(AnnotationKey::Migration);
-        let record = Some(text)
-            .filter(|text| text.len() <= MAX_LENGTH)
-            .and_then(|text| serde_json::from_str::<Self>(text).ok())
-            .filter(|record| is_dns1123_subdomain(&record.job));
         let name = release.metadata.name.as_deref().unwrap_or_default();
-        Some(record.ok_or_else(|| {
-            format!(
-                "the annotation {key} of the Release {name} cannot be read; remove it to let the \
-                 migration run"
-            )
-        }))
+        Some(Err(format!(
+            "the annotation {key} of the Release {name} cannot be read; remove it to let the \
+             migration run"
+        )))
     }
 
     pub fn to_annotation(&self) -> String {
@@ -67,7 +75,8 @@ pub fn has_succeeded(release: &Release, prefix: &AnnotationPrefix) -> bool {
     matches!(Record::of(release, prefix), Some(Ok(Record { outcome: Outcome::Succeeded, .. })))
 }
 
-/// The warning that an older version is running on the database schema of a newer version's migration.
+/// The warning that an older version is running on the database schema of a newer version's
+/// migration.
 pub(crate) fn newer_schema(running: &str, migrated: &str) -> String {
     format!("{running} runs on the newer schema of {migrated}: Belay does not undo a migration")
 }

@@ -24,6 +24,7 @@ use crate::{
     analysis::AnalysisFacts,
     driver::{Answer, Drivers, Request},
     group::Group,
+    hold::HoldRecord,
     intent::Intent,
     judge::PodFacts,
     migration::MigrationFacts,
@@ -203,7 +204,8 @@ pub enum ImageAnswer {
         is_chart: bool,
     },
     Missing,
-    /// The image index exists, but the registry has none of the manifests that the nodes would pull from it.
+    /// The image index exists, but the registry has none of the manifests that the nodes would pull
+    /// from it.
     ManifestMissing {
         manifest: String,
     },
@@ -250,14 +252,15 @@ pub struct ImageDetails {
 }
 
 impl ImageDetails {
-    /// The version and revision labels, separated by a space. Leaves out a label that only repeats the tag,
-    /// or that is too long or has special characters.
+    /// The version and revision labels, separated by a space. Leaves out a label that only repeats
+    /// the tag, or that is too long or has special characters.
     pub(crate) fn labels(&self, tag: &str) -> Option<String> {
         let is_word = |label: &&str| {
             label.len() <= 64
                 && label.starts_with(|first: char| first.is_ascii_alphanumeric())
                 && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._+-".contains(&byte))
         };
+
         let labels = [&self.version, &self.revision].into_iter().flatten().map(String::as_str);
         let mut words: Vec<_> = labels.filter(is_word).filter(|word| *word != tag).collect();
         words.dedup();
@@ -282,8 +285,8 @@ pub struct Neighbours {
     pub failed_elsewhere: Vec<String>,
     /// How accurate `rollouts_elsewhere` and `failed_elsewhere` are.
     pub accuracy: Accuracy,
-    /// For each release tag of the same repository, one other target in the namespace that was rolled back
-    /// from that tag.
+    /// For each release tag of the same repository, one other target in the namespace that was
+    /// rolled back from that tag.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub rolled_back: BTreeMap<String, String>,
     #[serde(rename = "peers", skip_serializing_if = "Group::is_empty")]
@@ -293,7 +296,7 @@ pub struct Neighbours {
     pub is_frozen: bool,
     /// Who froze it, if that is recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub frozen_by: Option<crate::hold::HoldRecord>,
+    pub frozen_by: Option<HoldRecord>,
     /// The namespace's `release-limit` annotation.
     #[serde(default)]
     pub release_limit: ReleaseLimit,

@@ -1,4 +1,4 @@
-//! What the operator remembers of refused applies. A restart forgets it, which costs one more try.
+//! The operator's memory of refused applies. A restart loses it, which costs one more try.
 
 use std::mem;
 

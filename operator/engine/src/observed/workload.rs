@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use belay_api::{
-    NamedValue as _,
+    AnnotationPrefix, NamedValue as _,
     annotations::{AnnotationKey, Mode},
 };
 use belay_ownership::{FieldPath, Operation, Ownership};
@@ -16,6 +16,7 @@ use crate::{
         COPIES_LOST, ContainerName, LiveContainer, ParsedAnnotations, Problem, Subject, Support,
         read,
     },
+    intent::Precondition,
     judge::Facts,
     settings::Settings,
     workload::{WorkloadKind, WorkloadObject},
@@ -136,6 +137,7 @@ impl WorkloadFacts {
             held_by: held_by(&ownership, &object.kind.image_path(&live.name)),
             live,
         };
+
         let annotations = metadata.annotations.iter().flatten();
         let annotations = annotations.filter(|(key, _)| *key != LAST_APPLIED);
         let mut annotations =
@@ -144,6 +146,7 @@ impl WorkloadFacts {
         let lacks_copies = read_pod_settings(object, prefix, &mut annotations);
         let path = FieldPath::of_fields(["metadata", "annotations", release_key]);
         let containers = object.containers();
+
         Self {
             api_version: object.kind.api_version().to_owned(),
             kind: object.kind.to_string(),
@@ -165,7 +168,7 @@ impl WorkloadFacts {
 
     /// Parses its annotations.
     pub fn parse_annotations(&self, settings: &Settings) -> ParsedAnnotations {
-        let live: Vec<_> = self.containers.iter().map(|one| one.live.clone()).collect();
+        let live: Vec<_> = self.containers.iter().map(|container| container.live.clone()).collect();
         let subject = Subject {
             kind: &self.kind,
             name: &self.name,
@@ -178,6 +181,7 @@ impl WorkloadFacts {
             scaled_objects: settings.scaled_objects,
             image_check_skip: settings.image_check_skip,
         };
+
         let mut parsed = read(&settings.prefix, subject, support);
         if self.lacks_copies
             && let ParsedAnnotations::Followed { settings: config, .. } = &mut parsed
@@ -191,6 +195,24 @@ impl WorkloadFacts {
         parsed
     }
 
+    pub(crate) fn annotation(&self, prefix: &AnnotationPrefix, key: AnnotationKey) -> Option<&str> {
+        self.annotations.get(&prefix.key(key)).map(String::as_str)
+    }
+
+    pub(crate) fn is_cron_job(&self) -> bool {
+        self.kind == WorkloadKind::CronJob.as_str()
+    }
+
+    /// Whether it should have pods that Belay can judge.
+    pub(crate) fn has_pods(&self) -> bool {
+        !self.is_cron_job() && self.rollout.wanted != 0
+    }
+
+    /// The precondition of a write that was decided from these facts.
+    pub(crate) fn precondition(&self) -> Precondition {
+        Precondition { uid: self.uid.clone(), resource_version: self.resource_version.clone() }
+    }
+
     /// The live image of a container.
     pub fn image(&self, name: &ContainerName) -> Option<&str> {
         self.container(name).map(|container| container.live.image.as_str())
@@ -201,7 +223,8 @@ impl WorkloadFacts {
     }
 }
 
-/// Returns [`WorkloadFacts::lacks_copies`]. `prefix` ends with its slash.
+/// Returns whether only the pod template says what to follow. If the annotation `copies` is `lost`,
+/// this also adds the pod template's settings to `own`. `prefix` ends with its slash.
 fn read_pod_settings(
     object: &WorkloadObject,
     prefix: &str,
@@ -216,6 +239,7 @@ fn read_pod_settings(
     if own.contains_key(&repo) || !of_pods.contains_key(&repo) || is_observed {
         return false;
     }
+
     if own.get(&key(AnnotationKey::Copies)).is_some_and(|copies| copies == COPIES_LOST) {
         for (key, value) in of_pods {
             if key.strip_prefix(prefix).is_some_and(is_setting) {

@@ -1,11 +1,14 @@
 //! Checks that this operator may act on the workload at all.
+//!
+//! It may not if a fact is unknown, if the annotations are invalid or were replaced by accident, or
+//! if another operator or workload has the same target.
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
 use belay_api::{
     Release,
     annotations::{AnnotationKey, Mode},
-    target::{EventReason, StalledReason},
+    target::{EventReason, StalledReason, TargetStatus},
 };
 use jiff::{SignedDuration, Timestamp};
 
@@ -13,8 +16,8 @@ use super::{
     Notice, Plan, Step,
     findings::{Findings, Stall},
     pause, report,
-    saved_settings::SavedSettings,
-    target::{NoTarget, Target},
+    saved_settings::{Correction, SavedSettings},
+    target::{NoTarget, Target, releases_of},
 };
 use crate::{
     annotations::{Adopt, COPIES_LOST, target_name},
@@ -31,121 +34,160 @@ pub(super) fn admit<'a>(
     settings: &'a Settings,
     now: Timestamp,
 ) -> ControlFlow<Plan, Target<'a>> {
-    let workload = observed.workload.value().and_then(Option::as_ref).filter(|one| !one.deleting);
+    let Some(Some(workload)) = observed.workload.value() else { return Break(Plan::default()) };
+    let Some(record) = observed.target.value() else { return Break(Plan::default()) };
     // The garbage collector removes the ReleaseTarget of a deleted workload.
-    let (Some(workload), Some(record)) = (workload, observed.target.value()) else {
+    if workload.deleting {
         return Break(Plan::default());
-    };
-    let record = record.as_ref();
-    let stored = record.map(|record| &record.status);
-    let is_our_record = record.is_none_or(|record| {
-        record.status.instance.as_ref() == Some(&settings.instance) && is_about(record, workload)
-    });
-    if is_our_record && let Some(plan) = correct_settings(observed, workload, record, settings, now)
-    {
+    }
+
+    let admission = Admission { observed, workload, record: record.as_ref(), settings, now };
+    let target = Target::new(observed, settings, now);
+    if let Some(plan) = admission.correct_settings(target.as_ref().ok()) {
         return Break(plan);
     }
 
-    let target = match Target::new(observed, settings, now) {
+    let target = match target {
         Ok(target) => target,
         Err(NoTarget::NotFollowed) => {
-            let Some(releases) = observed.releases.value() else { return Break(Plan::default()) };
-            let releases: Vec<&Release> = releases.iter().map(AsRef::as_ref).collect();
-            let step =
-                record.and_then(|record| unfollow(record, workload, &releases, settings, now));
-            return Break(Plan { step, ..Plan::default() });
+            return Break(Plan { step: admission.unfollow(), ..Plan::default() });
         }
-        Err(NoTarget::Unknown(why)) => {
-            let mut plan = report::unknown(why, workload, settings, stored, now);
-            plan.status.take_if(|_| !is_our_record);
-            return Break(plan);
-        }
-        Err(NoTarget::Invalid(problems)) => {
-            let instance = stored.and_then(|stored| stored.instance.as_deref());
-            let is_foreign = observed.neighbours.value().map_or(!is_our_record, |neighbours| {
-                neighbours.duplicate_of.is_some()
-                    || other_operator(instance, neighbours, settings).is_some()
-            });
-            return Break(if is_foreign {
-                event_only(StalledReason::InvalidConfig, problems)
-            } else if let Some(step) = pause::drop_any(observed, stored, settings, now) {
-                Plan { step: Some(step), ..Plan::default() }
-            } else {
-                report::invalid(problems.into(), workload, settings, stored, now)
-            });
-        }
+        Err(NoTarget::Unknown(why)) => return Break(admission.report_unknown(why)),
+        Err(NoTarget::Invalid(problems)) => return Break(admission.report_invalid(problems)),
     };
     claim(&target)?;
     if let Some(message) = awaits_opt_in(&target) {
-        return Break(report::invalid(message, workload, settings, stored, now));
+        return Break(report::invalid(message, workload, settings, target.stored, now));
     }
     Continue(target)
 }
 
-/// Nothing may be decided from settings that nobody has meant, not even that they are invalid.
-fn correct_settings(
-    observed: &Observed,
-    workload: &WorkloadFacts,
-    record: Option<&TargetRecord>,
-    settings: &Settings,
+/// What is known about a workload even if no [`Target`] can be built for it.
+struct Admission<'a> {
+    observed: &'a Observed,
+    workload: &'a WorkloadFacts,
+    record: Option<&'a TargetRecord>,
+    settings: &'a Settings,
     now: Timestamp,
-) -> Option<Plan> {
-    let WorkloadFacts { kind, name, annotations, .. } = workload;
-    let target = target_name(&settings.prefix, kind, name, annotations)?;
-    if observed.neighbours.value()?.duplicate_of.is_some() {
-        return None;
-    }
-    let mut releases: Vec<&Release> =
-        observed.releases.value()?.iter().map(AsRef::as_ref).collect();
-    releases.retain(|release| release.config().target_name == target.as_str());
-
-    let saved = SavedSettings::new(workload, &releases, settings, now);
-    let correction = if record.is_some() { saved.restore()? } else { saved.before_following()? };
-
-    // The status comes first, so that it shows why nothing moves if the write is refused.
-    if let Some(record) = record
-        && correction.message.is_some()
-    {
-        let why = "the workload's annotations were replaced; Belay puts its settings back";
-        let plan = report::unknown(why, workload, settings, Some(&record.status), now);
-        if plan.status.as_deref() != Some(&record.status) {
-            return Some(Plan {
-                wake: Some(time::plus(now, SignedDuration::from_secs(1))),
-                ..plan
-            });
-        }
-    }
-    let notice = correction.message.map(|message| Notice::of(EventReason::Restored, message));
-    Some(Plan {
-        step: Some(correction.step),
-        notices: notice.into_iter().collect(),
-        ..Plan::default()
-    })
 }
 
-/// An earlier version of Belay refused to follow containers from several image repositories. Upgrading
-/// Belay must not start an update of such a workload, so it stays stalled until the user opts in by
-/// holding and then resuming it.
+impl Admission<'_> {
+    fn stored(&self) -> Option<&TargetStatus> {
+        self.record.map(|record| &record.status)
+    }
+
+    /// Whether the ReleaseTarget is missing, or belongs to this operator and this workload.
+    fn is_our_record(&self) -> bool {
+        self.record.is_none_or(|record| {
+            record.status.instance.as_ref() == Some(&self.settings.instance)
+                && is_about(record, self.workload)
+        })
+    }
+
+    /// Puts back the settings that an accident has changed. Nothing may be decided from those, not
+    /// even that they are invalid.
+    fn correct_settings(&self, target: Option<&Target<'_>>) -> Option<Plan> {
+        if !self.is_our_record() || self.observed.neighbours.value()?.duplicate_of.is_some() {
+            return None;
+        }
+        let correction = match target {
+            Some(target) => self.correction(&target.saved_settings)?,
+            None => self.correction(&self.saved_settings()?)?,
+        };
+
+        // The status comes first, so that it shows why nothing moves if the write is refused.
+        if let Some(stored) = self.stored()
+            && correction.message.is_some()
+        {
+            let why = "the workload's annotations were replaced; Belay puts its settings back";
+            let plan = report::unknown(why, self.workload, self.settings, Some(stored), self.now);
+            if plan.status.as_deref() != Some(stored) {
+                let wake = time::plus(self.now, SignedDuration::from_secs(1));
+                return Some(Plan { wake: Some(wake), ..plan });
+            }
+        }
+
+        let notice = correction.message.map(|message| Notice::of(EventReason::Restored, message));
+        Some(Plan {
+            step: Some(correction.step),
+            notices: notice.into_iter().collect(),
+            ..Plan::default()
+        })
+    }
+
+    fn correction(&self, saved: &SavedSettings<'_>) -> Option<Correction> {
+        if self.record.is_some() { saved.restore() } else { saved.before_following() }
+    }
+
+    fn saved_settings(&self) -> Option<SavedSettings<'_>> {
+        let WorkloadFacts { kind, name, annotations, .. } = self.workload;
+        let target = target_name(&self.settings.prefix, kind, name, annotations)?;
+        let releases = releases_of(&target, self.observed.releases.value()?);
+        Some(SavedSettings::new(self.workload, releases, self.settings, self.now))
+    }
+
+    fn unfollow(&self) -> Option<Step> {
+        let releases: Vec<&Release> =
+            self.observed.releases.value()?.iter().map(AsRef::as_ref).collect();
+        unfollow(self.record?, self.workload, &releases, self.settings, self.now)
+    }
+
+    fn report_unknown(&self, why: &str) -> Plan {
+        let plan = report::unknown(why, self.workload, self.settings, self.stored(), self.now);
+        if self.is_our_record() { plan } else { Plan { status: None, ..plan } }
+    }
+
+    fn report_invalid(&self, problems: String) -> Plan {
+        let Self { observed, workload, settings, now, .. } = *self;
+        let stored = self.stored();
+
+        let is_foreign = match observed.neighbours.value() {
+            Some(neighbours) => {
+                let instance = stored.and_then(|stored| stored.instance.as_deref());
+                neighbours.duplicate_of.is_some()
+                    || other_operator(instance, neighbours, settings).is_some()
+            }
+            None => !self.is_our_record(),
+        };
+        if is_foreign {
+            return event_only(StalledReason::InvalidConfig, problems);
+        }
+
+        match pause::drop_any(observed, stored, settings, now) {
+            Some(step) => Plan { step: Some(step), ..Plan::default() },
+            None => report::invalid(problems.into(), workload, settings, stored, now),
+        }
+    }
+}
+
+/// An earlier version of Belay refused to follow containers from several image repositories.
+/// Upgrading Belay must not start an update of such a workload, so it stays stalled until the user
+/// opts in by holding and then resuming it.
 fn awaits_opt_in(target: &Target<'_>) -> Option<Message> {
-    let (_, message) = target.was.stalled_by(&[Stall::InvalidConfig])?;
+    let (_, message) = target.stored_conditions.stalled_by(&[Stall::InvalidConfig])?;
     let was_refused = message.contains(ONE_REPOSITORY);
     if !was_refused || target.has_one_image() || target.config.hold.is_some() {
         return None;
     }
-    let (hold, resume) = (target.command("hold"), target.command("resume"));
+
+    let hold = target.command("hold");
+    let resume = target.command("resume");
     Some(Message::advising(
         format!("before Belay's upgrade this was refused ({ONE_REPOSITORY})"),
         format!("to update all of them now: {hold}, then {resume}"),
     ))
 }
 
-/// Belay acts only after the ReleaseTarget names this operator.
+/// Continues if the ReleaseTarget names this operator. Otherwise the plan claims the ReleaseTarget,
+/// or says who has it.
 fn claim(target: &Target<'_>) -> ControlFlow<Plan> {
     let Target { config, settings, neighbours, .. } = target;
-    let (name, instance) = (&config.target, target.stored.and_then(|one| one.instance.as_deref()));
-    let is_adopted =
-        |other: &str| matches!(&config.adopt, Some(Adopt::Instance { lease }) if lease == other);
-    if let Some(other) = other_operator(instance, neighbours, settings).filter(|o| !is_adopted(o)) {
+    let name = &config.target;
+    let instance = target.stored.and_then(|stored| stored.instance.as_deref());
+
+    if let Some(other) = other_operator(instance, neighbours, settings)
+        && !matches!(&config.adopt, Some(Adopt::Instance { lease }) if lease == other)
+    {
         let key = settings.prefix.key(AnnotationKey::Adopt);
         let message = format!(
             "the operator {other} follows the target {name}; to take it over: {key}: \
@@ -163,6 +205,7 @@ fn claim(target: &Target<'_>) -> ControlFlow<Plan> {
     if instance == Some(&settings.instance) {
         return Continue(());
     }
+
     let mut findings = Findings::default();
     if let Some(other) = instance {
         findings.event(EventReason::TakenOver, format!("taken over from the operator {other}"));
@@ -171,8 +214,8 @@ fn claim(target: &Target<'_>) -> ControlFlow<Plan> {
     Break(report::claim(target, findings))
 }
 
-/// Reports a stall when another operator or workload owns the ReleaseTarget. Two writers of one
-/// status would overwrite each other forever.
+/// Reports a stall as an event alone, because another operator or workload owns the ReleaseTarget.
+/// Two writers of one status would overwrite each other forever.
 fn event_only(reason: StalledReason, message: String) -> Plan {
     Plan { notices: vec![Notice::stalled(reason, message)], ..Plan::default() }
 }
@@ -188,20 +231,25 @@ fn other_operator<'a>(
     })
 }
 
-/// If two targets paused the same ScaledObject, each would resume it during the other's rollout.
+/// The message of a stall if an older target has the same ScaledObject. If both paused it, each
+/// would resume it during the other's rollout.
 pub(super) fn shared_scaled_object(target: &Target<'_>) -> Option<String> {
     let older = target.neighbours.scaled_object_of.as_ref()?;
     let name = target.config.scaled_object.as_ref()?;
     let key = target.settings.prefix.key(AnnotationKey::ScaledObject);
     Some(format!(
-        "{older} has the ScaledObject {name} and is older; to follow this one too: use another {key}"
+        "{older} has the ScaledObject {name} and is older; to follow this one too: use another \
+         {key}"
     ))
 }
 
-/// Deletes a ReleaseTarget that `workload` no longer uses, unless it now belongs to another workload.
+/// Deletes a ReleaseTarget that `workload` no longer uses, unless it now belongs to another
+/// workload.
 ///
-/// A workload that has only lost the copies of its settings keeps it. It gets the annotation by
-/// which Belay reads them from the pod template. One that has lost them by an undo gets them back.
+/// Two kinds of workload keep their ReleaseTarget. One that has lost its settings by an undo gets
+/// them back. One that still has them in its pod template gets the annotation `copies`, which makes
+/// Belay read them from there.
+///
 /// `releases` are those of the ReleaseTarget.
 pub fn unfollow(
     record: &TargetRecord,
@@ -213,7 +261,9 @@ pub fn unfollow(
     if !is_about(record, workload) {
         return None;
     }
-    if let Some(step) = SavedSettings::new(workload, releases, settings, now).before_unfollowing() {
+    if let Some(step) =
+        SavedSettings::new(workload, releases.to_vec(), settings, now).before_unfollowing()
+    {
         return Some(step);
     }
 
@@ -224,7 +274,7 @@ pub fn unfollow(
     Some(Step::DeleteTarget { uid: record.uid.clone() })
 }
 
-/// Removes that annotation once the workload has settings of its own again.
+/// Removes the annotation `copies` once the workload has settings of its own again.
 pub(super) fn forget_lost_copies(target: &Target<'_>) -> Option<Step> {
     let key = AnnotationKey::Copies;
     let is_stale = target.config.mode == Mode::Apply
@@ -234,5 +284,5 @@ pub(super) fn forget_lost_copies(target: &Target<'_>) -> Option<Step> {
 }
 
 fn is_about(record: &TargetRecord, workload: &WorkloadFacts) -> bool {
-    record.status.workload.as_ref().is_none_or(|one| one.uid == workload.uid)
+    record.status.workload.as_ref().is_none_or(|stored| stored.uid == workload.uid)
 }

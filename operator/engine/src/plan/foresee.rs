@@ -1,4 +1,7 @@
 //! Predicts what the operator will do with a user's Rollback or approval.
+//!
+//! The plugin shows these predictions before it writes anything. They use the operator's own rules,
+//! so the two cannot disagree.
 
 use belay_api::{Release, reasons::Rejection, target::Gate};
 use jiff::Timestamp;
@@ -44,14 +47,20 @@ pub fn foresee_rollback(
         NoTarget::Unknown(why) => why.to_owned(),
         NoTarget::Invalid(problems) => problems,
     })?;
-    let own = |release: &Release| name(release).to_owned();
+
     let from = target.active_or_last();
     let (to, ways) = match from {
         None => (Err(Rejection::NoReleaseToGoTo), Vec::new()),
         Some(_) if target.gitops().is_some() => (Err(Rejection::ManagedByGitOps), Vec::new()),
-        Some(from) => (target.resolve(from, named, force), target.destinations(from)),
+        Some(from) => (target.resolve_destination(from, named, force), target.destinations(from)),
     };
-    Ok(Foreseen { from: from.map(own), to: to.map(own), ways: ways.into_iter().map(own).collect() })
+
+    let owned_name = |release: &Release| name(release).to_owned();
+    Ok(Foreseen {
+        from: from.map(owned_name),
+        to: to.map(owned_name),
+        ways: ways.into_iter().map(owned_name).collect(),
+    })
 }
 
 /// The gate at which a version would still wait after its approval, and why. `None` if there is
@@ -63,7 +72,7 @@ pub fn foresee_update(
     version: &str,
 ) -> Option<(Gate, String)> {
     let target = Target::new(observed, settings, now).ok()?;
-    let release = target.history.release(&target.release_name(version))?;
+    let release = target.release_of(version)?;
     let image = first_image(release)?.parse::<ImageRef>().ok()?;
     let candidate = Candidate {
         tag: version.into(),
@@ -72,6 +81,7 @@ pub fn foresee_update(
         gate: None,
         message: String::new(),
     };
+
     let (rollout, _) = record::record(&target, &mut Findings::default());
     decide::gate_after_selection(&target, &rollout, &candidate)
 }

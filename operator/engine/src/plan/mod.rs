@@ -1,9 +1,11 @@
 //! Plans one reconcile of a target: at most one step, the status, and when to reconcile again.
 //!
-//! [`plan`] is pure and total. A step carries the uid and resourceVersion that it was decided from, so
-//! the API server rejects a stale one. Belay stores every intent before it acts: it creates a Release
-//! before it applies the image, counts an attempt before it makes it, and records that a tool reverted
-//! the image before it repairs that. After a crash, the stored objects therefore lead to the same plan.
+//! [`plan`] is pure and total. A step carries the uid and resourceVersion that it was decided from,
+//! so the API server rejects a stale one.
+//!
+//! Belay stores every intent before it acts. It creates a Release before it applies the image,
+//! counts an attempt before it makes it, and records that a tool reverted the image before it
+//! repairs that. After a crash, the stored objects therefore lead to the same plan.
 
 mod admit;
 mod approval;
@@ -50,7 +52,6 @@ use self::{
     findings::{Findings, Stall},
     output::Outcome,
     rollout::Rollout,
-    saved_settings::SavedSettings,
     source::rebuild,
     target::Target,
 };
@@ -68,30 +69,38 @@ pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan {
     };
     let rebuild = rebuild::find(&target);
     target.rebuild = rebuild.as_ref();
+
     let mut findings = Findings::default();
-    let (rollout, outcome) = stages(&target, &mut findings);
+    let (rollout, outcome) = run_stages(&target, &mut findings);
     let outcome = match outcome {
         Outcome::Idle => pause::drop_unused(&target, &rollout, &mut findings),
         busy => busy,
     };
     let delete_pod = stateful_set::check(&target, &rollout, &mut findings);
+
     let plan = report::report(&target, &rollout, outcome, findings);
     if plan.step.is_some() || plan.status.is_none() {
         return plan;
     }
+
     // These are idle steps, so that their failure delays neither the status nor a Rollback.
-    let annotate = || {
-        // A refused annotation must not stop the clocks of `min-age`.
-        if matches!(plan.idle_step, Some(Step::RecordSightings { .. })) {
-            return None;
-        }
-        let save = SavedSettings::of(&target).save(target.active_or_last());
-        save.or_else(|| admit::forget_lost_copies(&target))
-    };
-    Plan { idle_step: delete_pod.or_else(annotate).or(plan.idle_step), ..plan }
+    let idle_step = delete_pod.or_else(|| update_annotations(&target, &plan)).or(plan.idle_step);
+    Plan { idle_step, ..plan }
 }
 
-fn stages(target: &Target<'_>, findings: &mut Findings) -> (Rollout, Outcome) {
+/// The next write that brings Belay's copies of the workload's settings up to date.
+fn update_annotations(target: &Target<'_>, plan: &Plan) -> Option<Step> {
+    // Sightings come first, or else a refused annotation would stop the clocks of `min-age`.
+    if matches!(plan.idle_step, Some(Step::RecordSightings { .. })) {
+        return None;
+    }
+
+    let save = target.saved_settings.save(target.active_or_last());
+    save.or_else(|| admit::forget_lost_copies(target))
+}
+
+/// Runs `record`, `decide`, `prepare` and `maintain`, until one of them asks for a write.
+fn run_stages(target: &Target<'_>, findings: &mut Findings) -> (Rollout, Outcome) {
     if let Some(message) = admit::shared_scaled_object(target) {
         findings.stall(Stall::ScaledObjectShared, message);
         return (Rollout::default(), Outcome::Idle);
@@ -109,6 +118,7 @@ fn stages(target: &Target<'_>, findings: &mut Findings) -> (Rollout, Outcome) {
     if let Some(step) = step {
         return (rollout, Outcome::Write(step));
     }
+
     let decision = decide::decide(target, &rollout, findings);
     let wanted = decision.release_names(target);
     let outcome = match prepare::prepare(target, decision, findings) {

@@ -11,16 +11,14 @@ use belay_api::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::{
-    Step, common::objects::FROM_IMAGE, findings::Findings, saved_settings::SavedSettings,
-    target::Target,
-};
+use super::{Step, common::objects::FROM_IMAGE, findings::Findings, target::Target};
 use crate::{
     digests::Digests,
     history::{APPLICATION, Began, Cause, causes_annotation},
     image::ImageRef,
 };
 
+/// Where Belay has found the version of a new Release.
 #[derive(Clone, Copy)]
 pub(crate) enum Origin<'o> {
     /// The source that the workload follows has published the tag.
@@ -37,10 +35,29 @@ pub(crate) fn create_release(
     findings: &mut Findings,
 ) -> Step {
     report_mirror(target, findings);
+
+    let metadata = ObjectMeta {
+        name: Some(target.release_name(tag)),
+        annotations: Some(annotations(target, tag)),
+        labels: Some([target.history.target_label()].into()),
+        namespace: Some(target.observed.namespace.clone()),
+        ..ObjectMeta::default()
+    };
+    let spec = ReleaseFields { config: config(target, tag, origin, remark) };
+    Step::CreateRelease(Box::new(Release { metadata, spec, status: None }))
+}
+
+fn config(
+    target: &Target<'_>,
+    tag: &str,
+    origin: Origin<'_>,
+    remark: Option<String>,
+) -> ReleaseConfig {
     let (source, kind) = match origin {
         Origin::Source => (target.config.repo.to_string(), target.config.repo.revision_type()),
         Origin::Image(repository) => (repository.to_owned(), FROM_IMAGE),
     };
+
     let version = target.version(tag);
     let author = version.and_then(|version| version.author.as_deref());
     let metadata = RevisionMetadata {
@@ -49,36 +66,42 @@ pub(crate) fn create_release(
         message: remark,
         branch: None,
     };
-    let config = ReleaseConfig {
+
+    ReleaseConfig {
         target_name: target.config.target.as_str().to_owned(),
         revisions: vec![Revision {
             name: APPLICATION.to_owned(),
             id: limits::clip(tag, limits::REVISION_ID),
             source: Some(limits::clip(&source, limits::URL)),
             type_: Some(kind.to_owned()),
-            metadata: Some(metadata).filter(|one| *one != RevisionMetadata::default()),
+            metadata: Some(metadata).filter(|metadata| *metadata != RevisionMetadata::default()),
         }],
         workload_ref: Some(WorkloadRef {
             kind: target.workload.kind.clone(),
             name: target.workload.name.clone(),
             container: target.config.containers.first().map(ToString::to_string),
         }),
-    };
+    }
+}
+
+/// The annotations that a new Release starts with, each of which saves a later write.
+fn annotations(target: &Target<'_>, tag: &str) -> BTreeMap<String, String> {
+    let prefix = &target.settings.prefix;
+    let mut annotations = BTreeMap::new();
+
     let digests = Digests {
         manifests: target.manifests(tag),
         lacks: target.missing_platforms(tag),
         ..Digests::default()
     };
-    let prefix = &target.settings.prefix;
-    let mut annotations = BTreeMap::new();
     if digests != Digests::default() {
         annotations.insert(prefix.key(AnnotationKey::Digests), digests.to_annotation());
     }
-    if let Some(copy) = SavedSettings::of(target).first_copy() {
+    if let Some(copy) = target.saved_settings.first_copy() {
         annotations.insert(prefix.key(AnnotationKey::Held), copy);
     }
 
-    // With the likely cause of its first run, an update and a baseline need no write for that.
+    // Guess the cause of the first run. The guess is right for an update and for a baseline.
     let cause = if target.has_history() {
         Cause::update(target.config.group.as_deref())
     } else {
@@ -86,18 +109,7 @@ pub(crate) fn create_release(
     };
     annotations
         .insert(prefix.key(AnnotationKey::RunCauses), causes_annotation(&[(1, cause)].into()));
-
-    Step::CreateRelease(Box::new(Release {
-        metadata: ObjectMeta {
-            name: Some(target.release_name(tag)),
-            annotations: Some(annotations),
-            labels: Some([target.history.target_label()].into()),
-            namespace: Some(target.observed.namespace.clone()),
-            ..ObjectMeta::default()
-        },
-        spec: ReleaseFields { config },
-        status: None,
-    }))
+    annotations
 }
 
 /// Belay accepts a live image from another host as a mirror, and says so with each new Release.

@@ -12,14 +12,17 @@ use crate::{analysis::TemplateQuery, driver::Request, message::Message, migratio
 
 /// How the stages before `report` ended.
 pub(super) enum Outcome {
+    /// The plan ends with this write.
     Write(Step),
     /// A lookup must answer first. The stored status stays as it is until then.
     Undecided,
     /// A move waits for its KEDA pause, or for the retry of its apply.
     Preparing,
+    /// There is nothing to write, and no move is being prepared.
     Idle,
 }
 
+/// What the controller does in one reconcile.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Plan {
@@ -49,8 +52,8 @@ pub struct Plan {
     pub messages: Messages,
 }
 
-/// The status messages that notifications quote, with cause and advice kept apart. The status itself
-/// joins the two into one string.
+/// The status messages that notifications quote, with cause and advice kept apart. The status
+/// itself joins the two into one string.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Messages {
     pub stall: Option<Message>,
@@ -65,16 +68,16 @@ pub struct Demand {
     pub waits_for_slot: bool,
     /// Whether a candidate that failed on another target waits until it succeeds on one.
     pub waits_for_success: bool,
-    /// Whether pods are watched only to judge a workload that Belay has never moved. Such a watch is not
-    /// urgent.
+    /// Whether pods are watched only to judge a workload that Belay has never moved. Such a watch
+    /// is not urgent.
     pub is_adoption: bool,
     /// Whether pods are watched only because they are in trouble after the verdict. The plan also
     /// works without that watch.
     pub is_after_verdict: bool,
 }
 
-/// A move counts towards the limit of concurrent rollouts from its first step. Once its Release
-/// says that it is rolling, the Release counts instead.
+/// The target's place among the limited number of concurrent rollouts. A move holds a slot from its
+/// first step. Once its Release says that it is rolling, the Release counts instead.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Slot {
     #[default]
@@ -94,7 +97,8 @@ pub enum Lookup {
     /// Ask the registry only for this image's digest. Such lookups take turns, as none is urgent.
     #[serde(alias = "runningTag")]
     Head(String),
-    /// Read the target's ScaledObject and then its HPA, and poll both for a while until they change.
+    /// Read the target's ScaledObject and then its HPA, and poll both for a while until they
+    /// change.
     Scaler,
     /// List these analysis templates.
     Templates(Vec<TemplateQuery>),
@@ -102,7 +106,8 @@ pub enum Lookup {
     Deployment(Box<Request>),
     /// Read the Job of a migration, or its template.
     Migration(Query),
-    /// Send this apply as a dry run, to the workload of this target or of another member of its group.
+    /// Send this apply as a dry run, to the workload of this target or of another member of its
+    /// group.
     DryRun { target: String, intent: Box<Intent> },
 }
 

@@ -17,7 +17,8 @@ pub(super) struct Rollout {
 pub(super) enum Service {
     #[default]
     Serving,
-    /// Too few have been available for over a minute, but none has failed.
+    /// Too few pods have been available for over a minute, but none has failed.
     Starting,
+    /// Pods crash or stay unavailable. The text describes how.
     Failing(String),
 }

@@ -20,7 +20,7 @@ use belay_workload::is_setting;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::{Step, common::objects::annotate_release, target::Target};
+use super::{Step, common::objects::annotate_release};
 use crate::{
     annotations::{Hold, annotation, nearest},
     history::{activations, is_same},
@@ -45,7 +45,7 @@ type Changes = BTreeMap<String, Option<String>>;
 /// The annotation `held`, which is a stored format.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Saved {
+struct SettingsCopy {
     #[serde(default)]
     settings: Values,
     /// The workload's uid.
@@ -57,6 +57,8 @@ struct Saved {
     /// The last undo before the settings were saved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     undo: Option<Undo>,
+    /// Whether the workload was left without this copy. It gets one only once a setting changes or
+    /// a hold is set.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     only_on_release: bool,
     /// Earlier versions of Belay saved only a hold and its `held-by`, in these two fields.
@@ -69,7 +71,7 @@ struct Saved {
     text: String,
 }
 
-impl Saved {
+impl SettingsCopy {
     fn parse(text: &str) -> Option<Self> {
         let mut saved: Self = serde_json::from_str(text).ok()?;
         saved.settings.extend(saved.hold.take().map(|hold| (HOLD.to_owned(), hold)));
@@ -79,13 +81,14 @@ impl Saved {
         Some(saved)
     }
 
-    /// False for the copy of an earlier version of Belay.
+    /// Earlier versions of Belay saved only a hold, so their copies lack `repo`.
     fn has_all_settings(&self) -> bool {
         self.settings.contains_key(REPO)
     }
 }
 
-/// A misspelt setting counts, because it may stop updates.
+/// Whether Belay saves the annotation of this name. A misspelt setting is saved too, because it may
+/// stop updates.
 fn is_saved(name: &str) -> bool {
     match name.parse::<AnnotationKey>() {
         Ok(key) => key == AnnotationKey::HeldBy || is_setting(name),
@@ -120,18 +123,20 @@ pub(super) struct Correction {
 /// A workload's settings, and the copies that Belay has of them.
 pub(super) struct SavedSettings<'a> {
     workload: &'a WorkloadFacts,
-    releases: &'a [&'a Release],
+    releases: Vec<&'a Release>,
     prefix: &'a AnnotationPrefix,
     now: Timestamp,
+    /// The settings that the workload has now.
     live: Values,
-    newest: Option<Saved>,
+    /// The newest copy, on the workload or on any Release.
+    newest: Option<SettingsCopy>,
 }
 
 impl<'a> SavedSettings<'a> {
     /// `releases` are those of the workload's target.
     pub(super) fn new(
         workload: &'a WorkloadFacts,
-        releases: &'a [&'a Release],
+        releases: Vec<&'a Release>,
         settings: &'a Settings,
         now: Timestamp,
     ) -> Self {
@@ -146,23 +151,19 @@ impl<'a> SavedSettings<'a> {
             }
         }
 
-        let mut this = Self { workload, releases, prefix, now, live, newest: None };
+        let on_workload = workload.annotation(prefix, AnnotationKey::Held);
         let on_releases = releases.iter().filter_map(|release| copy_on(release, prefix));
-        let copies = this.annotation(AnnotationKey::Held).into_iter().chain(on_releases);
-        this.newest = copies.filter_map(Saved::parse).max_by_key(|saved| saved.time);
-        this
-    }
-
-    pub(super) fn of(target: &'a Target<'_>) -> Self {
-        Self::new(target.workload, &target.history.releases, target.settings, target.now)
+        let copies = on_workload.into_iter().chain(on_releases).filter_map(SettingsCopy::parse);
+        let newest = copies.max_by_key(|saved| saved.time);
+        Self { workload, releases, prefix, now, live, newest }
     }
 
     fn annotation(&self, key: AnnotationKey) -> Option<&'a str> {
-        self.workload.annotations.get(&self.prefix.key(key)).map(String::as_str)
+        self.workload.annotation(self.prefix, key)
     }
 
     /// The newest copy, unless it is from a deleted workload.
-    fn own(&self) -> Option<&Saved> {
+    fn own(&self) -> Option<&SettingsCopy> {
         self.newest.as_ref().filter(|saved| saved.uid == self.workload.uid)
     }
 
@@ -172,12 +173,15 @@ impl<'a> SavedSettings<'a> {
         self.workload.undo.as_deref().filter(|undo| Some(undo.time) > known)
     }
 
-    fn has_lost_copy(&self, saved: &Saved) -> bool {
+    /// Whether the workload should have this copy, but has another one or none.
+    fn has_lost_copy(&self, saved: &SettingsCopy) -> bool {
         !saved.only_on_release && self.annotation(AnnotationKey::Held) != Some(&saved.text)
     }
 
-    /// For a workload with settings, but without a ReleaseTarget. If it has left Belay, an undo
-    /// does not bring it back, and a person who does starts without the earlier settings.
+    /// The correction for a workload that has settings, but no ReleaseTarget.
+    ///
+    /// If the workload had left Belay, an undo must not bring it back. If a person brings it back,
+    /// it starts without its earlier settings.
     pub(super) fn before_following(&self) -> Option<Correction> {
         let mut runs = self.releases.iter().flat_map(|release| activations(release));
         let was_followed =
@@ -188,8 +192,8 @@ impl<'a> SavedSettings<'a> {
             && undo.written.iter().any(is_enrolment)
         {
             let changes = undo.written.iter().map(|name| (name.clone(), None)).collect();
-            let message = "the workload had left Belay; removed the annotations that `rollout undo` \
-                           brought back";
+            let message = "the workload had left Belay; removed the annotations that `rollout \
+                           undo` brought back";
             return Some(Correction {
                 step: self.annotate(changes),
                 message: Some(message.into()),
@@ -204,14 +208,16 @@ impl<'a> SavedSettings<'a> {
         Some(Correction { step: write_on(keeper, ""), message: None })
     }
 
-    /// For a workload that has lost `repo`, or names another target. An undo to a ReplicaSet from
-    /// before Belay leaves none of Belay's annotations, so if some are left, a person removed
-    /// `repo`.
+    /// The correction for a workload that has lost `repo`, or names another target.
+    ///
+    /// An undo to a ReplicaSet from before Belay leaves none of Belay's annotations. So if some are
+    /// left, a person has removed `repo` on purpose.
     pub(super) fn before_unfollowing(&self) -> Option<Step> {
         let mut keys = self.workload.annotations.keys();
         if !self.live.contains_key(REPO) && keys.any(|key| self.prefix.strip(key).is_some()) {
             return None;
         }
+
         self.new_undo()?;
         self.own().filter(|saved| saved.has_all_settings())?;
         Some(self.restore()?.step)
@@ -225,7 +231,8 @@ impl<'a> SavedSettings<'a> {
         if !changes.is_empty() {
             let names = changes.keys().filter(|name| *name != HELD_BY);
             message = Some(format!(
-                "the workload's annotations were replaced, as by `rollout undo`; put {} back as before",
+                "the workload's annotations were replaced, as by `rollout undo`; put {} back as \
+                 before",
                 self.list(names)
             ));
         }
@@ -252,16 +259,17 @@ impl<'a> SavedSettings<'a> {
     }
 
     /// The settings that differ from the copy, although nobody has edited them.
-    fn differences(&self, saved: &Saved) -> Changes {
+    fn differences(&self, saved: &SettingsCopy) -> Changes {
         let mut changes = Changes::new();
         let is_own = saved.uid == self.workload.uid;
 
-        let undo = self.workload.undo.as_deref().filter(|_| is_own);
-        for name in undo.into_iter().flat_map(|undo| &undo.written) {
-            let is_known = saved.has_all_settings() || name == HOLD || name == HELD_BY;
-            let before = saved.settings.get(name);
-            if is_known && self.live.get(name).is_some_and(|live| Some(live) != before) {
-                changes.insert(name.clone(), before.cloned());
+        if is_own && let Some(undo) = &self.workload.undo {
+            for name in &undo.written {
+                let is_known = saved.has_all_settings() || name == HOLD || name == HELD_BY;
+                let before = saved.settings.get(name);
+                if is_known && self.live.get(name).is_some_and(|live| Some(live) != before) {
+                    changes.insert(name.clone(), before.cloned());
+                }
             }
         }
 
@@ -274,8 +282,8 @@ impl<'a> SavedSettings<'a> {
             return changes;
         }
 
-        // An undo that only removes fields leaves no entry in `managedFields`. But unlike a
-        // manifest, a ReplicaSet has Belay's own annotations.
+        // An undo that only removes fields leaves no entry in `managedFields`. It can still be told
+        // from a new manifest, because it brings Belay's own annotations back from the ReplicaSet.
         let own_keys = [AnnotationKey::Held, AnnotationKey::Release];
         let has_own_keys = own_keys.into_iter().any(|key| self.annotation(key).is_some());
         let was_undone = is_own && (self.new_undo().is_some() || has_own_keys);
@@ -291,9 +299,11 @@ impl<'a> SavedSettings<'a> {
         changes
     }
 
-    /// An undo owns only what it has changed. If that now equals the copy, somebody had edited it
-    /// while the operator was down. That edit may have forbidden the next update, so a person must
-    /// decide.
+    /// The hold to set if an undo has reverted an edit that Belay never saw.
+    ///
+    /// An undo owns only the settings that it has changed. If such a setting now equals the copy,
+    /// somebody must have edited it while the operator was down. That edit may have forbidden the
+    /// next update, so a person must decide.
     fn hold_for_unknown_values(&self, settings: &Values) -> Option<HoldRecord> {
         let saved = self.own()?;
         let written_before = saved.undo.as_ref().map(|undo| undo.written.as_slice());
@@ -309,6 +319,7 @@ impl<'a> SavedSettings<'a> {
         if unknown.is_empty() || is_held_by_person {
             return None;
         }
+
         let reason = format!(
             "`rollout undo` reverted an edit of {} that the operator had not seen; check the \
              settings, then resume",
@@ -322,7 +333,7 @@ impl<'a> SavedSettings<'a> {
         })
     }
 
-    /// The copy for a new Release, if it would otherwise take a write of its own.
+    /// The copy to put on a new Release, if there is none yet. That saves a write of its own.
     pub(super) fn first_copy(&self) -> Option<String> {
         let is_needed = self.newest.is_none() && !is_held(&self.live);
         is_needed.then(|| self.new_copy(self.live.clone(), true))
@@ -354,24 +365,34 @@ impl<'a> SavedSettings<'a> {
             return Some(self.annotate([(name, Some(copy))].into()));
         };
 
-        // The copy stays on its Release until that is deleted, so that an update costs no write.
-        // That of a hold moves to the active Release, which is never deleted.
-        let keeper = keeper?;
-        let has_copy = |release: &&Release| copy_on(release, self.prefix) == Some(&current.text);
-        let holder = if is_held {
-            Some(keeper).filter(has_copy)
-        } else {
-            self.releases.iter().copied().find(has_copy)
-        };
-        let Some(holder) = holder else { return Some(write_on(keeper, &current.text)) };
-        let mut others = self.releases.iter().filter(|release| !is_same(release, holder));
-        Some(write_on(others.find(|release| copy_on(release, self.prefix).is_some())?, ""))
+        self.keep_on_one_release(&current.text, keeper?)
     }
 
+    /// The next write that leaves the copy `text` on exactly one Release.
+    ///
+    /// A copy stays on its Release until that is deleted, so that an update costs no write. Only
+    /// the copy of a hold moves to `active`, which is never deleted.
+    fn keep_on_one_release(&self, text: &str, active: &Release) -> Option<Step> {
+        let has_copy = |release: &Release| copy_on(release, self.prefix) == Some(text);
+        let holder = if is_held(&self.live) {
+            has_copy(active).then_some(active)
+        } else {
+            self.releases.iter().copied().find(|release| has_copy(release))
+        };
+        let Some(holder) = holder else { return Some(write_on(active, text)) };
+
+        let outdated = self
+            .releases
+            .iter()
+            .find(|release| !is_same(release, holder) && copy_on(release, self.prefix).is_some())?;
+        Some(write_on(outdated, ""))
+    }
+
+    /// Serializes a copy that is newer than every existing one, even within the same second.
     fn new_copy(&self, settings: Values, only_on_release: bool) -> String {
         let previous = self.newest.as_ref().and_then(|saved| saved.time);
         let earliest = previous.map(|time| time::plus(time, SignedDuration::from_secs(1)));
-        let saved = Saved {
+        let saved = SettingsCopy {
             settings,
             uid: self.workload.uid.clone(),
             time: earliest.max(Some(self.now)),

@@ -1,4 +1,8 @@
-//! What only a StatefulSet needs: a supported update strategy, and help past a stuck pod.
+//! Checks what only a StatefulSet needs: an update strategy that reaches every pod, and help past a
+//! stuck pod.
+//!
+//! A StatefulSet does not replace a pod that is not ready, so even a rollback waits for the broken
+//! pod until somebody deletes it.
 
 use super::{
     Step,
@@ -13,7 +17,7 @@ use crate::{
     time,
 };
 
-/// Keeps the command short. The next stall names the rest.
+/// Keeps the suggested command short. Once those pods are gone, the stall names the next ones.
 const MAX_NAMED_PODS: usize = 20;
 
 /// Reports a stall, and returns the deletion of a stuck pod if Belay may make it.
@@ -27,29 +31,33 @@ pub(super) fn check(
         let message = format!("{field}, so a new image would not reach every pod");
         findings.stall(Stall::UnsupportedStrategy, message);
     }
+
     if !matches!(rollout.state, Some(RolloutState::Rolling { .. })) {
         return None;
     }
     if target.observed.pods.value().is_none() {
         // The pods are unknown for a moment after the operator restarts, so keep the stored stall.
-        let (stall, message) = target.was.stalled_by(&[Stall::StuckPod])?;
+        let (stall, message) = target.stored_conditions.stalled_by(&[Stall::StuckPod])?;
         findings.stall(stall, message);
         return None;
     }
+
     let active = target.active?;
     let terms = target.terms(open_activation(active)?.start_time.0);
     let facts = target.rollout_facts();
     let stuck = stuck_pods(&facts, &terms, target.now);
     let first = stuck.first()?;
+
     let is_own_move = !is_written_by_other(active)
         && target.annotated_release().is_some_and(|annotated| is_same(annotated, active));
     // Delete only a pod from before the apply. A newer one was recreated from the old template, so
     // deleting it could repeat forever.
-    let deletes =
+    let may_delete =
         target.settings.delete_stuck_pods && is_own_move && first.created <= terms.applied;
+
     // A deletion that keeps failing must not go unnoticed.
     let overdue = time::after(terms.applied, terms.fast);
-    if deletes && target.now < overdue {
+    if may_delete && target.now < overdue {
         findings.wake(overdue);
     } else {
         let names: Vec<_> = stuck.iter().take(MAX_NAMED_PODS).map(|pod| &*pod.name).collect();
@@ -59,5 +67,5 @@ pub(super) fn check(
         );
         findings.stall(Stall::StuckPod, message);
     }
-    deletes.then(|| Step::DeletePod { name: first.name.clone(), uid: first.uid.clone() })
+    may_delete.then(|| Step::DeletePod { name: first.name.clone(), uid: first.uid.clone() })
 }

@@ -20,7 +20,8 @@ use crate::{
     settings::Settings,
 };
 
-/// One write. A status is written whole, and creating an object that already exists is not an error.
+/// One write. A status is written whole, and creating an object that already exists is not an
+/// error.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Step {
@@ -141,10 +142,7 @@ impl Step {
         Self::AnnotateWorkload {
             kind: workload.kind.clone(),
             name: workload.name.clone(),
-            from: Precondition {
-                uid: workload.uid.clone(),
-                resource_version: workload.resource_version.clone(),
-            },
+            from: workload.precondition(),
             annotations,
         }
     }

@@ -1,4 +1,4 @@
-//! Records what only the running pods show, and a later rollback to their Release must know.
+//! Records facts that only the running pods show, and that a later rollback to their Release needs.
 //!
 //! A tag may move, so Belay needs the digest that worked. And a Release that was healthy once may
 //! be crashing by the time that it is replaced.
@@ -9,7 +9,7 @@ use belay_api::{
 
 use super::{
     Step,
-    common::objects::{put, update_release},
+    common::objects::{put_condition, update_release},
     findings::Findings,
     source::rebuild,
     target::Target,
@@ -34,7 +34,8 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
     Some(step)
 }
 
-/// Only a Release that Belay has deployed has the registry's digests.
+/// Records the digests that the pods run, for a Release that lacks the registry's digests because
+/// Belay did not deploy it.
 fn record_digests(target: &Target<'_>, active: &Release, may_be_new: bool) -> Option<Step> {
     let pods = target.pods()?;
     if target.config.repo.fixed_tag().is_some() || target.config.image_check == ImageCheck::Skip {
@@ -68,11 +69,12 @@ fn record_digests(target: &Target<'_>, active: &Release, may_be_new: bool) -> Op
     (digests != stored).then(|| rebuild::write(active, &digests))
 }
 
-/// Pods that are merely unready do not count, because that is what an outage looks like.
+/// Sets or removes the Release's condition `CrashLoop`. Pods that are merely unready do not count,
+/// because that is what an outage looks like.
 fn record_crashes(target: &Target<'_>, active: &Release) -> Option<Step> {
     let is_recorded = was_crashing(active);
     let crash = if is_unavailable(active) {
-        target.was.note(Note::CrashLoop).map(|note| note.message.to_owned())
+        target.stored_conditions.note(Note::CrashLoop).map(|note| note.message.to_owned())
     } else if has_failed(active) && is_proven(active) {
         target.failing_pod()
     } else if is_recorded {
@@ -83,8 +85,17 @@ fn record_crashes(target: &Target<'_>, active: &Release) -> Option<Step> {
         None
     };
 
-    let message = crash.filter(|_| !is_recorded)?;
+    if is_recorded {
+        return None;
+    }
+    let message = crash?;
     update_release(active, |status| {
-        put(&mut status.conditions, Note::CrashLoop, ConditionStatus::True, &message, target.now);
+        put_condition(
+            &mut status.conditions,
+            Note::CrashLoop,
+            ConditionStatus::True,
+            &message,
+            target.now,
+        );
     })
 }

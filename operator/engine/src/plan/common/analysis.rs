@@ -14,14 +14,15 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use serde_json::{Value, json};
 
-use super::objects::{set, update_release};
+use super::objects::{annotate_release, set_condition, update_release};
 use crate::{
-    analysis::{AnalysisFacts, CheckState, Checks, Subject, TemplateQuery},
-    history::{History, condition, last_activation, name},
-    plan::{Lookup, Precondition, RecordKind, Step, findings::Findings},
+    analysis::{AnalysisFacts, AnalysisSubject, CheckState, Checks, TemplateQuery},
+    history::{History, condition, last_activation},
+    plan::{Lookup, Step, findings::Findings},
     time,
 };
 
+/// Who deploys a target, which decides how much analysis has to say.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Deployer {
     /// Belay has judged the rollout, and only a failed run overrides that.
@@ -31,7 +32,7 @@ pub(crate) enum Deployer {
 }
 
 pub(crate) fn analysis_started(release: &Release) -> bool {
-    condition(release, ANALYSIS_STARTED).is_some_and(|one| one.status == "True")
+    condition(release, ANALYSIS_STARTED).is_some_and(|condition| condition.status == "True")
 }
 
 /// The label by which the plugin lists Releases from pipelines without reading all others.
@@ -52,9 +53,9 @@ impl History<'_> {
         (checks.ordinal == last_activation(release)?.ordinal).then_some(checks)
     }
 
-    /// Creates the next AnalysisRun of the active Release, and sets `AnalysisStarted` after the last
-    /// one. It keeps polling for corrected templates while a template was skipped, a run ended with an
-    /// error, or a policy watches a condition that no template writes (`lacks_template`).
+    /// Creates the next AnalysisRun of the active Release, and sets `AnalysisStarted` after the
+    /// last one. It keeps polling for corrected templates while a template was skipped, a run ended
+    /// with an error, or a policy watches a condition that no template writes (`lacks_template`).
     pub(crate) fn start_analysis(
         &self,
         facts: &AnalysisFacts,
@@ -63,24 +64,29 @@ impl History<'_> {
         findings: &mut Findings,
     ) -> Option<Step> {
         let release = self.active?;
-        let has =
-            |kind, reason: &str| condition(release, kind).is_some_and(|one| one.reason == reason);
+        let has_reason = |kind, reason: &str| {
+            condition(release, kind).is_some_and(|condition| condition.reason == reason)
+        };
         let awaits_correction = lacks_template
-            || has(ANALYSIS_STARTED, AnalysisStartedReason::TemplatesSkipped.as_str())
-            || has(ANALYSIS_PASSED, HealthyReason::AnalysisError.as_str());
+            || has_reason(ANALYSIS_STARTED, AnalysisStartedReason::TemplatesSkipped.as_str())
+            || has_reason(ANALYSIS_PASSED, HealthyReason::AnalysisError.as_str());
         if analysis_started(release) && !awaits_correction {
             return None;
         }
+
         if let Some(why) = self.unavailable(facts, findings) {
+            if analysis_started(release) {
+                return None;
+            }
             return update_release(release, |status| {
                 let state = (ConditionStatus::False, AnalysisStartedReason::Unavailable);
                 self.set(status, ANALYSIS_STARTED, state, why);
                 if facts.is_not_installed {
                     self.no_analysis(status);
                 }
-            })
-            .filter(|_| !analysis_started(release));
+            });
         }
+
         let (checks, missing) = self.list_checks(release, facts, deployer, findings)?;
         if let Some(run) = missing.into_iter().next() {
             return Some(Step::CreateAnalysisRun(run));
@@ -88,8 +94,9 @@ impl History<'_> {
         if awaits_correction {
             findings.wake(self.after_polls(self.now, 4));
         }
+
         let skipped = checks.templates.values().filter_map(|check| match &check.state {
-            CheckState::Skipped(why) => Some(&**why),
+            CheckState::Skipped(why) => Some(why.as_str()),
             CheckState::Run(_) => None,
         });
         let skipped = skipped.collect::<Vec<_>>().join("; ");
@@ -117,9 +124,12 @@ impl History<'_> {
                 && !analysis_started(release)
                 && self.checks(release).is_none()
         })?;
+
         if self.unavailable(facts, findings).is_some() {
-            return update_release(release, |status| self.no_analysis(status))
-                .filter(|_| facts.is_not_installed);
+            if !facts.is_not_installed {
+                return None;
+            }
+            return update_release(release, |status| self.no_analysis(status));
         }
         let (checks, _) = self.list_checks(release, facts, Deployer::Pipeline, findings)?;
         self.store_checks(release, &checks)
@@ -139,11 +149,13 @@ impl History<'_> {
         }
     }
 
-    /// The time that is `count` poll intervals after `since`. The interval is the one that the drivers use.
+    /// The time that is `count` poll intervals after `since`. The interval is the one that the
+    /// drivers use.
     pub(crate) fn after_polls(&self, since: Timestamp, count: i32) -> Timestamp {
         time::plus(since, time::signed(self.settings.windows.attempt).saturating_mul(count))
     }
 
+    /// Why analysis cannot start now, if it cannot.
     fn unavailable<'f>(
         &self,
         facts: &'f AnalysisFacts,
@@ -154,8 +166,8 @@ impl History<'_> {
         Some(why)
     }
 
-    /// The checks of a Release, and the AnalysisRuns that must still be created for them. `None` until
-    /// the templates have been listed.
+    /// The checks of a Release, and the AnalysisRuns that must still be created for them. `None`
+    /// until the templates have been listed.
     fn list_checks(
         &self,
         release: &Release,
@@ -166,16 +178,22 @@ impl History<'_> {
         let mut labels = release.metadata.labels.clone().unwrap_or_default();
         labels.remove(&pipeline_label(&self.settings.prefix));
         // Releases that earlier versions of Belay created lack this label.
-        labels.extend((deployer == Deployer::Belay).then(|| self.target_label()));
-        let subject = Subject {
+        if deployer == Deployer::Belay {
+            labels.extend([self.target_label()]);
+        }
+
+        let subject = AnalysisSubject {
             release,
             labels,
             activation: last_activation(release)?,
             prefix: &self.settings.prefix,
             instance_id: facts.instance_id.as_deref(),
         };
+
         let queries = self.queries(&subject);
-        let Some(templates) = facts.templates.as_ref().filter(|one| one.queries == queries) else {
+        let Some(templates) =
+            facts.templates.as_ref().filter(|templates| templates.queries == queries)
+        else {
             findings.look_up(Lookup::Templates(queries));
             return None;
         };
@@ -183,22 +201,22 @@ impl History<'_> {
     }
 
     fn store_checks(&self, release: &Release, checks: &Checks) -> Option<Step> {
-        (self.checks(release).as_ref() != Some(checks)).then(|| Step::Annotate {
-            kind: RecordKind::Release,
-            name: name(release).to_owned(),
-            from: Precondition::of(&release.metadata),
-            key: AnnotationKey::Checks,
-            value: json!(checks).to_string(),
-        })
+        if self.checks(release).as_ref() == Some(checks) {
+            return None;
+        }
+        Some(annotate_release(release, AnnotationKey::Checks, json!(checks).to_string()))
     }
 
-    fn queries(&self, subject: &Subject<'_>) -> Vec<TemplateQuery> {
+    /// The lists that find a Release's templates: by its labels, by its selector, and the global
+    /// ones.
+    fn queries(&self, subject: &AnalysisSubject<'_>) -> Vec<TemplateQuery> {
         let labels: Vec<_> =
             subject.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
         let annotation = |key| self.annotation(subject.release, key).unwrap_or_default();
         let chosen = annotation(AnnotationKey::AnalysisSelector);
         let global =
             if annotation(AnnotationKey::NoGlobalAnalysis) == "true" { "" } else { "global=true" };
+
         [(false, &*labels.join(",")), (false, chosen), (true, chosen), (true, global)]
             .into_iter()
             // An empty selector would match everything.
@@ -210,9 +228,10 @@ impl History<'_> {
             .collect()
     }
 
+    /// Sets a condition whose type does not follow from its reason.
     fn set(
         &self,
-        on: &mut ReleaseStatus,
+        release: &mut ReleaseStatus,
         kind: &str,
         (status, reason): (ConditionStatus, impl NamedValue),
         message: &str,
@@ -225,7 +244,7 @@ impl History<'_> {
             last_transition_time: Time(self.now),
             observed_generation: None,
         };
-        set(&mut on.conditions, condition);
+        set_condition(&mut release.conditions, condition);
     }
 }
 

@@ -1,4 +1,7 @@
-//! Backup and restore. A restore drops `status`, so Releases and Rollbacks keep a copy in an annotation.
+//! Lets the history survive a backup and its restore.
+//!
+//! A restore drops the `status` of every object, so Releases and Rollbacks keep a copy of theirs in
+//! an annotation.
 
 use belay_api::{
     AnnotationPrefix, Release, Rollback,
@@ -12,27 +15,30 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::{
     objects::write_release,
-    rollback_status::{End, write_rollback},
+    rollback_status::{RollbackEnd, write_rollback},
 };
 use crate::{
     annotations::annotation,
-    history::{History, activations, condition, has_ended, has_started},
+    history::{History, activations, has_ended, has_started, reason},
     plan::{Precondition, RecordKind, Step},
 };
 
 /// In the controller's cache, this text replaces the annotation if its copy equals the status.
 const UP_TO_DATE: &str = "(up to date)";
+/// Stands before a copy that the API server has refused.
 const REFUSED: &str = "(refused) ";
+const UNDER_WAY: &str =
+    "it was under way when the backup was made; if it is still needed, roll back again";
 
 /// The annotation's value. The name distinguishes a restored object from a renamed copy.
 #[derive(Serialize, Deserialize)]
-struct Saved<S> {
+struct StatusCopy<S> {
     name: Option<String>,
     status: S,
 }
 
 fn copy(metadata: &ObjectMeta, status: &impl Serialize) -> Option<String> {
-    serde_json::to_string(&Saved { name: metadata.name.clone(), status }).ok()
+    serde_json::to_string(&StatusCopy { name: metadata.name.clone(), status }).ok()
 }
 
 /// Makes a cached object smaller by dropping a copy that equals its status.
@@ -42,14 +48,14 @@ pub fn drop_saved_status(
     prefix: &AnnotationPrefix,
 ) {
     let key = prefix.key(SavedStatus);
-    let saved = metadata.annotations.as_ref().and_then(|all| all.get(&key));
+    let saved = metadata.annotations.as_ref().and_then(|annotations| annotations.get(&key));
     if saved.is_some() && saved == copy(metadata, status).as_ref() {
         metadata.annotations.get_or_insert_default().insert(key, UP_TO_DATE.to_owned());
     }
 }
 
-/// Marks a saved copy that the API server refused to accept as the object's status. The copy then counts
-/// as unreadable, so retrying it no longer delays the target.
+/// Marks a saved copy that the API server refused to accept as the object's status. The copy then
+/// counts as unreadable, so retrying it no longer delays the target.
 pub fn refuse_saved_status(
     kind: RecordKind,
     metadata: &ObjectMeta,
@@ -78,35 +84,30 @@ impl History<'_> {
         &self,
         metadata: &ObjectMeta,
     ) -> Option<serde_json::Result<S>> {
-        match serde_json::from_str::<Saved<S>>(self.saved(metadata)?) {
+        match serde_json::from_str::<StatusCopy<S>>(self.saved(metadata)?) {
             Ok(saved) => (saved.name == metadata.name).then_some(Ok(saved.status)),
             Err(error) => Some(Err(error)),
         }
     }
 
-    /// Updates one stale copy. A Rollback is saved at its start and its end, and a Release whenever it
-    /// has no rollout under way.
+    /// Updates one stale copy. A Rollback is saved at its start and its end, and a Release whenever
+    /// it has no rollout under way.
     pub(crate) fn save_status(&self) -> Option<Step> {
-        let is_due = |one: &&&Rollback| {
-            has_ended(one) || has_started(one) && self.saved(&one.metadata).is_none()
-        };
-        let is_settled = |one: &&&Release| {
-            !activations(one).is_empty()
-                && condition(one, "Ready").is_none_or(|ready| {
-                    !matches!(ready.reason.parse(), Ok(Rolling | Baking | Pausing))
+        let mut rollbacks = self.rollbacks.iter().filter(|rollback| {
+            has_ended(rollback)
+                || (has_started(rollback) && self.saved(&rollback.metadata).is_none())
+        });
+        let mut releases = self.releases.iter().filter(|release| is_settled(release));
+
+        rollbacks
+            .find_map(|rollback| {
+                self.save(RecordKind::Rollback, &rollback.metadata, &rollback.status)
+            })
+            .or_else(|| {
+                releases.find_map(|release| {
+                    self.save(RecordKind::Release, &release.metadata, &release.status)
                 })
-        };
-        let rollback = self
-            .rollbacks
-            .iter()
-            .filter(is_due)
-            .find_map(|one| self.save(RecordKind::Rollback, &one.metadata, &one.status));
-        rollback.or_else(|| {
-            self.releases
-                .iter()
-                .filter(is_settled)
-                .find_map(|one| self.save(RecordKind::Release, &one.metadata, &one.status))
-        })
+            })
     }
 
     fn save(
@@ -130,22 +131,33 @@ impl History<'_> {
 
     /// Gives one restored object its status back. `check` removes untrusted parts.
     pub(crate) fn restore_status(&self, check: impl Fn(&mut ReleaseStatus)) -> Option<Step> {
-        let rollback = self.rollbacks.iter().filter(|one| one.status.is_none()).find_map(|one| {
-            let why = match self.read_saved::<RollbackStatus>(&one.metadata)? {
-                Ok(status) if status.is_terminal() => return Some(write_rollback(one, status)),
-                // Do not resume the Rollback. It may have ended after the backup, and a forged
-                // annotation must not let it skip the checks that a Rollback passes when it starts.
-                Ok(_) => "it was under way when the backup was made; if it is still needed, roll back again",
-                Err(_) => "it ran before a restore, and its saved status cannot be read",
-            };
-            Some(End::failed(why).step(one, self.namespace, self.now))
-        });
-        rollback.or_else(|| {
-            self.releases.iter().filter(|one| one.status.is_none()).find_map(|one| {
-                let mut status = self.read_saved(&one.metadata)?.ok()?;
+        self.rollbacks.iter().find_map(|rollback| self.restore_rollback(rollback)).or_else(|| {
+            self.releases.iter().filter(|release| release.status.is_none()).find_map(|release| {
+                let mut status = self.read_saved(&release.metadata)?.ok()?;
                 check(&mut status);
-                Some(write_release(one, status))
+                Some(write_release(release, status))
             })
         })
     }
+
+    fn restore_rollback(&self, rollback: &Rollback) -> Option<Step> {
+        if rollback.status.is_some() {
+            return None;
+        }
+
+        let why = match self.read_saved::<RollbackStatus>(&rollback.metadata)? {
+            Ok(status) if status.is_terminal() => return Some(write_rollback(rollback, status)),
+            // Do not resume the Rollback. It may have ended after the backup, and a forged
+            // annotation must not let it skip the checks that a Rollback passes when it starts.
+            Ok(_) => UNDER_WAY,
+            Err(_) => "it ran before a restore, and its saved status cannot be read",
+        };
+        Some(RollbackEnd::failed(why).step(rollback, self.namespace, self.now))
+    }
+}
+
+/// Whether a Release has run, and has no rollout under way.
+fn is_settled(release: &Release) -> bool {
+    !activations(release).is_empty()
+        && !matches!(reason(release, "Ready"), Some(Rolling | Baking | Pausing))
 }

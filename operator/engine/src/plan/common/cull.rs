@@ -11,7 +11,9 @@ use crate::{
     plan::{Precondition, Step},
 };
 
+/// How many Releases a target keeps, unless its namespace sets a limit.
 pub(crate) const DEFAULT_RELEASES: usize = 30;
+/// How many ended Rollbacks a target keeps.
 const ROLLBACKS: usize = 10;
 
 pub(crate) fn parse_limit(text: &str) -> Option<usize> {
@@ -35,27 +37,36 @@ impl History<'_> {
         by_age: impl Fn(&Release, &Release) -> Ordering,
     ) -> Option<Step> {
         if self.releases.len() > releases_to_keep(limit) {
-            let all = || self.releases.iter().copied();
-            let is_kept = |release: &Release| {
-                self.is_active(release)
-                    || is_needed(release)
-                    || self.pending().any(|one| {
-                        one.spec.to_release_ref.name == name(release) || moves(one, release)
-                    })
-            };
-            if let Some(oldest) = all().filter(|one| !is_kept(one)).min_by(|a, b| by_age(a, b)) {
+            let unneeded = self.releases.iter().copied().filter(|release| {
+                !self.is_active(release)
+                    && !is_needed(release)
+                    && !self.has_pending_rollback_for(release)
+            });
+            if let Some(oldest) = unneeded.min_by(|left, right| by_age(left, right)) {
                 let from = Precondition::of(&oldest.metadata);
                 return Some(Step::DeleteRelease { name: name(oldest).to_owned(), from });
             }
         }
-        let ended = || self.rollbacks.iter().filter(|one| has_ended(one));
+        self.cull_rollbacks()
+    }
+
+    fn has_pending_rollback_for(&self, release: &Release) -> bool {
+        self.pending().any(|rollback| {
+            rollback.spec.to_release_ref.name == name(release) || moves(rollback, release)
+        })
+    }
+
+    fn cull_rollbacks(&self) -> Option<Step> {
+        let ended = || self.rollbacks.iter().filter(|rollback| has_ended(rollback));
         if ended().count() <= ROLLBACKS {
             return None;
         }
-        // Keep the Rollbacks that count towards the breaker, and those from or to the active Release.
-        let oldest = ended().find(|one| {
-            counts_until(one, self.now).is_none()
-                && !self.active.is_some_and(|active| moves(one, active))
+
+        // Keep the Rollbacks that count towards the breaker, and those from or to the active
+        // Release.
+        let oldest = ended().find(|rollback| {
+            counts_until(rollback, self.now).is_none()
+                && !self.active.is_some_and(|active| moves(rollback, active))
         })?;
         let from = Precondition::of(&oldest.metadata);
         Some(Step::DeleteRollback { name: rollback_name(oldest).to_owned(), from })

@@ -3,7 +3,7 @@
 use belay_api::{
     Release,
     annotations::AnnotationKey,
-    conditions::{ConditionStatus, ReleaseState, State, find},
+    conditions::{ConditionStatus, ReleaseState, State},
     reasons::{HealthyReason, ReleaseReadyReason},
     release::ReleaseStatus,
 };
@@ -16,44 +16,45 @@ use crate::{
     plan::{Precondition, RecordKind, Step},
 };
 
-/// The type of a revision that was recorded from the running image, because no published release matched
-/// that image.
+/// The type of a revision that was recorded from the running image, because no published release
+/// matched that image.
 pub(crate) const FROM_IMAGE: &str = "container_image";
 
 /// Replaces the condition of this type; its transition time stays if its status does.
-pub(crate) fn put<S: State>(
+pub(crate) fn put_condition<S: State>(
     conditions: &mut Vec<Condition>,
     state: S,
     status: ConditionStatus,
     message: &str,
     now: Timestamp,
 ) {
-    set(conditions, state.condition(status, message, None, Time(now)));
+    set_condition(conditions, state.condition(status, message, None, Time(now)));
 }
 
-/// Like [`put`], for a complete condition.
-pub(crate) fn set(conditions: &mut Vec<Condition>, mut new: Condition) {
-    if let Some(old) = find(conditions, &new.type_)
-        && old.status == new.status
-    {
+/// Like [`put_condition`], for a complete condition.
+pub(crate) fn set_condition(conditions: &mut Vec<Condition>, mut new: Condition) {
+    let Some(old) = conditions.iter_mut().find(|old| old.type_ == new.type_) else {
+        conditions.push(new);
+        return;
+    };
+
+    if old.status == new.status {
         new.last_transition_time = old.last_transition_time.clone();
     }
-    match conditions.iter_mut().find(|one| one.type_ == new.type_) {
-        Some(old) => *old = new,
-        None => conditions.push(new),
-    }
+    *old = new;
 }
 
 /// A Release's conditions `Healthy` and `Ready`, which change together.
-pub(crate) struct Health<'m> {
+pub(crate) struct ReleaseHealth<'m> {
     pub(crate) healthy: (ConditionStatus, HealthyReason),
     pub(crate) ready: ReleaseReadyReason,
     pub(crate) message: &'m str,
 }
 
-pub(crate) fn put_health(status: &mut ReleaseStatus, health: &Health<'_>, now: Timestamp) {
+pub(crate) fn put_health(status: &mut ReleaseStatus, health: &ReleaseHealth<'_>, now: Timestamp) {
     let (healthy, reason) = health.healthy;
-    put(&mut status.conditions, ReleaseState::from(reason), healthy, health.message, now);
+    put_condition(&mut status.conditions, ReleaseState::from(reason), healthy, health.message, now);
+
     let ready = match health.ready {
         ReleaseReadyReason::Healthy => ConditionStatus::True,
         ReleaseReadyReason::Failed
@@ -65,7 +66,13 @@ pub(crate) fn put_health(status: &mut ReleaseStatus, health: &Health<'_>, now: T
         | ReleaseReadyReason::Baking
         | ReleaseReadyReason::ScaledToZero => ConditionStatus::Unknown,
     };
-    put(&mut status.conditions, ReleaseState::from(health.ready), ready, health.message, now);
+    put_condition(
+        &mut status.conditions,
+        ReleaseState::from(health.ready),
+        ready,
+        health.message,
+        now,
+    );
 }
 
 pub(crate) fn write_block(release: &Release, block: &Block) -> Step {

@@ -16,7 +16,7 @@ use belay_api::{
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 
-use super::objects::put;
+use super::objects::put_condition;
 use crate::{
     history::{History, is_group_rollback, is_system, rollback_name, tag},
     plan::{Notice, Precondition, Step, findings::Findings},
@@ -28,14 +28,14 @@ const MAX_BACKOFF_SECONDS: u64 = 120;
 const BREAKER_WINDOW: SignedDuration = SignedDuration::from_hours(24);
 
 /// How a Rollback ended.
-pub(crate) struct End {
+pub(crate) struct RollbackEnd {
     in_progress: InProgressReason,
     succeeded: SucceededReason,
     rejection: Option<Rejection>,
     message: String,
 }
 
-impl End {
+impl RollbackEnd {
     pub(crate) fn failed(message: impl Into<String>) -> Self {
         Self {
             in_progress: InProgressReason::Failed,
@@ -106,11 +106,12 @@ impl End {
         if rollback.spec.driver == Driver::Noop {
             status.deployment_id = Some(format!("noop-{namespace}-{}", rollback_name(rollback)));
         }
+
         let in_progress = RollbackState::from(self.in_progress);
-        put(&mut status.conditions, in_progress, ConditionStatus::False, "", now);
+        put_condition(&mut status.conditions, in_progress, ConditionStatus::False, "", now);
         let succeeded = RollbackState::from(self.succeeded);
         let is_success = ConditionStatus::from(self.is_success());
-        put(&mut status.conditions, succeeded, is_success, &message, now);
+        put_condition(&mut status.conditions, succeeded, is_success, &message, now);
         write_rollback(rollback, status)
     }
 }
@@ -121,10 +122,14 @@ pub(crate) fn status_of(rollback: &Rollback) -> RollbackStatus {
 
 /// Until when an attempted automatic Rollback counts towards the breaker; `None` once it does not.
 pub(crate) fn counts_until(rollback: &Rollback, now: Timestamp) -> Option<Timestamp> {
-    let status =
-        rollback.status.as_ref().filter(|_| is_system(rollback) && !is_group_rollback(rollback))?;
+    if !is_system(rollback) || is_group_rollback(rollback) {
+        return None;
+    }
+    let status = rollback.status.as_ref()?;
     status.attempt_count?;
-    Some(time::plus(status.start_time.as_ref()?.0, BREAKER_WINDOW)).filter(|end| *end > now)
+
+    let until = time::plus(status.start_time.as_ref()?.0, BREAKER_WINDOW);
+    (now < until).then_some(until)
 }
 
 pub(crate) fn write_rollback(rollback: &Rollback, status: RollbackStatus) -> Step {
@@ -165,14 +170,15 @@ impl History<'_> {
         to: &Release,
         findings: &mut Findings,
     ) -> Step {
-        let way = format!("from {} to {}", tag(from), tag(to));
-        findings.event(EventReason::RollingBack, format!("rolling back {way}"));
+        let route = format!("from {} to {}", tag(from), tag(to));
+        findings.event(EventReason::RollingBack, format!("rolling back {route}"));
+
         let mut status = status_of(rollback);
         status.from_release_ref = Some(self.reference(from));
         status.to_release_ref = Some(self.reference(to));
         status.start_time = Some(Time(self.now));
         status.automatic = is_system(rollback);
-        status.message = Some(way);
+        status.message = Some(route);
         self.put_progress(&mut status, InProgressReason::Queued);
         write_rollback(rollback, status)
     }
@@ -190,7 +196,7 @@ impl History<'_> {
     pub(crate) fn end_rollback(
         &self,
         rollback: &Rollback,
-        end: &End,
+        end: &RollbackEnd,
         findings: &mut Findings,
     ) -> Step {
         findings.notice(end.notice());
@@ -201,7 +207,8 @@ impl History<'_> {
     pub(crate) fn count_attempt(&self, rollback: &Rollback, count: i32) -> Step {
         let mut status = status_of(rollback);
         status.attempt_count = Some(count);
-        (status.deployment_id, status.deployment_url) = (None, None);
+        status.deployment_id = None;
+        status.deployment_url = None;
         status.next_attempt_time = Some(Time(self.next_attempt(rollback, count)));
         let reason = if count == 1 {
             InProgressReason::DeploymentTriggered
@@ -217,16 +224,17 @@ impl History<'_> {
         let first = self.settings.windows.attempt.as_secs();
         let doublings = u32::try_from(count.saturating_sub(1)).unwrap_or_default().min(16);
         let wait = first.saturating_mul(1 << doublings).min(MAX_BACKOFF_SECONDS);
-        let spread = rollback_name(rollback).bytes().fold(0_u64, |sum, b| sum + u64::from(b));
-        let more = wait.saturating_mul(spread % 26) / 100;
-        time::after(self.now, Duration::from_secs(wait.saturating_add(more)))
+
+        let name_hash: u64 = rollback_name(rollback).bytes().map(u64::from).sum();
+        let jitter = wait.saturating_mul(name_hash % 26) / 100;
+        time::after(self.now, Duration::from_secs(wait.saturating_add(jitter)))
     }
 
     fn put_progress(&self, status: &mut RollbackStatus, reason: InProgressReason) {
-        let is_true = reason != InProgressReason::Queued;
-        let (state, now) = (RollbackState::from(reason), self.now);
-        put(&mut status.conditions, state, ConditionStatus::from(is_true), "", now);
+        let now = self.now;
+        let is_in_progress = ConditionStatus::from(reason != InProgressReason::Queued);
+        put_condition(&mut status.conditions, RollbackState::from(reason), is_in_progress, "", now);
         let pending = RollbackState::from(SucceededReason::Pending);
-        put(&mut status.conditions, pending, ConditionStatus::Unknown, "", now);
+        put_condition(&mut status.conditions, pending, ConditionStatus::Unknown, "", now);
     }
 }

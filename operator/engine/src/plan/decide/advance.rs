@@ -1,4 +1,7 @@
 //! Decides whether the best candidate may start now.
+//!
+//! Selection has already checked the gates at which a lower version may deploy in its place. At the
+//! gates here, the target waits for this very version, for example until another rollout has ended.
 
 use belay_api::{
     annotations::AnnotationKey,
@@ -29,7 +32,7 @@ use crate::{
 const LONGEST_PUSH: SignedDuration = SignedDuration::from_hours(1);
 
 /// A selected version that has passed this module's gates too. No other code can build one, and
-/// `prepare` makes an update of nothing else.
+/// `prepare` demands one for every update.
 pub(crate) struct Cleared(Selected);
 
 impl Cleared {
@@ -38,71 +41,92 @@ impl Cleared {
     }
 }
 
-/// Returns the candidate that may start, and those that wait for an approval or a window.
-pub(super) fn choose(
-    target: &Target<'_>,
-    rollout: &Rollout,
-    findings: &mut Findings,
-) -> Option<(Option<Cleared>, Vec<Candidate>)> {
+/// The versions that a target may go forward to.
+#[derive(Default)]
+pub(crate) struct Updates {
+    /// The candidate that may start now.
+    pub(crate) cleared: Option<Box<Cleared>>,
+    /// The candidates that wait for an approval or a window. They are stored as Releases while they
+    /// wait.
+    pub(crate) waiting: Vec<Candidate>,
+}
+
+pub(super) fn choose(target: &Target<'_>, rollout: &Rollout, findings: &mut Findings) -> Updates {
     let foreign_rollout = foreign_rollout::check(target, rollout, findings);
-    let selection = select::candidates(target, findings)?;
+    let Some(selection) = select::candidates(target, findings) else { return Updates::default() };
     select::report(target, &selection, true, findings);
     select::poll_overdue_images(target, &selection, findings);
     report_obstacle(target, &selection, findings);
+
     let own_move = in_flight(target, rollout);
     let waiting =
         if own_move.is_none() { selection.offers().cloned().collect() } else { Vec::new() };
-    // Whoever approves a version must know this, and only the operator sees the other targets.
+    // Whoever approves a version must know if it has failed on another target, and only the
+    // operator sees those.
     for candidate in selection.waiting() {
         if let Some((gate, message)) = failed_elsewhere(target, candidate) {
             findings.gate(&candidate.tag, gate, message);
         }
     }
-    let Some(selected) = selection.selected() else { return Some((None, waiting)) };
+
+    let Some(selected) = selection.selected() else { return Updates { cleared: None, waiting } };
     let selected = pass_over_denied(target, &selection, selected, findings);
     let candidate = selected.candidate();
-    let in_flight = own_move.or(foreign_rollout);
-    let refusal = foreign_rollout.and(target.refusal(&target.release_name(&candidate.tag)));
-    if let Some((stall, message)) = refusal {
-        findings.stall(stall, message);
+    if foreign_rollout.is_some() {
+        keep_refusal(target, candidate, findings);
     }
-    let gate = in_flight.map(|message| (Gate::InFlight, message.to_owned()));
-    if let Some((gate, message)) = gate.or_else(|| gate_of(target, candidate, findings)) {
+
+    let gate = match own_move.or(foreign_rollout) {
+        Some(message) => Some((Gate::InFlight, message.to_owned())),
+        None => gate_of(target, candidate, findings),
+    };
+    if let Some((gate, message)) = gate {
         findings.gate(&candidate.tag, gate, message);
-        return Some((None, waiting));
+        return Updates { cleared: None, waiting };
     }
-    Some((Some(Cleared(selected)), waiting))
+    Updates { cleared: Some(Box::new(Cleared(selected))), waiting }
 }
 
-/// While a version that admission has denied waits for its retry, the next lower one may start. The
-/// members of a group must choose alike, and do not see each other's refusals.
+/// Keeps showing that the API server has refused a candidate, although this plan does not try it
+/// again.
+fn keep_refusal(target: &Target<'_>, candidate: &Candidate, findings: &mut Findings) {
+    if let Some((stall, message)) = target.refusal(&target.release_name(&candidate.tag)) {
+        findings.stall(stall, message);
+    }
+}
+
+/// While a version that admission has denied waits for its retry, the next lower one may start.
+/// This does not apply in a group, whose members must choose alike but do not see each other's
+/// refusals.
 fn pass_over_denied(
     target: &Target<'_>,
     selection: &Selection,
     best: Selected,
     findings: &mut Findings,
 ) -> Selected {
-    let waits_until = |selected: &Selected| {
-        let name = target.release_name(&selected.candidate().tag);
-        let denied =
-            target.observed.automation.denied.iter().find(|denied| denied.release == name)?;
-        Some(denied.retry_time()).filter(|retry| target.now < *retry)
-    };
-    let Some(retry) = waits_until(&best).filter(|_| target.peers.is_empty()) else { return best };
+    if !target.peers.is_empty() {
+        return best;
+    }
+    let Some(retry) = pending_retry(target, best.candidate()) else { return best };
     findings.wake(retry);
 
     for lower in selection.fallbacks() {
-        if let Some(retry) = waits_until(&lower) {
+        if let Some(retry) = pending_retry(target, lower.candidate()) {
             findings.wake(retry);
             continue;
         }
-        if let Some((stall, message)) = target.refusal(&target.release_name(&best.candidate().tag))
-        {
-            findings.stall(stall, message);
-        }
+        keep_refusal(target, best.candidate(), findings);
         return lower;
     }
     best
+}
+
+/// When a candidate that admission has denied is tried again, unless that time has come.
+fn pending_retry(target: &Target<'_>, candidate: &Candidate) -> Option<Timestamp> {
+    let name = target.release_name(&candidate.tag);
+    let denied = target.observed.automation.denied.iter().find(|denied| denied.release == name)?;
+    let retry = denied.retry_time();
+    (target.now < retry).then_some(retry)
 }
 
 /// Stalls the target if no update will come until a person changes a setting.
@@ -111,29 +135,35 @@ fn report_obstacle(target: &Target<'_>, selection: &Selection, findings: &mut Fi
         Some(Obstacle::Order(candidate)) => (how_to_order(target, candidate), None),
         Some(Obstacle::Form(message)) => (message.into(), None),
         Some(Obstacle::Suspected(message)) => {
-            let note = target.was.note(Note::NextReleaseUnclear);
-            (message.into(), Some(note.map_or(target.now, |note| note.since)))
+            (message.into(), Some(target.noted_since(Note::NextReleaseUnclear)))
         }
         None => {
             let Some((message, since)) = missing_variant(target, selection) else { return };
             (message, Some(since))
         }
     };
+
+    // An obstacle with a start time may be a push that is still going on.
     if since.is_none_or(|since| findings.has_come(time::plus(since, LONGEST_PUSH), target.now)) {
         findings.stall(Stall::CannotCompare, message);
     }
 }
 
-/// For GitHub's releases: what to do if the best one lacks an image with the running suffix, and
-/// since when it does.
+/// If the best GitHub release has no image with the running suffix, returns the advice for the user
+/// and the time since which the image is missing.
 fn missing_variant(target: &Target<'_>, selection: &Selection) -> Option<(Message, Timestamp)> {
-    let best = selection.updates.first().filter(|_| !target.config.repo.is_registry())?;
+    if target.config.repo.is_registry() {
+        return None;
+    }
+    let best = selection.updates.first()?;
     let since = select::missing_images(target).get(best)?.since;
     let form = target.tag_form();
     let template = form.template()?.to_string();
+    // A template that ends with a placeholder has no suffix.
     if template.ends_with('}') {
         return None;
     }
+
     let key = target.settings.prefix.key(AnnotationKey::TagTemplate);
     let message = format!(
         "the registry has no image of {best} in the form {template}; if the publisher has retired \
@@ -149,13 +179,15 @@ pub(crate) fn gate_after_selection(
     candidate: &Candidate,
 ) -> Option<(Gate, String)> {
     let unreported = &mut Findings::default();
-    match in_flight(target, rollout).or_else(|| foreign_rollout::check(target, rollout, unreported))
-    {
+    let obstacle =
+        in_flight(target, rollout).or_else(|| foreign_rollout::check(target, rollout, unreported));
+    match obstacle {
         Some(message) => Some((Gate::InFlight, message.to_owned())),
         None => gate_of(target, candidate, unreported),
     }
 }
 
+/// Whether the annotation `allow` names this candidate.
 fn is_allowed(target: &Target<'_>, candidate: &Candidate) -> bool {
     target.allowed().is_some_and(|tag| tag == candidate.tag || tag == candidate.image_tag)
 }
@@ -167,13 +199,16 @@ fn failed_elsewhere(target: &Target<'_>, candidate: &Candidate) -> Option<(Gate,
         .then(|| (Gate::FailedElsewhere, message.to_owned()))
 }
 
-/// Why no update may start yet: a Rollback or Belay's own rollout is under way, or the workload is paused.
+/// Why no update may start yet: a Rollback or Belay's own rollout is under way, or the workload is
+/// paused.
 fn in_flight(target: &Target<'_>, rollout: &Rollout) -> Option<&'static str> {
     let is_rolling =
         matches!(rollout.state, Some(RolloutState::Rolling { .. } | RolloutState::Baking { .. }));
+
+    // A newer version may be the fix for failing pods or for a failed Rollback, so it does not wait
+    // for those.
     if target.history.has_pending() {
         Some("a Rollback is under way")
-        // A newer version may be the fix for failing pods, or for a failed Rollback.
     } else if is_rolling
         && target.failing_pod().is_none()
         && failed_rollback(target, rollout).is_none()
@@ -186,6 +221,7 @@ fn in_flight(target: &Target<'_>, rollout: &Rollout) -> Option<&'static str> {
     }
 }
 
+/// The first gate at which a selected candidate waits, apart from a rollout that is under way.
 pub(super) fn gate_of(
     target: &Target<'_>,
     candidate: &Candidate,
@@ -199,54 +235,72 @@ pub(super) fn gate_of(
         findings.wake(until);
         return Some((Gate::InFlight, format!("a restore from backup may go on until {until}")));
     }
+
     let is_allowed = is_allowed(target, candidate);
-    if let Some(until) = breaker::open_until(target).filter(|_| !is_allowed) {
-        findings.wait_until(WaitReason::BreakerOpen, until);
-        let message = "two updates were rolled back within 24 hours".to_owned();
-        let (resume, tag) = (target.command("resume"), &candidate.tag);
-        let key = target.settings.prefix.key(AnnotationKey::Allow);
-        let advice = format!(
-            "to try {tag} anyway: {resume} --allow {} (it writes {key}: {tag})",
-            quote(tag)
-        );
-        findings.stall(Stall::BreakerOpen, Message::advising(&message, advice));
-        return Some((Gate::Blocked, message));
+    if !is_allowed && let Some(until) = breaker::open_until(target) {
+        return Some((Gate::Blocked, report_open_breaker(target, candidate, until, findings)));
     }
     if !is_allowed && let Some(message) = target.retry_obstacle(&candidate.tag) {
         return Some((Gate::Blocked, message));
     }
-    if let Some(message) = fixed_tag::unsteady(target, candidate, findings).filter(|_| !is_allowed)
+    if let Some(message) = fixed_tag::unsteady(target, candidate, findings)
+        && !is_allowed
     {
         return Some((Gate::Age, message));
     }
     if let Some(gate) = failed_elsewhere(target, candidate) {
         return Some(gate);
     }
+
     if target.config.group.is_some() {
-        // For a member of a group, `prepare` checks the concurrency limit instead. The image check must
-        // come first, because it tells the other members that this one is ready.
+        // For a member of a group, `prepare` checks the concurrency limit instead. The image check
+        // must come first, because it tells the other members that this one is ready.
         return Some((Gate::WaitingForGroup, group::obstacle(target, candidate)?));
     }
     concurrency_gate(target, findings)
 }
 
+/// Stalls the target, and returns the message for the candidate's gate.
+fn report_open_breaker(
+    target: &Target<'_>,
+    candidate: &Candidate,
+    until: Timestamp,
+    findings: &mut Findings,
+) -> String {
+    let cause = "two updates were rolled back within 24 hours";
+    let tag = &candidate.tag;
+    let resume = target.command("resume");
+    let key = target.settings.prefix.key(AnnotationKey::Allow);
+    let advice =
+        format!("to try {tag} anyway: {resume} --allow {} (it writes {key}: {tag})", quote(tag));
+
+    findings.wait_until(WaitReason::BreakerOpen, until);
+    findings.stall(Stall::BreakerOpen, Message::advising(cause, advice));
+    cause.to_owned()
+}
+
+/// The gate that limits concurrent rollouts. It is closed while their number is unknown.
 pub(crate) fn concurrency_gate(
     target: &Target<'_>,
     findings: &mut Findings,
 ) -> Option<(Gate, String)> {
     let running = target.neighbours.rollouts_elsewhere;
     let is_unknown = target.neighbours.accuracy == Accuracy::Unknown;
-    (is_unknown || running >= target.settings.max_concurrent_rollouts).then(|| {
-        findings.waiting(WaitReason::ConcurrencyLimit, None);
-        (Gate::ConcurrencyLimit, format!("{running} rollouts are under way"))
-    })
+    if !is_unknown && running < target.settings.max_concurrent_rollouts {
+        return None;
+    }
+
+    findings.waiting(WaitReason::ConcurrencyLimit, None);
+    Some((Gate::ConcurrencyLimit, format!("{running} rollouts are under way")))
 }
 
 /// Tells the user what to do when a candidate cannot be compared with the running image.
 fn how_to_order(target: &Target<'_>, candidate: &Candidate) -> Message {
-    let (live, workload) = (target.live_image(), target.kubectl_args());
+    let live = target.live_image();
+    let workload = target.kubectl_args();
     let cause = format!("{} cannot be compared with {live}", candidate.tag);
-    let version = candidate.rank.version.as_ref().filter(|one| one.product().is_empty());
+
+    let version = candidate.rank.version.as_ref().filter(|version| version.product().is_empty());
     let advice = if let Some(version) = version {
         let key = target.settings.prefix.key(AnnotationKey::Range);
         format!("to follow versions: kubectl annotate {workload} {key}='>={}'", version.semantic())

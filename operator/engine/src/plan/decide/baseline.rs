@@ -1,4 +1,7 @@
-//! Records what runs without a Release: on a new or recreated workload, or by somebody's choice.
+//! Creates a Release for a version that Belay did not deploy.
+//!
+//! A rollback can go only to a Release. So Belay records the version that it finds on a new or
+//! recreated workload, and any version that somebody sets later.
 
 use std::ops::ControlFlow::Continue;
 
@@ -11,6 +14,7 @@ use jiff::Timestamp;
 
 use super::{Rule, pin, write};
 use crate::{
+    annotations::ContainerName,
     history::{images, last_activation, tag},
     image::ImageRef,
     judge::{RolloutState, judge},
@@ -19,19 +23,19 @@ use crate::{
         common::objects::update_release,
         findings::{Findings, Progress, Stall},
         new_release::{Origin, create_release},
-        target::Target,
+        target::{RankedTag, Target},
     },
     time,
 };
 
-/// Ends the version of a Release whose containers run different versions, if that of the first one
-/// has run in all of them before. The earlier Release remains a way back.
+/// The suffix of a version whose containers run different versions. It is added if the first
+/// container's version already has a Release that ran, which then remains a way back.
 const MIXED: &str = "+mixed";
 
 /// Waits for the workload's own rollout, then records what runs as the first Release. Returns
 /// whether the workload may move.
 ///
-/// An outdated version is not waited for: it may never start on a migrated database.
+/// Belay does not wait for an outdated version, which may never start on a migrated database.
 pub(super) fn record<'a>(
     target: &Target<'a>,
     is_outdated: bool,
@@ -40,14 +44,18 @@ pub(super) fn record<'a>(
     if target.active.is_some() || target.has_history() {
         return Continue(true);
     }
-    // If Belay created the Release now, the restore from backup would find the name taken and skip the
-    // original.
-    if let Some(until) = target.restore_ends().filter(|_| target.annotated_release().is_none()) {
+
+    // If Belay created the Release now, the restore from backup would find the name taken and skip
+    // the original.
+    if target.annotated_release().is_none()
+        && let Some(until) = target.restore_ends()
+    {
         let message = format!("it comes from a backup; Belay waits for its Releases until {until}");
         findings.progress(Progress::FirstSight, message);
         findings.wake(until);
         return Continue(false);
     }
+
     let terms = target.terms(target.workload.created);
     let state =
         judge(&target.rollout_facts(), &terms, &release::Progress::default(), target.now).state;
@@ -58,6 +66,7 @@ pub(super) fn record<'a>(
     if !is_complete && !is_outdated {
         return Continue(await_first_rollout(target, findings));
     }
+
     let mut remark = None;
     if target.is_unpinned() && !is_outdated && target.versions().is_some() {
         remark = pin::running_digest(target, findings)?;
@@ -65,23 +74,26 @@ pub(super) fn record<'a>(
             return Continue(false);
         }
     }
+
     if state != RolloutState::ScaledToZero {
         findings.watch_pods();
     }
     // Without the published versions, the Release would be named after the image tag.
     if target.versions().is_some() {
-        write(live_release(target, &target.live_version().0, remark, findings))?;
+        write(live_release(target, &target.live_version().tag, remark, findings))?;
     }
     Continue(true)
 }
 
-/// Returns whether the wait is over.
+/// Reports the wait for the workload's own rollout, and returns whether an update may start all the
+/// same.
 fn await_first_rollout(target: &Target<'_>, findings: &mut Findings) -> bool {
     if target.workload.rollout.paused {
         let message = "its own rollout is paused (spec.paused)";
         findings.progress(Progress::FirstRolloutPaused, message);
         return false;
     }
+
     let deadline = time::after(first_seen(target), target.config.deadline);
     let deadline = time::plus(deadline, target.workload.rollout.planned_waits());
     if target.now >= deadline {
@@ -91,6 +103,7 @@ fn await_first_rollout(target: &Target<'_>, findings: &mut Findings) -> bool {
         findings.stall(Stall::FirstRolloutStuck, message);
         return true;
     }
+
     if target.workload.rollout.wanted != 0 {
         findings.watch_pods();
     }
@@ -101,9 +114,12 @@ fn await_first_rollout(target: &Target<'_>, findings: &mut Findings) -> bool {
 }
 
 fn first_seen(target: &Target<'_>) -> Timestamp {
-    let stored = target.stored.and_then(|stored| stored.workload.as_ref());
-    let is_this_workload = stored.is_some_and(|one| one.uid == target.workload.uid);
-    target.was.progress.filter(|_| is_this_workload).map_or(target.now, |was| was.since)
+    let stored_workload = target.stored.and_then(|stored| stored.workload.as_ref());
+    let is_this_workload = stored_workload.is_some_and(|stored| stored.uid == target.workload.uid);
+    match target.stored_conditions.progress {
+        Some(progress) if is_this_workload => progress.since,
+        _ => target.now,
+    }
 }
 
 /// Creates the Release of what runs, and on a later call stores the live images in its status. The
@@ -114,9 +130,13 @@ fn live_release(
     remark: Option<String>,
     findings: &mut Findings,
 ) -> Option<Step> {
-    let live = Some(target.live_image()).filter(|live| !live.is_empty())?;
+    let live = target.live_image();
+    if live.is_empty() {
+        return None;
+    }
+
     let is_published = target.version(tag).is_some();
-    let Some(release) = target.history.release(&target.release_name(tag)) else {
+    let Some(release) = target.release_of(tag) else {
         let repository = live.parse::<ImageRef>().map(|image| image.repository().to_string());
         let origin = if is_published {
             Origin::Source
@@ -125,16 +145,9 @@ fn live_release(
         };
         return Some(create_release(target, tag, origin, remark, findings));
     };
-    let live_images: Vec<_> = (target.config.containers.iter())
-        .map(|container| ContainerImage {
-            container: container.to_string(),
-            asked: target.live(container).to_owned(),
-            stored: Some(target.live(container).to_owned()),
-            digest: target.config.repo.fixed_tag().and_then(|_| {
-                Some(target.live(container).parse::<ImageRef>().ok()?.digest()?.to_owned())
-            }),
-        })
-        .collect();
+
+    let live_images: Vec<_> =
+        target.config.containers.iter().map(|container| live_image(target, container)).collect();
     if images(release) == live_images {
         return None;
     }
@@ -145,6 +158,22 @@ fn live_release(
             status.repository_id = target.repository_id();
         }
     })
+}
+
+/// A container's live image, as a Release records it.
+fn live_image(target: &Target<'_>, container: &ContainerName) -> ContainerImage {
+    let live = target.live(container);
+    let digest = if target.config.repo.fixed_tag().is_some() {
+        live.parse::<ImageRef>().ok().and_then(|image| image.digest().map(str::to_owned))
+    } else {
+        None
+    };
+    ContainerImage {
+        container: container.to_string(),
+        asked: live.to_owned(),
+        stored: Some(live.to_owned()),
+        digest,
+    }
 }
 
 /// Records a version that somebody has put in place of a Release, so that it is judged and becomes
@@ -159,7 +188,8 @@ pub(super) fn record_foreign(
     }
     let version = name_of_foreign(target, replaced)?;
 
-    // Members compare their versions by name, and a GitHub release may get another than its image.
+    // Members compare their versions by name. Until the source lists a GitHub release, its name is
+    // unknown, because it may differ from the image's tag.
     let is_named = target.config.repo.is_registry() || target.version(&version).is_some();
     if target.config.group.is_some() && (!is_named || version.ends_with(MIXED)) {
         return None;
@@ -180,10 +210,10 @@ pub(super) fn record_foreign(
 
 /// The version under which the live images are recorded. It is that of the first container.
 fn name_of_foreign(target: &Target<'_>, replaced: &Release) -> Option<String> {
-    let (version, _) = target.live_version();
+    let version = target.live_version().tag;
     let mut is_mixed = false;
     for container in &target.config.containers {
-        let (own, rank) = target.version_of_image(target.live(container));
+        let RankedTag { tag: own, rank } = target.version_of_image(target.live(container));
         if rank.version.is_none() && rank.digest.is_none() && rank.published.is_none() {
             return None;
         }
@@ -191,8 +221,9 @@ fn name_of_foreign(target: &Target<'_>, replaced: &Release) -> Option<String> {
     }
 
     if !is_mixed {
-        let was_mixed =
-            images(replaced).iter().any(|image| target.version_of_image(&image.asked).0 != version);
+        let was_mixed = images(replaced)
+            .iter()
+            .any(|image| target.version_of_image(&image.asked).tag != version);
         let is_new = version != tag(replaced) || was_mixed || target.acceptance().is_some();
         return is_new.then_some(version);
     }
@@ -201,7 +232,7 @@ fn name_of_foreign(target: &Target<'_>, replaced: &Release) -> Option<String> {
     if target.adopted_managers().is_empty() || target.config.repo.fixed_tag().is_some() {
         return None;
     }
-    let release = target.history.release(&target.release_name(&version));
+    let release = target.release_of(&version);
     let has_run = release.and_then(last_activation).is_some();
     Some(if has_run { format!("{version}{MIXED}") } else { version })
 }

@@ -1,4 +1,7 @@
 //! Stops updates after repeated automatic Rollbacks.
+//!
+//! If one release after another fails, the next one probably fails too, and each try disturbs the
+//! workload. A person should look first.
 
 use belay_api::{Rollback, reasons::BlockedReason};
 use jiff::Timestamp;
@@ -8,17 +11,19 @@ use crate::{
     plan::{common::rollback_status::counts_until, target::Target},
 };
 
-/// The breaker is open while at least this many automatic Rollbacks have started in the last 24 hours.
+/// The breaker is open while at least this many automatic Rollbacks have started in the last 24
+/// hours.
 const THRESHOLD: usize = 2;
 
+/// When updates may go on, if the breaker is open.
 pub(super) fn open_until(target: &Target<'_>) -> Option<Timestamp> {
     let rollbacks = target.history.rollbacks.iter();
-    let mut ends: Vec<Timestamp> = rollbacks
+    let mut expiries: Vec<Timestamp> = rollbacks
         .filter(|rollback| counts(target, rollback))
         .filter_map(|rollback| counts_until(rollback, target.now))
         .collect();
-    ends.sort_unstable();
-    ends.into_iter().nth_back(THRESHOLD - 1)
+    expiries.sort_unstable();
+    expiries.into_iter().nth_back(THRESHOLD - 1)
 }
 
 /// A Rollback does not count if the release was not at fault: a comparison has shown that, or a

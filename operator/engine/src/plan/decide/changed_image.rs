@@ -1,4 +1,7 @@
 //! Responds when another field manager has changed the image.
+//!
+//! `meaning` has decided what the change means. Belay repairs an accident, blocks the version that
+//! a rollback has left, and accepts a person's choice.
 
 use std::ops::ControlFlow::{Break, Continue};
 
@@ -9,13 +12,13 @@ use belay_api::{
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    Decision, Known, Rule, baseline,
-    meaning::{Change, Meaning, Means},
+    Decision, Reapply, Rule, baseline,
+    meaning::{ForeignChange, Meaning, Method},
     write,
 };
 use crate::{
     annotations::is_helm,
-    history::{has_failed, is_known_to_fail, is_same, tag},
+    history::{has_failed, is_known_to_fail, tag},
     message::Message,
     plan::{
         findings::{Findings, Progress, Stall, gitops_message},
@@ -25,20 +28,23 @@ use crate::{
     time,
 };
 
-/// The post-renderer of version 0.1.1 may mark an accident this long after Helm has written it.
+/// The post-renderer of version 0.1.1 may write its mark this long after Helm has written the
+/// image.
 const MARK_DELAY: SignedDuration = SignedDuration::from_secs(4);
 const DAY: SignedDuration = SignedDuration::from_hours(24);
-/// How many times a day Belay repairs the image after a tool has reverted it, before the target stalls.
+/// How many times a day Belay repairs the image after a tool has reverted it, before the target
+/// stalls.
 const MAX_REVERTS: usize = 3;
-/// For reverts to the bare tag, `MAX_REVERTS` applies to this period instead of a day. Every run of a
-/// pipeline may write the bare tag, and leaving it in place would let pods pull any image.
+/// For reverts to the bare tag, `MAX_REVERTS` applies to this period instead of a day. Every run of
+/// a pipeline may write the bare tag, and leaving it in place would let pods pull any image.
 const BARE_TAG_PERIOD: SignedDuration = SignedDuration::from_mins(10);
 
+/// What the later rules must know about the image.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum ImageChange<'a> {
     /// The image is unchanged, or Belay accepts the new image and continues from there.
     Accepted,
-    /// A `kubectl rollout undo`.
+    /// This manager has run `kubectl rollout undo`.
     Undo { manager: &'a str },
     /// No update may start until the change is resolved.
     Contested,
@@ -52,7 +58,9 @@ pub(super) fn respond<'a>(
     let Some((meaning, replaced)) = meaning.zip(target.replaced()) else {
         return Continue(ImageChange::Accepted);
     };
-    // Somebody may have changed the image after the rollout failed, but before Belay wrote the block.
+
+    // Somebody may have changed the image after the rollout failed, but before Belay wrote the
+    // block.
     if has_failed(replaced.release) {
         write(target.block_failure(replaced.release, replaced.activation.ordinal))?;
     }
@@ -60,6 +68,7 @@ pub(super) fn respond<'a>(
         findings.stall(Stall::GitOpsPreventsMove, gitops_message(manager));
         return Continue(ImageChange::Contested);
     }
+
     match meaning {
         Meaning::Accident { change, is_certain } => repair(target, change, *is_certain, findings),
         Meaning::Rollback(change) => block(target, change, findings),
@@ -69,15 +78,16 @@ pub(super) fn respond<'a>(
     }
 }
 
-/// A certain accident is repaired at once, and however often it happens. Otherwise the tool may be
-/// one that answers each repair, so Belay slows down and at last gives up.
+/// Writes the replaced Release's images again. If the accident is certain, Belay does so at once,
+/// however often it happens. Otherwise the tool may undo every repair, so Belay slows down and
+/// finally gives up.
 fn repair<'a>(
     target: &Target<'a>,
-    change: &Change<'a>,
+    change: &ForeignChange<'a>,
     is_certain: bool,
     findings: &mut Findings,
 ) -> Rule<'a, ImageChange<'a>> {
-    let Change { replaced, manager, .. } = change;
+    let ForeignChange { replaced, manager, .. } = change;
     let release = replaced.release;
     if target.is_unpinned() {
         // `bare_tag` chooses the digest.
@@ -85,16 +95,17 @@ fn repair<'a>(
             || record_revert(target, replaced, manager, BARE_TAG_PERIOD, findings).is_some();
         return Continue(if is_due { ImageChange::Accepted } else { ImageChange::Contested });
     }
-    // Only an update tries a failed version again.
-    let is_in_doubt = is_known_to_fail(release);
-    // Writing a bare tag back would let the nodes choose the image.
-    if is_in_doubt
+
+    // Only an update tries a failed version again. And writing a bare tag back would let the nodes
+    // choose the image.
+    if is_known_to_fail(release)
         || target.is_blocked(release)
         || group::has_left(target, release)
-        || target.floats(release)
+        || target.has_bare_tag(release)
     {
         return accept(target, change, findings);
     }
+
     findings.want_release(release);
     if is_certain {
         let image = target.live_image();
@@ -106,37 +117,43 @@ fn repair<'a>(
         findings.event(EventReason::ImageReverted, &message);
         findings.progress(Progress::ImageReverted, message);
     }
+
     let is_due = is_certain || is_repair_due(target, replaced, manager, findings);
     if !is_due || target.workload.rollout.paused {
         return Continue(ImageChange::Contested);
     }
-    let ran_last = target.last_active().is_some_and(|last| is_same(last, release));
-    Break(Decision::Apply(if ran_last { Known::Repair } else { Known::Restore }, release))
+    let reason = if target.is_last_active(release) { Reapply::Repair } else { Reapply::Restore };
+    Break(Decision::Apply(reason, release))
 }
 
+/// Blocks the version that somebody has rolled back from, and accepts the new image.
 fn block<'a>(
     target: &Target<'a>,
-    change: &Change<'a>,
+    change: &ForeignChange<'a>,
     findings: &mut Findings,
 ) -> Rule<'a, ImageChange<'a>> {
     let Replaced { release, activation, ended } = change.replaced;
-    let (to, _) = target.live_version();
-    let believed = time::plus(ended, MARK_DELAY);
-    if is_helm(change.manager) && target.acceptance().is_none() && target.now < believed {
+    let to = target.live_version().tag;
+
+    // A mark may still arrive, and show that this was an accident.
+    let mark_due = time::plus(ended, MARK_DELAY);
+    if is_helm(change.manager) && target.acceptance().is_none() && target.now < mark_due {
         findings.progress(Progress::ImageReverted, format!("{} put {to} back", change.manager));
-        findings.wake(believed);
+        findings.wake(mark_due);
         return Continue(ImageChange::Contested);
     }
-    let reason = match change.means {
-        Means::Tool => BlockedReason::RolledBackByHelm,
-        Means::Undo | Means::Edit => BlockedReason::RolledBackByPerson,
+
+    let reason = match change.method {
+        Method::Tool => BlockedReason::RolledBackByHelm,
+        Method::Undo | Method::Edit => BlockedReason::RolledBackByPerson,
     };
     write(target.block_down_to(release, activation.ordinal, &to, reason))?;
     accept(target, change, findings)
 }
 
-/// Records in the status that a tool has reverted the image, and returns the time of the revert once it
-/// is stored. If there have been too many reverts within `period`, the target stalls instead.
+/// Records in the status that a tool has reverted the image, and returns the time of the revert
+/// once it is stored. If there have been too many reverts within `period`, the target stalls
+/// instead.
 fn record_revert(
     target: &Target<'_>,
     replaced: &Replaced<'_>,
@@ -144,12 +161,15 @@ fn record_revert(
     period: SignedDuration,
     findings: &mut Findings,
 ) -> Option<Timestamp> {
-    if let Some(recorded) = reverts(target).find(|at| *at >= replaced.ended) {
+    if let Some(recorded) = reverts(target).find(|reverted| *reverted >= replaced.ended) {
         return Some(recorded);
     }
+
     let recent: Vec<_> =
-        reverts(target).filter(|at| time::plus(*at, period) > target.now).collect();
-    if let Some(oldest) = recent.iter().min().filter(|_| recent.len() >= MAX_REVERTS) {
+        reverts(target).filter(|reverted| time::plus(*reverted, period) > target.now).collect();
+    if recent.len() >= MAX_REVERTS
+        && let Some(oldest) = recent.iter().min()
+    {
         findings.wake(time::plus(*oldest, period));
         let within = if period == DAY { "a day".to_owned() } else { format!("{period:#}") };
         let message = format!("{manager} put its image back {MAX_REVERTS} times in {within}");
@@ -164,15 +184,16 @@ fn record_revert(
     None
 }
 
+/// The times of the reverts that the stored status lists.
 fn reverts(target: &Target<'_>) -> impl Iterator<Item = Timestamp> {
-    target.stored.into_iter().flat_map(|one| &one.reverts).map(|one| one.time.0)
+    target.stored.into_iter().flat_map(|stored| &stored.reverts).map(|revert| revert.time.0)
 }
 
 fn describe_revert(target: &Target<'_>, manager: &str) -> String {
     format!("{manager} put {} back; a post-renderer would keep the image", target.live_image())
 }
 
-/// The delay before a repair doubles with each revert in the last 24 hours.
+/// Whether the delay before a repair is over. It doubles with each revert in the last 24 hours.
 fn is_repair_due(
     target: &Target<'_>,
     replaced: &Replaced<'_>,
@@ -183,7 +204,8 @@ fn is_repair_due(
         return false;
     };
     findings.progress(Progress::ImageReverted, describe_revert(target, manager));
-    let today = reverts(target).filter(|at| time::plus(*at, DAY) > target.now).count();
+
+    let today = reverts(target).filter(|reverted| time::plus(*reverted, DAY) > target.now).count();
     let doublings = today.saturating_sub(1).min(16);
     let delay = target.settings.windows.reassert.as_secs().saturating_mul(1 << doublings);
     let due = time::after(recorded, Duration::from_secs(delay));
@@ -193,22 +215,28 @@ fn is_repair_due(
     target.now >= due
 }
 
-/// The image stays. After an edit, so it does until the person lets updates go on.
+/// Keeps the new image. After a manual edit, updates stop until someone runs `resume`.
 fn accept<'a>(
     target: &Target<'a>,
-    &Change { ref replaced, manager, means }: &Change<'a>,
+    change: &ForeignChange<'a>,
     findings: &mut Findings,
 ) -> Rule<'a, ImageChange<'a>> {
-    write(baseline::record_foreign(target, replaced.release, findings))?;
-    if means == Means::Undo {
+    let ForeignChange { manager, method, .. } = *change;
+    write(baseline::record_foreign(target, change.replaced.release, findings))?;
+    if method == Method::Undo {
         return Continue(ImageChange::Undo { manager });
     }
-    if means == Means::Tool || !target.adopted_managers().is_empty() {
+    if method == Method::Tool || !target.adopted_managers().is_empty() {
         return Continue(ImageChange::Accepted);
     }
+
     let mut containers = target.config.containers.iter();
-    let changed = containers.find(|name| target.owners(name).iter().any(|o| o.manager == manager));
-    let image = changed.map_or_else(|| target.live_image(), |name| target.live(name));
+    let changed =
+        containers.find(|name| target.owners(name).iter().any(|owner| owner.manager == manager));
+    let image = match changed {
+        Some(container) => target.live(container),
+        None => target.live_image(),
+    };
     let advice = format!(
         "to follow again: {} (it writes {}: {manager}={image})",
         target.command("resume"),

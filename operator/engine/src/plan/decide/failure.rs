@@ -1,4 +1,7 @@
 //! Responds to a failed rollout, a failed analysis or a policy's trigger.
+//!
+//! Belay rolls back at most once for each run. If that is not possible or fails too, the target
+//! stalls, and Belay watches whether the pods recover by themselves.
 
 use std::ops::ControlFlow::Continue;
 
@@ -37,11 +40,13 @@ use crate::{
 pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<'a> {
     let Some(active) = target.active else { return Continue(()) };
     let Some(open) = open_activation(active) else { return Continue(()) };
-    let cause = match analysis_failure(active) {
-        _ if has_failed(active) => open.message.as_deref().unwrap_or_default(),
-        Some(cause) => cause,
-        None => return Continue(()),
+    let cause = if has_failed(active) {
+        Some(open.message.as_deref().unwrap_or_default())
+    } else {
+        analysis_failure(active)
     };
+    let Some(cause) = cause else { return Continue(()) };
+
     let tag = tag(active);
     if target.history.rollback_to(active).is_some() {
         write(recover(target, active, findings))?;
@@ -55,27 +60,30 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
         }
         return Continue(());
     }
-    let goes_back = target.config.on_failure == OnFailure::Rollback
+
+    let wants_rollback = target.config.on_failure == OnFailure::Rollback
         && !is_written_by_other(active)
         && must_roll_back(active);
-    if goes_back && !target.destinations(active).is_empty() {
+    if wants_rollback && !target.destinations(active).is_empty() {
         let reason = format!("{tag} failed: {cause}");
         let rollback = target.history.new_rollback(active, open.ordinal, &reason);
         return write(Step::CreateRollback(Box::new(rollback)));
     }
+
     write(recover(target, active, findings))?;
-    let state = if goes_back { "there is no Release to go back to" } else { "stays in place" };
+    let state = if wants_rollback { "there is no Release to go back to" } else { "stays in place" };
     findings.stall(Stall::RolloutFailed, format!("{tag} failed and {state}: {cause}"));
     Continue(())
 }
 
-/// If a failed rollout has completed after all, ends its activation, so that the next reconcile begins a
-/// new one and judges it again.
+/// If a failed rollout has completed after all, ends its activation, so that the next reconcile
+/// begins a new one and judges it again.
 fn recover(target: &Target<'_>, active: &Release, findings: &mut Findings) -> Option<Step> {
-    let failed = condition(active, "Healthy").filter(|one| one.status == "False")?;
+    let failed = condition(active, "Healthy").filter(|healthy| healthy.status == "False")?;
     if analysis_failure(active).is_some() || !target.has_pods() {
         return None;
     }
+
     findings.watch_pods();
     let facts = target.rollout_facts();
     let now = target.now;
@@ -84,18 +92,21 @@ fn recover(target: &Target<'_>, active: &Release, findings: &mut Findings) -> Op
     if !is_complete || facts.pods_pending {
         return None;
     }
+
     let settle = Some(target.settings.windows.fast_failure);
     let crash_loops = health::crash_loops(target.pods().unwrap_or_default(), settle, now);
     if !crash_loops.pods.is_empty() {
         findings.wake_at(crash_loops.wake);
         return None;
     }
+
     // Flapping pods are often all ready at the moment of the verdict.
     let retry = time::after(failed.last_transition_time.0, target.config.deadline);
     if failed.reason.parse().ok() == Some(HealthyReason::BakeUnstable) && now < retry {
         findings.wake(retry);
         return None;
     }
+
     update_release(active, |status| {
         if let Some(last) = status.activations.last_mut() {
             last.end_time = Some(Time(now));
@@ -104,19 +115,29 @@ fn recover(target: &Target<'_>, active: &Release, findings: &mut Findings) -> Op
 }
 
 pub(crate) fn policy_steps(target: &Target<'_>) -> PolicySteps {
-    let obstacle = |active| {
-        if is_written_by_other(active) {
-            return Some("another manager wrote its image");
-        }
-        target.destinations(active).is_empty().then_some(NO_WAY_BACK)
-    };
-    let readiness = |rollback: &Rollback| match rollback.spec.driver {
+    target.history.policy_steps(
+        &target.observed.automation,
+        Deployer::Belay,
+        |active| policy_obstacle(target, active),
+        policy_readiness,
+    )
+}
+
+/// Why a policy cannot roll the target back from the active Release.
+fn policy_obstacle<'a>(target: &Target<'a>, active: &'a Release) -> Option<&'static str> {
+    if is_written_by_other(active) {
+        return Some("another manager wrote its image");
+    }
+    target.destinations(active).is_empty().then_some(NO_WAY_BACK)
+}
+
+fn policy_readiness(rollback: &Rollback) -> Readiness {
+    match rollback.spec.driver {
         Driver::Native | Driver::Noop => Readiness::Ready,
         Driver::Github | Driver::Argocd => Readiness::Unable(
             "Belay follows the target's workload; remove rollbackTemplate.spec.driver".to_owned(),
         ),
-    };
-    target.history.policy_steps(&target.observed.automation, Deployer::Belay, obstacle, readiness)
+    }
 }
 
 pub(super) fn report_failed_rollback(
@@ -125,7 +146,8 @@ pub(super) fn report_failed_rollback(
     findings: &mut Findings,
 ) {
     if let Some(failed) = failed_rollback(target, rollout) {
-        let (name, cause) = (rollback_name(failed), message_of(failed));
+        let name = rollback_name(failed);
+        let cause = message_of(failed);
         findings.stall(Stall::RollbackFailed, format!("the Rollback {name} failed: {cause}"));
     }
 }
@@ -133,7 +155,7 @@ pub(super) fn report_failed_rollback(
 /// The last attempted Rollback, if it failed and the target has not moved since.
 pub(super) fn failed_rollback<'a>(target: &Target<'a>, rollout: &Rollout) -> Option<&'a Rollback> {
     let attempted = target.history.rollbacks.iter().filter_map(|rollback| {
-        let status = rollback.status.as_ref().filter(|one| one.is_terminal())?;
+        let status = rollback.status.as_ref().filter(|status| status.is_terminal())?;
         status.attempt_count?;
         Some((*rollback, status, status.completion_time.as_ref()?.0))
     });
@@ -142,9 +164,10 @@ pub(super) fn failed_rollback<'a>(target: &Target<'a>, rollout: &Rollout) -> Opt
         find(&status.conditions, "Succeeded")?.reason.parse(),
         Ok(SucceededReason::DeploymentFailed | SucceededReason::DeadlineExceeded)
     );
+
     let to = to_release(last);
-    // Times are whole seconds. If a Release other than the Rollback's destination became active in the
-    // second in which the Rollback ended, that counts as a later move.
+    // Times are whole seconds. If a Release other than the Rollback's destination became active in
+    // the second in which the Rollback ended, that counts as a later move.
     let has_moved = target.releases().any(|release| {
         let is_other = to.is_some_and(|to| to != name(release));
         let began = last_activation(release).map(|last| last.start_time.0);

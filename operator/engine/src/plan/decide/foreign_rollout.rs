@@ -1,4 +1,7 @@
 //! Waits for a rollout that another tool began by changing something other than the image.
+//!
+//! If an update started during that rollout and the pods failed, Belay could not tell which change
+//! was to blame.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -24,22 +27,27 @@ pub(super) fn check(
         Some(state) => *state == RolloutState::Healthy,
         None => target.active.is_none() && target.has_history(),
     };
-    let facts = Some(&target.workload.rollout).filter(|_| is_own_rollout_over)?;
-    if facts.observed_generation < facts.generation {
+    if !is_own_rollout_over {
+        return None;
+    }
+
+    let facts = &target.workload.rollout;
+    if !facts.is_observed() {
         return Some("the workload's last change has not been observed by its controller");
     }
     if facts.paused || !facts.is_unfinished() {
         return None;
     }
+
     // The condition stays after the deadline, which counts from its transition time.
     findings.progress(Progress::ForeignRollout, FOREIGN_ROLLOUT);
     let deadline = time::after(last_progress(target), target.config.deadline);
     let deadline = time::plus(deadline, facts.planned_waits());
-    if target.now < deadline {
-        findings.wake(deadline);
+    if !findings.has_come(deadline, target.now) {
         findings.watch_pods();
         return target.failing_pod().is_none().then_some(FOREIGN_ROLLOUT);
     }
+
     let message = format!(
         "a rollout that Belay did not begin makes no progress for {}; a newer release may start",
         target.config.deadline
@@ -48,17 +56,22 @@ pub(super) fn check(
     None
 }
 
-/// The later of two times: when Belay first saw the rollout, and when Kubernetes last reported progress.
+/// The later of two times: when Belay first saw the rollout, and when Kubernetes last reported
+/// progress.
 fn last_progress(target: &Target<'_>) -> Timestamp {
-    let rolling = target.was.progress.filter(|was| was.message == FOREIGN_ROLLOUT);
-    let first_seen = rolling.map_or(target.now, |was| was.since);
+    let first_seen = match target.stored_conditions.progress {
+        Some(progress) if progress.message == FOREIGN_ROLLOUT => progress.since,
+        _ => target.now,
+    };
+
     let facts = &target.workload.rollout;
     let Some(progressing) = &facts.progressing else { return first_seen };
     let Some(updated) = progressing.last_update else { return first_seen };
     let progressed = match progressing.reason.as_str() {
         // This reason is left over from an earlier rollout.
         "NewReplicaSetAvailable" => return first_seen,
-        // The Deployment controller sets this reason `progressDeadlineSeconds` after the last progress.
+        // The Deployment controller sets this reason `progressDeadlineSeconds` after the last
+        // progress.
         "ProgressDeadlineExceeded" => {
             let seconds = facts.progress_deadline.unwrap_or_default().max(0);
             time::plus(updated, -SignedDuration::from_secs(i64::from(seconds)))

@@ -1,4 +1,9 @@
-//! Names what an image means that Belay did not write. Every rule about such an image starts here.
+//! Decides what it means when the workload has an image that Belay did not write.
+//!
+//! The same change can be an accident, a rollback or a choice. For example, Helm may write an old
+//! tag because somebody forgot the post-renderer, or because somebody ran `helm rollback`. Belay
+//! must repair the first and respect the second. Every rule about such an image starts from
+//! [`Meaning`].
 
 use belay_api::{Release, gates::Verdict, reasons::ActiveReason};
 use belay_workload::is_helm;
@@ -6,40 +11,43 @@ use jiff::Timestamp;
 
 use crate::{
     history::{
-        Began, activations, began, changed_by, condition, is_applied, is_same, is_update,
-        last_activation, name, open_activation, reason, verdict,
+        Began, activations, condition, is_same, last_activation, name, open_activation,
+        previous_release, reason, verdict,
     },
     observed::HeldBy,
     plan::target::{NOBODY, Replaced, Target},
     time,
+    version::Rank,
 };
 
 pub(super) enum Meaning<'a> {
-    /// Nobody meant to change the version. It is certain if the post-renderer has said so, or if
-    /// the workload shows that it was forgotten.
-    Accident { change: Change<'a>, is_certain: bool },
+    /// Nobody meant to change the version. That is certain if the post-renderer's mark says so, or
+    /// if the workload shows that Helm ran without the post-renderer.
+    Accident { change: ForeignChange<'a>, is_certain: bool },
     /// A person went back.
-    Rollback(Change<'a>),
+    Rollback(ForeignChange<'a>),
     /// A person wants this version.
-    Choice(Change<'a>),
+    Choice(ForeignChange<'a>),
     /// The image came with the workload, and says nothing about the version that anybody wants.
     NewWorkload,
     /// Only the source can tell a blocked version from a later hotfix, and it has not answered.
     Unknown,
 }
 
-pub(super) struct Change<'a> {
+/// Who has replaced a Release's image, and how.
+pub(super) struct ForeignChange<'a> {
     pub(super) replaced: Replaced<'a>,
     pub(super) manager: &'a str,
-    pub(super) means: Means,
+    pub(super) method: Method,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Means {
+pub(super) enum Method {
     /// Helm, or another tool whose image Belay may replace.
     Tool,
     /// `kubectl rollout undo`.
     Undo,
+    /// Any other write by a person, such as `kubectl set image`.
     Edit,
 }
 
@@ -51,18 +59,23 @@ pub(super) fn of<'a>(target: &Target<'a>) -> Option<Meaning<'a>> {
     let Some(replaced) = target.replaced() else {
         return came_with_workload(target).then_some(Meaning::NewWorkload);
     };
+
     let owners = target.other_owners();
     // A manifest that names the bare tag says nothing about which digest anybody wants.
     let is_tool = |owner: &HeldBy| {
         target.is_tool(owner) || (target.is_unpinned() && owner.is_kubectl_apply())
     };
-    Some(match (owners.iter().copied().find(|owner| !is_tool(owner)), owners.first()) {
-        (None, Some(tool)) => by_tool(target, replaced, &tool.manager),
-        (Some(person), _) => by_person(target, replaced, &person.manager),
-        (None, None) => by_person(target, replaced, NOBODY),
+    Some(if let Some(person) = owners.iter().copied().find(|owner| !is_tool(owner)) {
+        by_person(target, replaced, &person.manager)
+    } else if let Some(tool) = owners.first() {
+        by_tool(target, replaced, &tool.manager)
+    } else {
+        by_person(target, replaced, NOBODY)
     })
 }
 
+/// Whether the workload still has the image that it was created with, or had when Belay first saw
+/// it.
 fn came_with_workload(target: &Target<'_>) -> bool {
     let Some(active) = target.active else { return !target.has_history() };
     open_activation(active).is_some_and(|open| target.is_of_this_workload(open))
@@ -76,42 +89,58 @@ fn came_with_workload(target: &Target<'_>) -> bool {
 fn by_tool<'a>(target: &Target<'a>, replaced: Replaced<'a>, manager: &'a str) -> Meaning<'a> {
     let replaced = unrepaired(target, &replaced).unwrap_or(replaced);
     let from = target.rank(replaced.release);
-    let change = Change { replaced, manager, means: Means::Tool };
+    let change = ForeignChange { replaced, manager, method: Method::Tool };
     if repeats_a_persons_choice(target, &change.replaced) {
         return Meaning::Choice(change);
     }
+
     if let Some(acceptance) = target.acceptance() {
-        // A chart that moves to another repository brings its old tag along, unasked.
-        let is_lower = acceptance == Began::Accepted && target.live_version().1.is_below(&from);
+        // A chart that moves to another repository brings its old tag along unasked, so a lower
+        // version there is no rollback.
+        let is_lower = acceptance == Began::Accepted && target.live_version().rank.is_below(&from);
         return if is_lower { Meaning::Rollback(change) } else { Meaning::Choice(change) };
     }
     if let Some(release) = target.kept_by_upgrade(change.replaced.release)
         && let Some(activation) = last_activation(release)
     {
         let replaced = Replaced { release, activation, ..change.replaced };
-        return Meaning::Accident { change: Change { replaced, ..change }, is_certain: true };
+        return Meaning::Accident {
+            change: ForeignChange { replaced, ..change },
+            is_certain: true,
+        };
     }
-    // A rollback would have brought back the copies of its revision.
+
+    guess(target, change, &from)
+}
+
+/// Guesses a tool's intent from the versions alone, because no mark explains its write. `from` is
+/// the rank of the replaced Release.
+fn guess<'a>(target: &Target<'a>, change: ForeignChange<'a>, from: &Rank) -> Meaning<'a> {
+    // The post-renderer copies the settings to the workload, and a Helm rollback would have brought
+    // those copies back. So without them, this was an upgrade that forgot it.
     let is_certain = target.workload.lacks_copies;
     if target.is_unpinned() {
         return Meaning::Accident { change, is_certain };
     }
-    let (live, rank) = target.live_version();
-    let is_back = ran_before(target) && rank.is_back_from(&from);
+
+    let live = target.live_version();
+    let is_back = ran_before(target) && live.rank.is_back_from(from);
     if is_back && takes_back_its_choice(target, change.replaced.release) {
         return Meaning::Choice(change);
     }
     if is_back && !is_certain && is_young(target, &change.replaced) {
         return Meaning::Rollback(change);
     }
-    let may_be_named = target.versions().is_none_or(|all| all.get(&live).is_some());
-    let is_higher = rank.is_above(&from) || (rank.digest.is_some() && may_be_named);
+
+    // Digests have no order, so the one that the fixed tag points to counts as the highest.
+    let may_be_current = target.versions().is_none_or(|versions| versions.get(&live.tag).is_some());
+    let is_higher = live.rank.is_above(from) || (live.rank.digest.is_some() && may_be_current);
     if is_higher && !target.was_refused() {
         return Meaning::Choice(change);
     }
     if is_higher
         && target.versions().is_none()
-        && target.blocks().all(|(_, block)| block.from.tag != live)
+        && target.blocks().all(|(_, block)| block.from.tag != live.tag)
     {
         return Meaning::Unknown;
     }
@@ -121,14 +150,14 @@ fn by_tool<'a>(target: &Target<'a>, replaced: Replaced<'a>, manager: &'a str) ->
 /// Whether a tool returns from a version that only it ever wanted, as when an upgrade with a new
 /// tag fails. That says nothing against the version.
 fn takes_back_its_choice(target: &Target<'_>, left: &Release) -> bool {
-    let before = left.status.as_ref().and_then(|status| status.previous_release.as_ref());
-    is_untried_choice(left)
-        && before.map(|before| before.release_ref.name.as_str()) == target.active.map(name)
+    is_untried_choice(target, left) && previous_release(left) == target.active.map(name)
 }
 
 /// Whether a tool has only written again what a person had put in place of that Release.
 fn repeats_a_persons_choice(target: &Target<'_>, replaced: &Replaced<'_>) -> bool {
-    let Some(manager) = changed_by(replaced.release, replaced.activation) else { return false };
+    let Some(manager) = target.history.changed_by(replaced.release, replaced.activation) else {
+        return false;
+    };
     let writer = HeldBy { manager: manager.clone(), applies: false, time: None };
     let mut runs = target.active.into_iter().flat_map(activations);
     !target.is_tool(&writer)
@@ -138,20 +167,22 @@ fn repeats_a_persons_choice(target: &Target<'_>, replaced: &Replaced<'_>) -> boo
         })
 }
 
-fn is_untried_choice(release: &Release) -> bool {
+/// Whether every run of a Release was begun by Helm, and replaced before it had a verdict.
+fn is_untried_choice(target: &Target<'_>, release: &Release) -> bool {
     activations(release).iter().all(|run| {
-        (run.initiator.as_deref().is_some_and(is_helm) || began(release, run) == Began::Accepted)
-            && verdict(run) == Some(Verdict::Superseded)
+        let is_by_helm = run.initiator.as_deref().is_some_and(is_helm)
+            || target.history.began(release, run) == Began::Accepted;
+        is_by_helm && verdict(run) == Some(Verdict::Superseded)
     })
 }
 
 /// The Release that an earlier accident replaced, if a tool has written again before the repair.
 fn unrepaired<'a>(target: &Target<'a>, last: &Replaced<'a>) -> Option<Replaced<'a>> {
-    let release = *target.line().last()?;
+    let release = *target.lineage().last()?;
     let activation = last_activation(release)?;
     let is_unrepaired = target.is_of_this_workload(activation)
-        && changed_by(release, activation).is_some()
-        && !is_untried_choice(release)
+        && target.history.changed_by(release, activation).is_some()
+        && !is_untried_choice(target, release)
         && target.rank(last.release).is_below(&target.rank(release))
         && !target.is_blocked_in_group(release);
     is_unrepaired.then_some(Replaced { release, activation, ended: last.ended })
@@ -166,7 +197,8 @@ fn ran_before(target: &Target<'_>) -> bool {
     })
 }
 
-/// With nothing else to go by: people roll back soon after an update.
+/// Whether a Release was replaced soon after its update. People usually roll back then, so with
+/// nothing else to go by, a later revert counts as an accident.
 fn is_young(target: &Target<'_>, replaced: &Replaced<'_>) -> bool {
     first_healthy(target, replaced.release)
         .is_none_or(|since| replaced.ended < time::after(since, target.settings.revert_window))
@@ -175,7 +207,10 @@ fn is_young(target: &Target<'_>, replaced: &Replaced<'_>) -> bool {
 /// When a Release first became healthy after its update. A return to it does not restart the clock.
 fn first_healthy(target: &Target<'_>, release: &Release) -> Option<Timestamp> {
     let runs = activations(release);
-    let update = runs.iter().rposition(|run| is_update(release, run)).unwrap_or_default();
+    let update = runs
+        .iter()
+        .rposition(|run| target.history.began(release, run) == Began::Update)
+        .unwrap_or_default();
     let first = runs.iter().skip(update).find(|run| verdict(run) == Some(Verdict::Healthy))?;
     match condition(release, "Healthy") {
         Some(healthy) if runs.last() == Some(first) => Some(healthy.last_transition_time.0),
@@ -186,21 +221,27 @@ fn first_healthy(target: &Target<'_>, release: &Release) -> Option<Timestamp> {
 
 fn by_person<'a>(target: &Target<'a>, replaced: Replaced<'a>, manager: &'a str) -> Meaning<'a> {
     let from = target.rank(replaced.release);
-    let (_, rank) = target.live_version();
+    let rank = target.live_version().rank;
     // An image without a version counts as a step back only if it ran before.
     let is_back = rank.is_below(&from)
         || (ran_before(target) && !target.is_unpinned() && rank.is_back_from(&from));
+
     // `kubectl rollout undo` also restores the annotations of the old ReplicaSet. A ReplicaSet from
     // before Belay's first update has no `release` annotation, so such an undo removes it. That
     // proves an undo only if Belay wrote the replaced image, because only then was there one.
-    let lost_annotation = is_back && is_applied(replaced.release, replaced.activation);
+    let lost_annotation =
+        is_back && target.history.is_applied(replaced.release, replaced.activation);
     let is_undo = target.active.is_some_and(|active| {
         let before = activations(active).iter().nth_back(1);
-        let ran_before_belay =
-            lost_annotation && before.is_some_and(|before| !is_applied(active, before));
-        target.annotated().map_or(ran_before_belay, |annotated| annotated == name(active))
+        let ran_before_belay = lost_annotation
+            && before.is_some_and(|before| !target.history.is_applied(active, before));
+        match target.release_annotation() {
+            Some(annotated) => annotated == name(active),
+            None => ran_before_belay,
+        }
     });
-    let change =
-        Change { replaced, manager, means: if is_undo { Means::Undo } else { Means::Edit } };
+
+    let method = if is_undo { Method::Undo } else { Method::Edit };
+    let change = ForeignChange { replaced, manager, method };
     if is_back { Meaning::Rollback(change) } else { Meaning::Choice(change) }
 }

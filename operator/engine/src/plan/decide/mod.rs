@@ -19,7 +19,7 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use belay_api::{Release, Rollback};
 
 pub(super) use self::{
-    advance::{Cleared, concurrency_gate, gate_after_selection},
+    advance::{Cleared, Updates, concurrency_gate, gate_after_selection},
     failure::policy_steps,
     select::preview,
 };
@@ -31,8 +31,9 @@ use super::{
     rollout::Rollout,
     target::Target,
 };
-use crate::{history::name, selection::Candidate};
+use crate::history::name;
 
+/// Where the target goes next. `prepare` turns it into a write.
 pub(super) enum Decision<'a> {
     Stay,
     /// One of Belay's own objects must change first.
@@ -43,20 +44,20 @@ pub(super) enum Decision<'a> {
         rollback: &'a Rollback,
         to: &'a Release,
     },
-    Apply(Known, &'a Release),
+    /// Write a version that has run already.
+    Apply(Reapply, &'a Release),
+    /// Go forward to a newer version, if one may start.
     Advance {
-        /// The candidate that may start now.
-        candidate: Option<Box<Cleared>>,
-        /// The candidates that wait for an approval or a window. They are stored as Releases while they wait.
-        waiting: Vec<Candidate>,
-        /// The field manager of a `kubectl rollout undo`. The next update may force its apply against it.
+        updates: Updates,
+        /// The field manager of a `kubectl rollout undo`. The next update may force its apply
+        /// against it.
         force_against: Option<&'a str>,
     },
 }
 
-/// Why Belay writes a version that has run already, and so passes no gate.
+/// Why Belay writes a version that has run already. No gate applies to such a write.
 #[derive(Clone, Copy)]
-pub(super) enum Known {
+pub(super) enum Reapply {
     Restore,
     Repair,
     FirstPin,
@@ -79,54 +80,62 @@ fn rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findings) ->
     let meaning = meaning::of(target);
     let change = changed_image::respond(target, meaning.as_ref(), findings)?;
     rollback::carry_out(target, rollout, findings)?;
+
     if change == ImageChange::Accepted {
         bare_tag::respond(target, findings)?;
     }
+
     failure::respond(target, findings)?;
     write(policy_steps(target).rollback)?;
     failure::report_failed_rollback(target, rollout, findings);
-    write(group::follow_retreat(target, findings))?;
+    write(group::follow_rollback(target, findings))?;
     write(group::take_over_block(target))?;
 
-    let standing = match meaning {
-        Some(Meaning::NewWorkload) => restore::standing(target),
+    let to_restore = match meaning {
+        Some(Meaning::NewWorkload) => restore::version_to_restore(target),
         _ => None,
     };
-    let may_move =
-        baseline::record(target, standing.is_some(), findings)? && change != ImageChange::Contested;
-    if let Some(standing) = standing {
-        restore::respond(target, standing, findings)?;
+    let has_settled = baseline::record(target, to_restore.is_some(), findings)?;
+    if let Some(release) = to_restore {
+        restore::respond(target, release, findings)?;
     }
-    if let (Some(Meaning::NewWorkload), Some(active)) = (&meaning, upgrade_mark::started_on(target))
+    if matches!(meaning, Some(Meaning::NewWorkload))
+        && let Some(active) = upgrade_mark::started_on(target)
     {
-        return Break(Decision::Apply(Known::Restore, active));
+        return Break(Decision::Apply(Reapply::Restore, active));
     }
+
     if rebuild::is_pending(target, findings) {
         return Break(Decision::Undecided);
     }
     write(rebuild::record(target).or_else(|| rebuild::store_rejected(target, findings)))?;
+
     let gitops = target.gitops();
     if let Some(manager) = gitops {
         findings.stall(Stall::GitOpsOwnsImage, gitops_message(manager));
     }
-    if let Some(active) = rebuild::to_repair(target).filter(|_| may_move && gitops.is_none()) {
-        return Break(Decision::Apply(Known::Repair, active));
+    let may_move = has_settled && change != ImageChange::Contested && gitops.is_none();
+    if may_move && let Some(active) = rebuild::to_repair(target) {
+        return Break(Decision::Apply(Reapply::Repair, active));
     }
-    if !may_move || gitops.is_some() || !target.config.unread_gates.is_empty() {
+    if !may_move || !target.config.unread_gates.is_empty() {
         select::list_only(target, findings);
         return Continue(());
     }
+
     let force_against = match change {
         ImageChange::Undo { manager } => Some(manager),
         ImageChange::Accepted | ImageChange::Contested => None,
     };
-    let (candidate, waiting) = advance::choose(target, rollout, findings).unwrap_or_default();
-    Break(Decision::Advance { candidate: candidate.map(Box::new), waiting, force_against })
+    Break(Decision::Advance { updates: advance::choose(target, rollout, findings), force_against })
 }
 
 /// Ends the stage with the step, if there is one.
 fn write<'a>(step: impl Into<Option<Step>>) -> Rule<'a> {
-    step.into().map_or(Continue(()), |step| Break(Decision::Write(step)))
+    match step.into() {
+        Some(step) => Break(Decision::Write(step)),
+        None => Continue(()),
+    }
 }
 
 impl Decision<'_> {
@@ -135,9 +144,10 @@ impl Decision<'_> {
         match self {
             Self::Stay | Self::Write(_) | Self::Undecided => Vec::new(),
             Self::RollBack { to, .. } | Self::Apply(_, to) => vec![name(to).to_owned()],
-            Self::Advance { candidate, waiting, .. } => {
-                let all = candidate.as_deref().map(Cleared::candidate).into_iter().chain(waiting);
-                all.map(|one| target.release_name(&one.tag)).collect()
+            Self::Advance { updates, .. } => {
+                let cleared = updates.cleared.as_deref().map(Cleared::candidate);
+                let candidates = cleared.into_iter().chain(&updates.waiting);
+                candidates.map(|candidate| target.release_name(&candidate.tag)).collect()
             }
         }
     }

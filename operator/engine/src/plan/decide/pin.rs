@@ -1,7 +1,7 @@
-//! The first move of a workload that names a fixed tag: Belay pins the digest that its pods run.
+//! Makes the first move of a workload that names a fixed tag: it pins the digest that the pods run.
 //!
-//! Until then, any new pod may pull whatever was pushed last, which bypasses every gate. The pin is an
-//! ordinary activation, so once it is judged healthy, a Rollback can return to that digest.
+//! Until then, any new pod may pull whatever was pushed last, which bypasses every gate. The pin is
+//! an ordinary activation, so once it is judged healthy, a Rollback can return to that digest.
 
 use std::{
     collections::BTreeSet,
@@ -11,7 +11,7 @@ use std::{
 use belay_api::Release;
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Decision, Known, Rule, advance::concurrency_gate, write};
+use super::{Decision, Reapply, Rule, advance::concurrency_gate, write};
 use crate::{
     history::{activations, created, images, tag, version},
     judge::PodFacts,
@@ -23,17 +23,18 @@ use crate::{
         source::{fixed_tag, registry},
         target::Target,
     },
-    selection::Versions,
     time,
     version::VersionId,
 };
 
-/// How long Belay trusts a stored baseline without reading the pods again. Targets that wait for the
-/// concurrency limit then need no pod watch.
+/// How long Belay trusts a stored baseline without reading the pods again. Targets that wait for
+/// the concurrency limit then need no pod watch.
 const TRUSTED: SignedDuration = SignedDuration::from_hours(1);
 
+const NO_DIGEST: &str = "its pods reported no digest";
+
 /// Why there is nothing to pin.
-enum Obstacle {
+enum PinObstacle {
     /// The answer to a lookup, or the first list of pods, is on its way.
     Pending,
     /// A read has failed.
@@ -42,13 +43,13 @@ enum Obstacle {
     Unknown(String),
 }
 
-/// Breaks with the next step towards the pin. Otherwise continues with the reason why the running digest
-/// cannot be known, or with `None` if the target must wait.
+/// Breaks with the next step towards the pin. Otherwise continues with the reason why the running
+/// digest cannot be known, or with `None` if the target must wait.
 pub(super) fn running_digest<'a>(
     target: &Target<'a>,
     findings: &mut Findings,
 ) -> Rule<'a, Option<String>> {
-    // Other code reports each of these.
+    // Other rules report each of these cases.
     if target.gitops().is_some()
         || target.workload.rollout.paused
         || !target.config.unread_gates.is_empty()
@@ -56,38 +57,42 @@ pub(super) fn running_digest<'a>(
     {
         return Continue(None);
     }
-    let found = match stored(target) {
+
+    let pinned = match stored(target) {
         Some((release, until)) if !is_lost(target, release, findings)? => {
             findings.wake(until);
             Ok(Continue(release))
         }
         _ => from_pods(target, findings),
     };
-    let release = match found {
+    let release = match pinned {
         Ok(rule) => rule?,
-        Err(Obstacle::Pending) => return Break(Decision::Undecided),
-        Err(Obstacle::Unknown(why)) => return Continue(Some(why)),
-        Err(Obstacle::Unread(why)) => {
+        Err(PinObstacle::Pending) => return Break(Decision::Undecided),
+        Err(PinObstacle::Unknown(why)) => return Continue(Some(why)),
+        Err(PinObstacle::Unread(why)) => {
             let message = format!("the digest that runs is not known yet: {why}");
             findings.progress(Progress::FirstSight, message);
             return Continue(None);
         }
     };
+
     findings.want_release(release);
     if let Some((gate, message)) = concurrency_gate(target, findings) {
         findings.progress(Progress::FirstSight, format!("the pin waits: {message}"));
         findings.gate(tag(release), gate, message);
         return Continue(None);
     }
-    Break(Decision::Apply(Known::FirstPin, release))
+    Break(Decision::Apply(Reapply::FirstPin, release))
 }
 
-/// The Release that an earlier reconcile created from the pods' digest, and until when it is trusted. It
-/// differs from the Release of a candidate in that it does not name the target's source.
+/// The Release that an earlier reconcile created from the pods' digest, and until when it is
+/// trusted. It differs from the Release of a candidate in that it does not name the target's
+/// source.
 fn stored<'a>(target: &Target<'a>) -> Option<(&'a Release, Timestamp)> {
     target.releases().find_map(|release| {
-        let at = created(&release.metadata).filter(|at| *at >= target.workload.created)?;
-        let until = time::plus(at, TRUSTED);
+        let created_at = created(&release.metadata)
+            .filter(|created_at| *created_at >= target.workload.created)?;
+        let until = time::plus(created_at, TRUSTED);
         let is_baseline = version(release).is_digest()
             && !target.is_from_source(release)
             && activations(release).is_empty()
@@ -98,10 +103,12 @@ fn stored<'a>(target: &Target<'a>) -> Option<(&'a Release, Timestamp)> {
 
 /// Whether the registry has deleted the digest while its pin was waiting.
 fn is_lost<'a>(target: &Target<'a>, release: &Release, findings: &mut Findings) -> Rule<'a, bool> {
-    let is_next = concurrency_gate(target, &mut Findings::default()).is_none();
-    let Some(first) = target.images_of(release).into_iter().next().filter(|_| is_next) else {
+    // The registry is asked only when the pin is about to be applied.
+    if concurrency_gate(target, &mut Findings::default()).is_some() {
         return Continue(false);
-    };
+    }
+    let Some(first) = target.images_of(release).into_iter().next() else { return Continue(false) };
+
     match registry::lookup(target, &first.image, None, findings) {
         Some(_) => Continue(target.is_gone(&first.image)),
         None => Break(Decision::Undecided),
@@ -112,111 +119,146 @@ fn is_lost<'a>(target: &Target<'a>, release: &Release, findings: &mut Findings) 
 fn from_pods<'a>(
     target: &Target<'a>,
     findings: &mut Findings,
-) -> Result<ControlFlow<Decision<'a>, &'a Release>, Obstacle> {
-    let repository = target.repository().map_err(Obstacle::Unread)?;
+) -> Result<ControlFlow<Decision<'a>, &'a Release>, PinObstacle> {
+    let repository = target.repository().map_err(|error| PinObstacle::Unread(error.to_string()))?;
     let fixed = target.config.repo.fixed_tag().unwrap_or_default();
     let image_of = |digest: &str| repository.with_tag(&format!("{fixed}@{digest}"));
-    let mut digests = pod_digests(target, findings)?;
-    let named = target.versions().and_then(Versions::pinned).map(|(_, pin)| pin.digest.as_str());
-    if let Some((rebuild, named)) = target.rebuild.zip(named)
-        && digests.remove(rebuild.index.as_str())
-    {
-        digests.insert(named);
-    }
-    // Some container runtimes report the digest of their platform's manifest instead of the index's.
-    if let Some(named) = named.filter(|named| digests.iter().any(|one| one != named))
-        && let ImageAnswer::Present { details: Some(details), .. } =
-            ask(target, &image_of(named), findings)?
-    {
-        let is_member = |digest| details.members.iter().any(|member| member == digest);
-        digests = digests.into_iter().map(|one| if is_member(one) { named } else { one }).collect();
-    }
-    let unknown = |why: &str| Obstacle::Unknown(why.to_owned());
-    let (Some(digest), None) = (digests.pop_first(), digests.first()) else {
-        return Err(unknown("its pods ran different digests"));
+
+    let digest = common_digest(target, image_of, findings)?;
+    let Some(version) = VersionId::pinned(fixed, digest) else {
+        return Err(PinObstacle::Unknown(NO_DIGEST.to_owned()));
     };
-    let id = VersionId::pinned(fixed, digest).ok_or_else(|| unknown(NO_DIGEST))?.to_string();
+    let version = version.to_string();
     let image = image_of(digest);
-    let pullable = target.replacement(&id, &image);
-    match ask(target, pullable.as_ref().unwrap_or(&image), findings)? {
+    let unusable =
+        |problem: &str| PinObstacle::Unknown(format!("its pods ran {version}, which {problem}"));
+
+    let replacement = target.replacement(&version, &image);
+    match ask(target, replacement.as_ref().unwrap_or(&image), findings)? {
         // The digest may be one platform's manifest from an earlier index, which nodes of other
         // platforms could not run.
         ImageAnswer::Present { missing_platforms, .. }
-            if Some(digest) != named && !missing_platforms.is_empty() =>
+            if Some(digest) != tags_digest(target) && !missing_platforms.is_empty() =>
         {
-            return Err(unknown(&format!("its pods ran {id}, which lacks a node's platform")));
+            return Err(unusable("lacks a node's platform"));
         }
         ImageAnswer::Present { .. } => {}
-        _ => return Err(unknown(&format!("its pods ran {id}, which the registry did not have"))),
+        _ => return Err(unusable("the registry did not have")),
     }
-    let Some(release) = target.history.release(&target.release_name(&id)) else {
-        let (origin, labels) = (repository.to_string(), registry::labels(target, &image));
-        let step = create_release(target, &id, Origin::Image(&origin), labels, findings);
+
+    let Some(release) = target.release_of(&version) else {
+        let origin = repository.to_string();
+        let labels = registry::labels(target, &image);
+        let step = create_release(target, &version, Origin::Image(&origin), labels, findings);
         return Ok(Break(Decision::Write(step)));
     };
     if target.is_blocked(release) {
-        return Err(unknown(&format!("its pods ran {id}, which is blocked")));
+        return Err(unusable("is blocked"));
     }
     let step = update_release(release, |status| status.images = target.pinned(&image, digest));
     Ok(write(step).map_continue(|()| release))
 }
 
-const NO_DIGEST: &str = "its pods reported no digest";
+/// The digest of the version that the fixed tag points to.
+fn tags_digest<'a>(target: &Target<'a>) -> Option<&'a str> {
+    target.pinned_version().map(|(_, pin)| pin.digest.as_str())
+}
 
-/// The digests of the followed containers in all pods that are not being deleted or disrupted. Never empty.
+/// The one digest that all pods run. Other names for the tag's current image count as its digest.
+fn common_digest<'a>(
+    target: &Target<'a>,
+    image_of: impl Fn(&str) -> String,
+    findings: &mut Findings,
+) -> Result<&'a str, PinObstacle> {
+    let mut digests = pod_digests(target, findings)?;
+    if let Some(current) = tags_digest(target) {
+        if let Some(rebuild) = target.rebuild
+            && digests.remove(rebuild.index.as_str())
+        {
+            digests.insert(current);
+        }
+
+        // Some container runtimes report the digest of their platform's manifest instead of the
+        // index's.
+        if digests.iter().any(|digest| *digest != current)
+            && let ImageAnswer::Present { details: Some(details), .. } =
+                ask(target, &image_of(current), findings)?
+        {
+            let is_member = |digest| details.members.iter().any(|member| member == digest);
+            digests = digests
+                .into_iter()
+                .map(|digest| if is_member(digest) { current } else { digest })
+                .collect();
+        }
+    }
+
+    match digests.first() {
+        Some(digest) if digests.len() == 1 => Ok(digest),
+        _ => Err(PinObstacle::Unknown("its pods ran different digests".to_owned())),
+    }
+}
+
+/// The digests of the followed containers in all pods that are not being deleted or disrupted.
+/// Never empty.
 fn pod_digests<'a>(
     target: &Target<'a>,
     findings: &mut Findings,
-) -> Result<BTreeSet<&'a str>, Obstacle> {
+) -> Result<BTreeSet<&'a str>, PinObstacle> {
     if !target.has_pods() {
         return group_digests(target);
     }
+
     findings.watch_pods();
     let pods = match target.observed.pods.get() {
         Ok(pods) => pods,
-        Err(_) if target.observed.limitations.pods_pending => return Err(Obstacle::Pending),
-        Err(why) => return Err(Obstacle::Unread(why.to_owned())),
+        Err(_) if target.observed.limitations.pods_pending => return Err(PinObstacle::Pending),
+        Err(why) => return Err(PinObstacle::Unread(why.to_owned())),
     };
     let digests: Option<BTreeSet<_>> = digests_in(target, pods).collect();
-    digests.filter(|all| !all.is_empty()).ok_or_else(|| Obstacle::Unknown(NO_DIGEST.to_owned()))
+    digests
+        .filter(|digests| !digests.is_empty())
+        .ok_or_else(|| PinObstacle::Unknown(NO_DIGEST.to_owned()))
 }
 
-/// The digest that each followed container reports, leaving out containers that have not pulled their image.
+/// The digest that each followed container reports, leaving out containers that have not pulled
+/// their image.
 pub(super) fn digests_in<'p>(
     target: &Target<'_>,
     pods: &'p [PodFacts],
 ) -> impl Iterator<Item = Option<&'p str>> {
     let staying = pods.iter().filter(|pod| !pod.deleting && !pod.disrupted);
     let containers = staying.flat_map(|pod| &pod.containers);
-    let started =
-        containers.filter(|one| one.pulled && target.config.containers.contains(&one.name));
-    started.map(|one| one.digest.as_deref())
+    let started = containers
+        .filter(|container| container.pulled && target.config.containers.contains(&container.name));
+    started.map(|container| container.digest.as_deref())
 }
 
-/// A member without pods takes the digest that the other members have pinned, so that it needs no update
-/// to match them.
-fn group_digests<'a>(target: &Target<'a>) -> Result<BTreeSet<&'a str>, Obstacle> {
-    // A stalled member may never get a baseline, and its next update would in turn wait for this target.
+/// A member without pods takes the digest that the other members have pinned, so that it needs no
+/// update to match them.
+fn group_digests<'a>(target: &Target<'a>) -> Result<BTreeSet<&'a str>, PinObstacle> {
+    // A stalled member may never get a baseline, and its next update would in turn wait for this
+    // target.
     let mut moving = target.peers.iter().filter(|peer| peer.conditions.stall.is_none());
     if let Some(peer) = moving.find(|peer| peer.has_pods() && !peer.has_history()) {
-        return Err(Obstacle::Unread(format!("{} of its group has no baseline", peer.name)));
+        return Err(PinObstacle::Unread(format!("{} of its group has no baseline", peer.name)));
     }
+
     let active = target.peers.iter().filter_map(|peer| peer.active);
     let digests: BTreeSet<_> =
         active.flat_map(images).filter_map(|image| image.digest.as_deref()).collect();
     if digests.len() == 1 {
         Ok(digests)
     } else {
-        Err(Obstacle::Unknown("it had no pods".to_owned()))
+        Err(PinObstacle::Unknown("it had no pods".to_owned()))
     }
 }
 
-/// An answer that says whether the registry has the image.
+/// Asks the registry whether it has the image.
 fn ask<'a>(
     target: &Target<'a>,
     image: &str,
     findings: &mut Findings,
-) -> Result<&'a ImageAnswer, Obstacle> {
-    let answer = registry::lookup(target, image, None, findings).ok_or(Obstacle::Pending)?;
-    registry::verdict(answer).map_err(Obstacle::Unread)
+) -> Result<&'a ImageAnswer, PinObstacle> {
+    let answer = registry::lookup(target, image, None, findings).ok_or(PinObstacle::Pending)?;
+    registry::definite(answer).map_err(|why| PinObstacle::Unread(why.to_owned()))
 }

@@ -1,16 +1,19 @@
-//! Gives a new workload the version that its target or its group ran. No gate applies, because that
-//! version has passed them all.
+//! Gives a new workload the version that its target or its group ran.
+//!
+//! A workload that is deleted and installed again starts with the chart's image, which may be
+//! months old. Belay restores the version that ran before. No gate applies, because that version
+//! has passed them all.
 
 use std::ops::ControlFlow::{Break, Continue};
 
-use belay_api::{Release, annotations::ImageCheck, gates::Verdict};
+use belay_api::{Release, annotations::ImageCheck, gates::Verdict, release::Activation};
 
-use super::{Decision, Known, Rule};
+use super::{Decision, Reapply, Rule};
 use crate::{
     annotations::Hold,
     history::{
-        Evidence, activations, is_applied, is_first_pin, is_known_to_fail, is_same,
-        last_activation, tag, verdict,
+        Evidence, activations, is_first_pin, is_known_to_fail, is_same, last_activation, tag,
+        verdict,
     },
     observed::ImageAnswer,
     plan::{
@@ -23,67 +26,84 @@ use crate::{
 
 /// The Release that a new workload should run in place of its own image. It may be another
 /// member's.
-pub(super) fn standing<'a>(target: &Target<'a>) -> Option<&'a Release> {
+pub(super) fn version_to_restore<'a>(target: &Target<'a>) -> Option<&'a Release> {
     let own = of_predecessor(target);
-    let floor = own.map_or_else(|| target.live_version().1, |own| target.rank(own));
-    let theirs = target.peers.iter().filter_map(|peer| of_member(target, peer));
-    theirs
+    let floor = match own {
+        Some(own) => target.rank(own),
+        None => target.live_version().rank,
+    };
+
+    target
+        .peers
+        .iter()
+        .filter_map(|peer| of_member(target, peer))
         .filter(|theirs| floor.is_below(&target.rank(theirs)))
-        .max_by(|first, second| target.rank(first).order(&target.rank(second)))
+        .max_by(|left, right| target.rank(left).order(&target.rank(right)))
         .or(own)
 }
 
+/// The last good version of the deleted workload, if the new one has an outdated image.
 fn of_predecessor<'a>(target: &Target<'a>) -> Option<&'a Release> {
-    let last_run = |release: &'a Release| {
-        activations(release).iter().rfind(|run| !target.is_of_this_workload(run))
-    };
-    let line = target.line();
-    let newest = line.iter().copied().rfind(|release| last_run(release).is_some())?;
-    let is_healthy = |run| verdict(run) == Some(Verdict::Healthy);
-    let stood = |release: &&'a Release| {
-        let Some(last) = last_run(release) else { return false };
-        let is_good = match Evidence::of(release, false) {
-            Evidence::Proven if activations(release).iter().any(is_healthy) => true,
-            // The workload went during the bake, or had no replicas.
-            Evidence::Proven | Evidence::Unjudged => {
-                is_applied(release, last) && is_same(release, newest)
-            }
-            Evidence::Excused | Evidence::Faulty => false,
-        };
-        is_good && is_wanted(target, release)
-    };
-    let last_start = |release| Some(last_run(release)?.start_time.0);
-    let release = line.into_iter().rfind(stood)?;
-    // A blocked version that ran until now was allowed to, or was left in place.
-    let ran_last =
-        target.annotated().is_some() || target.active.and_then(last_start) >= last_start(release);
-    let is_outdated = target.live_version().1.is_below(&target.rank(release))
-        || (target.was_refused() && !ran_last);
+    let lineage = target.lineage();
+    let newest =
+        lineage.iter().copied().rfind(|release| predecessors_run(target, release).is_some())?;
+    let release = lineage.into_iter().rfind(|release| {
+        was_good(target, release, is_same(release, newest)) && is_wanted(target, release)
+    })?;
+
+    // If the new image is blocked but ran until the workload was deleted, somebody had allowed it,
+    // or it was left in place.
+    let last_start = |release| Some(predecessors_run(target, release)?.start_time.0);
+    let ran_until_deletion = target.release_annotation().is_some()
+        || target.active.and_then(last_start) >= last_start(release);
+    let is_outdated = target.live_version().rank.is_below(&target.rank(release))
+        || (target.was_refused() && !ran_until_deletion);
     (is_outdated && !target.history.is_active(release)).then_some(release)
+}
+
+/// A Release's last run on an earlier workload of this target.
+fn predecessors_run<'r>(target: &Target<'_>, release: &'r Release) -> Option<&'r Activation> {
+    activations(release).iter().rfind(|run| !target.is_of_this_workload(run))
+}
+
+/// Whether a Release ran well on an earlier workload. `is_newest` says that it was the last to run
+/// there.
+fn was_good(target: &Target<'_>, release: &Release, is_newest: bool) -> bool {
+    let Some(last) = predecessors_run(target, release) else { return false };
+    let was_healthy = activations(release).iter().any(|run| verdict(run) == Some(Verdict::Healthy));
+    match Evidence::of(release, false) {
+        Evidence::Proven if was_healthy => true,
+        // The workload was deleted during the bake, or had no replicas.
+        Evidence::Proven | Evidence::Unjudged => {
+            is_newest && target.history.is_applied(release, last)
+        }
+        Evidence::Excused | Evidence::Faulty => false,
+    }
 }
 
 /// A version to which Belay had taken a member before this workload was created.
 fn of_member<'a>(target: &Target<'a>, peer: &Member<'a>) -> Option<&'a Release> {
     let release = peer.active?;
     let version = tag(release);
-    let came_first = activations(release)
-        .iter()
-        .any(|run| is_applied(release, run) && run.start_time.0 < target.workload.created);
-    let own = || target.history.release(&target.release_name(version));
-    let stands = came_first
+    let came_first = activations(release).iter().any(|run| {
+        target.history.is_applied(release, run) && run.start_time.0 < target.workload.created
+    });
+
+    let is_good = came_first
         && !is_first_pin(release)
         && target.group.mismatch.is_none()
         && peer.follows(&target.config.repo)
         && peer.is_done(version)
         && !peer.is_rolling_back()
         && !is_known_to_fail(release)
-        && !own().is_some_and(is_known_to_fail)
+        && !target.release_of(version).is_some_and(is_known_to_fail)
         && is_wanted(target, release)
         && !target.is_blocked_in_group(release)
-        && (!group::migrates(target) || group::migrated(target, version).is_some());
-    stands.then_some(release)
+        && group::is_schema_ready(target, version);
+    is_good.then_some(release)
 }
 
+/// Whether nobody has blocked, rejected or rolled back from this version.
 fn is_wanted(target: &Target<'_>, release: &Release) -> bool {
     !target.is_blocked(release)
         && !target.is_rejected(tag(release))
@@ -92,7 +112,7 @@ fn is_wanted(target: &Target<'_>, release: &Release) -> bool {
 
 pub(super) fn respond<'a>(
     target: &Target<'a>,
-    standing: &'a Release,
+    to_restore: &'a Release,
     findings: &mut Findings,
 ) -> Rule<'a> {
     if let Some(until) = target.restore_ends() {
@@ -105,8 +125,9 @@ pub(super) fn respond<'a>(
     if target.active.is_none() || target.workload.rollout.paused || is_held_at_its_image {
         return Continue(());
     }
-    let Some(copy) = group::Copy::of(target, standing) else { return Continue(()) };
-    let own = target.history.release(&target.release_name(tag(standing)));
+
+    let Some(copy) = group::ReleaseCopy::of(target, to_restore) else { return Continue(()) };
+    let own = target.release_of(tag(to_restore));
     // A member may have images of its own. If one is missing, the gates of an update say so.
     if own.and_then(last_activation).is_none() && target.config.image_check == ImageCheck::Required
     {
@@ -123,8 +144,9 @@ pub(super) fn respond<'a>(
             }
         }
     }
+
     let release = copy.store(target, findings).map_break(Decision::Write)?;
     findings.progress(Progress::Restoring, format!("to {}", tag(release)));
     findings.want_release(release);
-    Break(Decision::Apply(Known::Restore, release))
+    Break(Decision::Apply(Reapply::Restore, release))
 }

@@ -14,12 +14,13 @@ use super::{Decision, Rule, advance, select, write};
 use crate::{
     history::{
         attempts, from_release, has_started, is_group_rollback, is_proven, is_system,
-        last_activation, rollback_name, tag, to_release, verdict, was_crashing,
+        last_activation, named_destination, rollback_name, succeeded_time, tag, to_release,
+        verdict, was_crashing,
     },
     judge::RolloutState,
     plan::{
         Lookup, Step,
-        common::rollback_status::End,
+        common::rollback_status::RollbackEnd,
         findings::{Findings, Progress},
         group,
         rollout::Rollout,
@@ -32,25 +33,28 @@ use crate::{
 /// How long a Rollback waits for KEDA to resume, once the pods of a proven version serve.
 const SERVING: SignedDuration = SignedDuration::from_secs(25);
 
-/// Advances one Rollback. A user's Rollback pre-empts an automatic one; otherwise they run in order.
+/// Advances one Rollback. A user's Rollback pre-empts an automatic one; otherwise they run in
+/// order.
 pub(super) fn carry_out<'a>(
     target: &Target<'a>,
     rollout: &Rollout,
     findings: &mut Findings,
 ) -> Rule<'a> {
     let history = &target.history;
-    if let Some(user) = history.pending().find(|one| !is_system(one))
-        && let Some(system) = history.pending().find(|one| is_system(one))
+    if let Some(user) = history.pending().find(|rollback| !is_system(rollback))
+        && let Some(system) = history.pending().find(|rollback| is_system(rollback))
     {
-        let end = End::superseded(format!("pre-empted by {}", rollback_name(user)));
+        let end = RollbackEnd::superseded(format!("pre-empted by {}", rollback_name(user)));
         return write(history.end_rollback(system, &end, findings));
     }
-    let Some(rollback) = history.pending().min_by_key(|one| !has_started(one)) else {
+
+    let Some(rollback) = history.pending().min_by_key(|rollback| !has_started(rollback)) else {
         return Continue(());
     };
     if target.workload.rollout.wanted != 0 {
         findings.watch_pods();
     }
+
     let next = match rollback.status.as_ref().and_then(|status| status.start_time.as_ref()) {
         Some(started) => follow(target, rollout, rollback, started.0, findings),
         None => start(target, rollback, findings),
@@ -58,43 +62,53 @@ pub(super) fn carry_out<'a>(
     next.unwrap_or_else(|end| write(history.end_rollback(rollback, &end, findings)))
 }
 
+/// Chooses the destination and stores it. The error says how the Rollback ends instead.
 fn start<'a>(
     target: &Target<'a>,
     rollback: &Rollback,
     findings: &mut Findings,
-) -> Result<Rule<'a>, End> {
+) -> Result<Rule<'a>, RollbackEnd> {
     match rollback.spec.driver {
         Driver::Native => {}
-        Driver::Noop => return Err(End::recorded()),
-        Driver::Github | Driver::Argocd => return Err(End::rejected(Rejection::Followed)),
+        Driver::Noop => return Err(RollbackEnd::recorded()),
+        Driver::Github | Driver::Argocd => return Err(RollbackEnd::rejected(Rejection::Followed)),
     }
     if target.gitops().is_some() {
-        return Err(End::rejected(Rejection::ManagedByGitOps));
+        return Err(RollbackEnd::rejected(Rejection::ManagedByGitOps));
     }
-    let nowhere = || End::rejected(Rejection::NoReleaseToGoTo);
+
+    let nowhere = || RollbackEnd::rejected(Rejection::NoReleaseToGoTo);
     let from = target.active_or_last().ok_or_else(nowhere)?;
-    let named = Some(rollback.spec.to_release_ref.name.as_str()).filter(|one| !one.is_empty());
-    let to = if avoids_gone_images(target, rollback) && named.is_none() {
-        let mut destinations = target.destinations(from);
-        if is_system(rollback) {
-            put_crashing_last(target, &mut destinations);
-        }
-        let mut checked = destinations.into_iter().map(|to| (to, recheck(target, rollback, to)));
-        match checked.find(|(_, image)| !matches!(image, Recheck::Gone)).ok_or_else(nowhere)? {
-            (_, Recheck::Ask(image)) => {
+    let named = named_destination(rollback);
+    if named.is_some() || !avoids_gone_images(target, rollback) {
+        let to = target
+            .resolve_destination(from, named, rollback.spec.force)
+            .map_err(RollbackEnd::rejected)?;
+        return Ok(write(target.history.begin_rollback(rollback, from, to, findings)));
+    }
+
+    // Go to the nearest Release whose images the registry still has.
+    let mut destinations = target.destinations(from);
+    if is_system(rollback) {
+        put_crashing_last(target, &mut destinations);
+    }
+    for to in destinations {
+        match recheck(target, rollback, to) {
+            Recheck::Gone => {}
+            Recheck::Ask(image) => {
                 findings.look_up(Lookup::Image(image));
                 return Ok(Break(Decision::Undecided));
             }
-            (to, _) => to,
+            Recheck::Deployable(_) => {
+                return Ok(write(target.history.begin_rollback(rollback, from, to, findings)));
+            }
         }
-    } else {
-        target.resolve(from, named, rollback.spec.force).map_err(End::rejected)?
-    };
-    Ok(write(target.history.begin_rollback(rollback, from, to, findings)))
+    }
+    Err(nowhere())
 }
 
-/// A Release that was crashing when it was replaced is the last choice, unless the ones before it
-/// never ran on the schema of its migration.
+/// Moves the Releases that were crashing when they were replaced behind the others. It stops at the
+/// first Release with a migration, because earlier ones never ran on its schema.
 fn put_crashing_last(target: &Target<'_>, destinations: &mut [&Release]) {
     let has_migrated =
         |release: &&Release| group::migrates(target) || target.migration(release).is_some();
@@ -105,23 +119,25 @@ fn put_crashing_last(target: &Target<'_>, destinations: &mut [&Release]) {
     }
 }
 
+/// Follows a Rollback that has started. The error says how it ends.
 fn follow<'a>(
     target: &Target<'a>,
     rollout: &Rollout,
     rollback: &'a Rollback,
     started: Timestamp,
     findings: &mut Findings,
-) -> Result<Rule<'a>, End> {
+) -> Result<Rule<'a>, RollbackEnd> {
     let history = &target.history;
     let to = to_release(rollback).and_then(|name| history.release(name));
-    let to = to.ok_or_else(|| End::failed("the Release to go to is gone"))?;
+    let to = to.ok_or_else(|| RollbackEnd::failed("the Release to go to is gone"))?;
     let is_applied = history.is_active(to);
     if is_applied && let Some(end) = outcome(rollout, to) {
         return Err(end);
     }
+
     let mut timeout = time::after(started, rollback.spec.timeout);
-    // The user did not choose the default timeout, so it must not fail a StatefulSet that rolls slowly
-    // on purpose.
+    // The user did not choose the default timeout, so it must not fail a StatefulSet that rolls
+    // slowly on purpose.
     if rollback.spec.timeout == DEFAULT_TIMEOUT {
         timeout = time::plus(timeout, target.workload.rollout.planned_waits());
     }
@@ -129,8 +145,9 @@ fn follow<'a>(
         return Err(end);
     }
     if target.now >= timeout {
-        return Err(End::timed_out(rollback));
+        return Err(RollbackEnd::timed_out(rollback));
     }
+
     let in_progress = |reason| Ok(write(history.report_progress(rollback, reason)));
     findings.want_release(to);
     if is_applied && rollout.awaits_resume {
@@ -138,6 +155,7 @@ fn follow<'a>(
         findings.wake(timeout);
         return in_progress(InProgressReason::DeploymentTriggered);
     }
+
     findings.wait_until(WaitReason::RollbackTimeout, timeout);
     let message = format!("to {}", tag(to));
     if target.workload.rollout.paused {
@@ -148,23 +166,30 @@ fn follow<'a>(
     if is_applied {
         return in_progress(InProgressReason::DeploymentTriggered);
     }
+
     let was_replaced = attempts(rollback).is_some()
         && last_activation(to)
             .is_some_and(|last| last.start_time.0 >= started && last.end_time.is_some());
     if was_replaced {
-        return Err(End::superseded(format!("{} changed the image meanwhile", target.owner())));
+        return Err(RollbackEnd::superseded(format!(
+            "{} changed the image meanwhile",
+            target.owner()
+        )));
     }
-    let block = block_left_versions(target, rollback, to);
-    Ok(Break(block.map_or(Decision::RollBack { rollback, to }, Decision::Write)))
+    Ok(Break(match block_left_versions(target, rollback, to) {
+        Some(step) => Decision::Write(step),
+        None => Decision::RollBack { rollback, to },
+    }))
 }
 
-fn outcome(rollout: &Rollout, to: &Release) -> Option<End> {
+/// How the Rollback ends, once its destination has a verdict.
+fn outcome(rollout: &Rollout, to: &Release) -> Option<RollbackEnd> {
     match rollout.state.as_ref()? {
-        RolloutState::Healthy => Some(End::succeeded(format!("{} is healthy", tag(to)))),
+        RolloutState::Healthy => Some(RollbackEnd::succeeded(format!("{} is healthy", tag(to)))),
         RolloutState::ScaledToZero => {
-            Some(End::succeeded(format!("{} is in place; there are no replicas", tag(to))))
+            Some(RollbackEnd::succeeded(format!("{} is in place; there are no replicas", tag(to))))
         }
-        RolloutState::Failed(failure) => Some(End::failed(failure.message.clone())),
+        RolloutState::Failed(failure) => Some(RollbackEnd::failed(failure.message.clone())),
         RolloutState::Rolling { .. } | RolloutState::Paused | RolloutState::Baking { .. } => None,
     }
 }
@@ -176,31 +201,43 @@ fn early_outcome(
     to: &Release,
     timeout: Timestamp,
     findings: &mut Findings,
-) -> Option<End> {
+) -> Option<RollbackEnd> {
+    // The destination's pods fail too. If a newer version is ready, it need not wait for the
+    // timeout.
     if let Some(pod) = target.failing_pod() {
         let unreported = &mut Findings::default();
         let selection = select::candidates(target, unreported)?;
         let next = selection.chosen()?;
         let may_start = advance::gate_of(target, next, unreported).is_none();
-        return may_start.then(|| End::failed(format!("{pod}; {} does not wait for it", next.tag)));
+        return may_start
+            .then(|| RollbackEnd::failed(format!("{pod}; {} does not wait for it", next.tag)));
     }
+
     let Some(RolloutState::Baking { until }) = rollout.state else { return None };
-    let served = to.status.as_ref()?.progress.as_ref()?.succeeded_time.as_ref()?.0;
+    let served = succeeded_time(to)?;
     let is_serving =
         until.is_some() || (rollout.awaits_resume && target.workload.rollout.is_settled());
     let waits_for_keda = target.pause().is_some() && is_proven(to);
     let due = if waits_for_keda { time::plus(served, SERVING) } else { timeout };
-    (is_serving && findings.has_come(due.min(timeout), target.now))
-        .then(|| End::succeeded(format!("the pods of {} serve", tag(to))))
+    if !is_serving || !findings.has_come(due.min(timeout), target.now) {
+        return None;
+    }
+    Some(RollbackEnd::succeeded(format!("the pods of {} serve", tag(to))))
 }
 
 /// Blocks the versions that the Rollback leaves. This comes before the apply, so that Belay cannot
 /// update to them again after a crash.
 fn block_left_versions(target: &Target<'_>, rollback: &Rollback, to: &Release) -> Option<Step> {
-    let from =
-        target.history.release(from_release(rollback)?).filter(|_| !is_group_rollback(rollback))?;
-    let last =
-        last_activation(from).filter(|_| target.rank(to).is_back_from(&target.rank(from)))?;
+    // The block of the member that went back first applies to the whole group.
+    if is_group_rollback(rollback) {
+        return None;
+    }
+    let from = target.history.release(from_release(rollback)?)?;
+    let last = last_activation(from)?;
+    if !target.rank(to).is_back_from(&target.rank(from)) {
+        return None;
+    }
+
     let reason = match (target.block_of(from, last.ordinal), verdict(last)) {
         (Some(block), _) if is_system(rollback) || block.until.is_none() => block.reason,
         // The Release has failed without a block, so it is proven.

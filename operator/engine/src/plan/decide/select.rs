@@ -9,7 +9,7 @@ use crate::{
     history::last_activation,
     observed::{Fact, ImageAnswer, SourceAnswer},
     plan::{
-        IntendedImage, approval,
+        approval,
         findings::{Findings, Stall},
         group, migration,
         source::{fixed_tag, passed_over, registry, sightings::Sightings, unread},
@@ -22,16 +22,17 @@ use crate::{
 /// For the mode `observe`: reports what Belay would deploy.
 pub(crate) fn preview(target: &Target<'_>, findings: &mut Findings) {
     let Some(selection) = candidates(target, findings) else {
-        // Keep the stored `wanted` during an outage of the source. Otherwise Belay would announce the
-        // same version again each time an outage ends.
-        let stored = target.stored.and_then(|stored| stored.wanted.as_ref());
-        if let Some(image) =
-            stored.filter(|it| it.release.is_none()).and_then(|it| it.image.clone())
+        // Keep the stored `wanted` during an outage of the source. Otherwise Belay would announce
+        // the same version again each time an outage ends.
+        if let Some(stored) = target.stored_wanted()
+            && stored.release.is_none()
+            && let Some(image) = stored.image.clone()
         {
             findings.want(image, None);
         }
         return;
     };
+
     let next = selection.waiting().next().or(selection.chosen());
     if let (Some(chosen), Ok(repository)) = (next, target.repository()) {
         findings.want(repository.with_tag(&chosen.image_tag), None);
@@ -46,84 +47,112 @@ pub(super) fn list_only(target: &Target<'_>, findings: &mut Findings) {
     poll_overdue_images(target, &selection, findings);
 }
 
-/// `None` if the source has not given a usable answer.
+/// Selects among the source's versions. Returns `None` if the source has not given a usable answer.
 pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option<Selection> {
-    let repo = &target.config.repo;
-    match target.observed.source.get() {
-        Ok(SourceAnswer::Found { releases, is_anonymous, .. }) => {
-            if *is_anonymous {
-                findings.note(Note::Unauthenticated, "the operator has no GitHub token");
-            }
-            if releases.truncated && target.config.lists_all() {
-                findings
-                    .note(Note::ListTruncated, "the repository has more releases than are read");
-            }
-            if let Some(message) = replaced_repository(target) {
-                findings.stall(Stall::RepositoryReplaced, message);
-                return None;
-            }
-            if let Some(message) = fixed_tag::unrelated_images(target) {
-                findings.stall(Stall::InvalidConfig, message);
-                return None;
-            }
-            // Earlier releases are candidates only while the latest one is too young.
-            let latest = releases.latest.as_deref().and_then(|tag| releases.get(tag)?.published);
-            let of_age = latest.map(|published| time::after(published, target.config.min_age));
-            if let Some(of_age) =
-                of_age.filter(|it| target.config.min_age.as_secs() > 0 && target.now < *it)
-            {
-                findings.wake(of_age);
-            }
-            let sightings = Sightings::of(target);
-            let blocks: Vec<_> = target.blocks().map(|(_, block)| block.clone()).collect();
-            let image = target.asked_image();
-            let mut running = target.running(image.as_ref());
-            let live = repo.fixed_tag().map(|_| target.live_version().0);
-            running.release_tag = live.as_deref().or(running.release_tag);
-            let context = Context {
-                releases: &sightings.complete(target, target.versions().unwrap_or(releases)),
-                prefix: &target.settings.prefix,
-                namespace: Some(&target.observed.namespace),
-                running,
-                blocks: &blocks,
-                allowed: target.allowed(),
-                missing: &missing_images(target),
-                flaws: &passed_over::flaws(target),
-                standings: &approval::of(target),
-                seen: &sightings.times(target),
-                now: target.now,
-            };
-            let choose = |context: &Context<'_>| {
-                select_for_group(target, context).unwrap_or_else(|| select(&target.config, context))
-            };
-            let mut selection = choose(&context);
-            sightings.record(target, &mut selection, findings);
-            if let Some(begun) = fixed_tag::begun(target, &selection) {
-                let seen =
-                    begun.items.iter().map(|one| (one.tag.to_string(), Timestamp::MIN)).collect();
-                let mut rest = choose(&Context { releases: &begun, seen: &seen, ..context });
-                if rest.chosen().is_some_and(|one| !group::is_refused(target, one)) {
-                    // The newer digest that the tag points to still needs a Release, or nobody could
-                    // approve it.
-                    rest.candidates.extend(selection.waiting().cloned());
-                    rest.window_opens = selection.window_opens;
-                    selection = rest;
-                }
-            }
-            migration::explain_blocks(target, &mut selection);
-            group::explain_refusals(target, &mut selection);
-            return Some(selection);
-        }
+    let (listed, is_anonymous) = match target.observed.source.get() {
+        Ok(SourceAnswer::Found { releases, is_anonymous, .. }) => (releases, *is_anonymous),
         Ok(SourceAnswer::NotAllowed) => {
-            let values =
-                if repo.is_registry() { "registry.allow and allowHosts" } else { "allowRepos" };
-            let message =
-                format!("{repo} is not permitted, or does not exist; see the chart's {values}");
-            findings.stall(Stall::NotAllowed, message);
+            findings.stall(Stall::NotAllowed, not_allowed(target));
+            return None;
         }
-        _ => unread::explain_wait(target, findings),
+        _ => {
+            unread::explain_wait(target, findings);
+            return None;
+        }
+    };
+
+    if is_anonymous {
+        findings.note(Note::Unauthenticated, "the operator has no GitHub token");
     }
-    None
+    if listed.truncated && target.config.lists_all() {
+        findings.note(Note::ListTruncated, "the repository has more releases than are read");
+    }
+    if let Some(message) = replaced_repository(target) {
+        findings.stall(Stall::RepositoryReplaced, message);
+        return None;
+    }
+    if let Some(message) = fixed_tag::unrelated_images(target) {
+        findings.stall(Stall::InvalidConfig, message);
+        return None;
+    }
+    wake_when_latest_is_old_enough(target, listed, findings);
+
+    let mut selection = select_among(target, target.versions().unwrap_or(listed), findings);
+    migration::explain_blocks(target, &mut selection);
+    group::explain_refusals(target, &mut selection);
+    Some(selection)
+}
+
+fn not_allowed(target: &Target<'_>) -> String {
+    let repo = &target.config.repo;
+    let values = if repo.is_registry() { "registry.allow and allowHosts" } else { "allowRepos" };
+    format!("{repo} is not permitted, or does not exist; see the chart's {values}")
+}
+
+/// Earlier releases are candidates only while the latest one is younger than `min-age`.
+fn wake_when_latest_is_old_enough(target: &Target<'_>, listed: &Versions, findings: &mut Findings) {
+    let min_age = target.config.min_age;
+    let Some(published) = listed.latest.as_deref().and_then(|tag| listed.get(tag)?.published)
+    else {
+        return;
+    };
+    let old_enough = time::after(published, min_age);
+    if min_age.as_secs() > 0 && target.now < old_enough {
+        findings.wake(old_enough);
+    }
+}
+
+fn select_among(target: &Target<'_>, versions: &Versions, findings: &mut Findings) -> Selection {
+    let image = target.asked_image();
+    let mut running = target.running(image.as_ref());
+    // For a fixed tag, the running version is the live digest, even if that has no Release.
+    let live_digest = target.config.repo.fixed_tag().is_some().then(|| target.live_version().tag);
+    running.release_tag = live_digest.as_deref().or(running.release_tag);
+
+    let sightings = Sightings::of(target);
+    let blocks: Vec<_> = target.blocks().map(|(_, block)| block.clone()).collect();
+    let context = Context {
+        releases: &sightings.complete(target, versions),
+        prefix: &target.settings.prefix,
+        namespace: Some(&target.observed.namespace),
+        running,
+        blocks: &blocks,
+        allowed: target.allowed(),
+        missing: &missing_images(target),
+        flaws: &passed_over::flaws(target),
+        standings: &approval::of(target),
+        seen: &sightings.times(target),
+        now: target.now,
+    };
+
+    let mut selection = choose(target, &context);
+    sightings.record(target, &mut selection, findings);
+    finish_begun_update(target, &context, &selection).unwrap_or(selection)
+}
+
+fn choose(target: &Target<'_>, context: &Context<'_>) -> Selection {
+    select_for_group(target, context).unwrap_or_else(|| select(&target.config, context))
+}
+
+/// Chooses the digest of an update that has begun, although the fixed tag has moved on since.
+/// `newer` is the selection for the tag's present digest.
+fn finish_begun_update(
+    target: &Target<'_>,
+    context: &Context<'_>,
+    newer: &Selection,
+) -> Option<Selection> {
+    let begun = fixed_tag::begun(target, newer)?;
+    let seen =
+        begun.items.iter().map(|version| (version.tag.to_string(), Timestamp::MIN)).collect();
+    let mut selection = choose(target, &Context { releases: &begun, seen: &seen, ..*context });
+    if group::is_refused(target, selection.chosen()?) {
+        return None;
+    }
+
+    // The newer digest still needs a Release, or nobody could approve it.
+    selection.candidates.extend(newer.waiting().cloned());
+    selection.window_opens = newer.window_opens;
+    Some(selection)
 }
 
 /// Chooses among the versions that no member has blocked, so that all members choose the same one.
@@ -131,6 +160,7 @@ fn select_for_group(target: &Target<'_>, own: &Context<'_>) -> Option<Selection>
     if target.peers.is_empty() {
         return None;
     }
+
     let blocks: Vec<_> = group::blocks(target).chain(own.blocks).cloned().collect();
     // If nothing can be chosen, return `None`. The caller then selects without the other members'
     // blocks, which gives a better message: which member refuses the version, and why.
@@ -138,48 +168,67 @@ fn select_for_group(target: &Target<'_>, own: &Context<'_>) -> Option<Selection>
         let selection = select(&target.config, &Context { releases, blocks: &blocks, ..*own });
         selection.chosen().is_some().then_some(selection)
     };
+
     // If the latest release cannot be chosen, a member that is behind must still catch up with the
     // version that the others run.
     let catch_up = || {
-        let running = target.live_version().1;
-        let mut ahead = group::running_versions(target)
-            .filter(|tag| target.rank_of_tag(tag).is_above(&running) && !target.config.lists_all());
-        let latest = Some(ahead.next()?.to_owned());
+        if target.config.lists_all() {
+            return None;
+        }
+        let running = target.live_version().rank;
+        let ahead = group::running_versions(target)
+            .find(|tag| target.rank_of_tag(tag).is_above(&running))?;
+        let latest = Some(ahead.to_owned());
         choose(&Versions { latest, ..own.releases.clone() })
     };
     choose(own.releases).or_else(catch_up)
 }
 
-/// The numeric id shows that another repository has taken the name.
+/// The message of a stall if GitHub's numeric ID shows that another repository has taken the name.
 fn replaced_repository(target: &Target<'_>) -> Option<String> {
-    let now = target.repository_id()?;
-    let ids = target.releases().filter(|one| target.is_from_source(one)).filter_map(|release| {
-        let started = last_activation(release).map(|last| last.start_time.0);
-        Some((started, release.status.as_ref()?.repository_id?))
-    });
-    let (_, known) = ids.max().filter(|(_, known)| *known != now)?;
-    Some(format!("{} is another repository now (id {now}, was {known})", target.config.repo))
+    let current_id = target.repository_id()?;
+
+    // The Release that ran last has the ID that counts.
+    let ids =
+        target.releases().filter(|release| target.is_from_source(release)).filter_map(|release| {
+            let started = last_activation(release).map(|last| last.start_time.0);
+            Some((started, release.status.as_ref()?.repository_id?))
+        });
+    let (_, known_id) = ids.max()?;
+    if known_id == current_id {
+        return None;
+    }
+
+    Some(format!(
+        "{} is another repository now (id {current_id}, was {known_id})",
+        target.config.repo
+    ))
 }
 
 /// Since when each candidate has been waiting for its image, by the stored status.
 pub(super) fn missing_images(target: &Target<'_>) -> BTreeMap<String, Missing> {
-    let has_arrived = |tag: &str| {
-        let image_tag = target.image_tag(&target.tag_form(), tag);
-        let images = image_tag.and_then(|image_tag| target.next_images(tag, &image_tag).ok());
-        let is_present = |one: &IntendedImage| {
-            let answer = target.observed.images.get(&one.image).and_then(Fact::value);
-            matches!(answer, Some(ImageAnswer::Present { .. }))
-        };
-        images.is_some_and(|images| images.iter().all(is_present))
-    };
-    let candidates = target.stored.into_iter().flat_map(|stored| &stored.candidates);
-    candidates
-        .filter(|one| one.known_gate() == Some(Gate::WaitingForImage))
-        .filter(|one| !has_arrived(&one.tag))
-        .filter_map(|one| Some((one.tag.clone(), Missing { since: one.since.as_ref()?.0 })))
+    target
+        .stored_candidates()
+        .iter()
+        .filter(|candidate| candidate.known_gate() == Some(Gate::WaitingForImage))
+        .filter(|candidate| !has_all_images(target, &candidate.tag))
+        .filter_map(|candidate| {
+            Some((candidate.tag.clone(), Missing { since: candidate.since.as_ref()?.0 }))
+        })
         .collect()
 }
 
+/// Whether the registry has said that it has every image of a version.
+fn has_all_images(target: &Target<'_>, tag: &str) -> bool {
+    let Some(image_tag) = target.image_tag(&target.tag_form(), tag) else { return false };
+    let Ok(images) = target.next_images(tag, &image_tag) else { return false };
+    images.iter().all(|intended| {
+        let answer = target.observed.images.get(&intended.image).and_then(Fact::value);
+        matches!(answer, Some(ImageAnswer::Present { .. }))
+    })
+}
+
+/// Hands the candidates to the status, and schedules a reconcile for when a gate opens.
 pub(super) fn report(
     target: &Target<'_>,
     selection: &Selection,
@@ -198,27 +247,31 @@ pub(super) fn report(
     findings.selection(selection.clone());
 }
 
-/// Keeps polling the registry for images that selection no longer waits for, and for tags that turned
-/// out to be another kind of artifact, such as a Helm chart.
+/// Keeps polling the registry for images that selection no longer waits for, and for tags that
+/// turned out to be another kind of artifact, such as a Helm chart.
 pub(super) fn poll_overdue_images(
     target: &Target<'_>,
     selection: &Selection,
     findings: &mut Findings,
 ) {
     for (image, answer) in &target.observed.images {
-        let is_listed = || {
-            let tag = image.rsplit(':').next().unwrap_or_default();
-            target.version(tag).is_some() || selection.candidates.iter().any(|c| c.image_tag == tag)
-        };
-        if matches!(answer.value(), Some(ImageAnswer::NoImage { .. })) && is_listed() {
+        if !matches!(answer.value(), Some(ImageAnswer::NoImage { .. })) {
+            continue;
+        }
+        let tag = image.rsplit(':').next().unwrap_or_default();
+        if target.version(tag).is_some()
+            || selection.candidates.iter().any(|candidate| candidate.image_tag == tag)
+        {
             registry::lookup(target, image, None, findings);
         }
     }
+
     for image_tag in &selection.overdue {
-        let candidate = selection.candidates.iter().find(|one| one.image_tag == *image_tag);
-        let tag = candidate.map_or(image_tag.as_str(), |one| &one.tag);
-        for one in target.next_images(tag, image_tag).unwrap_or_default() {
-            registry::lookup(target, &one.image, None, findings);
+        let candidate =
+            selection.candidates.iter().find(|candidate| candidate.image_tag == *image_tag);
+        let tag = candidate.map_or(image_tag.as_str(), |candidate| &candidate.tag);
+        for intended in target.next_images(tag, image_tag).unwrap_or_default() {
+            registry::lookup(target, &intended.image, None, findings);
         }
     }
 }

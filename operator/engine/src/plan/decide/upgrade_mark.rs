@@ -1,6 +1,9 @@
-//! Looks after the mark that the post-renderer leaves on a workload before each upgrade.
+//! Maintains the mark that the post-renderer leaves on a workload before each upgrade.
 //!
-//! The post-renderer writes it once and ends. Whatever must happen later is the operator's job.
+//! The post-renderer writes the mark once and exits. So the operator must save it, close the guard
+//! that it has opened, and clean up after an upgrade that was undone.
+
+use std::collections::BTreeSet;
 
 use belay_api::{Release, annotations::AnnotationKey, reasons::BlockedReason};
 use belay_workload::UpgradeMark;
@@ -24,13 +27,14 @@ const MAX_SAVED_BYTES: usize = 32 << 10;
 /// Returns a write that the later rules rely on.
 pub(super) fn follow(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
     let mark = target.upgrade_mark()?;
-    close_guard(target, &mark, findings);
+    close_guard(target, mark, findings);
     save(target, mark).or_else(|| end_block_of_undone_upgrade(target))
 }
 
 /// Saves the mark on a Release, because `--force` replaces the workload and all its annotations.
-fn save(target: &Target<'_>, mut mark: UpgradeMark) -> Option<Step> {
-    let start = mark.start.as_ref().filter(|start| start.time >= target.workload.created)?;
+fn save(target: &Target<'_>, last: &UpgradeMark) -> Option<Step> {
+    let start = last.start.as_ref().filter(|start| start.time >= target.workload.created)?;
+    let mut mark = last.clone();
 
     // An upgrade that cannot roll itself back is over once Helm has written the workload, unless an
     // update came first. Whoever rolls back after the next update then means to undo that update.
@@ -43,8 +47,9 @@ fn save(target: &Target<'_>, mut mark: UpgradeMark) -> Option<Step> {
             mark.until = mark.until.min(written);
         }
     }
+
     let value = mark.to_annotation();
-    if value.len() > MAX_SAVED_BYTES || target.saved_mark() == Some(mark) {
+    if value.len() > MAX_SAVED_BYTES || target.saved_mark() == Some(&mark) {
         return None;
     }
 
@@ -52,14 +57,15 @@ fn save(target: &Target<'_>, mut mark: UpgradeMark) -> Option<Step> {
     Some(annotate_release(keeper, AnnotationKey::HelmUpgrade, value))
 }
 
-/// The guard lets an upgrade with `--accept-image` pass until that upgrade is over, and its
-/// rollback for as long as the accepted image runs. `last` is the mark of the last upgrade.
+/// Closes the exception in the chart's `helmGuard` once it is no longer needed. The guard lets an
+/// upgrade with `--accept-image` pass until that upgrade is over, and its rollback for as long as
+/// the accepted image runs. `last` is the mark of the last upgrade.
 fn close_guard(target: &Target<'_>, last: &UpgradeMark, findings: &mut Findings) {
-    let Some(mut mark) = target.mark_on_workload().filter(|mark| !mark.unguarded.is_empty()) else {
+    let Some(mark) = target.mark_on_workload().filter(|mark| !mark.unguarded.is_empty()) else {
         return;
     };
     if mark.is_like(last) {
-        if mark.start.is_some() && runs_accepted(target, &mark) {
+        if mark.start.is_some() && runs_accepted(target, mark) {
             return;
         }
         if target.now <= last.until {
@@ -68,8 +74,8 @@ fn close_guard(target: &Target<'_>, last: &UpgradeMark, findings: &mut Findings)
         }
     }
 
-    mark.unguarded.clear();
-    let change = [(AnnotationKey::HelmUpgrade, Some(mark.to_annotation()))];
+    let closed = UpgradeMark { unguarded: BTreeSet::new(), ..mark.clone() };
+    let change = [(AnnotationKey::HelmUpgrade, Some(closed.to_annotation()))];
     findings.write_when_idle(Step::annotate(target.workload, target.settings, &change));
 }
 
@@ -85,7 +91,7 @@ fn end_block_of_undone_upgrade(target: &Target<'_>) -> Option<Step> {
 
     let is_from_upgrade = block.reason == BlockedReason::RolledBackByHelm
         && block.until.is_none()
-        && block.to.as_ref().is_some_and(|to| to.tag == tag(accepted));
+        && block.went_back_to(tag(accepted));
     is_from_upgrade.then(|| write_block(kept, &Block { until: Some(target.now), ..block.clone() }))
 }
 
@@ -98,6 +104,6 @@ pub(super) fn started_on<'a>(target: &Target<'a>) -> Option<&'a Release> {
     let came_with_workload = mark.time() <= target.workload.created
         && target.config.containers.iter().any(|name| mark.keeps(target.live(name)))
         && activations(active).iter().any(|run| !target.is_of_this_workload(run));
-    let is_unclaimed = target.annotated().is_none() && !target.owns_images();
+    let is_unclaimed = target.release_annotation().is_none() && !target.owns_images();
     (came_with_workload && is_unclaimed && !target.workload.rollout.paused).then_some(active)
 }

@@ -1,8 +1,9 @@
 //! Collects what the stages want to report.
 //!
 //! A stage can only add to [`Findings`], so its decisions cannot depend on what an earlier stage
-//! reported. The status has room for only one stall, one state of progress, one wait, and one gate per
-//! candidate. If several are reported, their rank decides which is shown, not the order of the calls.
+//! reported. The status has room for only one stall, one state of progress, one wait, and one gate
+//! per candidate. If several are reported, their rank decides which is shown, not the order of the
+//! calls.
 
 mod progress;
 mod stall;
@@ -37,17 +38,19 @@ pub(crate) struct Findings {
     found: Found,
 }
 
-/// What `report` reads.
+/// The findings that the status shows. Only `report` reads them.
 #[derive(Default)]
 pub(super) struct Found {
-    /// A partial plan: only the wake time, the lookups, the events, the messages and the idle step are set.
+    /// A partial plan: only the wake time, the lookups, the events, the messages and the idle step
+    /// are set.
     pub(super) plan: Plan,
     pub(super) stall: Option<(Stall, Message)>,
     pub(super) progress: Option<(Progress, String)>,
     pub(super) waiting: Option<(WaitReason, Option<Timestamp>)>,
-    /// By tag: the gate that a stage found after selection had let the candidate through or left it waiting.
+    /// By tag, the gates that a stage has found after selection.
     pub(super) gates: BTreeMap<String, (Gate, String)>,
     pub(super) notes: BTreeMap<&'static str, (Note, Message)>,
+    /// Why `Ready` is Unknown, if a read has failed.
     pub(super) unknown: Option<String>,
     pub(super) selection: Selection,
     /// An image and the name of its Release.
@@ -60,21 +63,29 @@ pub(super) struct Found {
 
 impl Found {
     pub(super) fn waits_at(&self, gate: Gate) -> bool {
-        self.gates.values().any(|(one, _)| *one == gate)
+        self.gates.values().any(|(found_gate, _)| *found_gate == gate)
     }
 }
 
 impl Findings {
+    /// Chooses what the status shows.
     pub(super) fn conclude(mut self) -> Found {
         // While a new migration runs, the failure of the previous one is no longer a stall.
-        if self.progress.iter().any(|(one, _)| one.reason() == ProgressingReason::Migrating) {
+        if self
+            .progress
+            .iter()
+            .any(|(progress, _)| progress.reason() == ProgressingReason::Migrating)
+        {
             self.stalls.retain(|(stall, _)| *stall != Stall::MigrationFailed);
         }
+
         let stall = self.stalls.into_iter().min_by_key(|(stall, _)| *stall);
+        let withdrawn = self.found.notes.get(Note::Withdrawn.as_str());
         self.found.plan.messages = Messages {
             stall: stall.as_ref().map(|(_, message)| message.clone()),
-            withdrawn: self.found.notes.get(Note::Withdrawn.as_str()).map(|(_, it)| it.clone()),
+            withdrawn: withdrawn.map(|(_, message)| message.clone()),
         };
+
         Found {
             stall,
             progress: self.progress.into_iter().min(),
@@ -83,7 +94,7 @@ impl Findings {
         }
     }
 
-    /// The earliest time wins.
+    /// Schedules a reconcile. If several are scheduled, the earliest time wins.
     pub(crate) fn wake(&mut self, time: Timestamp) {
         time::earlier(&mut self.found.plan.wake, time);
     }
@@ -94,7 +105,7 @@ impl Findings {
         }
     }
 
-    /// Whether it is `time` or later. If not, the target is reconciled again then.
+    /// Whether `now` is `time` or later. If not, this schedules a reconcile for `time`.
     pub(crate) fn has_come(&mut self, time: Timestamp, now: Timestamp) -> bool {
         if now < time {
             self.wake(time);
@@ -102,8 +113,8 @@ impl Findings {
         now >= time
     }
 
-    /// For a plan that only writes a status which the next decision depends on. This is a fallback: the
-    /// watch event for that write usually comes sooner.
+    /// Schedules a reconcile after a plan that only writes a status which the next decision depends
+    /// on. This is a fallback, because the watch event for that write usually comes sooner.
     pub(crate) fn wake_soon(&mut self, now: Timestamp) {
         self.wake(time::plus(now, SignedDuration::from_secs(1)));
     }
@@ -146,16 +157,23 @@ impl Findings {
         self.wake(until);
     }
 
+    /// Reports that a candidate waits at a gate. Of several gates, the one that it meets first is
+    /// kept.
     pub(crate) fn gate(&mut self, tag: &str, gate: Gate, message: String) {
         let new = (gate, text::clipped(message, limits::ITEM_MESSAGE));
-        let first = self.found.gates.remove(tag).into_iter().chain([new]).min();
-        self.found.gates.extend(first.map(|first| (tag.to_owned(), first)));
+        let first = match self.found.gates.remove(tag) {
+            Some(earlier) => earlier.min(new),
+            None => new,
+        };
+        self.found.gates.insert(tag.to_owned(), first);
     }
 
     /// What holds a candidate back, as far as the stages have found.
     pub(crate) fn gate_of(&self, tag: &str) -> Option<Gate> {
-        let selected = || self.found.selection.candidates.iter().find(|one| one.tag == tag)?.gate;
-        self.found.gates.get(tag).map(|(gate, _)| *gate).or_else(selected)
+        if let Some((gate, _)) = self.found.gates.get(tag) {
+            return Some(*gate);
+        }
+        self.found.selection.candidates.iter().find(|candidate| candidate.tag == tag)?.gate
     }
 
     pub(crate) fn note(&mut self, note: Note, message: impl Into<Message>) {
@@ -184,7 +202,7 @@ impl Findings {
         self.found.revert = Some((manager.to_owned(), image.to_owned()));
     }
 
-    /// For a write that this plan does not depend on.
+    /// Asks for a write that this plan does not depend on.
     pub(crate) fn write_when_idle(&mut self, step: Step) {
         self.found.plan.idle_step = Some(step);
     }
@@ -193,7 +211,8 @@ impl Findings {
         self.found.needs_pods = true;
     }
 
-    /// Keeps the stored `pause` in the status: the claim has disappeared, and a lookup has yet to show why.
+    /// Keeps the stored `pause` in the status: the claim has disappeared, and a lookup has yet to
+    /// show why.
     pub(crate) fn keep_pause_status(&mut self) {
         self.found.keeps_pause_status = true;
     }

@@ -5,8 +5,8 @@ use belay_api::{gates::WaitReason, target::ProgressingReason};
 /// What is under way, in order of precedence: the status shows the first one that applies.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Progress {
-    /// This must be the one that is shown, because the deadline of a foreign rollout counts from the
-    /// transition time of the stored condition.
+    /// This must be the one that is shown, because the deadline of a foreign rollout counts from
+    /// the transition time of the stored condition.
     ForeignRollout,
     // A move waits for its KEDA pause.
     Pausing,

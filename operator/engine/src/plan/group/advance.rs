@@ -1,11 +1,14 @@
-//! When a member may move forward.
+//! Decides when a member of a group may move forward.
+//!
+//! A member that moved alone would leave the group on two versions. So no member starts an update
+//! until all of them could take it.
 
 use belay_api::{annotations::Mode, limits, target::Gate};
 
 use super::{Member, migration};
 use crate::{
     block::Block,
-    history::{self, must_roll_back},
+    history::must_roll_back,
     migration::Outcome,
     plan::target::Target,
     selection::{Candidate, Selection},
@@ -25,24 +28,34 @@ pub(crate) fn blocks<'t>(target: &'t Target<'_>) -> impl Iterator<Item = &'t Blo
 /// Holds and blocks are read from the workloads and Releases themselves, because a member's status
 /// can be stale.
 pub(crate) fn obstacle(target: &Target<'_>, candidate: &Candidate) -> Option<String> {
-    let objection = |peer: &Member<'_>| {
-        let Some(config) = peer.config.filter(|config| config.unread_gates.is_empty()) else {
-            return Some("has invalid annotations".to_owned());
-        };
-        if let refused @ Some(_) = refusal(target, peer, candidate) {
-            refused
-        } else if let Some(other) = peer.other_operator(&target.settings.instance) {
-            Some(format!("is followed by the operator {other}"))
-        } else if peer.is_rolling_back() {
-            Some("is rolling back".to_owned())
-        } else if config.hold.is_some() {
-            Some("is held".to_owned())
-        } else {
-            (config.mode == Mode::Observe).then(|| "is only observed".to_owned())
-        }
+    if let Some(mismatch) = &target.group.mismatch {
+        return Some(mismatch.clone());
+    }
+    target
+        .peers
+        .iter()
+        .find_map(|peer| Some(format!("{} {}", peer.name, objection(target, peer, candidate)?)))
+}
+
+/// Why one member cannot take a candidate, as the rest of a sentence that starts with its name.
+fn objection(target: &Target<'_>, peer: &Member<'_>, candidate: &Candidate) -> Option<String> {
+    let Some(config) = peer.config.filter(|config| config.unread_gates.is_empty()) else {
+        return Some("has invalid annotations".to_owned());
     };
-    let by_peer = |peer: &Member<'_>| Some(format!("{} {}", peer.name, objection(peer)?));
-    target.group.mismatch.clone().or_else(|| target.peers.iter().find_map(by_peer))
+
+    if let Some(refusal) = refusal(target, peer, candidate) {
+        Some(refusal)
+    } else if let Some(other) = peer.other_operator(&target.settings.instance) {
+        Some(format!("is followed by the operator {other}"))
+    } else if peer.is_rolling_back() {
+        Some("is rolling back".to_owned())
+    } else if config.hold.is_some() {
+        Some("is held".to_owned())
+    } else if config.mode == Mode::Observe {
+        Some("is only observed".to_owned())
+    } else {
+        None
+    }
 }
 
 pub(crate) fn is_refused(target: &Target<'_>, candidate: &Candidate) -> bool {
@@ -53,19 +66,18 @@ pub(crate) fn is_refused(target: &Target<'_>, candidate: &Candidate) -> bool {
 fn refusal(target: &Target<'_>, peer: &Member<'_>, candidate: &Candidate) -> Option<String> {
     let tag = &candidate.tag;
     let is_blocked = peer.blocks.iter().any(|(_, block)| {
-        // If a member runs a version inside the range of its block on another Release, it was allowed
-        // to, so that block does not count against the version.
+        // If a member runs a version inside the range of its block on another Release, it was
+        // allowed to, so that block does not count against the version.
         let is_allowed = peer.overrides(block, tag) || (peer.runs(tag) && block.from.tag != *tag);
         target.covers(block, tag, &candidate.rank) && !is_allowed
     });
-    (is_blocked || (peer.runs(tag) && peer.active.is_some_and(must_roll_back))).then(|| {
-        let cause = peer.cause(tag).map(|cause| format!(": {cause}"));
-        format!("refuses {tag}{}", cause.unwrap_or_default())
-    })
+    let is_failing = peer.runs(tag) && peer.active.is_some_and(must_roll_back);
+    (is_blocked || is_failing).then(|| format!("refuses {tag}{}", peer.cause_suffix(tag)))
 }
 
-/// Shows a candidate that another member refuses as waiting for the group. Otherwise it would seem to wait
-/// for its age, a hold, an approval or a window, and Belay would ask for an approval that cannot help.
+/// Shows a candidate that another member refuses as waiting for the group. Otherwise it would seem
+/// to wait for its age, a hold, an approval or a window, and Belay would ask for an approval that
+/// cannot help.
 pub(crate) fn explain_refusals(target: &Target<'_>, selection: &mut Selection) {
     for candidate in &mut selection.candidates {
         if !matches!(candidate.gate, Some(Gate::Age | Gate::Hold | Gate::Approval | Gate::Window)) {
@@ -84,29 +96,32 @@ pub(crate) fn explain_refusals(target: &Target<'_>, selection: &mut Selection) {
 /// Why a member that could apply `tag` still waits for another one.
 pub(crate) fn unready_member(target: &Target<'_>, tag: &str) -> Option<String> {
     let mut behind = target.peers.iter().filter(|peer| peer.is_behind(tag));
-    let describe = |peer: &Member<'_>, state: &str| {
-        let cause = peer.cause(tag).map(|cause| format!(": {cause}")).unwrap_or_default();
-        format!("{} {state}{cause}", peer.name)
-    };
+    let describe =
+        |peer: &Member<'_>, state: &str| format!("{} {state}{}", peer.name, peer.cause_suffix(tag));
     if let Some(peer) = behind.clone().find(|peer| !peer.is_ready_for(tag)) {
         return Some(describe(peer, &format!("cannot take {tag} yet")));
     }
+
     let migrating = migration::runner(target, tag).map(|(member, _)| member);
     if let Some(peer) = behind.find(|peer| migrating == Some(peer.name)) {
         return Some(describe(peer, "runs the migration first"));
     }
-    // A migration's Job keeps running even if the annotation `before` or the group's members change.
+
+    // A migration's Job keeps running even if the annotation `before` or the group's members
+    // change.
     let is_migrating = |peer: &&Member<'_>| {
         peer.migrations().any(|(_, record)| record.outcome == Outcome::Running)
     };
     if let Some(peer) = target.peers.iter().find(is_migrating) {
         return Some(describe(peer, "runs a migration"));
     }
-    // A CronJob moves last, unless the migration has yet to run: if somebody moved the other members
-    // ahead without it, they may need the migration to become healthy.
-    let is_last = target.is_cron_job() && migrating.is_none();
-    let mut judged = target.peers.iter().filter(|peer| is_last && !peer.is_cron_job());
-    let peer = judged.find(|peer| !peer.is_done(tag))?;
+
+    // A CronJob moves last, unless the migration has yet to run: if somebody moved the other
+    // members ahead without it, they may need the migration to become healthy.
+    if !target.is_cron_job() || migrating.is_some() {
+        return None;
+    }
+    let peer = target.peers.iter().find(|peer| !peer.is_cron_job() && !peer.is_done(tag))?;
     Some(format!("a CronJob moves last, and {} is not healthy on {tag} yet", peer.name))
 }
 
@@ -118,7 +133,5 @@ pub(crate) fn is_held(target: &Target<'_>) -> bool {
 
 /// The versions that the other members run.
 pub(crate) fn running_versions<'t>(target: &'t Target<'_>) -> impl Iterator<Item = &'t str> {
-    let version =
-        |peer: &'t Member<'_>| peer.active.map(history::tag).or(peer.unrecorded.as_deref());
-    target.peers.iter().filter_map(version)
+    target.peers.iter().filter_map(Member::version)
 }

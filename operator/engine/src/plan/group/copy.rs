@@ -1,10 +1,14 @@
 //! Gives a member its own Release of a version that only other members have run.
+//!
+//! A member that joins late needs one to follow its group's rollback. It cannot use the other
+//! member's Release, whose images may come from other repositories.
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
 use belay_api::{Release, release::ContainerImage};
 
 use crate::{
+    annotations::ContainerName,
     history::{images, remark, tag, version},
     plan::{
         Step,
@@ -15,13 +19,14 @@ use crate::{
     },
 };
 
-pub(crate) struct Copy<'r> {
+/// The Release that a target would have of another member's version.
+pub(crate) struct ReleaseCopy<'r> {
     theirs: &'r Release,
     /// One for each followed container, so never empty.
     images: Vec<ContainerImage>,
 }
 
-impl<'r> Copy<'r> {
+impl<'r> ReleaseCopy<'r> {
     /// `None` if the target's images of that version cannot be derived. If the target already has a
     /// Release of that version with images, those are used.
     pub(crate) fn of(target: &Target<'_>, theirs: &'r Release) -> Option<Self> {
@@ -33,6 +38,7 @@ impl<'r> Copy<'r> {
         if own.is_none() && target.is_name_taken(&name) {
             return None;
         }
+
         let image_tag = match target.config.repo.fixed_tag() {
             Some(fixed) if version(theirs).is_digest() => {
                 format!("{fixed}@{}", images(theirs).first()?.digest.as_ref()?)
@@ -41,21 +47,13 @@ impl<'r> Copy<'r> {
             None => target.image_tag(&target.tag_form(), tag(theirs))?,
         };
         let leaders = target.next_images(tag(theirs), &image_tag).ok()?;
-        let containers = target.config.containers.iter().map(|container| {
-            let own = &leaders.iter().find(|one| one.container == *target.leader(container))?.image;
-            let is_same = |one: &&ContainerImage| {
-                one.asked == *own || one.asked.split_once('@').is_some_and(|(name, _)| name == own)
-            };
-            let same = images(theirs).iter().find(is_same);
-            Some(ContainerImage {
-                container: container.to_string(),
-                asked: same.map_or(own, |same| &same.asked).clone(),
-                stored: None,
-                digest: (own.split_once('@').map(|(_, digest)| digest.to_owned()))
-                    .or_else(|| same?.digest.clone()),
-            })
-        });
-        let images: Vec<_> = containers.collect::<Option<_>>()?;
+
+        let mut images = Vec::new();
+        for container in &target.config.containers {
+            let leader = target.leader(container);
+            let own = leaders.iter().find(|intended| intended.container == *leader)?;
+            images.push(copy_image(theirs, container, &own.image));
+        }
         (!images.is_empty()).then_some(Self { theirs, images })
     }
 
@@ -75,10 +73,32 @@ impl<'r> Copy<'r> {
         findings: &mut Findings,
     ) -> ControlFlow<Step, &'a Release> {
         let version = tag(self.theirs);
-        let Some(own) = target.history.release(&target.release_name(version)) else {
+        let Some(own) = target.release_of(version) else {
             let remark = remark(self.theirs).map(str::to_owned);
             return Break(create_release(target, version, Origin::Source, remark, findings));
         };
-        update_release(own, |status| status.images = self.images).map_or(Continue(own), Break)
+        match update_release(own, |status| status.images = self.images) {
+            Some(step) => Break(step),
+            None => Continue(own),
+        }
+    }
+}
+
+/// What the copy records for a container that gets the image `own`. If the other member runs the
+/// same image, its digest is kept.
+fn copy_image(theirs: &Release, container: &ContainerName, own: &str) -> ContainerImage {
+    let same = images(theirs).iter().find(|image| {
+        image.asked == own || image.asked.split_once('@').is_some_and(|(name, _)| name == own)
+    });
+    let digest = match own.split_once('@') {
+        Some((_, digest)) => Some(digest.to_owned()),
+        None => same.and_then(|same| same.digest.clone()),
+    };
+
+    ContainerImage {
+        container: container.to_string(),
+        asked: same.map_or(own, |same| &same.asked).to_owned(),
+        stored: None,
+        digest,
     }
 }

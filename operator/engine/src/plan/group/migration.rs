@@ -1,22 +1,14 @@
-//! Whether a group has to run a migration, and which member runs it.
+//! Decides whether a group has to run a migration, and which member runs it.
+//!
+//! The members share one database, so exactly one of them may run the Job, and all must arrive at
+//! the same choice.
 
 use belay_api::Release;
 
-use super::Member;
 use crate::{
-    annotations::TargetSettings,
     migration::{Outcome, Record},
     plan::target::Target,
 };
-
-/// The annotations of these peers and of the target, and whether each is a CronJob.
-fn members<'t>(
-    target: &'t Target<'_>,
-    peers: impl Iterator<Item = &'t Member<'t>>,
-) -> impl Iterator<Item = (&'t TargetSettings, bool)> {
-    let peers = peers.filter_map(|peer| Some((peer.config?, peer.is_cron_job())));
-    peers.chain([(&*target.config, target.is_cron_job())])
-}
 
 /// The template of the migration, if the target or any member has `before`.
 fn template<'t>(target: &'t Target<'_>) -> Option<&'t str> {
@@ -32,15 +24,20 @@ pub(crate) fn releases<'t>(
     target: &'t Target<'_>,
     tag: &'t str,
 ) -> impl Iterator<Item = &'t Release> {
-    let own = target.history.release(&target.release_name(tag));
+    let own = target.release_of(tag);
     own.into_iter().chain(target.peers.iter().filter_map(move |peer| peer.release(tag)))
 }
 
-/// The record that the migration for `tag` has succeeded. That a member runs `tag` does not prove this:
-/// the member may have been updated before it joined the group.
+/// The record that the migration for `tag` has succeeded. That a member runs `tag` does not prove
+/// this: the member may have been updated before it joined the group.
 pub(crate) fn migrated(target: &Target<'_>, tag: &str) -> Option<Record> {
     let mut records = releases(target, tag).filter_map(|release| target.migration(release));
     records.find(|record| record.outcome == Outcome::Succeeded)
+}
+
+/// Whether `tag` needs no migration, or its migration has succeeded.
+pub(crate) fn is_schema_ready(target: &Target<'_>, tag: &str) -> bool {
+    !migrates(target) || migrated(target, tag).is_some()
 }
 
 /// The template of the migration, if this target must run it for `tag`.
@@ -49,12 +46,20 @@ pub(crate) fn migration_template<'t>(target: &'t Target<'_>, tag: &str) -> Optio
     (member == target.config.target.as_str()).then_some(template)
 }
 
-/// The member that must run the migration for `tag`, and the migration's template. Of the members that
-/// have yet to move, it prefers one that is not a CronJob, and then one with the annotation `before`.
+/// The member that must run the migration for `tag`, and the migration's template. Of the members
+/// that have yet to move, it prefers one that is not a CronJob, and then one with the annotation
+/// `before`.
 pub(super) fn runner<'t>(target: &'t Target<'_>, tag: &str) -> Option<(&'t str, &'t str)> {
-    let template = template(target).filter(|_| migrated(target, tag).is_none())?;
+    let template = template(target)?;
+    if migrated(target, tag).is_some() {
+        return None;
+    }
+
     let behind = target.peers.iter().filter(|peer| peer.is_behind(tag));
-    let (first, _) = members(target, behind).min_by_key(|(config, is_cron_job)| {
+    let members = behind
+        .filter_map(|peer| Some((peer.config?, peer.is_cron_job())))
+        .chain([(&*target.config, target.is_cron_job())]);
+    let (first, _) = members.min_by_key(|(config, is_cron_job)| {
         (*is_cron_job, config.before.is_none(), config.target.as_str())
     })?;
     Some((first.target.as_str(), template))

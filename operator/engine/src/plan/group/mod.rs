@@ -1,12 +1,13 @@
 //! Keeps the workloads of a group on one version.
 //!
 //! A group has no object of its own. Each member stays a target with its own Releases and reads the
-//! other members' stored state, so the group converges after a crash at any write. It is not atomic.
+//! other members' stored state, so the group converges after a crash at any write. It is not
+//! atomic.
 
 mod advance;
 mod copy;
 mod migration;
-mod retreat;
+mod rollback;
 
 use belay_api::{annotations::AnnotationKey, target::Note};
 use jiff::SignedDuration;
@@ -15,9 +16,9 @@ pub(super) use self::{
     advance::{
         blocks, explain_refusals, is_held, is_refused, obstacle, running_versions, unready_member,
     },
-    copy::Copy,
-    migration::{migrated, migrates, migration_template, releases},
-    retreat::{follow_retreat, has_left, take_over_block},
+    copy::ReleaseCopy,
+    migration::{is_schema_ready, migrated, migrates, migration_template, releases},
+    rollback::{follow_rollback, has_left, take_over_block},
 };
 use super::{
     findings::{Findings, Progress, Stall},
@@ -25,15 +26,14 @@ use super::{
 };
 use crate::{history::tag, time};
 
-/// Helm writes the members one after the other, so their annotations may differ for this long before the
-/// target stalls.
+/// Helm writes the members one after the other, so their annotations may differ for this long
+/// before the target stalls.
 const SETTLES_WITHIN: SignedDuration = SignedDuration::from_mins(1);
 
 fn report_mismatch(target: &Target<'_>, message: &str, findings: &mut Findings) {
     findings.note(Note::GroupDiffers, message);
-    let since = target.was.note(Note::GroupDiffers).map_or(target.now, |note| note.since);
-    let due = time::plus(since, SETTLES_WITHIN);
-    if target.now >= due || target.was.stalled_by(&[Stall::GroupMismatch]).is_some() {
+    let due = time::plus(target.noted_since(Note::GroupDiffers), SETTLES_WITHIN);
+    if target.now >= due || target.stored_conditions.stalled_by(&[Stall::GroupMismatch]).is_some() {
         findings.stall(Stall::GroupMismatch, message);
     } else {
         findings.wake(due);
@@ -45,26 +45,37 @@ pub(super) fn report(target: &Target<'_>, findings: &mut Findings) {
     if let Some(message) = &target.group.mismatch {
         report_mismatch(target, message, findings);
     }
+
     let Some(running) = target.active.map(tag) else { return };
-    let Some(group) = &target.config.group else {
-        if let Some(other) = target.neighbours.rolled_back.get(running) {
-            let message = format!(
-                "{other} follows the same repository and was rolled back from {running}; if they \
-                 must run one version, give both the same {}",
-                target.settings.prefix.key(AnnotationKey::Group)
-            );
-            findings.note(Note::NeighbourRolledBack, message);
-        }
-        return;
-    };
-    // A member is not Ready while the group runs two versions.
-    let differs = |peer: &Member<'_>| match peer.active.map(tag).or(peer.unrecorded.as_deref()) {
-        Some(other) => (other != running).then(|| format!("runs {other}, not {running}")),
-        None => peer.conditions.stall.map(|_| format!("does not run {running}")),
-    };
-    if let Some((peer, state)) = target.peers.iter().find_map(|peer| Some((peer, differs(peer)?))) {
-        let cause = peer.cause(running).map(|cause| format!(": {cause}")).unwrap_or_default();
-        let message = format!("{} of the group {group} {state}{cause}", peer.name);
-        findings.progress(Progress::GroupSplit, message);
+    match &target.config.group {
+        Some(group) => report_split(target, group, running, findings),
+        None => suggest_group(target, running, findings),
     }
+}
+
+/// A member is not Ready while the group runs two versions.
+fn report_split(target: &Target<'_>, group: &str, running: &str, findings: &mut Findings) {
+    for peer in &target.peers {
+        let state = match peer.version() {
+            Some(other) if other != running => format!("runs {other}, not {running}"),
+            None if peer.conditions.stall.is_some() => format!("does not run {running}"),
+            _ => continue,
+        };
+        let message =
+            format!("{} of the group {group} {state}{}", peer.name, peer.cause_suffix(running));
+        findings.progress(Progress::GroupSplit, message);
+        return;
+    }
+}
+
+/// If another target was rolled back from the version that this one runs, the two may belong in a
+/// group.
+fn suggest_group(target: &Target<'_>, running: &str, findings: &mut Findings) {
+    let Some(other) = target.neighbours.rolled_back.get(running) else { return };
+    let message = format!(
+        "{other} follows the same repository and was rolled back from {running}; if they must run \
+         one version, give both the same {}",
+        target.settings.prefix.key(AnnotationKey::Group)
+    );
+    findings.note(Note::NeighbourRolledBack, message);
 }

@@ -1,4 +1,7 @@
 //! Claims the pause before an apply, and waits until the HPA confirms it.
+//!
+//! If the pause cannot be confirmed, the rollout goes ahead without it and says so. Only an update
+//! of a workload with the annotation `pause` waits instead.
 
 use belay_api::{
     annotations::AnnotationKey,
@@ -8,9 +11,9 @@ use belay_api::{
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    POLL_INTERVAL, Request,
-    claim::{self, Write},
-    claimable::{self, Obstacle},
+    POLL_INTERVAL, PauseRequest,
+    claim::{self, PauseWrite},
+    claimable::{self, PauseObstacle},
     fresh_read, is_stored_move, request, stored_unpaused, will_pause,
 };
 use crate::{
@@ -23,7 +26,8 @@ use crate::{
     time,
 };
 
-enum State {
+/// How far the pause has come.
+enum PauseState {
     Confirmed,
     MustClaim { from: Precondition, since: Timestamp, event: Option<Notice> },
     Pending { until: Timestamp, message: String },
@@ -37,8 +41,13 @@ pub(crate) fn before_apply(
     intent: &Intent,
     findings: &mut Findings,
 ) -> Option<Outcome> {
-    let replaces_pods = intent.images.iter().any(|one| target.live(&one.container) != one.image);
-    let request = request(target).filter(|_| will_pause(target) && replaces_pods)?;
+    let replaces_pods =
+        intent.images.iter().any(|intended| target.live(&intended.container) != intended.image);
+    if !replaces_pods || !will_pause(target) {
+        return None;
+    }
+
+    let request = request(target)?;
     let claim = claim::ours(target).and_then(|facts| facts.claim.as_ref());
     let Some(read) = fresh_read(target) else {
         findings.look_up(Lookup::Scaler);
@@ -48,25 +57,28 @@ pub(crate) fn before_apply(
             None => Outcome::Undecided,
         });
     };
+
     match state(target, request, read, intent, findings) {
-        State::Confirmed => None,
-        State::MustClaim { from, since, event } => {
+        PauseState::Confirmed => None,
+        PauseState::MustClaim { from, since, event } => {
             if let Some(event) = event {
                 findings.notice(event);
             }
             // A Rollback keeps the claim of the rollout that failed.
-            let kept = claim.filter(|_| is_rollback(intent));
-            let release = kept.map_or(&intent.release, |claim| &claim.release);
+            let release = match claim {
+                Some(claim) if is_rollback(intent) => &claim.release,
+                _ => &intent.release,
+            };
             Some(Outcome::Write(claim::write(target, request, from, release, since)))
         }
-        State::Pending { until, message } => {
+        PauseState::Pending { until, message } => {
             findings.look_up(Lookup::Scaler);
             Some(wait(until, message, findings))
         }
-        State::Impossible(cause) if is_required(request, intent) => {
+        PauseState::Impossible(cause) if is_required(request, intent) => {
             Some(wait_for_user(target, &cause, read.read(), findings))
         }
-        State::Impossible(cause) => continue_unpaused(target, intent, cause, findings),
+        PauseState::Impossible(cause) => continue_unpaused(target, intent, cause, findings),
     }
 }
 
@@ -75,7 +87,7 @@ fn is_rollback(intent: &Intent) -> bool {
 }
 
 /// A missing pause never stops a Rollback.
-fn is_required(request: Request<'_>, intent: &Intent) -> bool {
+fn is_required(request: PauseRequest<'_>, intent: &Intent) -> bool {
     request.is_required && !is_rollback(intent)
 }
 
@@ -83,9 +95,9 @@ fn timeout(target: &Target<'_>, since: Timestamp) -> Timestamp {
     time::after(since, target.settings.windows.pause_proof)
 }
 
-/// The message does not say which confirmation is still missing. That changes within milliseconds, and
-/// each change would cost a status write.
-fn being_paused(request: Request<'_>) -> String {
+/// The message does not say which confirmation is still missing. That changes within milliseconds,
+/// and each change would cost a status write.
+fn being_paused(request: PauseRequest<'_>) -> String {
     format!("the ScaledObject {} is being paused", request.scaled_object)
 }
 
@@ -97,34 +109,38 @@ fn wait(until: Timestamp, message: String, findings: &mut Findings) -> Outcome {
 
 fn state(
     target: &Target<'_>,
-    request: Request<'_>,
+    request: PauseRequest<'_>,
     read: &Fact<Scaler>,
     intent: &Intent,
     findings: &mut Findings,
-) -> State {
-    let (name, now, ours) = (request.scaled_object, target.now, claim::ours(target));
+) -> PauseState {
+    let name = request.scaled_object;
+    let now = target.now;
+    let ours = claim::ours(target);
     let claim = ours.and_then(|facts| facts.claim.as_ref());
     let until = match claim {
         Some(claim) => timeout(target, claim.since),
         None => timeout_without_claim(target, &intent.release),
     };
+
     let facts = match claimable::check(target, request, read) {
         Ok(facts) => facts,
-        Err(Obstacle::AlreadyPaused) => return State::Confirmed,
-        Err(Obstacle::Permanent(cause)) => return State::Impossible(cause),
-        Err(Obstacle::Transient(message)) => {
-            if let Some((_, retry)) = claim::refusal(target.observed, name, Write::Claim, now) {
+        Err(PauseObstacle::AlreadyPaused) => return PauseState::Confirmed,
+        Err(PauseObstacle::Permanent(cause)) => return PauseState::Impossible(cause),
+        Err(PauseObstacle::Transient(message)) => {
+            if let Some((_, retry)) = claim::refusal(target.observed, name, PauseWrite::Claim, now)
+            {
                 findings.wake(retry);
             }
-            let is_pending = now < until;
-            return if is_pending {
-                State::Pending { until, message }
+            return if now < until {
+                PauseState::Pending { until, message }
             } else {
-                State::Impossible(message)
+                PauseState::Impossible(message)
             };
         }
     };
-    let must_claim = |since, reason, message| State::MustClaim {
+
+    let must_claim = |since, reason, message| PauseState::MustClaim {
         from: claimable::precondition(facts),
         since,
         event: Some(Notice::of(reason, message)),
@@ -135,30 +151,34 @@ fn state(
     }) else {
         return must_claim(now, EventReason::Pausing, format!("pausing the ScaledObject {name}"));
     };
+
     if facts.our_pause(request.mode).is_none() {
         if now >= until && !is_required(request, intent) {
             let cause = format!("somebody keeps removing the pause of the ScaledObject {name}");
-            return State::Impossible(cause);
+            return PauseState::Impossible(cause);
         }
         let message = format!("somebody removed the pause of the ScaledObject {name}");
         let since = if now < until { claim.since } else { now };
         return must_claim(since, EventReason::PauseLost, message);
     }
-    let current = facts.claim.as_ref().filter(|one| claim::is_ours(target, one));
+
+    let current = facts.claim.as_ref().filter(|current| claim::is_ours(target, current));
     if let Some(from) = current.and_then(|current| claim::renewal(target, current, findings)) {
-        return State::MustClaim { from, since: claim.since, event: None };
+        return PauseState::MustClaim { from, since: claim.since, event: None };
     }
-    match facts.is_frozen(request.mode, target.workload.rollout.wanted, claim.since, read.read()) {
-        Ok(()) => State::Confirmed,
-        Err(_) if now < until => State::Pending { until, message: being_paused(request) },
-        Err(missing) => State::Impossible(format!(
+    match facts.check_paused(request.mode, target.workload.rollout.wanted, claim.since, read.read())
+    {
+        Ok(()) => PauseState::Confirmed,
+        Err(_) if now < until => PauseState::Pending { until, message: being_paused(request) },
+        Err(missing) => PauseState::Impossible(format!(
             "the pause of the ScaledObject {name} was not proven within {}: {missing}",
             target.settings.windows.pause_proof
         )),
     }
 }
 
-/// A claim records when the wait began. Until there is one, the deadline is kept in the status's `waiting`.
+/// A claim records when the wait began. Until there is one, the deadline is kept in the status's
+/// `waiting`.
 fn timeout_without_claim(target: &Target<'_>, release: &str) -> Timestamp {
     if stored_unpaused(target, release).is_some() {
         return target.now;
@@ -173,6 +193,7 @@ fn timeout_without_claim(target: &Target<'_>, release: &str) -> Timestamp {
     }
 }
 
+/// Holds the update back, because the user has demanded a pause that is not possible.
 fn wait_for_user(
     target: &Target<'_>,
     cause: &str,
@@ -185,6 +206,7 @@ fn wait_for_user(
          annotate {} {key}-",
         target.kubectl_args()
     );
+
     findings.progress(Progress::CouldNotFreeze, message);
     findings.waiting(WaitReason::PauseProof, None);
     let soon = time::plus(target.now, SignedDuration::from_secs(1));
@@ -192,8 +214,8 @@ fn wait_for_user(
     Outcome::Preparing
 }
 
-/// Lets the move go ahead without a pause. The note `RolledUnpaused` is stored first; the next reconcile
-/// finds it and makes the apply.
+/// Lets the move go ahead without a pause. The note `RolledUnpaused` is stored first; the next
+/// reconcile finds it and makes the apply.
 fn continue_unpaused(
     target: &Target<'_>,
     intent: &Intent,

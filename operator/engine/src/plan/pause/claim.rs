@@ -1,9 +1,12 @@
 //! Reads, writes, renews and drops claims.
+//!
+//! A pause that nobody removes would stop autoscaling for good. So each claim expires, and any
+//! operator may drop it after that.
 
 use belay_api::{Duration, target::TargetStatus};
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Request, fresh_read, request};
+use super::{PauseRequest, fresh_read, request};
 use crate::{
     observed::{ClaimFacts, Observed, Refusal, Scaler},
     pause::Claim,
@@ -18,15 +21,16 @@ const RETRY_DENIED: SignedDuration = SignedDuration::from_mins(5);
 /// The delay after a failed write doubles from one second up to this.
 const MAX_RETRY_SECONDS: u64 = 30;
 
+/// The two writes to a ScaledObject.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Write {
+pub(super) enum PauseWrite {
     Claim,
     Drop,
 }
 
 /// Removes the claim, or the annotations of an earlier operator's pause, from a ScaledObject whose
-/// target has no workload. The caller must be certain that there is no workload, because this also drops
-/// a claim that is in use.
+/// target has no workload. The caller must be certain that there is no workload, because this also
+/// drops a claim that is in use.
 pub fn end_unfollowed_claim(
     facts: &ClaimFacts,
     settings: &Settings,
@@ -35,16 +39,18 @@ pub fn end_unfollowed_claim(
     drop_claim(facts, None, settings, now).or_else(|| remove_marks(facts))
 }
 
-/// Drops the next claim of a target with invalid annotations, which has no rollout to protect.
+/// For a target with invalid annotations, drops one of its claims. It has no rollout that a pause
+/// could protect.
 pub(crate) fn drop_any(
     observed: &Observed,
     stored: Option<&TargetStatus>,
     settings: &Settings,
     now: Timestamp,
 ) -> Option<Step> {
-    let claims = observed.claims.iter();
-    claims
-        .filter(|facts| refusal(observed, &facts.scaled_object, Write::Drop, now).is_none())
+    observed
+        .claims
+        .iter()
+        .filter(|facts| refusal(observed, &facts.scaled_object, PauseWrite::Drop, now).is_none())
         .find_map(|facts| drop_claim(facts, stored, settings, now))
 }
 
@@ -59,7 +65,10 @@ pub(super) fn drop_claim(
     let may_drop = match &facts.claim {
         Some(claim) => {
             is_this_operator(claim, stored, settings)
-                || facts.expires.map_or(facts.mode.is_some(), |expires| expires <= now)
+                || match facts.expires {
+                    Some(expires) => expires <= now,
+                    None => facts.mode.is_some(),
+                }
         }
         None => facts.mode.is_some(),
     };
@@ -109,7 +118,7 @@ fn lifetime(target: &Target<'_>) -> SignedDuration {
 
 pub(super) fn write(
     target: &Target<'_>,
-    request: Request<'_>,
+    request: PauseRequest<'_>,
     from: Precondition,
     release: &str,
     since: Timestamp,
@@ -137,32 +146,37 @@ pub(super) fn renewal(
 ) -> Option<Precondition> {
     let half = time::signed(Duration::from_secs(time::unsigned(lifetime(target)).as_secs() / 2));
     let due = facts.expires.map(|expires| time::plus(expires, -half));
-    let retry = refusal(target.observed, &facts.scaled_object, Write::Claim, target.now);
-    let Some(later) = due.filter(|due| target.now < *due).or(retry.map(|(_, at)| at)) else {
-        return Some(precondition(facts));
-    };
-    findings.wake(later);
-    None
+    if due.is_some_and(|due| !findings.has_come(due, target.now)) {
+        return None;
+    }
+    if let Some((_, retry)) =
+        refusal(target.observed, &facts.scaled_object, PauseWrite::Claim, target.now)
+    {
+        findings.wake(retry);
+        return None;
+    }
+    Some(precondition(facts))
 }
 
 /// The API server's answer to a write that Belay is backing off from, and when it will retry.
 pub(super) fn refusal<'a>(
     observed: &'a Observed,
     scaled_object: &str,
-    write: Write,
+    write: PauseWrite,
     now: Timestamp,
 ) -> Option<(&'a str, Timestamp)> {
     let refused = observed.pause_refused.as_ref().filter(|refused| {
-        refused.scaled_object == scaled_object && refused.is_drop == (write == Write::Drop)
+        refused.scaled_object == scaled_object && refused.is_drop == (write == PauseWrite::Drop)
     })?;
-    let denied = time::plus(refused.at, RETRY_DENIED);
+
+    let after_denial = time::plus(refused.at, RETRY_DENIED);
     let (message, retry) = match &refused.cause {
         Refusal::Failed { message } => {
             let delay = (1_u64 << refused.times.saturating_sub(1).min(5)).min(MAX_RETRY_SECONDS);
-            (&**message, time::after(refused.at, Duration::from_secs(delay)))
+            (message.as_str(), time::after(refused.at, Duration::from_secs(delay)))
         }
-        Refusal::Denied { message } => (&**message, denied),
-        Refusal::Conflict { .. } => ("somebody else owns its annotations", denied),
+        Refusal::Denied { message } => (message.as_str(), after_denial),
+        Refusal::Conflict { .. } => ("somebody else owns its annotations", after_denial),
     };
     (now < retry).then_some((message, retry))
 }

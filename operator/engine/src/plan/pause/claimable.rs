@@ -1,10 +1,10 @@
-//! Whether a ScaledObject can be paused.
+//! Checks whether a ScaledObject can be paused.
 
 use belay_api::limits;
 
 use super::{
-    Request,
-    claim::{self, Write},
+    PauseRequest,
+    claim::{self, PauseWrite},
 };
 use crate::{
     observed::{Fact, Refusal, Scaler, ScalerFacts},
@@ -12,7 +12,7 @@ use crate::{
     text,
 };
 
-pub(super) enum Obstacle {
+pub(super) enum PauseObstacle {
     /// Somebody else has paused it, which protects the rollout just as well.
     AlreadyPaused,
     /// It cannot be paused until somebody changes something.
@@ -24,13 +24,14 @@ pub(super) enum Obstacle {
 /// The ScaledObject, if this target can claim it or has claimed it.
 pub(super) fn check<'a>(
     target: &Target<'_>,
-    request: Request<'_>,
+    request: PauseRequest<'_>,
     read: &'a Fact<Scaler>,
-) -> Result<&'a ScalerFacts, Obstacle> {
+) -> Result<&'a ScalerFacts, PauseObstacle> {
     let name = request.scaled_object;
     let clipped = |message| text::clipped(message, limits::ITEM_MESSAGE);
-    let permanent = |message| Err(Obstacle::Permanent(clipped(message)));
-    let transient = |message| Err(Obstacle::Transient(clipped(message)));
+    let permanent = |message| Err(PauseObstacle::Permanent(clipped(message)));
+    let transient = |message| Err(PauseObstacle::Transient(clipped(message)));
+
     let facts = match read.get() {
         Ok(Scaler::Found(facts)) => facts.as_ref(),
         Ok(Scaler::Missing) => return permanent(format!("there is no ScaledObject {name}")),
@@ -42,6 +43,7 @@ pub(super) fn check<'a>(
         }
         Err(why) => return transient(format!("the ScaledObject {name} cannot be read: {why}")),
     };
+
     if facts.deleting {
         return permanent(format!("the ScaledObject {name} is being deleted"));
     }
@@ -52,17 +54,24 @@ pub(super) fn check<'a>(
         ));
     }
     if facts.foreign_pause().is_some() || is_claimed_by_another(target, facts) {
-        return Err(Obstacle::AlreadyPaused);
+        return Err(PauseObstacle::AlreadyPaused);
     }
     if let Some(key) = facts.refusal(request.mode) {
-        let (key, value) = (key.kind.key(), &key.value);
+        let value = &key.value;
+        let key = key.kind.key();
         return permanent(format!(
             "somebody else has set {key} to {value:?} on the ScaledObject {name}"
         ));
     }
+
     let is_claimed = facts.our_pause(request.mode).is_some() && claim::ours(target).is_some();
-    let refusal = claim::refusal(target.observed, name, Write::Claim, target.now);
-    let Some((answer, _)) = refusal.filter(|_| !is_claimed) else { return Ok(facts) };
+    if is_claimed {
+        return Ok(facts);
+    }
+    let Some((answer, _)) = claim::refusal(target.observed, name, PauseWrite::Claim, target.now)
+    else {
+        return Ok(facts);
+    };
     let message = format!("the pause of the ScaledObject {name} is refused: {answer}");
     match target.observed.pause_refused.as_ref().map(|refused| &refused.cause) {
         Some(Refusal::Failed { .. }) => transient(message),
@@ -70,6 +79,7 @@ pub(super) fn check<'a>(
     }
 }
 
+/// Whether the ScaledObject scales the target's workload.
 pub(super) fn scales(facts: &ScalerFacts, target: &Target<'_>) -> bool {
     facts.scales_kind == target.workload.kind && facts.scales_name == target.workload.name
 }

@@ -1,8 +1,9 @@
-//! Pauses a KEDA ScaledObject around a rollout.
+//! Pauses a KEDA ScaledObject around a rollout, so that KEDA does not remove pods while Belay
+//! judges them.
 //!
-//! A pause is a claim in the ScaledObject's annotations: its operator, target, Release, start and
-//! expiry. Every reconcile derives from the Releases and Rollbacks whether a claim is still needed,
-//! and drops it if not.
+//! Belay marks its pause with a claim in the ScaledObject's annotations, which names the operator,
+//! the target, the Release, the start and the expiry. Every reconcile derives from the Releases and
+//! Rollbacks whether a claim is still needed, and drops it if not.
 
 mod before_apply;
 mod claim;
@@ -39,19 +40,20 @@ const POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(30);
 
 /// The pause that the workload's annotations ask for.
 #[derive(Clone, Copy)]
-struct Request<'a> {
+struct PauseRequest<'a> {
     scaled_object: &'a str,
     mode: PauseMode,
     /// Whether the annotation `pause` is set. An update then never starts without the pause.
     is_required: bool,
 }
 
-fn request<'t>(target: &'t Target<'_>) -> Option<Request<'t>> {
+fn request<'t>(target: &'t Target<'_>) -> Option<PauseRequest<'t>> {
     let (scaled_object, mode) = target.pause()?;
-    Some(Request { scaled_object, mode, is_required: target.config.pause.is_some() })
+    Some(PauseRequest { scaled_object, mode, is_required: target.config.pause.is_some() })
 }
 
-/// Whether a rollout that begins now gets a pause. Without running pods there is nothing to scale in.
+/// Whether a rollout that begins now gets a pause. Without running pods there is nothing to scale
+/// in.
 pub(super) fn will_pause(target: &Target<'_>) -> bool {
     let rollout = &target.workload.rollout;
     request(target).is_some() && rollout.wanted > 0 && !rollout.paused
@@ -77,7 +79,7 @@ fn note_with_event(
     message: &str,
     findings: &mut Findings,
 ) {
-    if target.was.note(note).is_none() {
+    if target.stored_conditions.note(note).is_none() {
         findings.event(event, message);
     }
     findings.note(note, message);
@@ -85,12 +87,11 @@ fn note_with_event(
 
 /// Whether the stored status is about the move to this Release.
 fn is_stored_move(target: &Target<'_>, release: &str) -> bool {
-    let wanted = target.stored.and_then(|stored| stored.wanted.as_ref());
-    wanted.and_then(|wanted| wanted.release.as_deref()) == Some(release)
+    target.stored_wanted().and_then(|wanted| wanted.release.as_deref()) == Some(release)
 }
 
 /// Why the move to this Release continues without a pause, if the stored status says so.
 fn stored_unpaused<'a>(target: &Target<'a>, release: &str) -> Option<&'a str> {
-    let note = target.was.note(Note::RolledUnpaused)?;
+    let note = target.stored_conditions.note(Note::RolledUnpaused)?;
     is_stored_move(target, release).then_some(note.message)
 }

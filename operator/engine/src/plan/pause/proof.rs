@@ -1,7 +1,8 @@
 //! Confirms a pause or a resume from one read of the ScaledObject and its HPA.
 //!
-//! KEDA's condition `Paused` is not enough: it appears before the HPA is gone, can be left over from an
-//! earlier pause, and flaps afterwards. It is the HPA that scales the workload, so Belay checks the HPA.
+//! KEDA's condition `Paused` is not enough: it appears before the HPA is gone, can be left over
+//! from an earlier pause, and flaps afterwards. It is the HPA that scales the workload, so Belay
+//! checks the HPA.
 
 use belay_api::annotations::PauseMode;
 use jiff::{SignedDuration, Timestamp};
@@ -13,7 +14,8 @@ use crate::{
 
 /// The spellings that Go parses as false. KEDA treats every other value as true.
 const FALSE: [&str; 6] = ["0", "f", "F", "false", "False", "FALSE"];
-/// Time for a running sync of the HPA controller to end, on servers whose HPAs have no `generation`.
+/// Time for a running sync of the HPA controller to end, on servers whose HPAs have no
+/// `generation`.
 const GRACE: SignedDuration = SignedDuration::from_secs(2);
 const DEFAULT_POLICY: &str = "Max";
 const DISABLED: &str = "Disabled";
@@ -24,7 +26,7 @@ impl PauseKey {
     }
 
     /// Whether it keeps KEDA from scaling in.
-    fn holds(&self) -> bool {
+    fn stops_scale_in(&self) -> bool {
         self.kind != PauseKind::ScaleOut && self.pauses()
     }
 }
@@ -32,13 +34,13 @@ impl PauseKey {
 impl ScalerFacts {
     /// Another manager's pause that stops scale-in.
     pub(super) fn foreign_pause(&self) -> Option<&PauseKey> {
-        self.pauses.iter().find(|key| key.holds() && !key.is_ours)
+        self.pauses.iter().find(|key| key.stops_scale_in() && !key.is_ours)
     }
 
     /// A pause that Belay's field manager owns, alone or with others.
     pub(super) fn our_pause(&self, mode: PauseMode) -> Option<&PauseKey> {
         let kind = PauseKind::of(mode)?;
-        self.pauses.iter().find(|key| key.kind == kind && key.is_ours && key.holds())
+        self.pauses.iter().find(|key| key.kind == kind && key.is_ours && key.stops_scale_in())
     }
 
     pub(super) fn has_our_pause(&self) -> bool {
@@ -48,12 +50,12 @@ impl ScalerFacts {
     /// This mode's annotation, if another manager has set it to false.
     pub(super) fn refusal(&self, mode: PauseMode) -> Option<&PauseKey> {
         let kind = PauseKind::of(mode)?;
-        self.pauses.iter().find(|key| key.kind == kind && !key.is_ours && !key.holds())
+        self.pauses.iter().find(|key| key.kind == kind && !key.is_ours && !key.stops_scale_in())
     }
 
-    /// Checks that the pause, claimed at the time `since`, had stopped scale-in by the time `read`. The
-    /// error says what is missing.
-    pub(super) fn is_frozen(
+    /// Checks that the pause, claimed at the time `since`, had stopped scale-in by the time `read`.
+    /// The error says what is missing.
+    pub(super) fn check_paused(
         &self,
         mode: PauseMode,
         replicas: i32,
@@ -63,6 +65,7 @@ impl ScalerFacts {
         if self.our_pause(mode).is_none() {
             return Err("the pause annotation is missing");
         }
+
         match (mode, &self.hpa) {
             (PauseMode::ScaleIn, None) => Err("KEDA has not created an HPA for it"),
             (PauseMode::ScaleIn, Some(hpa)) if hpa.policy() != DISABLED => {
@@ -87,7 +90,8 @@ impl ScalerFacts {
     pub(super) fn is_resumed(&self) -> bool {
         let Some(hpa) = &self.hpa else { return false };
         let asked = self.scale_down.as_deref().unwrap_or(DEFAULT_POLICY);
-        // No grace is needed here: a sync that is still running can at worst leave replicas in place.
+        // No grace is needed here: a sync that is still running can at worst leave replicas in
+        // place.
         !self.has_our_pause() && hpa.policy() == asked && hpa.is_observed() != Some(false)
     }
 }
@@ -97,7 +101,8 @@ impl HpaFacts {
         self.scale_down.as_deref().unwrap_or(DEFAULT_POLICY)
     }
 
-    /// Whether the HPA controller has seen the current spec; `None` if the server has no `generation`.
+    /// Whether the HPA controller has seen the current spec; `None` if the server has no
+    /// `generation`.
     fn is_observed(&self) -> Option<bool> {
         let generation = self.generation?;
         Some(self.observed_generation.is_some_and(|observed| observed >= generation))

@@ -1,4 +1,7 @@
 //! Confirms that autoscaling has resumed after a successful rollout.
+//!
+//! The bake waits for that, so that it tests the release with autoscaling at work. If KEDA does not
+//! resume in time, the bake goes on and the status gets a note.
 
 use belay_api::{
     gates::WaitReason,
@@ -8,12 +11,12 @@ use jiff::Timestamp;
 
 use super::{
     POLL_INTERVAL,
-    claim::{self, Write},
+    claim::{self, PauseWrite},
     claimable::scales,
     last_poll, note_with_event, request,
 };
 use crate::{
-    history::open_activation,
+    history::{open_activation, succeeded_time},
     judge::RolloutState,
     observed::Scaler,
     plan::{
@@ -50,14 +53,17 @@ fn was_paused(target: &Target<'_>) -> bool {
         && target.workload.rollout.wanted != 0
         && (claim::ours(target).is_some()
             || target.stored.is_some_and(|stored| stored.pause.is_some())
-            || target.was.progress_reason() == Some(ProgressingReason::Resuming)
-            || target.was.note(Note::ResumeUnproven).is_some())
+            || target.stored_conditions.progress_reason() == Some(ProgressingReason::Resuming)
+            || target.stored_conditions.note(Note::ResumeUnproven).is_some())
 }
 
 /// Also true if there is no autoscaling that could resume.
 fn has_resumed(target: &Target<'_>, since: Timestamp) -> bool {
-    let read = target.observed.scaler.as_ref().filter(|scaler| scaler.read() >= since);
-    let Some(read) = read.filter(|_| claim::ours(target).is_none()) else { return false };
+    let Some(read) = &target.observed.scaler else { return false };
+    if read.read() < since || claim::ours(target).is_some() {
+        return false;
+    }
+
     match read.value() {
         None => false,
         Some(Scaler::NoKeda | Scaler::Missing) => true,
@@ -77,13 +83,15 @@ pub(super) fn report_unconfirmed(target: &Target<'_>, rollout: &Rollout, finding
     if !was_paused(target) || has_resumed(target, since) {
         return;
     }
+
     let name = request.scaled_object;
-    let state = match claim::refusal(target.observed, name, Write::Drop, target.now) {
+    let state = match claim::refusal(target.observed, name, PauseWrite::Drop, target.now) {
         Some((answer, _)) => format!("cannot be dropped: {answer}"),
         None => "was dropped, and KEDA has not been seen to resume".to_owned(),
     };
     let message = format!("the pause of the ScaledObject {name} {state}");
     note_with_event(target, Note::ResumeUnproven, EventReason::ResumeUnproven, &message, findings);
+
     match last_poll(target) {
         Some(last) => findings.wake(time::plus(last.read(), POLL_INTERVAL)),
         None => findings.look_up(Lookup::Scaler),
@@ -95,11 +103,11 @@ fn overdue_since(target: &Target<'_>, rollout: &Rollout) -> Option<Timestamp> {
     let active = target.active?;
     match rollout.state.as_ref()? {
         RolloutState::Baking { .. } => {
-            let succeeded = active.status.as_ref()?.progress.as_ref()?.succeeded_time.as_ref()?.0;
+            let succeeded = succeeded_time(active)?;
             (target.now >= deadline(target, succeeded)).then_some(succeeded)
         }
         RolloutState::Healthy => {
-            target.was.note(Note::ResumeUnproven)?;
+            target.stored_conditions.note(Note::ResumeUnproven)?;
             Some(open_activation(active)?.start_time.0)
         }
         _ => None,

@@ -4,7 +4,7 @@ use belay_api::target::{EventReason, Note, PauseStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{
-    claim::{self, Write},
+    claim::{self, PauseWrite},
     note_with_event,
 };
 use crate::plan::{findings::Findings, target::Target};
@@ -14,7 +14,7 @@ pub(crate) fn status(target: &Target<'_>, keep_stored: bool) -> Option<PauseStat
     let ours = target.observed.claims.iter().filter(|facts| claim::is_ours(target, facts));
     let requested = target.config.scaled_object.as_ref();
     let Some(facts) = ours.min_by_key(|facts| Some(&facts.scaled_object) != requested) else {
-        return target.stored.filter(|_| keep_stored)?.pause.clone();
+        return if keep_stored { target.stored?.pause.clone() } else { None };
     };
     Some(PauseStatus {
         scaled_object: facts.scaled_object.clone(),
@@ -24,9 +24,9 @@ pub(crate) fn status(target: &Target<'_>, keep_stored: bool) -> Option<PauseStat
     })
 }
 
-/// Reports an expired claim in the target's status, because KEDA's conditions look the same as during
-/// any other pause. It waits until dropping or renewing the claim has failed, so that the one event that
-/// is sent names the cause, even if the claim expired while the operator was down.
+/// Reports an expired claim in the target's status, because KEDA's conditions look the same as
+/// during any other pause. It waits until dropping or renewing the claim has failed, so that the
+/// one event that is sent names the cause, even if the claim expired while the operator was down.
 pub(crate) fn report_overdue(target: &Target<'_>, findings: &mut Findings) {
     for facts in &target.observed.claims {
         let Some(expires) = facts.expires else { continue };
@@ -35,8 +35,10 @@ pub(crate) fn report_overdue(target: &Target<'_>, findings: &mut Findings) {
             let (answer, _) = claim::refusal(target.observed, name, write, target.now)?;
             Some(format!("it cannot be {verb}: {answer}"))
         };
-        let cause = refused(Write::Drop, "dropped").or_else(|| refused(Write::Claim, "renewed"));
+        let cause =
+            refused(PauseWrite::Drop, "dropped").or_else(|| refused(PauseWrite::Claim, "renewed"));
         let Some(cause) = cause else { continue };
+
         if expires <= target.now {
             let message =
                 format!("the pause of the ScaledObject {name} ended at {expires}, and {cause}");
@@ -45,9 +47,10 @@ pub(crate) fn report_overdue(target: &Target<'_>, findings: &mut Findings) {
         }
         findings.wake(expires);
     }
+
     // The note stays while Belay tries again.
     let mut expiries = target.observed.claims.iter().filter_map(|facts| facts.expires);
-    if let Some(stored) = target.was.note(Note::PauseOverdue)
+    if let Some(stored) = target.stored_conditions.note(Note::PauseOverdue)
         && expiries.any(|expires| expires <= target.now)
     {
         findings.note(Note::PauseOverdue, stored.message);

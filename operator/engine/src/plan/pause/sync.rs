@@ -10,14 +10,14 @@ use belay_api::{
 use jiff::SignedDuration;
 
 use super::{
-    POLL_INTERVAL, Request,
-    claim::{self, Write},
-    claimable::{self, Obstacle},
+    POLL_INTERVAL, PauseRequest,
+    claim::{self, PauseWrite},
+    claimable::{self, PauseObstacle},
     fresh_read, last_poll, note_with_event, request, resume, stored_unpaused, will_pause,
 };
 use crate::{
     history::{
-        has_failed, has_started, is_system, is_written_by_other, last_activation, name,
+        end_time, has_failed, has_started, is_system, is_written_by_other, last_activation, name,
         open_activation, reason, to_release,
     },
     judge::RolloutState,
@@ -48,44 +48,46 @@ pub(crate) fn sync(
         resume::report_unconfirmed(target, rollout, findings);
         return None;
     }
-    let is_rolling = is_our_rollout(target, rollout);
-    let active = target.active.filter(|_| is_rolling).map(name);
-    if let Some(cause) = active.and_then(|active| stored_unpaused(target, active)) {
+
+    let rolling = if is_our_rollout(target, rollout) { target.active.map(name) } else { None };
+    if let Some(cause) = rolling.and_then(|release| stored_unpaused(target, release)) {
         findings.note(Note::RolledUnpaused, cause);
     }
-    let (request, ours) = (request(target)?, claim::ours(target));
+
+    let request = request(target)?;
+    let ours = claim::ours(target);
     if let Some(facts) = ours.filter(|facts| facts.mode == Some(request.mode)) {
-        let (claim, from) = (facts.claim.as_ref()?, claim::renewal(target, facts, findings)?);
+        let claim = facts.claim.as_ref()?;
+        let from = claim::renewal(target, facts, findings)?;
         return Some(claim::write(target, request, from, &claim.release, claim.since));
     }
     // A Rollback that has not been applied yet claims the pause in `before_apply`.
-    reclaim(target, request, active?, ours, findings)
+    reclaim(target, request, rolling?, ours, findings)
 }
 
-/// Runs when a reconcile has prepared no move, and drops a claim that was made for a move which is now off.
+/// Runs when a reconcile has prepared no move, and drops a claim that was made for a move which is
+/// now off.
 pub(crate) fn drop_unused(
     target: &Target<'_>,
     rollout: &Rollout,
     findings: &mut Findings,
 ) -> Outcome {
     let keep = |facts: &ClaimFacts, findings: &mut Findings| {
-        if is_needed(target, rollout) {
-            return true;
-        }
-        let Some(claim) = &facts.claim else { return false };
-        let until = time::plus(claim.since, SOURCE_TIMEOUT);
-        let is_waiting = awaits_apply(target, facts)
-            && target.observed.source.value().is_none()
-            && target.now < until;
-        if is_waiting {
-            findings.wake(until);
-        }
-        is_waiting
+        is_needed(target, rollout) || awaits_source(target, facts, findings)
     };
     let Some(step) = next_drop(target, keep, findings) else { return Outcome::Idle };
+
     // The events collected so far describe a status that only the next reconcile will write.
     findings.discard_events();
     Outcome::Write(announce(step, findings))
+}
+
+/// Whether a claim's move may still come, because the source has not answered since a restart.
+fn awaits_source(target: &Target<'_>, facts: &ClaimFacts, findings: &mut Findings) -> bool {
+    let Some(claim) = &facts.claim else { return false };
+    awaits_apply(target, facts)
+        && target.observed.source.value().is_none()
+        && !findings.has_come(time::plus(claim.since, SOURCE_TIMEOUT), target.now)
 }
 
 fn announce(step: Step, findings: &mut Findings) -> Step {
@@ -96,7 +98,8 @@ fn announce(step: Step, findings: &mut Findings) -> Step {
     step
 }
 
-/// `keep` decides about this target's claim on the requested ScaledObject.
+/// The next claim or earlier operator's pause to drop. `keep` decides about this target's claim on
+/// the requested ScaledObject.
 fn next_drop(
     target: &Target<'_>,
     keep: impl Fn(&ClaimFacts, &mut Findings) -> bool,
@@ -108,9 +111,13 @@ fn next_drop(
         if is_requested && claim::is_ours(target, facts) && keep(facts, findings) {
             return None;
         }
-        let step = claim::drop_claim(facts, target.stored, target.settings, target.now)
-            .or_else(|| claim::remove_marks(facts).filter(|_| config.mode == Mode::Apply))?;
-        match claim::refusal(observed, &facts.scaled_object, Write::Drop, target.now) {
+
+        let step = match claim::drop_claim(facts, target.stored, target.settings, target.now) {
+            Some(step) => step,
+            None if config.mode == Mode::Apply => claim::remove_marks(facts)?,
+            None => return None,
+        };
+        match claim::refusal(observed, &facts.scaled_object, PauseWrite::Drop, target.now) {
             Some((_, retry)) => {
                 findings.wake(retry);
                 None
@@ -147,46 +154,50 @@ fn is_rolling_back(target: &Target<'_>) -> bool {
     let history = &target.history;
     history
         .pending()
-        .filter(|one| one.spec.driver == Driver::Native && has_started(one))
-        .filter_map(|one| history.release(to_release(one)?))
+        .filter(|rollback| rollback.spec.driver == Driver::Native && has_started(rollback))
+        .filter_map(|rollback| history.release(to_release(rollback)?))
         .any(|to| !history.is_active(to))
 }
 
+/// Whether the active Release has failed, and its Rollback is about to start.
 fn will_roll_back(target: &Target<'_>) -> bool {
     let history = &target.history;
-    let failed = target.active.filter(|active| {
-        open_activation(active).is_some()
-            && has_failed(active)
-            && history.rollback_to(active).is_none()
-    });
-    failed.is_some_and(|failed| {
-        history.pending().any(|one| one.spec.driver == Driver::Native)
-            || (!history.system_rollback(failed).is_some_and(is_system)
-                && target.config.on_failure == OnFailure::Rollback
-                && !is_written_by_other(failed)
-                && !target.destinations(failed).is_empty())
-    })
+    let Some(active) = target.active else { return false };
+    if open_activation(active).is_none()
+        || !has_failed(active)
+        || history.rollback_to(active).is_some()
+    {
+        return false;
+    }
+    if history.pending().any(|rollback| rollback.spec.driver == Driver::Native) {
+        return true;
+    }
+
+    !history.system_rollback(active).is_some_and(is_system)
+        && target.config.on_failure == OnFailure::Rollback
+        && !is_written_by_other(active)
+        && !target.destinations(active).is_empty()
 }
 
 /// Whether the claim is for a Release that has not been activated since the claim was made.
 fn awaits_apply(target: &Target<'_>, facts: &ClaimFacts) -> bool {
     facts.claim.as_ref().is_some_and(|claim| {
         let last = target.history.release(&claim.release).and_then(last_activation);
-        // Times are whole seconds, so an earlier activation may have begun and ended in the same second
-        // as the claim.
+        // Times are whole seconds, so an earlier activation may have begun and ended in the same
+        // second as the claim.
         let is_earlier = |last: &Activation| {
-            last.start_time.0 < claim.since
-                || last.end_time.as_ref().is_some_and(|end| end.0 <= claim.since)
+            last.start_time.0 < claim.since || end_time(last).is_some_and(|end| end <= claim.since)
         };
         may_pause(target) && (last.is_none_or(is_earlier) || rebuild::to_repair(target).is_some())
     })
 }
 
-/// Claims the pause in the middle of a rollout, without waiting for its confirmation. This is needed if
-/// somebody removed the pause, the workload had `spec.paused` until now, or an earlier claim failed.
+/// Claims the pause in the middle of a rollout, without waiting for its confirmation. This is
+/// needed if somebody removed the pause, the workload had `spec.paused` until now, or an earlier
+/// claim failed.
 fn reclaim(
     target: &Target<'_>,
-    request: Request<'_>,
+    request: PauseRequest<'_>,
     active: &str,
     ours: Option<&ClaimFacts>,
     findings: &mut Findings,
@@ -199,35 +210,41 @@ fn reclaim(
         Ok(facts) => facts,
         Err(obstacle) => {
             findings.wake(time::plus(read.read(), POLL_INTERVAL));
-            if let Obstacle::Permanent(cause) = obstacle {
+            if let PauseObstacle::Permanent(cause) = obstacle {
                 let event = EventReason::RolledUnpaused;
                 note_with_event(target, Note::RolledUnpaused, event, &cause, findings);
             }
             return None;
         }
     };
+
     let is_claimed = facts.claim.as_ref().is_some_and(|claim| claim::is_ours(target, claim));
     if is_claimed && facts.our_pause(request.mode).is_some() {
         // The read and the watch disagree, so one of them is stale.
         findings.look_up(Lookup::Scaler);
         return None;
     }
+
     let was_claimed = ours.is_some() || target.stored.is_some_and(|stored| stored.pause.is_some());
     let has_other_mode = ours.is_some_and(|facts| facts.mode.is_some());
     if was_claimed && !has_other_mode {
         let message = format!(
-            "somebody removed the pause of the ScaledObject {} during the rollout; pausing it again",
+            "somebody removed the pause of the ScaledObject {} during the rollout; pausing it \
+             again",
             request.scaled_object
         );
         findings.event(EventReason::PauseLost, message);
     }
-    let claim = ours.and_then(|facts| facts.claim.as_ref());
-    let (release, since) = claim.map_or((active, target.now), |one| (&*one.release, one.since));
+
+    let (release, since) = match ours.and_then(|facts| facts.claim.as_ref()) {
+        Some(claim) => (claim.release.as_str(), claim.since),
+        None => (active, target.now),
+    };
     Some(claim::write(target, request, claimable::precondition(facts), release, since))
 }
 
 /// Reads the ScaledObject, unless the last poll found that it cannot be claimed.
-fn poll(target: &Target<'_>, request: Request<'_>, findings: &mut Findings) {
+fn poll(target: &Target<'_>, request: PauseRequest<'_>, findings: &mut Findings) {
     let last = last_poll(target).filter(|last| claimable::check(target, request, last).is_err());
     if let Some(last) = last {
         findings.wake(time::plus(last.read(), POLL_INTERVAL));

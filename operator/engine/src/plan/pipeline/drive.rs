@@ -1,9 +1,10 @@
 //! Carries out Rollbacks with the drivers `github` and `argocd`.
 //!
-//! Each attempt makes one deployment. The attempt is stored before the driver is called, and the driver
-//! marks what it creates, so that calling it again never deploys twice. A driver changes nothing until
-//! the Rollback has a `journal` annotation. From then on the Rollback ends only with a known outcome, or
-//! after a withdrawal, in which the driver undoes the changes that have not been deployed.
+//! Each attempt makes one deployment. The attempt is stored before the driver is called, and the
+//! driver marks what it creates, so that calling it again never deploys twice. A driver changes
+//! nothing until the Rollback has a `journal` annotation. From then on the Rollback ends only with
+//! a known outcome, or after a withdrawal, in which the driver undoes the changes that have not
+//! been deployed.
 
 use belay_api::{
     Release, Rollback, annotations::AnnotationKey, limits, reasons::Rejection, release::ReleaseRef,
@@ -16,20 +17,28 @@ use super::{Pipeline, mirror::mark_active};
 use crate::{
     annotations::annotation,
     driver::{Answer, Deployment, GaveUp, Journal, Request, ResolvedRollback, State},
-    history::{condition, has_started, is_same, is_system, name, rollback_name, tag},
+    history::{
+        condition, has_started, is_same, is_system, name, named_destination, rollback_name, tag,
+    },
     plan::{
         Lookup, Precondition, RecordKind, Step,
-        common::rollback_status::{End, MAX_ATTEMPTS, status_of, write_rollback},
+        common::rollback_status::{MAX_ATTEMPTS, RollbackEnd, status_of, write_rollback},
         findings::Findings,
     },
     time,
 };
 
 /// The next step of a Rollback, or how it ends.
-type Next = Result<Option<Step>, End>;
+type NextStep = Result<Option<Step>, RollbackEnd>;
+
+/// Why no request can be made for a Rollback.
+pub(super) struct RequestError {
+    rejection: Rejection,
+    pub(super) why: String,
+}
 
 /// A Rollback that is under way.
-struct Running<'r> {
+struct RunningRollback<'r> {
     rollback: &'r Rollback,
     to: &'r Release,
     /// A Release that the pipeline has made active meanwhile.
@@ -39,16 +48,19 @@ struct Running<'r> {
 }
 
 impl Pipeline<'_> {
-    /// A deployment cannot be pre-empted, so a Rollback that has started ends before the next begins.
+    /// A deployment cannot be pre-empted, so a Rollback that has started ends before the next
+    /// begins.
     pub(super) fn roll_back(&self, findings: &mut Findings) -> Option<Step> {
-        let rollback =
-            self.history.pending().min_by_key(|one| (!has_started(one), is_system(one)))?;
+        let rollback = self
+            .history
+            .pending()
+            .min_by_key(|rollback| (!has_started(rollback), is_system(rollback)))?;
         let next = match (rollback.spec.driver, self.driver_is_off(rollback)) {
             (Driver::Native, _) if has_started(rollback) => {
-                Err(End::failed("no workload that Belay follows has this target any more"))
+                Err(RollbackEnd::failed("no workload that Belay follows has this target any more"))
             }
-            (Driver::Native, _) => Err(End::rejected(Rejection::NotFollowed)),
-            (Driver::Noop, _) => Err(End::recorded()),
+            (Driver::Native, _) => Err(RollbackEnd::rejected(Rejection::NotFollowed)),
+            (Driver::Noop, _) => Err(RollbackEnd::recorded()),
             (_, Some(why)) => Err(self.cut_short(rollback, Rejection::NotAllowed, &why)),
             _ if has_started(rollback) => self.drive(rollback, findings),
             _ => self.start(rollback, findings),
@@ -56,6 +68,7 @@ impl Pipeline<'_> {
         next.unwrap_or_else(|end| Some(self.history.end_rollback(rollback, &end, findings)))
     }
 
+    /// Why the Rollback's driver may not be used, if the operator's configuration leaves it off.
     pub(super) fn driver_is_off(&self, rollback: &Rollback) -> Option<String> {
         let value = match rollback.spec.driver {
             Driver::Github if self.facts.drivers.github.is_none() => "allowDeployments",
@@ -66,25 +79,28 @@ impl Pipeline<'_> {
     }
 
     /// The end of a Rollback whose driver can no longer be asked.
-    fn cut_short(&self, rollback: &Rollback, rejection: Rejection, why: &str) -> End {
+    fn cut_short(&self, rollback: &Rollback, rejection: Rejection, why: &str) -> RollbackEnd {
         match self.journal(rollback) {
-            Some(journal) => End::failed(format!("{why}; {}", journal.left_behind)),
-            None => End::rejected(rejection).because(why),
+            Some(journal) => RollbackEnd::failed(format!("{why}; {}", journal.left_behind)),
+            None => RollbackEnd::rejected(rejection).because(why),
         }
     }
 
-    fn start(&self, rollback: &Rollback, findings: &mut Findings) -> Next {
-        let named = Some(&*rollback.spec.to_release_ref.name).filter(|name| !name.is_empty());
-        let (from, to) =
-            self.resolve(named, rollback.spec.force, is_system(rollback)).map_err(End::rejected)?;
+    fn start(&self, rollback: &Rollback, findings: &mut Findings) -> NextStep {
+        let named = named_destination(rollback);
+        let (from, to) = self
+            .resolve(named, rollback.spec.force, is_system(rollback))
+            .map_err(RollbackEnd::rejected)?;
+        // An automatic Rollback is about one run. If another Release is active by now, it has
+        // nothing left to do.
         if is_system(rollback)
             && named.is_none()
             && self.history.system_rollback(from) != Some(rollback)
         {
-            return Err(End::superseded(became_active(from)));
+            return Err(RollbackEnd::superseded(became_active(from)));
         }
         self.request(rollback, Some(from), to)
-            .map_err(|(rejection, why)| End::rejected(rejection).because(&why))?;
+            .map_err(|error| RollbackEnd::rejected(error.rejection).because(&error.why))?;
         Ok(Some(self.history.begin_rollback(rollback, from, to, findings)))
     }
 
@@ -93,15 +109,20 @@ impl Pipeline<'_> {
         rollback: &Rollback,
         from: Option<&Release>,
         to: &Release,
-    ) -> Result<Request, (Rejection, String)> {
-        let (namespace, prefix) = (self.history.namespace, &self.history.settings.prefix);
+    ) -> Result<Request, RequestError> {
+        let namespace = self.history.namespace;
+        let prefix = &self.history.settings.prefix;
         let request = ResolvedRollback { rollback, from, to, namespace, prefix }.request();
-        let request = request.map_err(|why| (Rejection::InvalidOptions, why))?;
+        let request = request.map_err(|error| RequestError {
+            rejection: Rejection::InvalidOptions,
+            why: error.to_string(),
+        })?;
+
         if let Deployment::Github(github) = &request.deployment
             && !self.facts.drivers.github.iter().flatten().any(|repo| *repo == github.repo)
         {
-            let rule = format!("the chart's allowDeployments lacks {namespace}={}", github.repo);
-            return Err((Rejection::NotAllowed, rule));
+            let why = format!("the chart's allowDeployments lacks {namespace}={}", github.repo);
+            return Err(RequestError { rejection: Rejection::NotAllowed, why });
         }
         Ok(request)
     }
@@ -119,89 +140,117 @@ impl Pipeline<'_> {
         })
     }
 
-    fn drive(&self, rollback: &Rollback, findings: &mut Findings) -> Next {
-        let (history, status, journal) =
-            (&self.history, status_of(rollback), self.journal(rollback));
-        let release = |one: &Option<ReleaseRef>| history.release(&one.as_ref()?.name);
+    /// Takes the next step of a Rollback that has started.
+    fn drive(&self, rollback: &Rollback, findings: &mut Findings) -> NextStep {
+        let history = &self.history;
+        let status = status_of(rollback);
+        let journal = self.journal(rollback);
+        let release = |reference: &Option<ReleaseRef>| history.release(&reference.as_ref()?.name);
+
         let Some(to) = release(&status.to_release_ref) else {
             let left =
                 journal.map(|journal| format!("; {}", journal.left_behind)).unwrap_or_default();
-            return Err(End::failed(format!("the Release to go to is gone{left}")));
+            return Err(RollbackEnd::failed(format!("the Release to go to is gone{left}")));
         };
         let newer = history.active.filter(|active| {
             !is_same(active, to) && status.from_release_ref != Some(history.reference(active))
         });
-        if let (Some(newer), None) = (newer, &journal) {
-            return Err(End::superseded(became_active(newer)));
+        if let Some(newer) = newer
+            && journal.is_none()
+        {
+            return Err(RollbackEnd::superseded(became_active(newer)));
         }
         if status.attempt_count.is_none() {
             return Ok(Some(history.count_attempt(rollback, 1)));
         }
+
         let request = self
             .request(rollback, release(&status.from_release_ref), to)
-            .map_err(|(rejection, why)| self.cut_short(rollback, rejection, &why))?;
+            .map_err(|error| self.cut_short(rollback, error.rejection, &error.why))?;
         let has_given_up = journal.as_ref().is_some_and(|journal| journal.gave_up.is_some());
         let request = Request { journal, withdraw: has_given_up || newer.is_some(), ..request };
         let start = status.start_time.map_or(history.now, |time| time.0);
         let timeout = time::after(start, rollback.spec.timeout);
-        let running = Running { rollback, to, newer, request, is_overdue: history.now >= timeout };
-        let last = self.facts.deployment.as_ref().filter(|(asked, ..)| {
-            (&asked.rollback, asked.attempt) == (&running.request.rollback, running.request.attempt)
+        let running =
+            RunningRollback { rollback, to, newer, request, is_overdue: history.now >= timeout };
+        self.call_driver(running, timeout, findings)
+    }
+
+    /// Acts on the driver's last answer, and asks again when that is due.
+    fn call_driver(
+        &self,
+        running: RunningRollback<'_>,
+        timeout: Timestamp,
+        findings: &mut Findings,
+    ) -> NextStep {
+        let request = &running.request;
+        let of_attempt = self.facts.deployment.as_ref().filter(|(asked, ..)| {
+            asked.rollback == request.rollback && asked.attempt == request.attempt
         });
         // Even an answer to an outdated request has the deployment's ID and URL, so store those.
-        if let Some(step) = last.and_then(|(_, answer, _)| note(rollback, answer)) {
+        if let Some(step) =
+            of_attempt.and_then(|(_, answer, _)| store_answer(running.rollback, answer))
+        {
             return Ok(Some(step));
         }
-        let last = last.filter(|(asked, ..)| {
-            (&asked.journal, asked.withdraw) == (&running.request.journal, running.request.withdraw)
+
+        let current = of_attempt.filter(|(asked, ..)| {
+            asked.journal == request.journal && asked.withdraw == request.withdraw
         });
-        if let Some((asked, answer, _)) = last
+        if let Some((asked, answer, _)) = current
             && let Some(step) = self.follow(&running, asked, answer, findings)?
         {
             return Ok(Some(step));
         }
+
         if !running.is_overdue {
             findings.wake(timeout);
-        } else if !running.request.withdraw {
-            return give_up(&running, GaveUp::TimedOut(status.message.unwrap_or_default()));
+        } else if !request.withdraw {
+            let last_message = status_of(running.rollback).message.unwrap_or_default();
+            return give_up(&running, GaveUp::TimedOut(last_message));
         }
-        let doubts = |answer: &Answer| answer.state == State::Refused || running.is_overdue;
-        match last.map(|(_, answer, read)| (answer, history.after_polls(*read, 1))) {
-            Some((answer, _)) if answer.state == State::Failed => {}
-            Some((_, again)) if history.now < again => findings.wake(again),
-            last => {
-                let is_second_opinion = last.is_some_and(|(answer, _)| doubts(answer));
-                let request = Request { is_second_opinion, ..running.request };
-                findings.look_up(Lookup::Deployment(Box::new(request)));
+
+        let mut is_second_opinion = false;
+        if let Some((_, answer, read)) = current {
+            // A failed attempt is not asked about again. `follow` starts the next one.
+            if answer.state == State::Failed
+                || !findings.has_come(self.history.after_polls(*read, 1), self.history.now)
+            {
+                return Ok(None);
             }
+            is_second_opinion = answer.state == State::Refused || running.is_overdue;
         }
+        let request = Request { is_second_opinion, ..running.request };
+        findings.look_up(Lookup::Deployment(Box::new(request)));
         Ok(None)
     }
 
     /// The step that the driver's answer calls for.
     fn follow(
         &self,
-        running: &Running<'_>,
+        running: &RunningRollback<'_>,
         asked: &Request,
         answer: &Answer,
         findings: &mut Findings,
-    ) -> Next {
-        let Running { rollback, to, newer, request, .. } = running;
-        if let Some(journal) = answer.journal.as_ref().filter(|_| answer.journal != request.journal)
+    ) -> NextStep {
+        let RunningRollback { rollback, to, newer, request, .. } = running;
+        if let Some(journal) = &answer.journal
+            && answer.journal != request.journal
         {
-            return Ok(Some(store(rollback, journal)));
+            return Ok(Some(store_journal(rollback, journal)));
         }
+
         let message = limits::clip(&answer.message, limits::ITEM_MESSAGE);
         let status = status_of(rollback);
         match answer.state {
             State::Succeeded if self.history.is_active(to) => {
-                Err(End::succeeded(format!("{} is deployed; {message}", tag(to))))
+                Err(RollbackEnd::succeeded(format!("{} is deployed; {message}", tag(to))))
             }
             // Of two deployments, the one that ended last is what runs.
             State::Succeeded => match newer.filter(|newer| {
                 answer.finished.is_some() && answer.finished <= self.deployed(newer)
             }) {
-                Some(newer) => Err(End::superseded(became_active(newer))),
+                Some(newer) => Err(RollbackEnd::superseded(became_active(newer))),
                 None => Ok(Some(mark_active(to, true))),
             },
             State::Pending | State::Refused if request.withdraw => {
@@ -214,7 +263,7 @@ impl Pipeline<'_> {
             _ if request.withdraw => Err(withdrawn(running, &[&message])),
             State::Pending => Ok(None),
             State::Refused if !asked.is_second_opinion => Ok(None),
-            State::Superseded => Err(End::superseded(message)),
+            State::Superseded => Err(RollbackEnd::superseded(message)),
             State::Failed if request.attempt < MAX_ATTEMPTS => match status.next_attempt_time {
                 Some(next) if self.history.now < next.0 || running.is_overdue => {
                     findings.wake(next.0);
@@ -232,26 +281,26 @@ impl Pipeline<'_> {
     fn deployed(&self, active: &Release) -> Option<Timestamp> {
         let progress = active.status.as_ref()?.progress.as_ref();
         let ended = progress.and_then(|progress| progress.succeeded_time.as_ref());
-        let heard = condition(active, "Active").map(|one| &one.last_transition_time);
-        Some(ended.or(heard).map_or(self.history.now, |time| time.0))
+        let noticed = condition(active, "Active").map(|condition| &condition.last_transition_time);
+        Some(ended.or(noticed).map_or(self.history.now, |time| time.0))
     }
 }
 
 /// Copies an answer into the Rollback's status.
-fn note(rollback: &Rollback, answer: &Answer) -> Option<Step> {
+fn store_answer(rollback: &Rollback, answer: &Answer) -> Option<Step> {
     let mut status = status_of(rollback);
     status.deployment_id = answer.id.clone().or(status.deployment_id);
     let url = answer.url.clone().filter(|url| (1..=limits::URL).contains(&url.len()));
     status.deployment_url = url.or(status.deployment_url);
-    // After an answer with a journal, the driver is called again at once, so this message is not worth
-    // storing.
+    // After an answer with a journal, the driver is called again at once, so this message is not
+    // worth storing.
     if answer.journal.is_none() {
         status.message = Some(limits::clip(&answer.message, limits::ITEM_MESSAGE));
     }
     (rollback.status.as_ref() != Some(&status)).then(|| write_rollback(rollback, status))
 }
 
-fn store(rollback: &Rollback, journal: &Journal) -> Step {
+fn store_journal(rollback: &Rollback, journal: &Journal) -> Step {
     Step::Annotate {
         kind: RecordKind::Rollback,
         name: rollback_name(rollback).to_owned(),
@@ -262,36 +311,40 @@ fn store(rollback: &Rollback, journal: &Journal) -> Step {
 }
 
 /// Ends at once if nothing can have changed, and otherwise begins the withdrawal.
-fn give_up(running: &Running<'_>, why: GaveUp) -> Next {
+fn give_up(running: &RunningRollback<'_>, why: GaveUp) -> NextStep {
     match running.request.journal.clone() {
         Some(journal) => {
-            Ok(Some(store(running.rollback, &Journal { gave_up: Some(why), ..journal })))
+            Ok(Some(store_journal(running.rollback, &Journal { gave_up: Some(why), ..journal })))
         }
         None => Err(end(running.rollback, &why, &[])),
     }
 }
 
 /// How a Rollback ends after a withdrawal. The message says why Belay gave up, followed by `state`.
-fn withdrawn(running: &Running<'_>, state: &[&str]) -> End {
+fn withdrawn(running: &RunningRollback<'_>, state: &[&str]) -> RollbackEnd {
     match running.request.journal.as_ref().and_then(|journal| journal.gave_up.as_ref()) {
         Some(why) => end(running.rollback, why, state),
-        None => {
-            End::superseded(joined(&running.newer.map(became_active).unwrap_or_default(), state))
+        None => RollbackEnd::superseded(joined(
+            &running.newer.map(became_active).unwrap_or_default(),
+            state,
+        )),
+    }
+}
+
+fn end(rollback: &Rollback, why: &GaveUp, state: &[&str]) -> RollbackEnd {
+    match why {
+        GaveUp::Failed(message) => RollbackEnd::failed(joined(message, state)),
+        GaveUp::TimedOut(message) => {
+            RollbackEnd::timed_out(rollback).because(&joined(message, state))
         }
     }
 }
 
-fn end(rollback: &Rollback, why: &GaveUp, state: &[&str]) -> End {
-    match why {
-        GaveUp::Failed(message) => End::failed(joined(message, state)),
-        GaveUp::TimedOut(message) => End::timed_out(rollback).because(&joined(message, state)),
-    }
-}
-
+/// Joins sentences, without repeating one.
 fn joined(first: &str, more: &[&str]) -> String {
-    let mut all = [&[first], more].concat();
-    all.dedup();
-    all.join(". ")
+    let mut sentences = [&[first], more].concat();
+    sentences.dedup();
+    sentences.join(". ")
 }
 
 fn became_active(release: &Release) -> String {

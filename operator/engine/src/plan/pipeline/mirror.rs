@@ -1,7 +1,8 @@
-//! The status of a Release follows the annotations that a pipeline writes.
+//! Makes the status of a Release follow the annotations that a pipeline writes.
 //!
 //! When a Release turns active, Belay removes the annotation `active` from the previous one. So a
-//! pipeline never has to remove it, and Belay notices when a pipeline sets it on an older Release again.
+//! pipeline never has to remove it, and Belay notices when a pipeline sets it on an older Release
+//! again.
 
 use belay_api::{
     Release,
@@ -26,12 +27,14 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{Pipeline, by_age};
 use crate::{
-    history::{analysis_failure, created, is_same, last_activation, name, open_activation, tag},
+    history::{
+        analysis_failure, created, end_time, is_same, last_activation, name, open_activation, tag,
+    },
     plan::{
         Precondition, Step,
         common::{
             analysis::analysis_started,
-            objects::{put, update_release},
+            objects::{put_condition, update_release},
         },
         findings::Findings,
         record::activate,
@@ -39,6 +42,16 @@ use crate::{
     stored,
     time::whole_second,
 };
+
+/// An annotation that a pipeline has written wrongly. The message must begin with the key, because
+/// `is_from_pipeline` recognises the operator by its prefix.
+#[derive(Debug, thiserror::Error)]
+#[error("{key}: {text:?}: expected {expected}")]
+pub(super) struct InvalidAnnotation {
+    key: String,
+    text: String,
+    expected: &'static str,
+}
 
 pub(super) fn mark_active(release: &Release, active: bool) -> Step {
     Step::MarkActive {
@@ -51,21 +64,30 @@ pub(super) fn mark_active(release: &Release, active: bool) -> Step {
 impl Pipeline<'_> {
     /// Ends an activation before it begins the next, so that at most one Release is ever active.
     pub(super) fn mirror(&self, findings: &mut Findings) -> Option<Step> {
-        let all = || self.history.releases.iter().copied();
-        let claims = |one: &Release| self.history.annotation(one, Active) == Some("true");
+        let releases = || self.history.releases.iter().copied();
+        let is_marked_active =
+            |release: &Release| self.history.annotation(release, Active) == Some("true");
+
         // Releases that turned active while the operator was down are activated in order.
-        let next =
-            all().filter(|one| claims(one) && open_activation(one).is_none()).min_by_key(|one| {
-                let created = created(&one.metadata);
-                (self.ended(one).or(created), created, name(one))
+        let next = releases()
+            .filter(|release| is_marked_active(release) && open_activation(release).is_none())
+            .min_by_key(|release| {
+                let created = created(&release.metadata);
+                (self.ended(release).or(created), created, name(release))
             });
-        let stays = |one: &Release| claims(one) && next.is_none() && self.history.is_active(one);
-        if let Some(old) = all().find(|one| open_activation(one).is_some() && !stays(one)) {
-            if claims(old) {
+
+        let stays = |release: &Release| {
+            is_marked_active(release) && next.is_none() && self.history.is_active(release)
+        };
+        if let Some(old) =
+            releases().find(|release| open_activation(release).is_some() && !stays(release))
+        {
+            if is_marked_active(old) {
                 return Some(mark_active(old, false));
             }
             return update_release(old, |status| self.end(old, next, status));
         }
+
         if let Some(next) = next {
             findings.event(EventReason::Active, format!("{} is active", tag(next)));
             return update_release(next, |status| {
@@ -73,7 +95,8 @@ impl Pipeline<'_> {
                 self.copy_annotations(next, status);
             });
         }
-        all().find_map(|release| {
+
+        releases().find_map(|release| {
             update_release(release, |status| self.copy_annotations(release, status))
         })
     }
@@ -89,44 +112,67 @@ impl Pipeline<'_> {
         self.time(release, DeploymentEndTime).ok().flatten()
     }
 
+    /// The time in an annotation of a Release. It must be at least five seconds after the epoch,
+    /// because analysis subtracts that much.
     pub(super) fn time(
         &self,
         release: &Release,
         key: AnnotationKey,
-    ) -> Result<Option<Timestamp>, String> {
+    ) -> Result<Option<Timestamp>, InvalidAnnotation> {
         let Some(text) = self.history.annotation(release, key) else { return Ok(None) };
-        let time = text.parse().ok().filter(|time: &Timestamp| time.as_second() >= 5);
-        time.map(Some).ok_or_else(|| {
-            let key = self.history.settings.prefix.key(key);
-            format!("{key}: {:?}: expected a time such as 2026-01-31T12:00:00Z", clip(text, 100))
+        match text.parse::<Timestamp>() {
+            Ok(time) if time.as_second() >= 5 => Ok(Some(time)),
+            _ => Err(self.invalid(key, text, "a time such as 2026-01-31T12:00:00Z")),
+        }
+    }
+
+    fn invalid(&self, key: AnnotationKey, text: &str, expected: &'static str) -> InvalidAnnotation {
+        InvalidAnnotation {
+            key: self.history.settings.prefix.key(key),
+            text: clip(text, 100),
+            expected,
+        }
+    }
+
+    /// The Release that was active before this one: the one that the pipeline names, or else the
+    /// one that ran last.
+    fn predecessor(&self, release: &Release) -> Option<&Release> {
+        let history = &self.history;
+        if let Some(named) =
+            history.annotation(release, PreviousRelease).and_then(|name| history.release(name))
+            && !is_same(named, release)
+        {
+            return Some(named);
+        }
+
+        // Times are whole seconds and may tie, so prefer the Release whose last activation says
+        // that this one replaced it.
+        let replaced_by_it = Some(stored::replaced_by(name(release)));
+        let was_replaced = |other: &Release| {
+            last_activation(other).is_some_and(|last| last.message == replaced_by_it)
+        };
+        let ran = history.releases.iter().copied().filter(|other| last_activation(other).is_some());
+        ran.max_by(|left, right| {
+            was_replaced(left).cmp(&was_replaced(right)).then_with(|| by_age(left, right))
         })
     }
 
     fn begin(&self, release: &Release, status: &mut ReleaseStatus) {
-        let (history, now) = (&self.history, self.history.now);
-        let named =
-            history.annotation(release, PreviousRelease).and_then(|one| history.release(one));
-        // Times are whole seconds and may tie, so prefer the Release whose last activation says that
-        // this one replaced it.
-        let is_predecessor = |one: &Release| {
-            last_activation(one)
-                .map(|last| last.message == Some(stored::replaced_by(name(release))))
-        };
-        let ran = history.releases.iter().copied().filter(|one| last_activation(one).is_some());
-        let last = ran.max_by(|one, other| {
-            is_predecessor(one).cmp(&is_predecessor(other)).then_with(|| by_age(one, other))
-        });
-        let previous = named.filter(|one| !is_same(one, release)).or(last);
+        let history = &self.history;
+        let now = history.now;
         let to = Some(history.reference(release));
-        let rollback = history
-            .pending()
-            .find(|one| one.status.as_ref().is_some_and(|one| one.to_release_ref == to));
-        let initiator = rollback.map_or("pipeline", |one| &one.spec.initiated_by.principal);
+        let rollback = history.pending().find(|rollback| {
+            rollback.status.as_ref().is_some_and(|status| status.to_release_ref == to)
+        });
+        let initiator =
+            rollback.map_or("pipeline", |rollback| &rollback.spec.initiated_by.principal);
+        let previous = self.predecessor(release).map(|previous| history.reference(previous));
         let is_first = status.activations.is_empty();
-        activate(status, now, initiator, None, previous.map(|one| history.reference(one)));
+        activate(status, now, initiator, None, previous);
+
         let conditions = &mut status.conditions;
-        conditions.retain(|one| one.type_ != "Ready");
-        put(conditions, ReleaseState::from(ActiveReason::Annotated), True, "", now);
+        conditions.retain(|condition| condition.type_ != "Ready");
+        put_condition(conditions, ReleaseState::from(ActiveReason::Annotated), True, "", now);
         let (healthy, required) = match self.facts.automation.analysis {
             Some(_) => {
                 (HealthyReason::AnalysisInProgress, RollbackRequiredReason::AnalysisInProgress)
@@ -138,24 +184,27 @@ impl Pipeline<'_> {
         {
             // Keep a condition that a test has set on the Release before its first activation.
             if !is_first || find(conditions, kind).is_none() {
-                put(conditions, state, Unknown, "", now);
+                put_condition(conditions, state, Unknown, "", now);
             }
         }
     }
 
     fn end(&self, release: &Release, next: Option<&Release>, status: &mut ReleaseStatus) {
-        let (from, now) = (Some(self.history.reference(release)), self.history.now);
-        let mut rollbacks = self.history.pending().filter_map(|one| one.status.as_ref());
-        let (active, ready, verdict) = if rollbacks.any(|one| one.from_release_ref == from) {
-            (ActiveReason::RolledBack, ReleaseReadyReason::RolledBack, Verdict::RolledBack)
-        } else {
-            let verdict =
-                if self.is_good(release) { Verdict::Healthy } else { Verdict::Superseded };
-            (ActiveReason::Superseded, ReleaseReadyReason::Superseded, verdict)
-        };
-        let (message, has_failed) =
-            (next.map(|next| stored::replaced_by(name(next))), analysis_failure(release).is_some());
-        put(
+        let now = self.history.now;
+        let from = Some(self.history.reference(release));
+        let mut rollbacks = self.history.pending().filter_map(|rollback| rollback.status.as_ref());
+        let (active, ready, verdict) =
+            if rollbacks.any(|rollback| rollback.from_release_ref == from) {
+                (ActiveReason::RolledBack, ReleaseReadyReason::RolledBack, Verdict::RolledBack)
+            } else {
+                let verdict =
+                    if self.is_good(release) { Verdict::Healthy } else { Verdict::Superseded };
+                (ActiveReason::Superseded, ReleaseReadyReason::Superseded, verdict)
+            };
+
+        let message = next.map(|next| stored::replaced_by(name(next)));
+        let has_failed = analysis_failure(release).is_some();
+        put_condition(
             &mut status.conditions,
             ReleaseState::from(active),
             False,
@@ -163,10 +212,12 @@ impl Pipeline<'_> {
             now,
         );
         if !has_failed {
-            put(&mut status.conditions, ReleaseState::from(ready), False, "", now);
+            put_condition(&mut status.conditions, ReleaseState::from(ready), False, "", now);
         }
+
         if let Some(last) = status.activations.last_mut() {
-            (last.end_time, last.message) = (Some(Time(now)), message);
+            last.end_time = Some(Time(now));
+            last.message = message;
             last.verdict.get_or_insert(if has_failed { Verdict::Failed } else { verdict }.into());
         }
     }
@@ -175,7 +226,7 @@ impl Pipeline<'_> {
         let now = self.history.now;
         status.signature.get_or_insert_with(|| release.config().signature().as_str().to_owned());
         if status.activations.is_empty() {
-            put(
+            put_condition(
                 &mut status.conditions,
                 ReleaseState::from(ActiveReason::NotActivated),
                 Unknown,
@@ -183,16 +234,39 @@ impl Pipeline<'_> {
                 now,
             );
         }
+
         // Analysis was switched off before it began.
         if self.facts.automation.analysis.is_none() && !analysis_started(release) {
             self.history.no_analysis(status);
         }
+
+        let (reason, is_valid, message) =
+            match self.copy_times(release, status).and_then(|()| self.check_active(release)) {
+                Ok(()) => (
+                    AnnotationsValidReason::Valid,
+                    True,
+                    stored::annotations_read(&self.history.settings.prefix),
+                ),
+                Err(error) => (AnnotationsValidReason::Unparsable, False, error.to_string()),
+            };
+        put_condition(&mut status.conditions, ReleaseState::from(reason), is_valid, &message, now);
+    }
+
+    /// Copies the start and the end of the deployment. A valid one is copied even if the other is
+    /// invalid.
+    fn copy_times(
+        &self,
+        release: &Release,
+        status: &mut ReleaseStatus,
+    ) -> Result<(), InvalidAnnotation> {
         // Times that are left over from an earlier activation do not count.
-        let earlier = status.activations.iter().nth_back(1).and_then(|one| one.end_time.clone());
-        let [start, end] = [DeploymentStartTime, DeploymentEndTime].map(|key| {
-            let time = self.time(release, key)?.map(|time| Time(whole_second(time)));
-            Ok::<_, String>(time.filter(|time| Some(time) > earlier.as_ref()))
-        });
+        let earlier_end = status.activations.iter().nth_back(1).and_then(end_time);
+        let if_current = |time: Option<Timestamp>| {
+            time.map(whole_second).filter(|time| Some(*time) > earlier_end).map(Time)
+        };
+        let start = self.time(release, DeploymentStartTime).map(if_current);
+        let end = self.time(release, DeploymentEndTime).map(if_current);
+
         let open = status.activations.last_mut().filter(|last| last.end_time.is_none());
         if let (Ok(Some(start)), Some(open)) = (&start, open) {
             open.start_time = start.clone();
@@ -202,20 +276,16 @@ impl Pipeline<'_> {
                 .clone()
                 .map(|end| Progress { succeeded_time: Some(end), ..Progress::default() });
         }
-        // The message begins with the prefix: `is_from_pipeline` recognises the operator by it.
-        let prefix = &self.history.settings.prefix;
-        let active = match self.history.annotation(release, Active) {
+
+        start?;
+        end?;
+        Ok(())
+    }
+
+    fn check_active(&self, release: &Release) -> Result<(), InvalidAnnotation> {
+        match self.history.annotation(release, Active) {
             None | Some("true" | "false") => Ok(()),
-            Some(text) => Err(format!(
-                "{}: {:?}: expected true or false",
-                prefix.key(Active),
-                clip(text, 100)
-            )),
-        };
-        let (reason, holds, message) = match start.and(end).and(active) {
-            Ok(()) => (AnnotationsValidReason::Valid, True, stored::annotations_read(prefix)),
-            Err(why) => (AnnotationsValidReason::Unparsable, False, why),
-        };
-        put(&mut status.conditions, ReleaseState::from(reason), holds, &message, now);
+            Some(text) => Err(self.invalid(Active, text, "true or false")),
+        }
     }
 }

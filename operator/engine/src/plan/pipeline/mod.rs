@@ -1,4 +1,7 @@
-//! Targets without a followed workload: a pipeline deploys them and records each Release.
+//! Plans for a target without a followed workload: a pipeline deploys it, and records each Release.
+//!
+//! Belay writes no image here. It keeps the history, runs analysis, and has a driver carry out
+//! Rollbacks.
 
 mod drive;
 mod mirror;
@@ -24,7 +27,8 @@ use super::{
 use crate::{
     annotations::annotation,
     history::{
-        History, activations, condition, created, is_proven, last_activation, name, open_activation,
+        History, activations, condition, created, end_time, is_proven, last_activation, name,
+        open_activation, succeeded_time,
     },
     observed::PipelineFacts,
     settings::Settings,
@@ -32,15 +36,16 @@ use crate::{
     time::whole_second,
 };
 
-/// Whether a pipeline records this Release. False for a Release that a deleted workload left behind, and
-/// for one of an operator with another annotation prefix, so that Belay leaves their status alone.
+/// Whether a pipeline records this Release. False for a Release that a deleted workload left
+/// behind, and for one of an operator with another annotation prefix, so that Belay leaves their
+/// status alone.
 pub fn is_from_pipeline(release: &Release, prefix: &AnnotationPrefix) -> bool {
     use AnnotationKey::{Active, DeploymentEndTime, PreviousRelease};
     let has = |key| annotation(&release.metadata, prefix, key).is_some();
     [Active, DeploymentStartTime, DeploymentEndTime, PreviousRelease].into_iter().any(has)
-        || release.status.is_none() && release.config().workload_ref.is_none()
+        || (release.status.is_none() && release.config().workload_ref.is_none())
         || condition(release, "AnnotationsValid")
-            .is_some_and(|one| stored::is_about_prefix(&one.message, prefix))
+            .is_some_and(|valid| stored::is_about_prefix(&valid.message, prefix))
 }
 
 /// Decides what to do about a target that no followed workload has.
@@ -50,10 +55,10 @@ pub fn plan_pipeline(
     settings: &Settings,
     now: Timestamp,
 ) -> Plan {
-    let (pipeline, mut findings) =
-        (Pipeline::new(target, facts, settings, now), Findings::default());
+    let pipeline = Pipeline::new(target, facts, settings, now);
+    let mut findings = Findings::default();
     let step = pipeline.step(&mut findings);
-    let idle_step = step.is_none().then(|| pipeline.history.save_status()).flatten();
+    let idle_step = if step.is_none() { pipeline.history.save_status() } else { None };
     Plan { step, idle_step, ..findings.conclude().plan }
 }
 
@@ -65,19 +70,19 @@ pub fn foresee_pipeline_rollback(
     named: Option<&str>,
     force: bool,
 ) -> Foreseen {
-    let own = |release| name(release).to_owned();
+    let owned_name = |release| name(release).to_owned();
     let pipeline = Pipeline::new(target, facts, settings, Timestamp::UNIX_EPOCH);
     let route = pipeline.resolve(named, force, false);
     Foreseen {
-        from: route.ok().map(|(from, _)| from).or_else(|| pipeline.current()).map(own),
-        to: route.map(|(_, to)| own(to)),
-        ways: pipeline.destinations().into_iter().map(own).collect(),
+        from: route.ok().map(|(from, _)| from).or_else(|| pipeline.current()).map(owned_name),
+        to: route.map(|(_, to)| owned_name(to)),
+        ways: pipeline.destinations().into_iter().map(owned_name).collect(),
     }
 }
 
 impl PipelineFacts {
-    /// The Release that the pipeline has started but not finished deploying in place of the active one,
-    /// and when that deployment started.
+    /// The Release that the pipeline has started but not finished deploying in place of the active
+    /// one, and when that deployment started.
     pub fn unfinished_deployment<'a>(
         &'a self,
         target: &'a TargetName,
@@ -99,25 +104,27 @@ impl<'a> Pipeline<'a> {
         settings: &'a Settings,
         now: Timestamp,
     ) -> Self {
-        let is_ours = |one: &&Release| {
-            is_from_pipeline(one, &settings.prefix) && one.metadata.deletion_timestamp.is_none()
-        };
-        let releases: Vec<_> = facts.releases.iter().filter(is_ours).collect();
-        let mut rollbacks: Vec<_> = facts.rollbacks.iter().collect();
-        rollbacks.sort_by_key(|one| (created(&one.metadata), &one.metadata.name));
-        let history = History {
-            namespace: &facts.namespace,
-            target: target.clone(),
-            active: releases
-                .iter()
-                .copied()
-                .filter(|one| open_activation(one).is_some())
-                .max_by(|a, b| by_age(a, b)),
+        let releases = facts
+            .releases
+            .iter()
+            .filter(|release| {
+                is_from_pipeline(release, &settings.prefix)
+                    && release.metadata.deletion_timestamp.is_none()
+            })
+            .collect();
+        let rollbacks = facts.rollbacks.iter().collect();
+        let mut history = History::new(
+            &facts.namespace,
+            target.clone(),
             releases,
             rollbacks,
             settings,
-            now: whole_second(now),
-        };
+            whole_second(now),
+        );
+
+        let open =
+            history.releases.iter().copied().filter(|release| open_activation(release).is_some());
+        history.active = open.max_by(|left, right| by_age(left, right));
         Self { history, facts }
     }
 
@@ -125,26 +132,31 @@ impl<'a> Pipeline<'a> {
     fn step(&self, findings: &mut Findings) -> Option<Step> {
         let Self { history, facts } = self;
         if history.releases.is_empty()
-            && facts.releases.iter().any(|one| condition(one, "AnnotationsValid").is_some())
+            && facts.releases.iter().any(|release| condition(release, "AnnotationsValid").is_some())
         {
             // It is the target of an operator with another prefix.
             return None;
         }
+
         let analysis = facts.automation.analysis.as_ref();
-        // Only the Releases of a followed workload have images, so any images in a saved status are dropped.
+        // Only the Releases of a followed workload have images, so any images in a saved status are
+        // dropped.
         let record = history
             .restore_status(|status| status.images.clear())
             .or_else(|| self.mirror(findings))
             .or_else(|| history.record_analysis(analysis?, Deployer::Pipeline, findings))
             .or_else(|| history.close_analysis(analysis?, findings));
-        // Wait for a lookup of analysis templates too, because its answer affects where a Rollback goes.
+        // Wait for a lookup of analysis templates too, because its answer affects where a Rollback
+        // goes.
         if record.is_some() || findings.has_lookups() {
             return record;
         }
+
         if let Some(step) = self.roll_back(findings) {
             return Some(step);
         }
-        let way_back = self.ways_back().first().map(|one| name(one));
+
+        let way_back = self.ways_back().first().map(|release| name(release));
         let policies = history.policy_steps(
             &facts.automation,
             Deployer::Pipeline,
@@ -154,78 +166,101 @@ impl<'a> Pipeline<'a> {
         policies
             .rollback
             .or(policies.status)
-            .or_else(|| {
-                history.active.filter(|active| !self.is_deploying(active))?;
-                history.start_analysis(
-                    analysis?,
-                    Deployer::Pipeline,
-                    policies.lacks_template,
-                    findings,
-                )
-            })
-            .or_else(|| {
-                // Keep the newest Release, which may be about to become active.
-                let newest = history.releases.iter().max_by_key(|one| created(&one.metadata))?;
-                let age = |one: &Release| {
-                    let created = created(&one.metadata);
-                    (self.ended(one).or(created), created)
-                };
-                let order = |one: &Release, other: &Release| {
-                    age(one).cmp(&age(other)).then_with(|| by_age(one, other))
-                };
-                let healthy = history.releases.iter().filter(|release| is_proven(release));
-                let healthy = healthy.max_by(|one, other| order(one, other)).map(|one| name(one));
-                let unfinished = self.unfinished().map(|(one, _)| name(one));
-                let needed = [way_back, healthy, Some(name(newest)), unfinished];
-                history.cull(&facts.release_limit, |one| needed.contains(&Some(name(one))), order)
-            })
+            .or_else(|| self.start_analysis(policies.lacks_template, findings))
+            .or_else(|| self.cull(way_back))
     }
 
-    /// The Release whose deployment began after the active one's ended, and has not ended; and when it began.
+    /// Analysis waits until the pipeline has finished deploying.
+    fn start_analysis(&self, lacks_template: bool, findings: &mut Findings) -> Option<Step> {
+        if self.is_deploying(self.history.active?) {
+            return None;
+        }
+        let facts = self.facts.automation.analysis.as_ref()?;
+        self.history.start_analysis(facts, Deployer::Pipeline, lacks_template, findings)
+    }
+
+    /// `way_back` names the Release that a Rollback would go to.
+    fn cull(&self, way_back: Option<&str>) -> Option<Step> {
+        let releases = || self.history.releases.iter().copied();
+        let age = |release: &Release| {
+            let created = created(&release.metadata);
+            (self.ended(release).or(created), created)
+        };
+        let order = |left: &Release, right: &Release| {
+            age(left).cmp(&age(right)).then_with(|| by_age(left, right))
+        };
+
+        // The newest Release may be about to become active.
+        let newest = releases().max_by_key(|release| created(&release.metadata))?;
+        let last_proven = releases()
+            .filter(|release| is_proven(release))
+            .max_by(|left, right| order(left, right));
+        let unfinished = self.unfinished().map(|(release, _)| release);
+        let needed = [way_back, last_proven.map(name), Some(name(newest)), unfinished.map(name)];
+
+        let is_needed = |release: &Release| needed.contains(&Some(name(release)));
+        self.history.cull(&self.facts.release_limit, is_needed, order)
+    }
+
+    /// The Release whose deployment began after the active one's ended and has not ended itself,
+    /// and when it began.
     fn unfinished(&self) -> Option<(&'a Release, Timestamp)> {
-        let (history, active) = (&self.history, self.history.active?);
-        let status = active.status.as_ref()?;
-        let ended = status.progress.as_ref().and_then(|one| one.succeeded_time.as_ref());
-        let since = ended.unwrap_or(&last_activation(active)?.start_time).0;
-        let rolled_back = history
+        let active = self.history.active?;
+        let since = succeeded_time(active).unwrap_or(last_activation(active)?.start_time.0);
+        let rolled_back = self.last_successful_rollback();
+
+        let is_unfinished = |release: &Release, start: Timestamp| {
+            let ends =
+                [self.ended(release), last_activation(release).and_then(end_time), rolled_back];
+            start >= since && ends.iter().all(|end| *end < Some(start))
+        };
+        self.history
+            .releases
+            .iter()
+            .copied()
+            .filter(|release| !self.history.is_active(release))
+            .filter_map(|release| Some((release, self.time(release, DeploymentStartTime).ok()??)))
+            .filter(|(release, start)| is_unfinished(release, *start))
+            .max_by_key(|(_, start)| *start)
+    }
+
+    /// When a Rollback last deployed something, which replaces any unfinished deployment.
+    fn last_successful_rollback(&self) -> Option<Timestamp> {
+        self.history
             .rollbacks
             .iter()
-            .filter(|one| one.spec.driver != Driver::Noop)
-            .filter_map(|one| one.status.as_ref())
-            .filter(|one| conditions::status(&one.conditions, "Succeeded") == ConditionStatus::True)
-            .filter_map(|one| Some(one.completion_time.as_ref()?.0))
-            .max();
-        let others = history.releases.iter().copied().filter(|one| !history.is_active(one));
-        others
-            .filter_map(|one| Some((one, self.time(one, DeploymentStartTime).ok()??)))
-            .filter(|(one, start)| {
-                let ran_until = last_activation(one).and_then(|last| last.end_time.as_ref());
-                *start >= since
-                    && [self.ended(one), ran_until.map(|end| end.0), rolled_back]
-                        .iter()
-                        .all(|end| *end < Some(*start))
+            .filter(|rollback| rollback.spec.driver != Driver::Noop)
+            .filter_map(|rollback| rollback.status.as_ref())
+            .filter(|status| {
+                conditions::status(&status.conditions, "Succeeded") == ConditionStatus::True
             })
-            .max_by_key(|(_, start)| *start)
+            .filter_map(|status| Some(status.completion_time.as_ref()?.0))
+            .max()
     }
 
     /// The active Release, or else the one that was active last.
     fn current(&self) -> Option<&'a Release> {
-        let ran =
-            self.history.releases.iter().copied().filter(|one| last_activation(one).is_some());
-        ran.max_by(|one, other| by_age(one, other))
+        let ran = self
+            .history
+            .releases
+            .iter()
+            .copied()
+            .filter(|release| last_activation(release).is_some());
+        ran.max_by(|left, right| by_age(left, right))
     }
 
     /// The Releases that a Rollback can go to, the latest first.
     fn ways_back(&self) -> Vec<&'a Release> {
-        let can_go_to = |one: &Release| self.is_good(one) && !was_rolled_back(one);
+        let can_go_to = |release: &Release| self.is_good(release) && !was_rolled_back(release);
         let Some(from) = self.current() else { return Vec::new() };
         if activations(from).len() == 1 {
             return self.history.destinations(from, can_go_to, by_age);
         }
+
         // `previousRelease` describes only the first activation.
         let mut ways = self.history.releases.clone();
-        ways.retain(|one| name(one) != name(from) && can_go_to(one));
-        ways.sort_by(|one, other| by_age(other, one));
+        ways.retain(|release| name(release) != name(from) && can_go_to(release));
+        ways.sort_by(|left, right| by_age(right, left));
         ways
     }
 
@@ -233,16 +268,19 @@ impl<'a> Pipeline<'a> {
     fn is_good(&self, release: &Release) -> bool {
         let is_healthy = condition(release, "Healthy").is_some_and(|healthy| {
             healthy.status == "True"
-                || healthy.reason == HealthyReason::AnalysisMissing.as_str()
-                    && !self.is_deploying(release)
+                || (healthy.reason == HealthyReason::AnalysisMissing.as_str()
+                    && !self.is_deploying(release))
         });
-        is_healthy && condition(release, "RollbackRequired").is_none_or(|one| one.status != "True")
+        is_healthy
+            && condition(release, "RollbackRequired")
+                .is_none_or(|required| required.status != "True")
     }
 
     /// The Releases that a person's Rollback can go to. After a half-finished deployment the active
     /// Release comes first, because deploying it again undoes that deployment.
     fn destinations(&self) -> Vec<&'a Release> {
-        let active = self.unfinished().and(self.history.active).filter(|one| self.is_good(one));
+        let active =
+            self.unfinished().and(self.history.active).filter(|active| self.is_good(active));
         active.into_iter().chain(self.ways_back()).collect()
     }
 
@@ -259,10 +297,14 @@ impl<'a> Pipeline<'a> {
             _ => (current, to),
         };
         let Some(named) = named else {
-            // A policy fires because the active Release is bad, so an automatic Rollback never goes to it.
+            // A policy fires because the active Release is bad, so an automatic Rollback never goes
+            // to it.
             let ways = if is_automatic { self.ways_back() } else { self.destinations() };
             return ways.first().map(|to| route(to)).ok_or(Rejection::NoReleaseToGoTo);
         };
+
+        // A Release's name is its target's name and a hash, so it shows whether it is another
+        // target's.
         let is_of_another = |(target, _): (&str, _)| {
             target.parse().is_ok_and(|target| {
                 target != self.history.target && ShortHash::of_release(&target, named).is_ok()
@@ -284,17 +326,15 @@ impl<'a> Pipeline<'a> {
 }
 
 fn was_rolled_back(release: &Release) -> bool {
-    condition(release, "Active").is_some_and(|one| one.reason == ActiveReason::RolledBack.as_str())
+    condition(release, "Active")
+        .is_some_and(|active| active.reason == ActiveReason::RolledBack.as_str())
 }
 
 /// Oldest first, by the end of the last activation, which the operator's own clock has set.
-fn by_age(one: &Release, other: &Release) -> Ordering {
+fn by_age(left: &Release, right: &Release) -> Ordering {
     let times = |release: &Release| match last_activation(release) {
-        Some(last) => (
-            Some(last.end_time.as_ref().map_or(Timestamp::MAX, |end| end.0)),
-            Some(last.start_time.0),
-        ),
+        Some(last) => (Some(end_time(last).unwrap_or(Timestamp::MAX)), Some(last.start_time.0)),
         None => (created(&release.metadata), None),
     };
-    (times(one), name(one)).cmp(&(times(other), name(other)))
+    (times(left), name(left)).cmp(&(times(right), name(right)))
 }

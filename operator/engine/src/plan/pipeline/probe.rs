@@ -1,4 +1,6 @@
 //! Checks that a policy's Rollback would work before it is needed.
+//!
+//! Otherwise a wrong token or a missing permission would show only during an incident.
 
 use belay_api::{Rollback, rollback::Driver};
 
@@ -20,7 +22,9 @@ impl Pipeline<'_> {
             Driver::Noop => return Readiness::Ready,
             Driver::Native => {
                 return Readiness::Unable(
-                    "no workload that Belay follows has this target; for a pipeline, set rollbackTemplate.spec.driver to github or argocd".to_owned(),
+                    "no workload that Belay follows has this target; for a pipeline, set \
+                     rollbackTemplate.spec.driver to github or argocd"
+                        .to_owned(),
                 );
             }
             Driver::Github | Driver::Argocd => {}
@@ -28,6 +32,7 @@ impl Pipeline<'_> {
         if let Some(why) = self.driver_is_off(rollback) {
             return Readiness::Unable(why);
         }
+
         // If there is no Release to go back to yet, probe with the current one, which will be the
         // destination after the next deployment.
         let (from, to) = match (self.current(), self.ways_back().first()) {
@@ -37,26 +42,26 @@ impl Pipeline<'_> {
         };
         let request = match self.request(rollback, from, to) {
             Ok(request) => request,
-            Err((_, why)) => return Readiness::Unable(why),
+            Err(error) => return Readiness::Unable(error.why),
         };
+
         let last = self.facts.drivers.probe.as_ref().filter(|(asked, ..)| *asked == request);
         let (readiness, again) = match last {
             None => (Readiness::Probing, self.history.now),
-            Some((_, answer, at)) if answer.journal.is_some() => {
-                (Readiness::Ready, self.history.after_polls(*at, AFTER_SUCCESS))
+            Some((_, answer, answered)) if answer.journal.is_some() => {
+                (Readiness::Ready, self.history.after_polls(*answered, AFTER_SUCCESS))
             }
-            Some((_, answer, at)) => {
+            Some((_, answer, answered)) => {
                 let why = answer.message.clone();
                 let readiness = match answer.state {
                     State::Refused | State::Abandoned => Readiness::Unable(why),
                     _ => Readiness::Unreachable(why),
                 };
-                (readiness, self.history.after_polls(*at, AFTER_PROBLEM))
+                (readiness, self.history.after_polls(*answered, AFTER_PROBLEM))
             }
         };
-        if self.history.now < again {
-            findings.wake(again);
-        } else {
+
+        if findings.has_come(again, self.history.now) {
             findings.look_up(Lookup::Deployment(Box::new(request)));
         }
         readiness

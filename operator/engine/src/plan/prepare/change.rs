@@ -1,4 +1,7 @@
-//! A change of the workload's images. Each reason has its own constructor, which demands its proof.
+//! A change of the workload's images.
+//!
+//! Belay writes an image for only a few reasons. Each has its own constructor, which takes the
+//! value that justifies it.
 
 use belay_api::{Release, Rollback, target::EventReason};
 
@@ -6,11 +9,12 @@ use crate::{
     history::tag,
     plan::{
         IntendedImage, Notice, Reason,
-        decide::{Cleared, Known},
+        decide::{Cleared, Reapply},
         target::Target,
     },
 };
 
+/// The images that Belay is about to write, and why.
 pub(super) struct Move<'a> {
     reason: Reason,
     pub(super) release: &'a Release,
@@ -37,11 +41,11 @@ impl<'a> Move<'a> {
         Self { rollback: Some((rollback, attempt)), ..Self::new(target, Reason::Rollback, to) }
     }
 
-    pub(super) fn known(target: &Target<'_>, why: Known, release: &'a Release) -> Self {
+    pub(super) fn reapply(target: &Target<'_>, why: Reapply, release: &'a Release) -> Self {
         let reason = match why {
-            Known::Restore => Reason::Restore,
-            Known::Repair => Reason::Repair,
-            Known::FirstPin => Reason::FirstPin,
+            Reapply::Restore => Reason::Restore,
+            Reapply::Repair => Reason::Repair,
+            Reapply::FirstPin => Reason::FirstPin,
         };
         Self::new(target, reason, release)
     }

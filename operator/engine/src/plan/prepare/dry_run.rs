@@ -1,4 +1,7 @@
 //! Asks the API server whether it would accept an update, before anything that cannot be undone.
+//!
+//! Without that, a migration could run or another member could move, and admission could then
+//! refuse this target's image.
 
 use std::ops::ControlFlow::{Break, Continue};
 
@@ -11,7 +14,8 @@ use crate::{
     time,
 };
 
-/// How long an accepted dry run is trusted for the next step. An admission policy can change at any time.
+/// How long an accepted dry run is trusted for the next step. An admission policy can change at any
+/// time.
 const MAX_AGE: SignedDuration = SignedDuration::from_secs(30);
 
 /// A dry run is needed only if something depends on the apply before it is made: other members, a
@@ -21,7 +25,7 @@ pub(super) fn is_needed(target: &Target<'_>) -> bool {
 }
 
 fn own<'a>(target: &Target<'a>) -> Option<&'a DryRun> {
-    Some(target.observed.automation.dry_runs.get(target.config.target.as_str())?)
+    target.observed.automation.dry_runs.get(target.config.target.as_str()).map(AsRef::as_ref)
 }
 
 /// Continues once a dry run of the target's own apply has been accepted, however long ago.
@@ -33,6 +37,7 @@ pub(super) fn check(target: &Target<'_>, change: &Move<'_>, findings: &mut Findi
         Ok(intent) => intent,
         Err(obstacle) => return Break(ownership::report(target, obstacle, findings)),
     };
+
     let is_accepted = own(target).is_some_and(|sent| {
         sent.is_for(target.workload)
             && sent.intent.release == intent.release
@@ -45,18 +50,20 @@ pub(super) fn check(target: &Target<'_>, change: &Move<'_>, findings: &mut Findi
     Break(Outcome::Undecided)
 }
 
-/// Continues once every member that has yet to move to `tag` has had a dry run accepted within `MAX_AGE`.
+/// Continues once every member that has yet to move to `tag` has had a dry run accepted within
+/// `MAX_AGE`.
 pub(super) fn confirm(target: &Target<'_>, tag: &str, findings: &mut Findings) -> Check {
     let behind = target.peers.iter().filter(|peer| peer.is_behind(tag));
     let others = behind.map(|peer| (peer.name, peer.dry_run(target, tag)));
     let own = is_needed(target).then(|| (target.config.target.as_str(), own(target)));
+
     let mut outcome = Continue(());
     for (name, dry_run) in own.into_iter().chain(others) {
         match dry_run {
             Some(fresh) if target.now < time::plus(fresh.at, MAX_AGE) => continue,
             Some(old) => findings.look_up(lookup(name, old.intent.clone())),
-            // That member is about to send its dry run, or to report that it was refused. Both wake this
-            // target.
+            // That member is about to send its dry run, or to report that it was refused. Both wake
+            // this target.
             None => {}
         }
         outcome = Break(Outcome::Undecided);
@@ -65,8 +72,8 @@ pub(super) fn confirm(target: &Target<'_>, tag: &str, findings: &mut Findings) -
 }
 
 fn lookup(target: &str, mut intent: Intent) -> Lookup {
-    // A dry run stores nothing, so it needs no precondition, which any update of the workload's status
-    // would break.
+    // A dry run stores nothing, so it needs no precondition, which any update of the workload's
+    // status would break.
     intent.from.resource_version.clear();
     Lookup::DryRun { target: target.to_owned(), intent: Box::new(intent) }
 }

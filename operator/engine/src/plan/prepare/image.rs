@@ -1,4 +1,7 @@
 //! Checks a candidate's image in the registry.
+//!
+//! A release is often published before its image is pushed. Applying it then would start a rollout
+//! that can only fail.
 
 use std::ops::ControlFlow::{Break, Continue};
 
@@ -46,33 +49,31 @@ pub(super) fn check(
 ) -> Check<Checked> {
     let digest = match target.config.image_check {
         ImageCheck::Required => match target.replacement(&candidate.tag, &image) {
-            // The registry is asked for the rebuilt index, but the Release keeps its original digest, so
-            // that its approval stays valid.
-            Some(equal) => {
-                ask_registry(target, candidate, &container, &equal, findings)?;
+            // The registry is asked for the rebuilt index, but the Release keeps its original
+            // digest, so that its approval stays valid.
+            Some(rebuilt) => {
+                ask_registry(target, candidate, &container, &rebuilt, findings)?;
                 image.split_once('@').map(|(_, digest)| digest.to_owned())
             }
             None => ask_registry(target, candidate, &container, &image, findings)?,
         },
         ImageCheck::Skip => None,
     };
-    match (&digest, target.pins_digest(&container)) {
-        // The candidate of a fixed tag has its digest already.
-        _ if image.contains('@') => Continue(Checked { container, image, digest }),
-        (_, false) => Continue(Checked { container, image, digest }),
-        (Some(pin), true) => {
-            Continue(Checked { container, image: format!("{image}@{pin}"), digest })
-        }
-        (None, true) => {
-            let key = target.settings.prefix.key(AnnotationKey::Digest);
-            let message = format!(
-                "the image is to be pinned, but the registry was not asked or gives no digest; to \
-                 do without, set {key} to \"false\""
-            );
-            findings.gate(&candidate.tag, Gate::RegistryUnavailable, message);
-            Break(Outcome::Idle)
-        }
+
+    // The candidate of a fixed tag has its digest already.
+    if image.contains('@') || !target.pins_digest(&container) {
+        return Continue(Checked { container, image, digest });
     }
+    let Some(pin) = &digest else {
+        let key = target.settings.prefix.key(AnnotationKey::Digest);
+        let message = format!(
+            "the image is to be pinned, but the registry was not asked or gives no digest; to do \
+             without, set {key} to \"false\""
+        );
+        findings.gate(&candidate.tag, Gate::RegistryUnavailable, message);
+        return Break(Outcome::Idle);
+    };
+    Continue(Checked { container, image: format!("{image}@{pin}"), digest })
 }
 
 /// The image's digest, if the registry gives one.
@@ -90,6 +91,7 @@ fn ask_registry(
     if let Some(answer) = answer.value() {
         check_age(target, candidate, container, answer, findings)?;
     }
+
     let (gate, message) = match answer.get() {
         Ok(ImageAnswer::Present { digest, missing_platforms, .. }) => {
             let lost = lost_platforms(target, container, missing_platforms, findings)?;
@@ -107,7 +109,8 @@ fn ask_registry(
         Ok(ImageAnswer::ManifestMissing { manifest }) => {
             findings.waiting(WaitReason::ImageBackoff, None);
             let message = format!(
-                "no node can pull it, because the registry lacks its manifest {manifest:.19}: {image}"
+                "no node can pull it, because the registry lacks its manifest {manifest:.19}: \
+                 {image}"
             );
             (Gate::WaitingForImage, message)
         }
@@ -141,8 +144,8 @@ fn ask_registry(
     Break(Outcome::Idle)
 }
 
-/// If the candidate's image is old, looks up the running image's build date. Selection skips the tag if
-/// its image is much older than the running one.
+/// If the candidate's image is old, looks up the running image's build date. Selection skips the
+/// tag if its image is much older than the running one.
 fn check_age(
     target: &Target<'_>,
     candidate: &Candidate,
@@ -153,11 +156,13 @@ fn check_age(
     if passed_over::old_date(target, answer).is_none() || target.allowed() == Some(&candidate.tag) {
         return Continue(());
     }
+
     let since = gated_since(target, &candidate.tag).unwrap_or(target.now);
     let Some(running) = registry::lookup(target, target.asked(container), Some(since), findings)
     else {
         return Break(Outcome::Undecided);
     };
+
     let unknown = |why| format!("its image is old, and the running one's date is unknown: {why}");
     let (gate, message) = match running.get() {
         Err(why) => (Gate::RegistryUnavailable, unknown(why)),
@@ -175,7 +180,7 @@ fn check_age(
 
 /// Since when the registry has held a candidate back, by the stored status.
 fn gated_since(target: &Target<'_>, tag: &str) -> Option<Timestamp> {
-    let candidate = target.stored?.candidates.iter().find(|one| one.tag == tag)?;
+    let candidate = target.stored_candidates().iter().find(|candidate| candidate.tag == tag)?;
     match candidate.known_gate()? {
         Gate::WaitingForImage
         | Gate::RegistryUnavailable
@@ -202,7 +207,8 @@ fn lost_platforms(
     let recorded = || Digests::of(target.active?, &target.settings.prefix).lacks;
     let lacked_before = match running.value() {
         Some(ImageAnswer::Present { missing_platforms, .. }) => missing_platforms.clone(),
-        // No new pod can start on any platform, so without a record nothing speaks for waiting.
+        // The running image is gone, so no new pod can start on any platform. Unless its Release
+        // records which platforms it had, there is no reason to wait.
         Some(answer) if answer.is_gone() => recorded().unwrap_or_else(|| missing.to_vec()),
         _ => Vec::new(),
     };
@@ -221,6 +227,7 @@ fn template_hint(target: &Target<'_>, candidate: &Candidate) -> String {
              {{release}}"
         );
     }
+
     if target.config.tag_template.is_some() {
         return String::new();
     }

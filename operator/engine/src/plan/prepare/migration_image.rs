@@ -1,8 +1,8 @@
 //! Checks the images that only a migration's Job runs.
 //!
-//! With a fixed tag, such an image and the application's image may come from different builds, because a
-//! pipeline pushes them one after the other. So both must have the same revision label, and the Release
-//! records the digest of the migration's image that matched.
+//! With a fixed tag, such an image and the application's image may come from different builds,
+//! because a pipeline pushes them one after the other. So both must have the same revision label,
+//! and the Release records the digest of the migration's image that matched.
 
 use std::ops::ControlFlow::{Break, Continue};
 
@@ -38,14 +38,14 @@ pub(super) fn check_job(
     findings: &mut Findings,
 ) -> Check<JobWrite> {
     if let JobWrite::Create { images: containers, .. } = &mut write {
-        let own: Vec<_> = images(release).iter().map(|one| one.asked.as_str()).collect();
-        Job { target, candidate, release, own: &own }.check(containers, findings)?;
+        let own: Vec<_> = images(release).iter().map(|image| image.asked.as_str()).collect();
+        JobImages { target, candidate, release, own: &own }.check(containers, findings)?;
     }
     Continue(write)
 }
 
-/// Records the digests of the migration's images before a Release is offered for approval, so that the
-/// approval covers them. `own` are the images that the Release is about to get.
+/// Records the digests of the migration's images before a Release is offered for approval, so that
+/// the approval covers them. `own` are the images that the Release is about to get.
 pub(super) fn record_for_offer(
     target: &Target<'_>,
     candidate: &Candidate,
@@ -58,7 +58,7 @@ pub(super) fn record_for_offer(
     }
     match migration::planned_images(target, release, own, findings)? {
         Some(mut containers) => {
-            Job { target, candidate, release, own }.check(&mut containers, findings)
+            JobImages { target, candidate, release, own }.check(&mut containers, findings)
         }
         None => Continue(()),
     }
@@ -67,14 +67,13 @@ pub(super) fn record_for_offer(
 /// Whether the candidate last waited for an image. Its Release may then have its own images
 /// already, but not those of the migration.
 pub(super) fn was_waiting(target: &Target<'_>, candidate: &Candidate) -> bool {
-    let mut stored = target.stored.into_iter().flat_map(|status| &status.candidates);
-    stored.any(|shown| {
-        shown.tag == candidate.tag && shown.known_gate() == Some(Gate::WaitingForImage)
+    target.stored_candidates().iter().any(|stored| {
+        stored.tag == candidate.tag && stored.known_gate() == Some(Gate::WaitingForImage)
     })
 }
 
-/// The migration of one candidate.
-struct Job<'t, 'a> {
+/// Checks the images of one candidate's migration.
+struct JobImages<'t, 'a> {
     target: &'t Target<'a>,
     candidate: &'t Candidate,
     release: &'t Release,
@@ -82,19 +81,18 @@ struct Job<'t, 'a> {
     own: &'t [&'t str],
 }
 
-impl Job<'_, '_> {
+impl JobImages<'_, '_> {
+    /// Checks the containers' images, pins them if they must be, and records those digests.
     fn check(&self, containers: &mut [LiveContainer], findings: &mut Findings) -> Check {
-        let Self { target, candidate, release, own } = *self;
-        let of_group = group::releases(target, &candidate.tag).flat_map(images);
-        let checked = own.iter().copied().chain(of_group.map(|one| one.asked.as_str()));
-        let checked: Vec<ImageRef> = checked.filter_map(|one| one.parse().ok()).collect();
-        let is_checked = |own: ImageRef| {
-            let is_alike = |one: &ImageRef| one.repository().is_mirror_of(own.repository());
-            checked.iter().any(|one| is_alike(one) && one.tag() == own.tag())
-        };
-        let (digests, mut pinned) = (Digests::of(release, &target.settings.prefix), Vec::new());
-        for container in containers.iter_mut().filter(|it| !it.image.parse().is_ok_and(is_checked))
-        {
+        let Self { target, release, .. } = *self;
+        let checked = self.checked_images();
+        let digests = Digests::of(release, &target.settings.prefix);
+
+        let mut pinned = Vec::new();
+        for container in containers {
+            if is_among(&container.image, &checked) {
+                continue;
+            }
             if target.config.repo.fixed_tag().is_some() {
                 container.image = self.pin(&container.image, &digests.migration, findings)?;
                 pinned.push(container.image.clone());
@@ -102,10 +100,18 @@ impl Job<'_, '_> {
                 container.image = self.ask(&container.image, findings)?.image;
             }
         }
+
         if pinned == digests.migration {
             return Continue(());
         }
         Break(Outcome::Write(rebuild::write(release, &Digests { migration: pinned, ..digests })))
+    }
+
+    /// The images of this version that a member has checked already.
+    fn checked_images(&self) -> Vec<ImageRef> {
+        let of_group = group::releases(self.target, &self.candidate.tag).flat_map(images);
+        let checked = self.own.iter().copied().chain(of_group.map(|image| image.asked.as_str()));
+        checked.filter_map(|image| image.parse().ok()).collect()
     }
 
     fn ask(&self, image: &str, findings: &mut Findings) -> Check<image::Checked> {
@@ -116,47 +122,56 @@ impl Job<'_, '_> {
         image::check(self.target, self.candidate, image, findings)
     }
 
-    /// Images inherit their base's labels, so a revision that the active Release has too ties
-    /// nothing together. Then only a digest that differs from that Release's shows a new migration.
+    /// Whether the migration's image may still be that of the running version, although its
+    /// revision matches.
+    ///
+    /// An image inherits the labels of its base image, so a revision that the active Release has
+    /// too proves nothing. Then only a digest that differs from that Release's shows a new
+    /// migration.
     fn may_be_earlier(&self, image: &str, pinned: &str, revision: &str) -> bool {
-        let active = self.target.active.filter(|active| is_digest_called(active, revision));
-        active.is_some_and(|active| {
-            let ran = Digests::of(active, &self.target.settings.prefix).migration;
-            let prefix = format!("{image}@");
-            ran.iter()
-                .find(|earlier| earlier.starts_with(&prefix))
-                .is_none_or(|earlier| earlier == pinned)
-        })
+        let Some(active) = self.target.active else { return false };
+        if !is_digest_called(active, revision) {
+            return false;
+        }
+
+        let earlier_images = Digests::of(active, &self.target.settings.prefix).migration;
+        let prefix = format!("{image}@");
+        let earlier = earlier_images.iter().find(|earlier| earlier.starts_with(&prefix));
+        earlier.is_none_or(|earlier| earlier == pinned)
     }
 
     /// Whether a person approves these digests before they run.
-    fn has_person(&self) -> bool {
+    fn has_approver(&self) -> bool {
         self.candidate.gate == Some(Gate::Approval)
             || Approved::valid(self.release, &self.target.settings.prefix).is_some()
     }
 
-    /// Pins `image` to the build that matches the candidate: to the recorded digest while the registry
-    /// has it, or else to the tag's current digest.
+    /// Pins `image` to the build that matches the candidate: to the recorded digest while the
+    /// registry has it, or else to the tag's current digest.
     fn pin(&self, image: &str, recorded: &[String], findings: &mut Findings) -> Check<String> {
         let Self { target, candidate, own, .. } = *self;
         let is_of_image =
-            |one: &&String| one.split_once('@').is_some_and(|(name, _)| name == image);
+            |pinned: &&String| pinned.split_once('@').is_some_and(|(name, _)| name == image);
         if let Some(recorded) = recorded.iter().find(is_of_image)
             && !target.is_gone(recorded)
         {
             return Continue(self.ask(recorded, findings)?.image);
         }
+
         let digest = self.ask(image, findings)?.digest;
         let application = own.first().copied().unwrap_or_default();
-        let asked = target.replacement(&candidate.tag, application);
+        let rebuilt = target.replacement(&candidate.tag, application);
         let revision = |image: &str| {
             let details = target.observed.images.get(image)?.value()?.details()?;
             text::one_line(details.revision.as_ref()?, 40).zip(details.revision.as_ref())
         };
-        let message = match (revision(image), revision(asked.as_deref().unwrap_or(application))) {
-            (Some((shown, its)), Some((_, ours))) if its == ours => {
+
+        let message = match (revision(image), revision(rebuilt.as_deref().unwrap_or(application))) {
+            (Some((shown, of_migration)), Some((_, of_application)))
+                if of_migration == of_application =>
+            {
                 let pinned = digest.map_or(image.to_owned(), |digest| format!("{image}@{digest}"));
-                if !self.may_be_earlier(image, &pinned, ours) || self.has_person() {
+                if !self.may_be_earlier(image, &pinned, of_application) || self.has_approver() {
                     return Continue(pinned);
                 }
                 format!(
@@ -166,17 +181,28 @@ impl Job<'_, '_> {
                     target.settings.prefix.key(AnnotationKey::Approval)
                 )
             }
-            (Some((its, _)), Some((ours, _))) => format!(
-                "its image has the revision {ours}, but the migration's image {image} has {its}"
+            (Some((of_migration, _)), Some((of_application, _))) => format!(
+                "its image has the revision {of_application}, but the migration's image {image} \
+                 has {of_migration}"
             ),
             (None, _) => format!("the migration's image {image} lacks the label {REVISION}"),
             (_, None) => {
                 format!("it lacks the label {REVISION}, which ties the migration's image to it")
             }
         };
-        let pushed = target.version(&candidate.tag).and_then(|one| Some(one.pin.as_ref()?.since));
+
+        let pushed =
+            target.version(&candidate.tag).and_then(|version| Some(version.pin.as_ref()?.since));
         registry::poll(target, image, pushed, findings);
         findings.gate(&candidate.tag, Gate::WaitingForImage, message);
         Break(Outcome::Idle)
     }
+}
+
+/// Whether `images` has one with the same tag, in the same repository or a mirror of it.
+fn is_among(image: &str, images: &[ImageRef]) -> bool {
+    let Ok(image) = image.parse::<ImageRef>() else { return false };
+    images.iter().any(|other| {
+        other.repository().is_mirror_of(image.repository()) && other.tag() == image.tag()
+    })
 }

@@ -12,7 +12,7 @@ mod rollback;
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
-use self::{change::Move, ownership::Obstacle};
+use self::{change::Move, ownership::ApplyObstacle};
 use super::{Outcome, Step, decide::Decision, findings::Findings, pause, target::Target};
 use crate::history::name;
 
@@ -29,16 +29,19 @@ pub(super) fn prepare<'a>(
         Decision::Write(step) => return Outcome::Write(step),
         Decision::Undecided => return Outcome::Undecided,
         Decision::RollBack { rollback, to } => rollback::attempt(target, rollback, to, findings),
-        Decision::Apply(reason, release) => Continue(Move::known(target, reason, release)),
-        Decision::Advance { candidate, waiting, force_against } => {
-            let change = candidate
-                .map(|cleared| release::for_candidate(target, &cleared, force_against, findings));
-            match change.unwrap_or(Break(Outcome::Idle)) {
-                Break(Outcome::Idle) => return release::offer(target, &waiting, findings),
-                change => change,
+        Decision::Apply(reason, release) => Continue(Move::reapply(target, reason, release)),
+        Decision::Advance { updates, force_against } => {
+            let change = match &updates.cleared {
+                Some(cleared) => release::for_candidate(target, cleared, force_against, findings),
+                None => Break(Outcome::Idle),
+            };
+            if matches!(change, Break(Outcome::Idle)) {
+                return release::offer(target, &updates.waiting, findings);
             }
+            change
         }
     };
+
     match change {
         Continue(change) => apply(target, &change, findings),
         Break(outcome) => outcome,
@@ -46,17 +49,20 @@ pub(super) fn prepare<'a>(
 }
 
 fn apply(target: &Target<'_>, change: &Move<'_>, findings: &mut Findings) -> Outcome {
-    let checked = reason::check(target, change.release, change.reason()).map_err(Obstacle::Reason);
+    let checked = reason::check(target, change.release, change.reason())
+        .map_err(|objection| ApplyObstacle::Reason(objection.to_string()));
     let intent = match checked.and_then(|()| ownership::check(target, change)) {
         Ok(intent) => intent,
         Err(obstacle) => return refuse(target, change, obstacle, findings),
     };
+
     if let Some(step) = reason::announce(target, change.release, change.reason()) {
         return Outcome::Write(step);
     }
     if let Some(outcome) = pause::before_apply(target, &intent, findings) {
         return outcome;
     }
+
     if change.rollback.is_none() && !intent.force {
         ownership::keep_refusal(target, name(change.release), findings);
     }
@@ -70,7 +76,7 @@ fn apply(target: &Target<'_>, change: &Move<'_>, findings: &mut Findings) -> Out
 fn refuse(
     target: &Target<'_>,
     change: &Move<'_>,
-    obstacle: Obstacle,
+    obstacle: ApplyObstacle,
     findings: &mut Findings,
 ) -> Outcome {
     match change.rollback {

@@ -1,4 +1,8 @@
 //! Decides whether an apply may be sent or forced, from the API server's last answer.
+//!
+//! A forced apply would silently win against a person or a GitOps controller. So Belay applies
+//! without force first, and forces only after a conflict has named managers whose image it may
+//! replace.
 
 use belay_api::gates::WaitReason;
 use jiff::Timestamp;
@@ -10,7 +14,7 @@ use crate::{
     message::Message,
     observed::{HeldBy, Refusal, Refused},
     plan::{
-        Intent, Outcome, Precondition,
+        Intent, Outcome,
         findings::{Findings, Progress, Stall, gitops_message},
         target::Target,
     },
@@ -19,7 +23,8 @@ use crate::{
 /// After this many failed dry runs in a row the target stalls, so that somebody hears of it.
 const MAX_FAILURES: u32 = 3;
 
-pub(super) enum Obstacle {
+/// Why an apply cannot be sent now.
+pub(super) enum ApplyObstacle {
     /// The stored objects do not support the apply's `Reason`.
     Reason(String),
     /// This GitOps controller owns an image.
@@ -34,22 +39,26 @@ pub(super) enum Obstacle {
     Failed { message: String, retry: Timestamp },
 }
 
-/// Belay applies without force first, and forces only after a conflict has named known managers.
-pub(super) fn check(target: &Target<'_>, change: &Move<'_>) -> Result<Intent, Obstacle> {
+/// Builds the apply for a move.
+pub(super) fn check(target: &Target<'_>, change: &Move<'_>) -> Result<Intent, ApplyObstacle> {
     if let Some(manager) = target.gitops() {
-        return Err(Obstacle::GitOps(manager.to_owned()));
+        return Err(ApplyObstacle::GitOps(manager.to_owned()));
     }
-    if let Some(other) =
-        change.images.iter().find(|one| !target.is_of_repository(&one.container, &one.image))
+    if let Some(other) = change
+        .images
+        .iter()
+        .find(|intended| !target.is_of_repository(&intended.container, &intended.image))
     {
         let message = format!("{} is not of the target's repository", other.image);
-        return Err(Obstacle::Repository(message));
+        return Err(ApplyObstacle::Repository(message));
     }
+
     let attempt = change.rollback.map(|(_, attempt)| attempt);
     let force = match last_refusal(target, name(change.release), attempt) {
         Some(refused) => retry(target, refused, &change.force_against)?,
         None => false,
     };
+
     let workload = target.workload;
     // Server-side apply would put the containers into the order of the request.
     let mut images = change.images.clone();
@@ -57,10 +66,7 @@ pub(super) fn check(target: &Target<'_>, change: &Move<'_>) -> Result<Intent, Ob
         workload.containers.iter().position(|container| container.live.name == image.container)
     });
     Ok(Intent {
-        from: Precondition {
-            uid: workload.uid.clone(),
-            resource_version: workload.resource_version.clone(),
-        },
+        from: workload.precondition(),
         generation: workload.rollout.generation,
         images,
         release: name(change.release).to_owned(),
@@ -70,6 +76,7 @@ pub(super) fn check(target: &Target<'_>, change: &Move<'_>) -> Result<Intent, Ob
     })
 }
 
+/// The last refusal of this apply, unless the workload's spec has changed since.
 pub(super) fn last_refusal<'a>(
     target: &Target<'a>,
     release: &str,
@@ -84,11 +91,12 @@ pub(super) fn retry(
     target: &Target<'_>,
     refused: &Refused,
     force_against: &[&str],
-) -> Result<bool, Obstacle> {
+) -> Result<bool, ApplyObstacle> {
     // A Rollback retries by counting a new attempt.
     let retry = refused.retry_time();
     let is_due = refused.attempt.is_none() && target.now >= retry;
-    let asks_first = refused.attempt.is_none() && dry_run::is_needed(target);
+    let needs_dry_run = refused.attempt.is_none() && dry_run::is_needed(target);
+
     match &refused.cause {
         Refusal::Conflict { managers } => {
             let adopted = target.adopted_managers();
@@ -98,59 +106,69 @@ pub(super) fn retry(
                         || adopted.contains(&manager)
                         || force_against.contains(&manager))
             };
-            let is_allowed = !managers.is_empty() && managers.iter().all(|one| may_force(one));
-            if is_allowed { Ok(true) } else { Err(Obstacle::Conflict(managers.clone())) }
+            let is_allowed =
+                !managers.is_empty() && managers.iter().all(|manager| may_force(manager));
+            if is_allowed { Ok(true) } else { Err(ApplyObstacle::Conflict(managers.clone())) }
         }
         Refusal::Denied { .. } | Refusal::Failed { .. } if is_due => Ok(false),
-        Refusal::Failed { message } if !asks_first || refused.times < MAX_FAILURES => {
-            Err(Obstacle::Failed { message: message.clone(), retry })
+        Refusal::Failed { message } if !needs_dry_run || refused.times < MAX_FAILURES => {
+            Err(ApplyObstacle::Failed { message: message.clone(), retry })
         }
         Refusal::Denied { message } | Refusal::Failed { message } => {
-            Err(Obstacle::Denied { message: message.clone(), retry })
+            Err(ApplyObstacle::Denied { message: message.clone(), retry })
         }
     }
 }
 
+/// Whether Belay may force an apply against this manager without anybody's permission.
 fn is_replaceable(target: &Target<'_>, manager: &str) -> bool {
     let mut of_images = target.other_owners();
     of_images.extend(target.joining().into_iter().flat_map(|container| target.owners(container)));
     let of_annotation = &target.workload.annotation_held_by;
     let is_manager = |owner: &&HeldBy| owner.manager == manager;
+
     // After `kubectl rollout undo`, kubectl may still share Belay's own annotation, but no image.
     if target.owns_images() && !of_images.iter().any(is_manager) {
         return of_annotation.iter().any(|owner| is_manager(&owner));
     }
+
     let mut entries = of_images.into_iter().chain(of_annotation).filter(is_manager).peekable();
     // If a person's tool has changed an image, `decide` has stopped the update already.
     let tools = target.deployment_tools();
     let is_tool = |owner: &HeldBy| tools.may_lose_image(&owner.manager, owner.applies);
+
     // The API server gives this manager every field after `managedFields` were cleared.
     manager == belay_ownership::BEFORE_FIRST_APPLY
         || (entries.peek().is_some() && entries.all(is_tool))
 }
 
 /// Reports why a move that is not a Rollback waits.
-pub(super) fn report(target: &Target<'_>, obstacle: Obstacle, findings: &mut Findings) -> Outcome {
+pub(super) fn report(
+    target: &Target<'_>,
+    obstacle: ApplyObstacle,
+    findings: &mut Findings,
+) -> Outcome {
     match obstacle {
-        Obstacle::GitOps(manager) => {
+        ApplyObstacle::GitOps(manager) => {
             findings.stall(Stall::GitOpsPreventsMove, gitops_message(&manager));
         }
-        Obstacle::Reason(message) => findings.stall(Stall::ApplyRefused, message),
-        Obstacle::Repository(message) => findings.stall(Stall::RepositoryDiffers, message),
-        Obstacle::Conflict(managers) => {
-            let (managers, adopt) = (managers.join(", "), target.command("adopt"));
+        ApplyObstacle::Reason(message) => findings.stall(Stall::ApplyRefused, message),
+        ApplyObstacle::Repository(message) => findings.stall(Stall::RepositoryDiffers, message),
+        ApplyObstacle::Conflict(managers) => {
+            let managers = managers.join(", ");
+            let adopt = target.command("adopt");
             let message = Message::advising(
                 format!("{managers} owns the image"),
                 format!("to take it over: {adopt}"),
             );
             findings.stall(Stall::FieldConflict, message);
         }
-        Obstacle::Denied { message, retry } => {
+        ApplyObstacle::Denied { message, retry } => {
             findings.wake(retry);
             let message = denial::message(&message, &target.settings.instance);
             findings.stall(Stall::ApplyRefused, message);
         }
-        Obstacle::Failed { message, retry } => {
+        ApplyObstacle::Failed { message, retry } => {
             findings.progress(Progress::ApplyFailed, message);
             findings.wait_until(WaitReason::ApiBackoff, retry);
             return Outcome::Preparing;

@@ -1,4 +1,7 @@
 //! Checks the reason of an apply against the stored objects, whichever rule has asked for it.
+//!
+//! This is a safety net. If a rule has a bug, the target stalls, and Belay does not write an image
+//! that has passed no gate.
 
 use belay_api::{
     Release,
@@ -7,34 +10,44 @@ use belay_api::{
 };
 
 use crate::{
-    history::{announced, is_same, last_activation, tag},
+    history::{announced, last_activation, tag},
     plan::{
         Reason, Step,
-        common::objects::{put, update_release},
+        common::objects::{put_condition, update_release},
         target::Target,
     },
 };
 
-/// The error says why Belay must not write this Release's images.
-pub(super) fn check(target: &Target<'_>, release: &Release, reason: Reason) -> Result<(), String> {
-    let objection = match reason {
-        // Only `Move::update` gives this reason.
-        Reason::Update => None,
-        Reason::Rollback | Reason::Restore => {
-            (!target.has_run(release)).then_some("it has never run")
-        }
-        Reason::Repair => {
-            let is_replaced = target.last_active().is_some_and(|last| is_same(last, release));
-            (!is_replaced && !target.history.is_active(release))
-                .then_some("it is not the Release that was replaced")
-        }
-        Reason::FirstPin => (!target.is_unpinned()).then_some("the workload is pinned already"),
-    };
-    objection.map_or(Ok(()), |why| Err(format!("Belay does not apply {}: {why}", tag(release))))
+/// Why Belay must not write a Release's images.
+#[derive(Debug, thiserror::Error)]
+#[error("Belay does not apply {version}: {why}")]
+pub(super) struct Objection {
+    version: String,
+    why: &'static str,
 }
 
-/// Stores the reason in the Release's condition `Active` before the apply, unless it is there already. The
-/// workload shows only which Release was applied, so without this the activation would count as an update.
+pub(super) fn check(
+    target: &Target<'_>,
+    release: &Release,
+    reason: Reason,
+) -> Result<(), Objection> {
+    let why = match reason {
+        Reason::Rollback | Reason::Restore if !target.has_run(release) => "it has never run",
+        Reason::Repair if !target.is_last_active(release) && !target.history.is_active(release) => {
+            "it is not the Release that was replaced"
+        }
+        Reason::FirstPin if !target.is_unpinned() => "the workload is pinned already",
+        // An update needs no check, because `Move::update` demands that the gates have cleared it.
+        Reason::Update | Reason::Rollback | Reason::Restore | Reason::Repair | Reason::FirstPin => {
+            return Ok(());
+        }
+    };
+    Err(Objection { version: tag(release).to_owned(), why })
+}
+
+/// Stores the reason in the Release's condition `Active` before the apply, unless it is there
+/// already. The workload shows only which Release was applied, so without this the activation would
+/// count as an update.
 pub(super) fn announce(target: &Target<'_>, release: &Release, reason: Reason) -> Option<Step> {
     let wanted = match reason {
         Reason::Update | Reason::Rollback => None,
@@ -45,12 +58,13 @@ pub(super) fn announce(target: &Target<'_>, release: &Release, reason: Reason) -
     if announced(release) == wanted || target.history.is_active(release) {
         return None;
     }
+
     let (state, status) = match (wanted, last_activation(release)) {
         (Some(wanted), _) => (wanted, ConditionStatus::Unknown),
         (None, Some(_)) => (ActiveReason::Superseded, ConditionStatus::False),
         (None, None) => (ActiveReason::NotActivated, ConditionStatus::Unknown),
     };
     update_release(release, |new| {
-        put(&mut new.conditions, ReleaseState::from(state), status, "", target.now);
+        put_condition(&mut new.conditions, ReleaseState::from(state), status, "", target.now);
     })
 }

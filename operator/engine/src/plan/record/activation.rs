@@ -1,4 +1,7 @@
-//! Ends and begins activations.
+//! Ends the run of a Release that no longer runs, and begins one for the active Release.
+//!
+//! A run is an `Activation` in the Release's status. Its cause goes into an annotation, which takes
+//! a write of its own, so Belay stores the cause first.
 
 use belay_api::{
     Release,
@@ -21,14 +24,16 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::{
     history::{
-        Began, Cause, activations, announced, attempts, began, causes, causes_annotation,
-        condition, forget_runs, from_release, has_failed, last_activation, must_roll_back, name,
-        open_activation, tag, to_release,
+        Began, Cause, activations, announced, attempts, causes, causes_annotation, condition,
+        end_time, forget_runs, from_release, has_failed, last_activation, must_roll_back, name,
+        next_ordinal, open_activation, tag, to_release,
     },
     image::ImageRef,
     plan::{
         Step,
-        common::objects::{Health, annotate_release, put, put_health, update_release},
+        common::objects::{
+            ReleaseHealth, annotate_release, put_condition, put_health, update_release,
+        },
         findings::Findings,
         target::Target,
     },
@@ -47,14 +52,19 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
         })
     });
     if let Some(ended) = ended {
-        // The workload may have been recreated after its rollout failed, but before Belay wrote the block.
-        let failed = open_activation(ended)
-            .filter(|open| must_roll_back(ended) && !target.is_of_this_workload(open));
-        return failed
-            .and_then(|open| target.block_failure(ended, open.ordinal))
-            .or_else(|| store_end(target, ended))
+        // The workload may have been recreated after its rollout failed, but before Belay wrote the
+        // block.
+        if let Some(open) = open_activation(ended)
+            && must_roll_back(ended)
+            && !target.is_of_this_workload(open)
+            && let Some(block) = target.block_failure(ended, open.ordinal)
+        {
+            return Some(block);
+        }
+        return store_end(target, ended)
             .or_else(|| update_release(ended, |status| end(target, ended, status, findings)));
     }
+
     let active = target.active?;
     if open_activation(active).is_some() {
         return update_release(active, |status| store_images(target, status));
@@ -70,31 +80,29 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
     })
 }
 
-fn next_ordinal(runs: &[Activation]) -> i64 {
-    runs.last().map_or(1, |last| last.ordinal.saturating_add(1))
-}
-
 /// Stores the cause of a run, unless that is done, and drops those of forgotten runs.
 fn store_cause(release: &Release, ordinal: i64, cause: &Cause) -> Option<Step> {
-    let mut all = causes(release);
-    if all.get(&ordinal) == Some(cause) {
+    let mut stored_causes = causes(release);
+    if stored_causes.get(&ordinal) == Some(cause) {
         return None;
     }
-    all.retain(|stored, _| activations(release).iter().any(|run| run.ordinal == *stored));
-    all.insert(ordinal, cause.clone());
-    Some(annotate_release(release, AnnotationKey::RunCauses, causes_annotation(&all)))
+
+    stored_causes
+        .retain(|ordinal, _| activations(release).iter().any(|run| run.ordinal == *ordinal));
+    stored_causes.insert(ordinal, cause.clone());
+    Some(annotate_release(release, AnnotationKey::RunCauses, causes_annotation(&stored_causes)))
 }
 
 /// Stores who ends the open run. A run without a stored cause keeps that in its message alone.
 fn store_end(target: &Target<'_>, release: &Release) -> Option<Step> {
     let run = open_activation(release)?;
     let stored = causes(release).remove(&run.ordinal)?;
-    let changed_by = changer(target, run).map(str::to_owned);
+    let changed_by = new_owner(target, run).map(str::to_owned);
     store_cause(release, run.ordinal, &Cause { changed_by, ..stored })
 }
 
 /// The field manager that has taken the images of a run that is about to end, unless that is Belay.
-fn changer<'a>(target: &Target<'a>, run: &Activation) -> Option<&'a str> {
+fn new_owner<'a>(target: &Target<'a>, run: &Activation) -> Option<&'a str> {
     (target.is_of_this_workload(run) && !target.owns_images()).then(|| target.owner())
 }
 
@@ -106,7 +114,7 @@ fn end(
 ) {
     let Some(last) = status.activations.last_mut() else { return };
     let is_rolled_back =
-        target.history.pending().any(|one| from_release(one) == Some(name(release)));
+        target.history.pending().any(|rollback| from_release(rollback) == Some(name(release)));
     let (active, ready, verdict) = match (is_rolled_back, target.active) {
         (true, _) => {
             (ActiveReason::RolledBack, ReleaseReadyReason::RolledBack, Verdict::RolledBack)
@@ -118,26 +126,29 @@ fn end(
             (ActiveReason::ImageChanged, ReleaseReadyReason::Superseded, Verdict::Superseded)
         }
     };
-    // End this activation at the time of Belay's apply, where the next one begins. Pods created since
-    // then count towards the next Release's verdict.
-    let applied = target.active.and(target.applied_at()).filter(|at| *at >= last.start_time.0);
+
+    // End this activation at the time of Belay's apply, where the next one begins. Pods created
+    // since then count towards the next Release's verdict.
+    let applied =
+        target.active.and(target.applied_at()).filter(|applied| *applied >= last.start_time.0);
     last.end_time = Some(Time(applied.unwrap_or(target.now).max(last.start_time.0)));
     if !target.is_of_this_workload(last) {
         last.message = Some("the workload was recreated".to_owned());
-    } else if let Some(owner) = changer(target, last) {
+    } else if let Some(owner) = new_owner(target, last) {
         last.message = Some(Activation::changed_by_message(owner));
         let message = format!("{owner} changed the image away from {}", tag(release));
         findings.event(EventReason::ImageChanged, message);
     }
+
     let was_judged = last.verdict.is_some();
     last.verdict.get_or_insert(verdict.into());
     if !has_failed(release) {
         status.progress = None;
     }
-    put(&mut status.conditions, ReleaseState::from(active), False, "", target.now);
+    put_condition(&mut status.conditions, ReleaseState::from(active), False, "", target.now);
     if !was_judged {
         let healthy = (Unknown, HealthyReason::Superseded);
-        put_health(status, &Health { healthy, ready, message: "" }, target.now);
+        put_health(status, &ReleaseHealth { healthy, ready, message: "" }, target.now);
     }
 }
 
@@ -149,24 +160,30 @@ fn begin(
     findings: &mut Findings,
 ) {
     let now = target.now;
-    let message = cause.group.as_deref().map(updated_with).unwrap_or_default();
-    let ends = target.releases().filter_map(|one| Some(last_activation(one)?.end_time.as_ref()?.0));
-    let last_end = ends.max();
+    let last_end =
+        target.releases().filter_map(|release| end_time(last_activation(release)?)).max();
     // An apply that changed nothing leaves an older time in `managedFields`.
-    let start = target.applied_at().filter(|at| Some(*at) >= last_end).unwrap_or(now);
+    let start = target.applied_at().filter(|applied| Some(*applied) >= last_end).unwrap_or(now);
     let workload = Some(ActivationWorkload { uid: target.workload.uid.clone() });
-    let previous = target.last_active().map(|one| target.history.reference(one));
+    let previous = target.last_active().map(|previous| target.history.reference(previous));
     status.signature.get_or_insert_with(|| release.config().signature().as_str().to_owned());
     activate(status, start, initiator, workload, previous);
-    put(&mut status.conditions, ReleaseState::from(*reason), True, &message, now);
-    let (healthy, ready) = ((Unknown, HealthyReason::Rolling), ReleaseReadyReason::Rolling);
-    put_health(status, &Health { healthy, ready, message: "" }, now);
+
+    let message = cause.group.as_deref().map(updated_with).unwrap_or_default();
+    put_condition(&mut status.conditions, ReleaseState::from(*reason), True, &message, now);
+    let health = ReleaseHealth {
+        healthy: (Unknown, HealthyReason::Rolling),
+        ready: ReleaseReadyReason::Rolling,
+        message: "",
+    };
+    put_health(status, &health, now);
     let required = ReleaseState::from(RollbackRequiredReason::RolloutInProgress);
-    put(&mut status.conditions, required, Unknown, "", now);
+    put_condition(&mut status.conditions, required, Unknown, "", now);
     findings.event(EventReason::Active, format!("{} is active, by {initiator}", tag(release)));
 }
 
-/// Why a Release becomes active, for rules and for people.
+/// Why a Release becomes active. Rules read the cause, and people read the reason and the
+/// initiator.
 struct Start {
     cause: Cause,
     reason: ActiveReason,
@@ -186,8 +203,9 @@ fn start(target: &Target<'_>, release: &Release) -> Start {
         && let Some(last) = last_activation(release).filter(|last| target.is_of_this_workload(last))
         && let (Ok(reason), Some(initiator)) = (active.reason.parse(), &last.initiator)
     {
-        return Start::new(began(release, last), reason, initiator);
+        return Start::new(target.history.began(release, last), reason, initiator);
     }
+
     if !target.has_applied(release) {
         let is_first = target.releases().all(|other| activations(other).is_empty());
         let reason = if is_first { ActiveReason::Baseline } else { ActiveReason::WrittenByOther };
@@ -200,6 +218,7 @@ fn start(target: &Target<'_>, release: &Release) -> Start {
         };
         return Start::new(began, reason, initiator);
     }
+
     let mut attempted = target.history.pending().filter(|rollback| attempts(rollback).is_some());
     if let Some(rollback) = attempted.find(|rollback| to_release(rollback) == Some(name(release))) {
         let principal = &rollback.spec.initiated_by.principal;
@@ -225,11 +244,13 @@ fn start(target: &Target<'_>, release: &Release) -> Start {
 /// Records the images as the API server stored them, which admission may have rewritten.
 fn store_images(target: &Target<'_>, status: &mut ReleaseStatus) {
     for container in &target.config.containers {
-        let (name, live) = (container.to_string(), target.live(container));
+        let name = container.to_string();
+        let live = target.live(container);
         if live.is_empty() || live.chars().count() > limits::IMAGE {
             continue;
         }
-        match status.images.iter_mut().find(|one| one.container == name) {
+
+        match status.images.iter_mut().find(|image| image.container == name) {
             Some(image) => image.stored = Some(live.to_owned()),
             None => status.images.push(ContainerImage {
                 container: name,
@@ -260,6 +281,7 @@ pub(crate) fn activate(
         workload,
     });
     forget_runs(&mut status.activations, limits::ACTIVATIONS);
+
     status.progress = None;
     let of_last_run = [ANALYSIS_STARTED, ANALYSIS_PASSED, AT_FAULT];
     status.conditions.retain(|condition| !of_last_run.contains(&&*condition.type_));

@@ -1,6 +1,8 @@
-//! Tracks the pods after the bake. They are watched only while one is missing or has been crashing.
+//! Tracks whether the pods stay available after the bake. They are watched only while one is
+//! missing or has been crashing.
 //!
-//! Belay does not roll back when availability is lost; a policy can.
+//! Belay does not roll back when availability is lost, because the cause may be an outage. A policy
+//! can.
 
 use belay_api::{Release, conditions::ConditionStatus, reasons::AvailableReason, target::Note};
 use jiff::{SignedDuration, Timestamp};
@@ -10,7 +12,7 @@ use crate::{
     judge::{RolloutState, health},
     plan::{
         Step,
-        common::objects::{put, update_release},
+        common::objects::{put_condition, update_release},
         findings::Findings,
         rollout::{Rollout, Service},
         target::Target,
@@ -21,6 +23,7 @@ use crate::{
 /// How long a workload must be unavailable before Belay reports it. This also bounds the writes
 /// for a workload that flaps.
 const LOST_AFTER: SignedDuration = SignedDuration::from_mins(1);
+/// How long it must be available again before Belay reports that.
 const BACK_AFTER: SignedDuration = SignedDuration::from_secs(10);
 
 const UNAVAILABLE: &str = "too few pods have been available for over a minute";
@@ -41,18 +44,21 @@ pub(super) fn record(
     let (Some(active), Some(RolloutState::Healthy)) = (target.active, &rollout.state) else {
         return (Service::Serving, None);
     };
+
     let facts = &target.workload.rollout;
     let crash_loop = crash_loop(target, findings);
     let is_short = facts.available < facts.wanted || facts.is_unfinished();
     if target.has_pods() && (is_short || crash_loop.is_some()) {
         findings.watch_pods();
     }
+
     let was_lost = is_unavailable(active);
     let service = if was_lost {
         after_loss(target, crash_loop.as_ref(), findings)
     } else {
         before_loss(target, active, crash_loop.as_ref(), findings)
     };
+
     let change = match &service {
         // While another tool rolls out its own change, a policy must not blame the image.
         Service::Failing(message) if !was_lost && !facts.is_unfinished() => {
@@ -63,33 +69,34 @@ pub(super) fn record(
     };
     let step = change.and_then(|(reason, message)| {
         update_release(active, |status| {
-            put(
-                &mut status.conditions,
-                reason,
-                ConditionStatus::from(was_lost),
-                message,
-                target.now,
-            );
+            let is_available = ConditionStatus::from(was_lost);
+            put_condition(&mut status.conditions, reason, is_available, message, target.now);
         })
     });
-    (crash_loop.map_or(service, |crash_loop| Service::Failing(crash_loop.message)), step)
+
+    match crash_loop {
+        Some(crash_loop) => (Service::Failing(crash_loop.message), step),
+        None => (service, step),
+    }
 }
 
-/// The note `CrashLoop` carries a crash loop over the moments in which its pod is Ready.
+/// Finds a crash loop. Its pod may be Ready between two crashes, so the note `CrashLoop` remembers
+/// it.
 fn crash_loop(target: &Target<'_>, findings: &mut Findings) -> Option<CrashLoop> {
     if !target.has_pods() {
         return None;
     }
-    let known = target.was.note(Note::CrashLoop);
+
+    let known = target.stored_conditions.note(Note::CrashLoop);
     let since = known.map_or(target.now, |note| note.since);
     let crash_loop = if let Some(pods) = target.pods() {
-        let settle = known.map(|_| target.settings.windows.fast_failure);
-        let found = health::crash_loops(pods, settle, target.now);
-        findings.wake_at(found.wake);
+        let settle = known.is_some().then_some(target.settings.windows.fast_failure);
+        let crash_loops = health::crash_loops(pods, settle, target.now);
+        findings.wake_at(crash_loops.wake);
         let facts = &target.workload.rollout;
         let tolerated = facts.max_unavailable.min(facts.wanted.saturating_sub(1));
-        let is_outage = Some(found.pods.len() > tolerated.try_into().unwrap_or_default());
-        CrashLoop { message: found.pods.into_iter().min()?, since, is_outage }
+        let is_outage = Some(crash_loops.pods.len() > tolerated.try_into().unwrap_or_default());
+        CrashLoop { message: crash_loops.pods.into_iter().min()?, since, is_outage }
     } else {
         CrashLoop { message: known?.message.to_owned(), since, is_outage: None }
     };
@@ -97,6 +104,7 @@ fn crash_loop(target: &Target<'_>, findings: &mut Findings) -> Option<CrashLoop>
     Some(crash_loop)
 }
 
+/// How the pods are doing, while the Release's `Available` is true.
 fn before_loss(
     target: &Target<'_>,
     active: &Release,
@@ -108,12 +116,14 @@ fn before_loss(
     {
         return Service::Failing(message.clone());
     }
+
     let baked = condition(active, "Healthy")
         .map_or(Timestamp::MIN, |healthy| healthy.last_transition_time.0);
-    let Some(lost) = since(target, false) else { return Service::Serving };
+    let Some(lost) = availability_since(target, false) else { return Service::Serving };
     if !findings.has_come(time::plus(lost.max(baked), LOST_AFTER), target.now) {
         return Service::Serving;
     }
+
     let overdue = if target.observed.limitations.pods_pending {
         Some(time::after(lost.max(baked), target.config.deadline))
     } else {
@@ -125,13 +135,14 @@ fn before_loss(
     Service::Failing(UNAVAILABLE.to_owned())
 }
 
+/// How the pods are doing, while the Release's `Available` is false.
 fn after_loss(
     target: &Target<'_>,
     crash_loop: Option<&CrashLoop>,
     findings: &mut Findings,
 ) -> Service {
     if crash_loop.is_none_or(|crash_loop| crash_loop.is_outage == Some(false))
-        && let Some(back) = since(target, true)
+        && let Some(back) = availability_since(target, true)
         && findings.has_come(time::plus(back, BACK_AFTER), target.now)
     {
         return Service::Serving;
@@ -140,10 +151,11 @@ fn after_loss(
 }
 
 /// Since when the workload's current status has said that it is available, or that it is not.
-fn since(target: &Target<'_>, is_available: bool) -> Option<Timestamp> {
+fn availability_since(target: &Target<'_>, is_available: bool) -> Option<Timestamp> {
     let facts = &target.workload.rollout;
     let reported = facts.availability?;
-    let is_current = facts.observed_generation >= facts.generation;
-    (is_current && reported.available == is_available)
-        .then(|| reported.since.unwrap_or(Timestamp::MIN))
+    if !facts.is_observed() || reported.available != is_available {
+        return None;
+    }
+    Some(reported.since.unwrap_or(Timestamp::MIN))
 }

@@ -12,38 +12,47 @@ use crate::{
     migration::Outcome,
     plan::{
         Step,
-        common::objects::{put, update_release, write_block},
+        common::objects::{put_condition, update_release, write_block},
         findings::Findings,
         target::Target,
     },
 };
 
 pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
-    let failed = target.active.filter(|active| must_roll_back(active));
-    let new = failed.and_then(|one| target.block_failure(one, open_activation(one)?.ordinal));
-    new.or_else(|| {
-        target.blocks().find_map(|(release, block)| {
-            refresh(target, release, block).or_else(|| mirror(target, release, block, findings))
-        })
+    if let Some(active) = target.active
+        && must_roll_back(active)
+        && let Some(open) = open_activation(active)
+        && let Some(step) = target.block_failure(active, open.ordinal)
+    {
+        return Some(step);
+    }
+
+    target.blocks().find_map(|(release, block)| {
+        refresh(target, release, block).or_else(|| mirror(target, release, block, findings))
     })
 }
 
+/// Completes a block that was written during an outage, and ends one whose Release has recovered.
 fn refresh(target: &Target<'_>, release: &Release, block: &Block) -> Option<Step> {
+    // Once `allow` has another value, the used one may be given again.
     if block.allowed.as_ref().is_some_and(|used| target.config.allow.as_ref() != Some(&used.value))
     {
         return Some(write_block(release, &Block { allowed: None, ..block.clone() }));
     }
-    // A block written during a GitHub outage lacks publication times. Without them it would cover every
-    // later release whose tag is not a version number.
-    let complete =
-        |mark: &Mark| if mark.published.is_some() { mark.clone() } else { target.mark(&mark.tag) };
+
+    // A block written during a GitHub outage lacks publication times. Without them it would cover
+    // every later release whose tag is not a version number.
+    let complete = |mark: &Mark| {
+        if mark.published.is_some() { mark.clone() } else { target.range_end(&mark.tag) }
+    };
     let mut new =
         Block { from: complete(&block.from), to: block.to.as_ref().map(complete), ..block.clone() };
-    // Likewise for a registry outage. A registry's tags have no publication times, so the block uses
-    // `last_patch` instead.
-    if let (None, Some(to), Some(all)) = (&block.last_patch, &block.to, target.versions()) {
-        new.last_patch = Block::last_patch(&to.tag, all, &target.config.tag_pattern);
+    // Likewise for a registry outage. A registry's tags have no publication times, so the block
+    // uses `last_patch` instead.
+    if let (None, Some(to), Some(versions)) = (&block.last_patch, &block.to, target.versions()) {
+        new.last_patch = Block::last_patch(&to.tag, versions, &target.config.tag_pattern);
     }
+
     let has_recovered = is_healthy(release)
         && open_activation(release).is_some_and(|open| open.ordinal > block.ordinal);
     if has_recovered
@@ -62,11 +71,12 @@ fn mirror(
     block: &Block,
     findings: &mut Findings,
 ) -> Option<Step> {
-    let counts = block.counts_at(target.now);
-    if let Some(until) = block.until.filter(|_| counts) {
+    let is_in_force = block.counts_at(target.now);
+    if is_in_force && let Some(until) = block.until {
         findings.wake(until);
     }
-    let state = ReleaseState::from(if counts { block.reason } else { BlockedReason::Expired });
+
+    let state = ReleaseState::from(if is_in_force { block.reason } else { BlockedReason::Expired });
     let message = match (target.migration(release).map(|record| record.outcome), &block.to) {
         (Some(Outcome::Failed(error)), _) => error,
         // A failed migration writes the block before it records the failure. Wait for that record,
@@ -80,7 +90,14 @@ fn mirror(
         }
         _ => String::new(),
     };
+
     update_release(release, |status| {
-        put(&mut status.conditions, state, ConditionStatus::from(counts), &message, target.now);
+        put_condition(
+            &mut status.conditions,
+            state,
+            ConditionStatus::from(is_in_force),
+            &message,
+            target.now,
+        );
     })
 }

@@ -23,7 +23,7 @@ use crate::{
     judge::{Comparison, Failure, RolloutState, Sample, Terms, is_environmental, pods},
     plan::{
         Step,
-        common::objects::{annotate_release, put},
+        common::objects::{annotate_release, put_condition},
         findings::Findings,
         target::Target,
     },
@@ -31,17 +31,17 @@ use crate::{
 };
 
 /// The run that is being judged.
-pub(super) struct Run<'r> {
+pub(super) struct JudgedRun<'r> {
     pub(super) release: &'r Release,
     pub(super) activation: &'r Activation,
     pub(super) terms: &'r Terms,
     pub(super) progress: &'r Progress,
 }
 
-/// The comparison that the run must have before its state is stored, if it needs one.
+/// The comparison that must be stored before the run's state is, if it needs one.
 pub(super) fn compare(
     target: &Target<'_>,
-    run: &Run<'_>,
+    run: &JudgedRun<'_>,
     state: &RolloutState,
     findings: &mut Findings,
 ) -> Option<Comparison> {
@@ -58,7 +58,7 @@ pub(super) fn compare(
     let was_kept_from_starting = failure.is_some_and(|failure| {
         is_environmental(failure.reason, failure.not_started, run.terms.fail_fast)
     });
-    (!was_kept_from_starting).then(|| look(target, run, failure))
+    (!was_kept_from_starting).then(|| compare_pods(target, run, failure))
 }
 
 /// Stores a comparison, unless the Release has one of that run with the same result. Counts that
@@ -75,33 +75,37 @@ pub(super) fn write(release: &Release, comparison: &Comparison) -> Step {
 
 /// Reports a crash loop that may use the whole deadline, because the old pods serve. Returns
 /// whether it has lasted long enough to count against the release.
-fn crashes_beside_old_pods(target: &Target<'_>, run: &Run<'_>, findings: &mut Findings) -> bool {
+fn crashes_beside_old_pods(
+    target: &Target<'_>,
+    run: &JudgedRun<'_>,
+    findings: &mut Findings,
+) -> bool {
     if run.terms.is_rollback || run.terms.fail_fast {
         return false;
     }
-    let reported = target.was.note(Note::CrashLoop);
-    let Some(all) = target.pods() else {
+    let reported = target.stored_conditions.note(Note::CrashLoop);
+    let Some(observed) = target.pods() else {
         if let Some(note) = reported {
             findings.note(Note::CrashLoop, note.message);
         }
         return false;
     };
-    let Some(crash_loop) = pods::crash_loop(all, run.terms) else { return false };
+    let Some(crash_loop) = pods::crash_loop(observed, run.terms) else { return false };
 
     let started = run.terms.applied;
     let old_pods_serve =
-        Sample::of(pods::old(all, started), |pod| pod.is_failing(started)).serves();
+        Sample::of(pods::old(observed, started), |pod| pod.is_failing(started)).serves();
     if old_pods_serve || reported.is_some() {
         findings.note(Note::CrashLoop, crash_loop.failure.message);
     }
     old_pods_serve && findings.has_come(crash_loop.due, target.now)
 }
 
-/// A stored comparison that nothing later can overturn. Only the release itself can, by working
-/// after all.
-fn earlier_proof(target: &Target<'_>, run: &Run<'_>) -> Option<Comparison> {
+/// A stored comparison that still holds, so that the pods need not be compared again. Only the
+/// release itself can overturn one, by working after all.
+fn earlier_proof(target: &Target<'_>, run: &JudgedRun<'_>) -> Option<Comparison> {
     let stored = Comparison::of(run.release, &target.settings.prefix)?;
-    let stands = if stored.ordinal == run.activation.ordinal {
+    let still_holds = if stored.ordinal == run.activation.ordinal {
         let awaits_rollback = stored.finding.is_none() && stored.previous.serves();
         (stored.did_worse() || awaits_rollback) && run.progress.succeeded_time.is_none()
     } else {
@@ -111,22 +115,22 @@ fn earlier_proof(target: &Target<'_>, run: &Run<'_>) -> Option<Comparison> {
             && verdicts.first() == Some(&Verdict::Failed)
             && !verdicts.contains(&Verdict::Healthy)
     };
-    stands.then_some(stored)
+    still_holds.then_some(stored)
 }
 
 /// Compares the pods that exist now.
-fn look(target: &Target<'_>, run: &Run<'_>, failure: Option<&Failure>) -> Comparison {
-    let all = target.observed.pods.value().map(Vec::as_slice).unwrap_or_default();
+fn compare_pods(target: &Target<'_>, run: &JudgedRun<'_>, failure: Option<&Failure>) -> Comparison {
+    let observed = target.known_pods();
     let started = run.terms.applied;
     let served = run.progress.succeeded_time.as_ref().map_or(started, |time| time.0);
 
     // Pods that flap are often all Ready at the moment of the verdict.
     let flaps = failure.is_some_and(|failure| failure.reason == HealthyReason::BakeUnstable);
-    let release = Sample::of(pods::new(all), |pod| {
+    let release = Sample::of(pods::new(observed), |pod| {
         let is_back_lately = |changed| target.now < time::after(changed, run.terms.bake);
         pod.is_failing(served) || (flaps && pod.ready_changed.is_some_and(is_back_lately))
     });
-    let previous = Sample::of(pods::old(all, started), |pod| pod.is_failing(started));
+    let previous = Sample::of(pods::old(observed, started), |pod| pod.is_failing(started));
 
     let is_followed =
         |name: &String| run.terms.followed.iter().any(|followed| followed.to_string() == *name);
@@ -134,9 +138,9 @@ fn look(target: &Target<'_>, run: &Run<'_>, failure: Option<&Failure>) -> Compar
         Some(AtFaultReason::OtherContainerFailed)
     } else if release.is_small_minority(target.workload.rollout.max_unavailable) {
         Some(AtFaultReason::FewPodsFailed)
-    } else if pods::own_pods_serve(all) {
+    } else if pods::own_pods_serve(observed) {
         Some(AtFaultReason::TemplateChanged)
-    } else if previous.serves() && pods::old(all, started).all(|pod| pod.is_previous) {
+    } else if previous.serves() && pods::old(observed, started).all(|pod| pod.is_previous) {
         Some(AtFaultReason::DidWorse)
     } else {
         None
@@ -171,5 +175,5 @@ pub(super) fn show(
         _ => "only the pods of a later change to the pod template failed".to_owned(),
     };
     let at_fault = ConditionStatus::from(*finding == AtFaultReason::DidWorse);
-    put(&mut status.conditions, *finding, at_fault, &message, now);
+    put_condition(&mut status.conditions, *finding, at_fault, &message, now);
 }

@@ -20,14 +20,17 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
     if let Some(step) = restore_status(target).or_else(|| activation::record(target, findings)) {
         return (Rollout::default(), Some(step));
     }
+
     let (rollout, step) = verdict::record(target, findings);
-    let step = step.or_else(|| {
-        running_tag::check(target, findings);
-        pause::sync(target, &rollout, findings)
-    });
     if step.is_some() {
         return (rollout, step);
     }
+
+    running_tag::check(target, findings);
+    if let Some(step) = pause::sync(target, &rollout, findings) {
+        return (rollout, Some(step));
+    }
+
     let (service, step) = availability::record(target, &rollout, findings);
     let analysis = target.observed.automation.analysis.as_ref();
     let step = step
@@ -37,8 +40,10 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
     (Rollout { service, ..rollout }, step)
 }
 
-/// Anybody who may create a Release can forge its saved status, so restoring that status must not bring
-/// in an image from a registry that the workload does not use.
+/// Gives a Release or Rollback that was restored from a backup its status again.
+///
+/// Anybody who may create a Release can forge its saved status, so that status must not bring in an
+/// image from a registry that the workload does not use.
 fn restore_status(target: &Target<'_>) -> Option<Step> {
     let is_trusted = |image: &str| {
         target.neighbours.registries != Registries::OfLiveImages || target.uses_registry_of(image)
@@ -46,7 +51,9 @@ fn restore_status(target: &Target<'_>) -> Option<Step> {
     target.history.restore_status(|status| {
         status.images.retain_mut(|image| {
             // Admission may have rewritten the image to the registry that the workload runs from.
-            if let Some(stored) = image.stored.as_ref().filter(|_| !is_trusted(&image.asked)) {
+            if !is_trusted(&image.asked)
+                && let Some(stored) = &image.stored
+            {
                 image.asked.clone_from(stored);
             }
             is_trusted(&image.asked)

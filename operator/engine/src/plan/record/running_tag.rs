@@ -15,9 +15,11 @@ pub(super) fn check(target: &Target<'_>, findings: &mut Findings) {
     let Some(interval) = target.settings.windows.running_tag else { return };
     let healthy = target.active.filter(|active| is_healthy(active));
     let Some(image) = healthy.and_then(|active| images(active).first()) else { return };
-    let is_checked =
-        target.config.image_check == ImageCheck::Required && !image.asked.contains('@');
-    let Some(before) = image.digest.as_ref().filter(|_| is_checked) else { return };
+    let Some(before) = &image.digest else { return };
+    if target.config.image_check != ImageCheck::Required || image.asked.contains('@') {
+        return;
+    }
+
     let answer = registry::head(target, &image.asked, Some(interval), findings);
     let message = match answer.and_then(Fact::value) {
         Some(ImageAnswer::Present { digest: Some(now), .. }) => (now != before)
@@ -33,7 +35,8 @@ pub(super) fn check(target: &Target<'_>, findings: &mut Findings) {
 /// The stored note `TagMoved`, if it is about the running image. It is not if the image has changed
 /// since, or if a candidate's tag has moved.
 fn stored_note<'a>(target: &Target<'a>) -> Option<&'a str> {
-    let (stored, note) = (target.stored?, target.was.note(Note::TagMoved)?);
+    let stored = target.stored?;
+    let note = target.stored_conditions.note(Note::TagMoved)?;
     let is_same_image = stored.current.as_ref()?.image.as_deref() == Some(target.live_image());
     let mut gates = stored.candidates.iter().map(CandidateStatus::known_gate);
     (is_same_image && gates.all(|gate| gate != Some(Gate::TagMoved))).then_some(note.message)

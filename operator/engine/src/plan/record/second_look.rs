@@ -1,7 +1,10 @@
-//! Completes a comparison with the pods of the version that Belay went back to.
+//! Completes the comparison for a failed release with the pods of the version that Belay went back
+//! to.
 //!
-//! The Rollback does not wait for this. The release stays blocked until these pods fail too, and
-//! it is to blame once they have served for a bake's time.
+//! If the old pods were gone or failing at the time of the failure, nothing showed whether the
+//! release was to blame. The Rollback's pods show it. If they fail too, the release is excused and
+//! gets another try. If they serve for a bake's time, it is to blame. The Rollback does not wait
+//! for this, and the release stays blocked meanwhile.
 
 use std::slice;
 
@@ -16,8 +19,8 @@ use super::comparison;
 use crate::{
     block::Block,
     history::{
-        Evidence, condition, excuse, from_release, has_failed, is_healthy, is_system,
-        last_activation, reason, tag,
+        Evidence, end_time, excuse, from_release, has_failed, healthy_since, is_healthy, is_system,
+        last_activation, reason, succeeded_time, tag,
     },
     judge::{Comparison, ContainerFacts, PodFacts, Sample, health, is_environmental, pods},
     plan::{
@@ -39,8 +42,8 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
     let run = last_activation(release)?;
     let block = target.block_of(release, run.ordinal)?;
     let started = run.start_time.0;
-    let rolled_back = run.end_time.as_ref()?.0;
-    let look = Look { target, release, previous, started, rolled_back };
+    let rolled_back = end_time(run)?;
+    let look = SecondLook { target, release, previous, started, rolled_back };
 
     let stored = Comparison::of(release, &target.settings.prefix);
     let Some(stored) = stored.filter(|stored| stored.ordinal == run.ordinal) else {
@@ -52,6 +55,7 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
         let new = look.update(&uncounted, findings).filter(|new| !new.did_worse())?;
         return Some(comparison::write(release, &new));
     };
+
     update_release(release, |status| {
         comparison::show(Some(&stored), tag(previous), status, target.now);
     })
@@ -61,10 +65,11 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
 
 /// Gives the block the length that follows from the finding.
 fn adjust_block(target: &Target<'_>, release: &Release, block: &Block) -> Option<Step> {
-    // A person who goes back at the same time means it to stay.
+    // A user's Rollback that is under way means that the block is to stay.
     if !target.history.pending().all(is_system) {
         return None;
     }
+
     let (reason, until) = match block.reason {
         BlockedReason::RolloutFailed | BlockedReason::RolledBack if excuse(release).is_some() => {
             (BlockedReason::BlockedTemporarily, target.next_try(release, block.count))
@@ -77,7 +82,8 @@ fn adjust_block(target: &Target<'_>, release: &Release, block: &Block) -> Option
     Some(write_block(release, &Block { reason, until, ..block.clone() }))
 }
 
-struct Look<'l> {
+/// A failed run, and the version that Belay has rolled back to.
+struct SecondLook<'l> {
     target: &'l Target<'l>,
     /// The Release that failed.
     release: &'l Release,
@@ -87,74 +93,87 @@ struct Look<'l> {
     rolled_back: Timestamp,
 }
 
-impl Look<'_> {
+impl SecondLook<'_> {
     /// The comparison, if there is something new to store.
     fn update(&self, stored: &Comparison, findings: &mut Findings) -> Option<Comparison> {
         if stored.is_final() {
             return None;
         }
         let target = self.target;
-        let conclude = |finding, previous| Comparison {
-            previous,
-            finding: Some(finding),
-            provisional: false,
-            ..stored.clone()
-        };
-        let all = target.pods().unwrap_or_default();
-        let at_present = Sample::of(pods::new(all), |pod| pod.is_failing(self.rolled_back));
+        let observed = target.pods().unwrap_or_default();
+        let at_present = Sample::of(pods::new(observed), |pod| pod.is_failing(self.rolled_back));
 
-        if let Some(healthy) = self.healthy_since()
+        if let Some(healthy) = healthy_since(self.previous)
             && findings.has_come(time::after(healthy, target.config.bake), target.now)
         {
             // Old pods that recover only after the release's pods have gone count against it.
             return Some(if stored.provisional && stored.release_gone.is_none() {
-                conclude(AtFaultReason::PreviousFailedToo, stored.previous.clone())
+                conclude(stored, AtFaultReason::PreviousFailedToo, stored.previous.clone())
             } else {
-                conclude(AtFaultReason::DidWorse, at_present)
+                conclude(stored, AtFaultReason::DidWorse, at_present)
             });
         }
+
         if target.has_pods() {
             findings.watch_pods();
         }
         if target.observed.limitations.pods_pending {
             return None;
         }
+        self.before_bake_ends(stored, observed, at_present, findings)
+    }
 
+    /// What the pods show before the previous version has served for a bake's time.
+    fn before_bake_ends(
+        &self,
+        stored: &Comparison,
+        observed: &[PodFacts],
+        at_present: Sample,
+        findings: &mut Findings,
+    ) -> Option<Comparison> {
         // If the rollback keeps pods from before the release, only the image had changed.
-        let keeps_old_pods = pods::new(all).any(|pod| pod.created < self.started);
+        let keeps_old_pods = pods::new(observed).any(|pod| pod.created < self.started);
         let is_undecided = stored.finding.is_none();
         if is_undecided && keeps_old_pods && stored.previous.serves() {
-            return Some(conclude(AtFaultReason::DidWorse, stored.previous.clone()));
-        }
-        let are_alone = keeps_old_pods && self.pods_of_release(all).next().is_none();
-        let unready = Sample::of(pods::new(all), |pod| !pod.ready);
-        if are_alone && stored.release_gone.is_none() && unready.is_as_bad_as(&stored.release) {
-            return Some(Comparison { release_gone: Some(target.now), ..stored.clone() });
+            return Some(conclude(stored, AtFaultReason::DidWorse, stored.previous.clone()));
         }
 
-        let lasting = Sample::of(pods::new(all), |pod| self.keeps_failing(pod, stored, findings));
+        // The release's pods may have made the old ones fail, for example by overloading a
+        // database. So the old ones get time to recover once they are alone.
+        let are_alone = keeps_old_pods && self.pods_of_release(observed).next().is_none();
+        let unready = Sample::of(pods::new(observed), |pod| !pod.ready);
+        if are_alone && stored.release_gone.is_none() && unready.is_as_bad_as(&stored.release) {
+            return Some(Comparison { release_gone: Some(self.target.now), ..stored.clone() });
+        }
+
+        let lasting =
+            Sample::of(pods::new(observed), |pod| self.keeps_failing(pod, stored, findings));
         let new = if lasting.is_as_bad_as(&stored.release) {
             let provisional = keeps_old_pods && !are_alone;
-            Comparison { provisional, ..conclude(AtFaultReason::PreviousFailedToo, lasting) }
+            Comparison {
+                provisional,
+                ..conclude(stored, AtFaultReason::PreviousFailedToo, lasting)
+            }
         } else if is_undecided && self.has_previous_failed(&at_present, stored) {
             let provisional = keeps_old_pods;
-            Comparison { provisional, ..conclude(AtFaultReason::PreviousFailedToo, at_present) }
-        } else if is_undecided && self.has_release_recovered(all, &stored.release) {
-            conclude(AtFaultReason::PodsRecovered, at_present)
+            Comparison {
+                provisional,
+                ..conclude(stored, AtFaultReason::PreviousFailedToo, at_present)
+            }
+        } else if is_undecided && self.has_release_recovered(observed, &stored.release) {
+            conclude(stored, AtFaultReason::PodsRecovered, at_present)
         } else {
             return None;
         };
         (is_undecided || new.is_final()).then_some(new)
     }
 
-    fn healthy_since(&self) -> Option<Timestamp> {
-        let healthy = condition(self.previous, "Healthy")?;
-        is_healthy(self.previous).then_some(healthy.last_transition_time.0)
-    }
-
-    fn pods_of_release<'p>(&self, all: &'p [PodFacts]) -> impl Iterator<Item = &'p PodFacts> {
+    /// The pods that the failed run created, and that still exist.
+    fn pods_of_release<'p>(&self, observed: &'p [PodFacts]) -> impl Iterator<Item = &'p PodFacts> {
         let run = self.started..=self.rolled_back;
-        all.iter().filter(move |pod| !pod.is_new && !pod.disrupted && run.contains(&pod.created))
+        observed
+            .iter()
+            .filter(move |pod| !pod.is_new && !pod.disrupted && run.contains(&pod.created))
     }
 
     /// Whether the previous version's rollout has failed, although its pods could start.
@@ -186,7 +205,8 @@ impl Look<'_> {
 
         let restarts_after_its_bake = |container: &ContainerFacts| {
             container.restarts >= health::RESTARTS
-                && self.healthy_since().is_some_and(|healthy| container.started > Some(healthy))
+                && healthy_since(self.previous)
+                    .is_some_and(|healthy| container.started > Some(healthy))
         };
         pod.containers.iter().any(restarts_after_its_bake)
             || self.overdue_at(pod, stored).is_some_and(|overdue| findings.has_come(overdue, now))
@@ -203,8 +223,9 @@ impl Look<'_> {
         }
 
         // A new pod is more than slow if it takes longer than the release's whole rollout did. If
-        // the release was only unready, a pod that is unready too needs little more to show that.
-        let usual = match succeeded(self.release) {
+        // the release's pods crashed, the pod gets more time. If they were only unready too, a
+        // small margin is enough.
+        let usual = match succeeded_time(self.release) {
             Some(succeeded) => time::between(self.started, succeeded),
             None => time::signed(self.target.config.deadline),
         };
@@ -218,28 +239,28 @@ impl Look<'_> {
     }
 
     fn has_rolled_out(&self) -> bool {
-        is_healthy(self.previous) || succeeded(self.previous).is_some()
+        is_healthy(self.previous) || succeeded_time(self.previous).is_some()
     }
 
     /// Whether pods that became unready during the bake are Ready again, and no later than those of
     /// the previous version.
-    fn has_release_recovered(&self, all: &[PodFacts], at_verdict: &Sample) -> bool {
+    fn has_release_recovered(&self, observed: &[PodFacts], at_verdict: &Sample) -> bool {
         let was_only_unready = !at_verdict.crashed
             && reason(self.release, "Healthy") == Some(HealthyReason::BakeFailed);
-        let has_served_alone = pods::new(all).any(|pod| {
+        let has_served_alone = pods::new(observed).any(|pod| {
             let is_long_ago = |changed| time::plus(changed, PROBE_PERIOD) < self.target.now;
             pod.ready && pod.ready_changed.is_some_and(is_long_ago)
         });
-        let ready = self.pods_of_release(all).filter(|pod| pod.ready).count();
+        let ready = self.pods_of_release(observed).filter(|pod| pod.ready).count();
         was_only_unready
             && !has_served_alone
             && at_verdict.failed > 0
             && ready > at_verdict.pods.saturating_sub(at_verdict.failed)
-            && self.pods_of_release(all).all(|pod| pod.ready || pod.deleting)
+            && self.pods_of_release(observed).all(|pod| pod.ready || pod.deleting)
     }
 }
 
-/// When the rollout of the last run succeeded. A healthy run does not keep this.
-fn succeeded(release: &Release) -> Option<Timestamp> {
-    Some(release.status.as_ref()?.progress.as_ref()?.succeeded_time.as_ref()?.0)
+/// The stored comparison with its final finding.
+fn conclude(stored: &Comparison, finding: AtFaultReason, previous: Sample) -> Comparison {
+    Comparison { previous, finding: Some(finding), provisional: false, ..stored.clone() }
 }

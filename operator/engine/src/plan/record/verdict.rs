@@ -15,7 +15,7 @@ use belay_api::{
 };
 use jiff::Timestamp;
 
-use super::comparison::{self, Run};
+use super::comparison::{self, JudgedRun};
 use crate::{
     history::{condition, is_healthy, open_activation, reason, tag},
     judge::{
@@ -24,7 +24,7 @@ use crate::{
     },
     plan::{
         Step,
-        common::objects::{Health, put, put_health, update_release},
+        common::objects::{ReleaseHealth, put_condition, put_health, update_release},
         findings::{Findings, Progress},
         pause,
         rollout::Rollout,
@@ -34,10 +34,10 @@ use crate::{
 };
 
 pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, Option<Step>) {
-    let Some((active, open)) = target.active.and_then(|one| Some((one, open_activation(one)?)))
-    else {
-        return (Rollout::default(), None);
-    };
+    let Some(active) = target.active else { return (Rollout::default(), None) };
+    let Some(open) = open_activation(active) else { return (Rollout::default(), None) };
+
+    // A verdict is written once. The later stages read only the message of a stored failure.
     if open.verdict.is_some() {
         let state = if is_healthy(active) {
             RolloutState::Healthy
@@ -47,7 +47,9 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
         };
         return (Rollout { state: Some(state), ..Rollout::default() }, None);
     }
-    let progress = active.status.as_ref().and_then(|one| one.progress.clone()).unwrap_or_default();
+
+    let progress =
+        active.status.as_ref().and_then(|status| status.progress.clone()).unwrap_or_default();
     let succeeded = progress.succeeded_time.as_ref().map_or(target.now, |time| time.0);
     let awaits_resume = pause::awaits_resume(target, succeeded);
     let terms = Terms { awaits_resume, ..target.terms(open.start_time.0) };
@@ -55,7 +57,7 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
     findings.wake_at(judgement.wake);
     let state = judgement.state;
 
-    let run = Run { release: active, activation: open, terms: &terms, progress: &progress };
+    let run = JudgedRun { release: active, activation: open, terms: &terms, progress: &progress };
     let comparison = comparison::compare(target, &run, &state, findings);
     if let Some(step) = comparison.as_ref().and_then(|new| comparison::store(target, active, new)) {
         return (Rollout { state: Some(state), ..Rollout::default() }, Some(step));
@@ -66,9 +68,10 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
     if awaits_resume {
         pause::await_resume(target, succeeded, findings);
     }
+
     let step = update_release(active, |status| {
         status.progress =
-            Some(judgement.progress).filter(|one| *one != release::Progress::default());
+            Some(judgement.progress).filter(|progress| *progress != release::Progress::default());
         store(&state, &message, status, target.now);
         let has_failed = matches!(state, RolloutState::Failed(_));
         let at_verdict = if has_failed { comparison.as_ref() } else { None };
@@ -102,7 +105,7 @@ fn describe(
             WORKLOAD_PAUSED.to_owned()
         }
         RolloutState::Baking { until } => {
-            let pods = target.observed.pods.value().map(Vec::as_slice).unwrap_or_default();
+            let pods = target.known_pods();
             let message = match until {
                 None if has_other_template(pods) => {
                     "somebody has changed the pod template; the bake waits for those pods"
@@ -128,8 +131,8 @@ fn describe(
     }
 }
 
-/// The pod problem that an earlier reconcile stored. It is kept while the pods are unknown, as they are
-/// after the operator restarts.
+/// The pod problem that an earlier reconcile stored. It is kept while the pods are unknown, as they
+/// are after the operator restarts.
 fn stored_trouble(target: &Target<'_>, active: &Release) -> Option<(ProgressingReason, String)> {
     let message = &condition(active, "Healthy")?.message;
     if target.observed.pods.value().is_some()
@@ -139,12 +142,14 @@ fn stored_trouble(target: &Target<'_>, active: &Release) -> Option<(ProgressingR
     {
         return None;
     }
-    let stored = target.was.progress_reason().filter(|reason| {
+
+    let stored = target.stored_conditions.progress_reason().filter(|reason| {
         matches!(reason, ProgressingReason::ImagePullFailed | ProgressingReason::Unschedulable)
     });
     Some((stored.unwrap_or(ProgressingReason::Rolling), message.clone()))
 }
 
+/// Stores a rollout's state in the Release's conditions, and its verdict once it has one.
 fn store(state: &RolloutState, message: &str, status: &mut ReleaseStatus, now: Timestamp) {
     let (healthy, ready) = match state {
         RolloutState::Rolling { .. } | RolloutState::Paused => {
@@ -159,30 +164,36 @@ fn store(state: &RolloutState, message: &str, status: &mut ReleaseStatus, now: T
         RolloutState::Healthy => ((True, HealthyReason::Baked), ReleaseReadyReason::Healthy),
         RolloutState::Failed(failure) => ((False, failure.reason), ReleaseReadyReason::Failed),
     };
-    put_health(status, &Health { healthy, ready, message }, now);
+
+    put_health(status, &ReleaseHealth { healthy, ready, message }, now);
     let conditions = &mut status.conditions;
-    // These two conditions are set only with or after a verdict, so any that exist now are left over
-    // from an earlier activation.
-    conditions.retain(|one| ![AVAILABLE, CONTAINERS_STARTED].contains(&&*one.type_));
+    // These two conditions are set only with or after a verdict, so any that exist now are left
+    // over from an earlier activation.
+    conditions.retain(|condition| ![AVAILABLE, CONTAINERS_STARTED].contains(&&*condition.type_));
+
     let not_required = ReleaseState::from(RollbackRequiredReason::RolloutHealthy);
     let verdict = match state {
         RolloutState::Rolling { .. } | RolloutState::Paused | RolloutState::ScaledToZero => return,
-        RolloutState::Baking { .. } => return put(conditions, not_required, False, "", now),
+        RolloutState::Baking { .. } => {
+            return put_condition(conditions, not_required, False, "", now);
+        }
         RolloutState::Healthy => {
-            put(conditions, AvailableReason::MinimumReplicasAvailable, True, "", now);
-            put(conditions, not_required, False, "", now);
+            put_condition(conditions, AvailableReason::MinimumReplicasAvailable, True, "", now);
+            put_condition(conditions, not_required, False, "", now);
             Verdict::Healthy
         }
         RolloutState::Failed(failure) => {
             if let Some(reason) = failure.not_started {
-                put(conditions, reason, False, message, now);
+                put_condition(conditions, reason, False, message, now);
             }
             let required = ReleaseState::from(RollbackRequiredReason::RolloutFailed);
-            put(conditions, required, True, "", now);
+            put_condition(conditions, required, True, "", now);
             Verdict::Failed
         }
     };
-    // The way back is compared with how long a failed version's pods took to become ready.
+
+    // `second_look` compares the rollback's pods with how long the failed ones took to become
+    // ready.
     let succeeded_time = status.progress.take().and_then(|progress| progress.succeeded_time);
     if verdict == Verdict::Failed && succeeded_time.is_some() {
         status.progress = Some(release::Progress { succeeded_time, ..Default::default() });

@@ -30,7 +30,7 @@ pub(super) fn build(
     let health = conditions::health(target, rollout, outcome, found);
     let mut conditions = conditions::build(found, Some(health), target.stored, target.now);
     conditions.extend(notes::about_selection(target, found));
-    let waiting = found.waiting;
+
     TargetStatus {
         containers: target.config.containers.iter().map(ToString::to_string).collect(),
         current: current(target),
@@ -41,7 +41,8 @@ pub(super) fn build(
         blocked: blocked(target),
         reverts: reverts(target, found),
         pause: pause::status(target, found.keeps_pause_status),
-        waiting: waiting
+        waiting: found
+            .waiting
             .map(|(reason, until)| Waiting { reason: reason.into(), until: until.map(Time) }),
         forge: forge(target),
         conditions,
@@ -69,72 +70,90 @@ pub(super) fn identified(
 }
 
 fn current(target: &Target<'_>) -> Option<Current> {
-    let live = Some(target.live_image()).filter(|live| !live.is_empty())?;
+    let live = target.live_image();
+    if live.is_empty() {
+        return None;
+    }
+
     let parsed = live.parse::<ImageRef>().ok();
-    let recorded =
+    let recorded_digest =
         || target.image_in(target.active?, target.config.containers.first()?)?.digest.clone();
     let open = target.active.filter(|active| open_activation(active).is_some());
     Some(Current {
         image: Some(text::clipped(live.to_owned(), limits::IMAGE)),
         tag: shown_tag(target, live),
-        digest: parsed.as_ref().and_then(ImageRef::digest).map(str::to_owned).or_else(recorded),
+        digest: parsed
+            .as_ref()
+            .and_then(ImageRef::digest)
+            .map(str::to_owned)
+            .or_else(recorded_digest),
         release: open.map(|active| name(active).to_owned()),
     })
 }
 
+/// The image's tag, or its version if it is a digest of the fixed tag.
 fn shown_tag(target: &Target<'_>, image: &str) -> Option<String> {
     let image = image.parse::<ImageRef>().ok()?;
     target.config.repo.pinned_version(&image).or_else(|| image.tag().map(str::to_owned))
 }
 
 fn wanted(target: &Target<'_>, found: &Found) -> Option<Wanted> {
-    let running = || {
+    let (image, release) = if let Some(wanted) = &found.wanted {
+        wanted.clone()
+    } else {
         let active = target.active?;
-        Some((first_image(active)?.to_owned(), Some(name(active).to_owned())))
+        (first_image(active)?.to_owned(), Some(name(active).to_owned()))
     };
-    let (image, release) = found.wanted.clone().or_else(running).filter(|one| !one.0.is_empty())?;
+    if image.is_empty() {
+        return None;
+    }
+
     let tag = shown_tag(target, &image);
     let image = Some(text::clipped(image, limits::IMAGE));
-    let stored = target.stored.and_then(|stored| stored.wanted.as_ref());
-    let since = stored.filter(|stored| stored.image == image).and_then(|one| one.since.clone());
-    Some(Wanted { image, tag, release, since: since.or(Some(Time(target.now))) })
+    let unchanged = target.stored_wanted().filter(|stored| stored.image == image);
+    let since = unchanged.and_then(|stored| stored.since.clone()).unwrap_or(Time(target.now));
+    Some(Wanted { image, tag, release, since: Some(since) })
 }
 
 fn candidates(target: &Target<'_>, outcome: &Outcome, found: &Found) -> Vec<CandidateStatus> {
-    let stored = target.stored.map(|stored| stored.candidates.as_slice()).unwrap_or_default();
+    let stored = target.stored_candidates();
     let selected = &found.selection.candidates;
     // Selection may not have run in this reconcile.
     if selected.is_empty() && (!matches!(outcome, Outcome::Idle) || target.versions().is_none()) {
         return stored.to_vec();
     }
-    let mut all: Vec<CandidateStatus> = Vec::new();
+
+    let mut statuses: Vec<CandidateStatus> = Vec::new();
     for candidate in selected {
-        if candidate.tag.is_empty() || all.iter().any(|one| one.tag == candidate.tag) {
+        if candidate.tag.is_empty() || statuses.iter().any(|listed| listed.tag == candidate.tag) {
             continue;
         }
-        let (gate, message) = match found
-            .gates
-            .get(candidate.tag.as_str())
-            .filter(|_| candidate.gate != Some(Gate::Hold))
-        {
-            Some((gate, message)) => (Some(*gate), message),
-            None => (candidate.gate, &candidate.message),
+
+        // A gate that a later stage has found replaces the one from selection, unless that is a
+        // hold.
+        let (gate, message) = match found.gates.get(candidate.tag.as_str()) {
+            Some((gate, message)) if candidate.gate != Some(Gate::Hold) => (Some(*gate), message),
+            _ => (candidate.gate, &candidate.message),
         };
         let new = CandidateStatus::new(&candidate.tag, gate);
-        let stored = stored.iter().find(|one| one.tag == new.tag && is_same_wait(one, &new));
-        all.push(CandidateStatus {
-            message: Some(message.clone()).filter(|text| !text.is_empty()),
-            since: stored.and_then(|stored| stored.since.clone()).or(Some(Time(target.now))),
+        let same_wait = stored.iter().find(|old| old.tag == new.tag && is_same_wait(old, &new));
+        let since = same_wait.and_then(|old| old.since.clone()).unwrap_or(Time(target.now));
+        statuses.push(CandidateStatus {
+            message: if message.is_empty() { None } else { Some(message.clone()) },
+            since: Some(since),
             ..new
         });
     }
-    all
+    statuses
 }
 
-/// A wait goes on when the version passes one gate and meets the next. A wait for the registry starts its own
-/// time, because Belay's polls and its patience count from there.
+/// Whether a candidate keeps the time since which it waits. It does when it passes one gate and
+/// meets the next. But a wait for the registry starts anew, because Belay's polls and timeouts
+/// count from there.
 fn is_same_wait(old: &CandidateStatus, new: &CandidateStatus) -> bool {
-    let step = |one: &CandidateStatus| one.known_gate().filter(|it| *it != Gate::Blocked)?.step();
+    let step = |candidate: &CandidateStatus| {
+        candidate.known_gate().filter(|gate| *gate != Gate::Blocked)?.step()
+    };
     old.gate == new.gate
         || (matches!(step(old), Some(UpdateStep::Release | UpdateStep::Image))
             && step(new) == Some(UpdateStep::Release))
@@ -144,9 +163,13 @@ fn is_same_wait(old: &CandidateStatus, new: &CandidateStatus) -> bool {
 fn blocked(target: &Target<'_>) -> Vec<BlockStatus> {
     let mut blocks: Vec<_> = target.blocks().map(|(_, block)| block).collect();
     blocks.retain(|block| block.counts_at(target.now));
+
     let rank = |block: &Block| block.from.rank(&target.config.tag_pattern);
-    let left = |block: &Block| block.left.unwrap_or(target.now);
-    blocks.sort_by(|one, other| rank(other).order(&rank(one)).then(left(other).cmp(&left(one))));
+    let left_at = |block: &Block| block.left.unwrap_or(target.now);
+    blocks.sort_by(|first, second| {
+        rank(second).order(&rank(first)).then(left_at(second).cmp(&left_at(first)))
+    });
+
     let status = |block: &Block| BlockStatus {
         from: limits::clip(&block.from.tag, limits::TAG),
         to: block.to.as_ref().map(|mark| limits::clip(&mark.tag, limits::TAG)),
@@ -171,6 +194,7 @@ fn reverts(target: &Target<'_>, found: &Found) -> Vec<Revert> {
     reverts
 }
 
+/// The state of GitHub's rate limit.
 fn forge(target: &Target<'_>) -> Option<ForgeStatus> {
     if target.config.repo.is_registry() {
         return None;

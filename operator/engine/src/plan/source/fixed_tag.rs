@@ -1,4 +1,7 @@
-//! The rules that only the digests of a fixed tag need, because they have no order.
+//! The rules that only a fixed tag needs.
+//!
+//! Its versions are digests, which have no order, and the source shows only the current one. So the
+//! tag may return to a digest that ran before, or move on while an update is half done.
 
 use belay_api::{Release, annotations::AnnotationKey, gates::WaitReason, target::Note};
 use jiff::{SignedDuration, Timestamp};
@@ -7,7 +10,8 @@ use super::{registry, withdrawn};
 use crate::{
     annotations::Source,
     history::{
-        activations, group_update, images, last_activation, open_activation, remark, tag, version,
+        activations, end_time, group_update, images, last_activation, open_activation, remark, tag,
+        version,
     },
     image::ImageRef,
     migration::Outcome,
@@ -22,19 +26,22 @@ use crate::{
 
 /// Belay returns to a digest that ran before only after every poll has reported it for this long.
 const STEADY: SignedDuration = SignedDuration::from_mins(5);
-/// A poll with an unchanged answer triggers no reconcile, so a waiting target checks for one this often.
+/// A poll with an unchanged answer triggers no reconcile, so a waiting target checks for one this
+/// often.
 const NEXT_ANSWER: SignedDuration = SignedDuration::from_secs(15);
 
-/// All followed containers get the same digest. Returns an error message if one of them runs another
-/// repository or tag, to which that digest does not apply.
+/// The message of a stall if a followed container runs another repository or tag. All followed
+/// containers get the same digest, which would not apply to that one.
 pub(crate) fn unrelated_images(target: &Target<'_>) -> Option<String> {
     let Source::FixedTag(repository, _) = &target.config.repo else { return None };
     let first = target.asked_image()?;
     let is_related =
         |image: &ImageRef| image.repository().is_copy_of(repository) && image.tag() == first.tag();
-    let mut containers = target.config.containers.iter();
     let other =
-        containers.find(|one| target.asked(one).parse().is_ok_and(|it| !is_related(&it)))?;
+        target.config.containers.iter().find(|container| {
+            target.asked(container).parse().is_ok_and(|image| !is_related(&image))
+        })?;
+
     let key = |key| target.settings.prefix.key(key);
     Some(format!(
         "{other} runs {}, whose digests have nothing to do with those of {}; correct {} or {}",
@@ -45,79 +52,84 @@ pub(crate) fn unrelated_images(target: &Target<'_>) -> Option<String> {
     ))
 }
 
-/// Why a digest that has run before must wait. Without the wait, mirrors that disagree would cause a
-/// rollout at each poll.
+/// Why a digest that has run before must wait. Without the wait, mirrors that disagree would cause
+/// a rollout at each poll.
 pub(crate) fn unsteady(
     target: &Target<'_>,
     candidate: &Candidate,
     findings: &mut Findings,
 ) -> Option<String> {
     let pin = target.version(&candidate.tag)?.pin.as_ref()?;
-    last_activation(target.history.release(&target.release_name(&candidate.tag))?)?;
+    last_activation(target.release_of(&candidate.tag)?)?;
+
     let due = time::plus(pin.since, STEADY);
     if target.observed.source.read() >= due {
         return None;
     }
+
     findings.waiting(WaitReason::MinAge, Some(due));
     findings.wake(due.max(time::plus(target.now, NEXT_ANSWER)));
     Some(
-        "the tag is back on a digest that ran before; in case mirrors disagree, Belay waits for five \
-         minutes of identical answers"
+        "the tag is back on a digest that ran before; in case mirrors disagree, Belay waits for \
+         five minutes of identical answers"
             .to_owned(),
     )
 }
 
-/// The digest of an update that has begun, if the tag has moved on since. That update ends first, because
-/// its migration has started or another member already runs it. `selection` is about the newer digest.
+/// The digest of an update that has begun, if the tag has moved on since. That update must end
+/// first, because its migration has started or another member already runs it. `selection` is about
+/// the newer digest.
 pub(crate) fn begun(target: &Target<'_>, selection: &Selection) -> Option<Versions> {
-    let (named, _) = target.versions()?.pinned()?;
+    let (current, _) = target.pinned_version()?;
     let since = open_activation(target.active?)?.start_time.0;
     let updates = migrated(target, since).into_iter().chain(moved_by_peer(target, since));
     let (release, _) = updates.max_by_key(|(_, began)| *began)?;
     let image = images(release).first()?;
-    if tag(release) == named.tag || target.is_gone(&image.asked) {
+    if tag(release) == current.tag || target.is_gone(&image.asked) {
         return None;
     }
-    // Once one member has started to prepare the new digest, all must switch to it, or they would wait
-    // for each other forever. A member that already runs the older digest does not count: it keeps
-    // nobody waiting by preparing the new one.
+
+    // Once one member has started to prepare the new digest, all must switch to it, or they would
+    // wait for each other forever. A member that already runs the older digest does not count: it
+    // keeps nobody waiting by preparing the new one.
     let mut behind = target.peers.iter().filter(|peer| !peer.runs(tag(release)));
-    let has_turned = target.history.release(&target.release_name(&named.tag)).is_some()
-        || behind.any(|peer| peer.release(&named.tag).is_some())
-        || target.group.begun.contains_key(named.tag.as_str());
+    let has_switched = target.release_of(&current.tag).is_some()
+        || behind.any(|peer| peer.release(&current.tag).is_some())
+        || target.group.begun.contains_key(current.tag.as_str());
     if selection.chosen().is_some()
-        && (has_turned || target.refusal(&target.release_name(tag(release))).is_some())
+        && (has_switched || target.refusal(&target.release_name(tag(release))).is_some())
     {
         return None;
     }
+
     let pin = Pin { digest: image.digest.clone()?, since };
     Some(Versions::of_fixed_tag(target.config.repo.fixed_tag()?, pin))
 }
 
 /// The Release that another member has moved ahead to, and when.
 fn moved_by_peer<'a>(target: &Target<'a>, since: Timestamp) -> Option<(&'a Release, Timestamp)> {
+    let group = target.config.group.as_ref()?;
     target.peers.iter().filter_map(|peer| peer.active).find_map(|theirs| {
-        let moved = group_update(theirs, target.config.group.as_ref()?)?.start_time.0;
-        let own = target.history.release(&target.release_name(tag(theirs)))?;
-        // The other member is ahead only if it moved after this target last did, and after this target
-        // last ran that digest. Otherwise the other member is the one that is behind.
+        let moved = group_update(theirs, group)?.start_time.0;
+        let own = target.release_of(tag(theirs))?;
+
+        // The other member is ahead only if it moved after this target last did, and after this
+        // target last ran that digest. Otherwise the other member is the one that is behind.
         let is_ahead = moved >= since
-            && activations(own)
-                .iter()
-                .all(|one| one.end_time.as_ref().is_some_and(|end| end.0 < moved));
+            && activations(own).iter().all(|run| end_time(run).is_some_and(|end| end < moved));
         (is_ahead && version(own).is_digest()).then_some((own, moved))
     })
 }
 
-/// The Release of the group's last migration and its time, unless it has failed or the target has moved since.
+/// The Release of the group's last migration and its time, unless it has failed or the target has
+/// moved since.
 fn migrated<'a>(target: &Target<'a>, since: Timestamp) -> Option<(&'a Release, Timestamp)> {
-    let all = target.releases().chain(target.peers.iter().flat_map(Member::releases));
-    let runs = all.filter_map(|one| Some((one, target.migration(one)?)));
-    let (release, last) = runs
+    let releases = target.releases().chain(target.peers.iter().flat_map(Member::releases));
+    let migrations = releases.filter_map(|release| Some((release, target.migration(release)?)));
+    let (release, last) = migrations
         .max_by_key(|(_, record)| (record.since, matches!(record.outcome, Outcome::Failed(_))))?;
-    let is_under_way = matches!(last.outcome, Outcome::Running | Outcome::Succeeded)
-        && last.since > since
-        && version(release).is_digest();
+    let is_under_way =
+        last.outcome.is_under_way() && last.since > since && version(release).is_digest();
     is_under_way.then_some((release, last.since))
 }
 
@@ -128,16 +140,18 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
     }
     if target.is_unpinned() {
         let message = format!(
-            "a new pod may pull any image of {}, until Belay writes a digest; that costs one rollout",
+            "a new pod may pull any image of {}, until Belay writes a digest; that costs one \
+             rollout",
             target.live_image()
         );
         findings.note(Note::NotPinned, message);
     }
+
     let Some(active) = target.active else { return };
     let destinations = target.destinations(active);
     if destinations.is_empty() {
-        let mut floating = target.releases().filter(|one| target.floats(one));
-        if let Some(why) = floating.find_map(remark) {
+        let mut unpinned = target.releases().filter(|release| target.has_bare_tag(release));
+        if let Some(why) = unpinned.find_map(remark) {
             let message = format!(
                 "Belay does not know the digest that it found running, because {why}; a rollback \
                  cannot go there"
@@ -157,19 +171,18 @@ fn report_dropped(
     destinations: &[&Release],
     findings: &mut Findings,
 ) {
-    let (Some(interval), Some(previous), Some(open)) =
-        (target.settings.windows.running_tag, destinations.first(), open_activation(active))
-    else {
-        return;
-    };
+    let Some(interval) = target.settings.windows.running_tag else { return };
+    let Some(previous) = destinations.first() else { return };
+    let Some(open) = open_activation(active) else { return };
     let Some(image) = images(previous).first() else { return };
+
     let image = target.written(previous, image);
     let answer = registry::head_of_left(target, &image, open.start_time.0, interval, findings);
-    match answer.map(registry::verdict) {
+    match answer.map(registry::definite) {
         Some(Ok(ImageAnswer::Missing)) => {
             let message = format!(
-                "the registry has deleted the digest that a rollback would go to: {}; after the next push it \
-                 may delete the running digest too",
+                "the registry has deleted the digest that a rollback would go to: {}; after the \
+                 next push it may delete the running digest too",
                 tag(previous)
             );
             findings.note(Note::NoWayBack, message);

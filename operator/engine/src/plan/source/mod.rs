@@ -1,4 +1,5 @@
-//! What the plan knows about a target's source: GitHub's releases, a registry's tags, or one fixed tag.
+//! What the plan knows about a target's source: GitHub's releases, a registry's tags, or one fixed
+//! tag.
 
 pub(super) mod fixed_tag;
 pub(super) mod moved;

@@ -18,7 +18,8 @@ use crate::{
 /// How often Belay looks for an image that has not been copied yet.
 const INTERVAL: Duration = Duration::from_secs(3600);
 
-/// Until the active Release has been healthy, the way back to the old registry must stay open.
+/// Points one earlier Release at the copies of its images. This waits until the active Release has
+/// been healthy, because until then a rollback must be able to reach the old registry.
 pub(crate) fn adopt_copies(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
     let active = target.active.filter(|active| is_proven(active))?;
     if target.config.image_check == ImageCheck::Skip {
@@ -28,8 +29,8 @@ pub(crate) fn adopt_copies(target: &Target<'_>, findings: &mut Findings) -> Opti
     target.releases().filter(|release| is_proven(release)).find_map(|release| {
         let copies = images(release).iter().map(|image| in_repository_of(active, image));
         let copies: Vec<_> = copies.collect::<Option<_>>()?;
-        // That is the Release itself if nothing has moved. Two Releases must not have the same
-        // images.
+        // Two Releases must not have the same images. If nothing has moved, the Release that has
+        // them already is this one.
         if target.releases().any(|other| asks_for(other, &copies)) {
             return None;
         }
@@ -56,11 +57,13 @@ fn in_repository_of(active: &Release, image: &ContainerImage) -> Option<Containe
     Some(ContainerImage { asked, stored: None, ..image.clone() })
 }
 
+/// Whether a Release has exactly these images.
 fn asks_for(release: &Release, wanted: &[ContainerImage]) -> bool {
     let own = images(release).iter().map(|image| &image.asked);
     own.eq(wanted.iter().map(|image| &image.asked))
 }
 
+/// Whether the registry has `copy`, and it is the same image as `image`.
 fn is_copied(
     target: &Target<'_>,
     release: &Release,
@@ -82,8 +85,9 @@ fn is_copied(
     // Belay has not asked the registry about a version that Helm installed. A pod may report the
     // digest of its own platform only, so another digest there proves nothing.
     let ran = Digests::of(release, &target.settings.prefix).ran.remove(&image.container);
-    let [old, new] = [&image.asked, &copy.asked].map(|image| image.parse::<ImageRef>().ok());
-    let has_same_path =
-        old.zip(new).is_some_and(|(old, new)| old.repository().is_copy_of(new.repository()));
+    let has_same_path = match (image.asked.parse::<ImageRef>(), copy.asked.parse::<ImageRef>()) {
+        (Ok(old), Ok(new)) => old.repository().is_copy_of(new.repository()),
+        _ => false,
+    };
     has_same_path || (ran.is_some() && ran == *digest)
 }

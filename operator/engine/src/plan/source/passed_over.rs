@@ -1,5 +1,5 @@
-//! Skips tags because of what they point to: an artifact that is not a container image, such as a Helm
-//! chart, or an image that is far older than the running one.
+//! Skips tags because of what they point to: an artifact that is not a container image, such as a
+//! Helm chart, or an image that is far older than the running one.
 
 use std::collections::BTreeMap;
 
@@ -9,14 +9,14 @@ use jiff::{SignedDuration, Timestamp};
 use crate::{
     annotations::{ContainerName, Source},
     image::ImageRef,
-    observed::{Fact, ImageAnswer},
+    observed::ImageAnswer,
     plan::target::Target,
     selection::Flaw,
     time,
 };
 
-/// Half a year. The margin is wide because a higher version can have the older image: a maintained 1.x
-/// is often rebuilt after 2.0 was published.
+/// Half a year. The margin is wide because a higher version can have the older image: a maintained
+/// 1.x is often rebuilt after 2.0 was published.
 const MAX_OLDER: SignedDuration = SignedDuration::from_hours(183 * 24);
 /// The start of 2013, before any image was built. Reproducible builds claim 1970, 1980 or 2000.
 const FIRST_REAL_DATE: i64 = 1_356_998_400;
@@ -24,20 +24,28 @@ const FIRST_REAL_DATE: i64 = 1_356_998_400;
 /// The flaws that the registry's answers show, by image tag. An answer of any age counts, so that a
 /// date is not asked for again.
 pub(crate) fn flaws(target: &Target<'_>) -> BTreeMap<String, Flaw> {
-    let entry = |(image, answer): (&String, &Fact<ImageAnswer>)| {
-        let answer = answer.value()?;
-        if !matches!(answer, ImageAnswer::NoImage { .. }) && old_date(target, answer).is_none() {
-            return None;
-        }
-        let parsed = image.parse::<ImageRef>().ok()?;
-        let mut containers = target.config.containers.iter();
-        let container = containers.find(|one| target.is_of_repository(one, image))?;
-        let tag = parsed.tag()?;
-        let digest = parsed.digest().filter(|_| target.config.repo.fixed_tag().is_some());
-        let key = digest.map_or_else(|| tag.to_owned(), |digest| format!("{tag}@{digest}"));
-        Some((key, flaw(target, container, tag, answer)?))
+    let answers = target.observed.images.iter();
+    answers.filter_map(|(image, answer)| keyed_flaw(target, image, answer.value()?)).collect()
+}
+
+/// An image's flaw, with the image tag under which selection looks for it.
+fn keyed_flaw(target: &Target<'_>, image: &str, answer: &ImageAnswer) -> Option<(String, Flaw)> {
+    if !matches!(answer, ImageAnswer::NoImage { .. }) && old_date(target, answer).is_none() {
+        return None;
+    }
+
+    let parsed = image.parse::<ImageRef>().ok()?;
+    let container = target
+        .config
+        .containers
+        .iter()
+        .find(|container| target.is_of_repository(container, image))?;
+    let tag = parsed.tag()?;
+    let key = match parsed.digest() {
+        Some(digest) if target.config.repo.fixed_tag().is_some() => format!("{tag}@{digest}"),
+        _ => tag.to_owned(),
     };
-    target.observed.images.iter().filter_map(entry).collect()
+    Some((key, flaw(target, container, tag, answer)?))
 }
 
 /// Why `container` must not get the image that `answer` describes.
@@ -51,26 +59,34 @@ pub(crate) fn flaw(
         let kind = if *is_chart { "a Helm chart" } else { "another kind of artifact" };
         return Some(Flaw::NoImage(format!("it is no image but {kind}")));
     }
-    let built = old_date(target, answer).filter(|_| target.allowed() != Some(tag))?;
+
+    let built = old_date(target, answer)?;
+    if target.allowed() == Some(tag) {
+        return None;
+    }
     let running = date(target, target.observed.images.get(target.asked(container))?.value()?)?;
-    (time::between(built, running) > MAX_OLDER).then(|| {
-        Flaw::Older(format!(
-            "its image was built on {}, and is far older than the running one, built on {}; to run it \
-             anyway: {} --allow {}",
-            built.strftime("%F"),
-            running.strftime("%F"),
-            target.command("resume"),
-            quote(tag)
-        ))
-    })
+    if time::between(built, running) <= MAX_OLDER {
+        return None;
+    }
+
+    Some(Flaw::Older(format!(
+        "its image was built on {}, and is far older than the running one, built on {}; to run it \
+         anyway: {} --allow {}",
+        built.strftime("%F"),
+        running.strftime("%F"),
+        target.command("resume"),
+        quote(tag)
+    )))
 }
 
-/// An image's build date, if it is old enough that Belay must compare it with the running image's. This
-/// applies only to a registry's tags: GitHub's releases have publication dates, and a fixed tag has only
-/// one candidate.
+/// An image's build date, if it is old enough that Belay must compare it with the running image's.
+/// This applies only to a registry's tags: GitHub's releases have publication dates, and a fixed
+/// tag has only one candidate.
 pub(crate) fn old_date(target: &Target<'_>, answer: &ImageAnswer) -> Option<Timestamp> {
-    let built =
-        date(target, answer).filter(|_| matches!(target.config.repo, Source::Registry(_)))?;
+    if !matches!(target.config.repo, Source::Registry(_)) {
+        return None;
+    }
+    let built = date(target, answer)?;
     (time::between(built, target.now) > MAX_OLDER).then_some(built)
 }
 

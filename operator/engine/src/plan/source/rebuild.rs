@@ -1,9 +1,10 @@
 //! Recognises a rebuild: a new image index that contains the same manifests as an existing Release.
 //!
-//! A fully cached build still gets a new attestation, and so an index with a new digest. If the nodes
-//! would pull the same manifests from it as from a Release's index, the plan treats the fixed tag as if
-//! it still pointed to that Release. So the Release's block, rejection, approval and migration all still
-//! apply. Belay writes the new index to the workload only once the registry has deleted the old one.
+//! A fully cached build still gets a new attestation, and so an index with a new digest. If the
+//! nodes would pull the same manifests from it as from a Release's index, the plan treats the fixed
+//! tag as if it still pointed to that Release. So the Release's block, rejection, approval and
+//! migration all still apply. Belay writes the new index to the workload only once the registry has
+//! deleted the old one.
 
 use belay_api::{
     Release,
@@ -29,13 +30,18 @@ use crate::{
 /// How many later indexes a Release remembers.
 const MAX_INDEXES: usize = 8;
 
+/// The rebuild that the fixed tag points to, if its digest is one.
 pub(crate) fn find(target: &Target<'_>) -> Option<Rebuild> {
-    let (pin, prefix) = (new_pin(target)?, &target.settings.prefix);
-    // Another member's nodes may be of other platforms, so only the target's own record counts.
-    let is_recorded = |one: &&Release| Digests::of(one, prefix).indexes.contains(&pin.digest);
-    // A Release that was just created has no images yet, so it cannot give the digest.
-    let recorded = target.releases().filter(|one| !images(one).is_empty()).find(is_recorded);
+    let pin = new_pin(target)?;
+
+    // Another member's nodes may be of other platforms, so only the target's own record counts. A
+    // Release that was just created has no images yet, so it cannot give the digest.
+    let recorded = target.releases().find(|release| {
+        !images(release).is_empty()
+            && Digests::of(release, &target.settings.prefix).indexes.contains(&pin.digest)
+    });
     let release = recorded.or_else(|| with_manifests(target, target.details(&pin.digest)?))?;
+
     let digest = images(release).first()?.digest.clone()?;
     let versions =
         Versions::of_fixed_tag(target.config.repo.fixed_tag()?, Pin { digest, since: pin.since });
@@ -44,8 +50,8 @@ pub(crate) fn find(target: &Target<'_>) -> Option<Rebuild> {
 
 /// The tag's digest, if no member has a Release of it.
 fn new_pin<'a>(target: &Target<'a>) -> Option<&'a Pin> {
-    let (named, pin) = target.versions()?.pinned()?;
-    let is_new = group::releases(target, &named.tag).next().is_none();
+    let (current, pin) = target.pinned_version()?;
+    let is_new = group::releases(target, &current.tag).next().is_none();
     (is_new && target.config.image_check == ImageCheck::Required).then_some(pin)
 }
 
@@ -57,18 +63,26 @@ fn with_manifests<'t>(target: &'t Target<'_>, details: &ImageDetails) -> Option<
         version(release).is_digest()
             && own.is_some()
             && !details.for_nodes.is_empty()
-            && details.for_nodes.iter().all(|one| own == Some(one) || members.contains(one))
+            && details
+                .for_nodes
+                .iter()
+                .all(|manifest| own == Some(manifest) || members.contains(manifest))
     };
+
     let peers = target.peers.iter().filter(|peer| peer.follows(&target.config.repo));
-    let all = target.releases().chain(peers.flat_map(Member::releases));
-    all.filter(has_all).min_by_key(|release| (created(&release.metadata), tag(release)))
+    let releases = target.releases().chain(peers.flat_map(Member::releases));
+    releases.filter(has_all).min_by_key(|release| (created(&release.metadata), tag(release)))
 }
 
-/// Asks for the manifests of a new digest. True until the registry has answered or failed, because the
-/// digest must not count as a new version before that.
+/// Asks for the manifests of a new digest. Returns true until the registry has answered or failed,
+/// because the digest must not count as a new version before that.
 pub(crate) fn is_pending(target: &Target<'_>, findings: &mut Findings) -> bool {
-    let Some(pin) = new_pin(target).filter(|_| target.rebuild.is_none()) else { return false };
+    if target.rebuild.is_some() {
+        return false;
+    }
+    let Some(pin) = new_pin(target) else { return false };
     let Some(image) = target.image_with(&pin.digest) else { return false };
+
     let answer = target.observed.images.get(&image).and_then(|answer| answer.value());
     !matches!(answer, Some(ImageAnswer::Present { .. }))
         && registry::lookup(target, &image, Some(pin.since), findings).is_none()
@@ -80,8 +94,9 @@ pub(crate) fn store_rejected(target: &Target<'_>, findings: &mut Findings) -> Op
     if target.rebuild.is_some() {
         return None;
     }
-    let (_, pin) = target.versions()?.pinned()?;
+    let (_, pin) = target.pinned_version()?;
     let pulled = &target.details(&pin.digest)?.for_nodes;
+
     target.observed.images.iter().find_map(|(image, answer)| {
         let (_, digest) = image.split_once('@')?;
         let members = &answer.value()?.details()?.members;
@@ -92,7 +107,8 @@ pub(crate) fn store_rejected(target: &Target<'_>, findings: &mut Findings) -> Op
         if !(digest == pin.digest || is_rebuilt) || !target.is_rejected(&version) {
             return None;
         }
-        match target.history.release(&target.release_name(&version)) {
+
+        match target.release_of(&version) {
             None => {
                 let labels = registry::labels(target, image);
                 Some(create_release(target, &version, Origin::Source, labels, findings))
@@ -109,15 +125,17 @@ pub(crate) fn store_rejected(target: &Target<'_>, findings: &mut Findings) -> Op
 /// restarted operator need not ask again.
 pub(crate) fn record(target: &Target<'_>) -> Option<Step> {
     let Rebuild { index, versions } = target.rebuild?;
-    let release = target.history.release(&target.release_name(&versions.pinned()?.0.tag))?;
+    let release = target.release_of(&versions.pinned()?.0.tag)?;
     let mut digests = Digests::of(release, &target.settings.prefix);
     if digests.indexes.contains(index) {
         return None;
     }
+
     if digests.indexes.len() >= MAX_INDEXES {
-        let mut stored = images(release).iter().filter_map(|image| image.stored.as_ref());
-        let written = stored.next().map_or("", String::as_str);
-        let oldest = digests.indexes.iter().position(|one| !written.ends_with(one))?;
+        // Forget the oldest index, unless the workload still names it.
+        let written =
+            images(release).iter().find_map(|image| image.stored.as_deref()).unwrap_or_default();
+        let oldest = digests.indexes.iter().position(|index| !written.ends_with(index))?;
         digests.indexes.remove(oldest);
     }
     digests.indexes.push(index.clone());
@@ -128,14 +146,15 @@ pub(crate) fn write(release: &Release, digests: &Digests) -> Step {
     annotate_release(release, AnnotationKey::Digests, digests.to_annotation())
 }
 
-/// The active Release, if the registry has deleted the index that the workload names, and the tag points
-/// to another index with the same manifests.
+/// The active Release, if the registry has deleted the index that the workload names, and the tag
+/// points to another index with the same manifests.
 pub(crate) fn to_repair<'a>(target: &Target<'a>) -> Option<&'a Release> {
     target.polled_digest()?;
     // A Release that has failed must be left, not deployed again.
     let active =
         target.active.filter(|active| !is_known_to_fail(active) && !target.is_blocked(active))?;
     let image = target.written(active, images(active).first()?);
+
     // If admission has written another digest, a new apply would change nothing.
     let is_live = target.live_image().ends_with(image.split_once('@')?.1);
     let may_write = !target.history.has_pending() && !target.workload.rollout.paused;

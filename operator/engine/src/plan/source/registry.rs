@@ -1,22 +1,25 @@
-//! When to ask the registry, and how long its answers hold.
+//! Decides when to ask the registry, and how long its answers hold.
+//!
+//! Registries limit the rate of requests, so Belay reuses an answer while it can, and asks for a
+//! missing image less and less often.
 
 use belay_api::{Duration, Release, Rollback, annotations::ImageCheck};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     digests::Digests,
-    history::{self, created, is_healthy, is_same, is_system, version},
+    history::{self, created, is_healthy, is_system, version},
     image::{ImageRef, is_digest},
     observed::{Fact, ImageAnswer},
     plan::{IntendedImage, Lookup, findings::Findings, target::Target},
-    selection::Versions,
     time,
 };
 
 const MAX_POLL_INTERVAL: SignedDuration = SignedDuration::from_mins(5);
+/// The shortest interval of [`head_of_left`].
 const FIRST_LOOK_AGAIN: SignedDuration = SignedDuration::from_secs(30);
-/// How often to ask again about a tag that is not an image. Somebody may later push an image to a tag
-/// that now holds a Helm chart.
+/// How often to ask again about a tag that is not an image. Somebody may later push an image to a
+/// tag that now holds a Helm chart.
 const NO_IMAGE_INTERVAL: SignedDuration = SignedDuration::from_hours(1);
 
 /// The registry's answer about an image. Starts a lookup if the answer is missing or stale.
@@ -32,6 +35,7 @@ pub(crate) fn lookup<'a>(
         findings.look_up(Lookup::Image(image.to_owned()));
         return None;
     };
+
     let windows = &target.settings.windows;
     let is_present = matches!(answer.value(), Some(ImageAnswer::Present { .. }));
     let stale_at = match answer.value() {
@@ -40,6 +44,7 @@ pub(crate) fn lookup<'a>(
         Some(ImageAnswer::NoImage { .. }) => time::plus(answer.read(), NO_IMAGE_INTERVAL),
         _ => next_poll(target, answer, waiting_since),
     };
+
     if target.now >= stale_at || (is_present && is_from_before_push(target, answer)) {
         findings.look_up(Lookup::Image(image.to_owned()));
         return (!is_present).then_some(answer);
@@ -52,7 +57,7 @@ pub(crate) fn lookup<'a>(
 
 /// Whether the fixed tag has moved since the answer. The registry may have dropped the digest then.
 fn is_from_before_push(target: &Target<'_>, answer: &Fact<ImageAnswer>) -> bool {
-    let Some((_, pin)) = target.versions().and_then(Versions::pinned) else { return false };
+    let Some((_, pin)) = target.pinned_version() else { return false };
     answer.read() < pin.since && time::whole_second(pin.since) <= target.now
 }
 
@@ -62,7 +67,10 @@ fn next_poll(
     waiting_since: Option<Timestamp>,
 ) -> Timestamp {
     let first = time::signed(target.settings.windows.image);
-    let waited = waiting_since.map_or(MAX_POLL_INTERVAL, |at| time::between(at, answer.read()));
+    let waited = match waiting_since {
+        Some(since) => time::between(since, answer.read()),
+        None => MAX_POLL_INTERVAL,
+    };
     time::plus(answer.read(), waited.clamp(first, MAX_POLL_INTERVAL.max(first)))
 }
 
@@ -73,14 +81,15 @@ pub(crate) fn poll(
     waiting_since: Option<Timestamp>,
     findings: &mut Findings,
 ) {
-    match target.observed.images.get(image).map(|it| next_poll(target, it, waiting_since)) {
+    match target.observed.images.get(image).map(|answer| next_poll(target, answer, waiting_since)) {
         Some(due) if target.now < due => findings.wake(due),
         _ => findings.look_up(Lookup::Image(image.to_owned())),
     }
 }
 
-/// Like [`head`], for a digest that the tag stopped pointing to at the time `left`. Most registries that
-/// delete untagged digests do so within minutes, so Belay asks at once, and then less and less often.
+/// Like [`head`], for a digest that the tag stopped pointing to at the time `left`. Most registries
+/// that delete untagged digests do so within minutes, so Belay asks at once, and then less and less
+/// often.
 pub(crate) fn head_of_left<'a>(
     target: &Target<'a>,
     image: &str,
@@ -93,13 +102,15 @@ pub(crate) fn head_of_left<'a>(
         findings.look_up(Lookup::Head(image.to_owned()));
         return None;
     };
+
     let half = (time::between(left, answer.read()) / 2).max(FIRST_LOOK_AGAIN);
     let interval = Duration::from_secs(half.as_secs().try_into().unwrap_or_default());
     let is_gone = answer.value().is_some_and(ImageAnswer::is_gone);
     head(target, image, Some(if is_gone { longest } else { interval.min(longest) }), findings)
 }
 
-/// The registry's last answer about an image's digest. Asks if there is none, and after each `interval`.
+/// The registry's last answer about an image's digest. Asks if there is none, and after each
+/// `interval`.
 pub(crate) fn head<'a>(
     target: &Target<'a>,
     image: &str,
@@ -107,23 +118,26 @@ pub(crate) fn head<'a>(
     findings: &mut Findings,
 ) -> Option<&'a Fact<ImageAnswer>> {
     let answer = target.observed.heads.get(image);
-    match answer.map(|answer| interval.map(|interval| time::after(answer.read(), interval))) {
-        Some(None) => {}
-        Some(Some(due)) if target.now < due => findings.wake(due),
+    match (answer, interval) {
+        (Some(_), None) => {}
+        (Some(answer), Some(interval)) if target.now < time::after(answer.read(), interval) => {
+            findings.wake(time::after(answer.read(), interval));
+        }
         _ => findings.look_up(Lookup::Head(image.to_owned())),
     }
     answer
 }
 
-/// The answer, if it says whether the image exists. Otherwise the reason why the registry did not say.
-pub(crate) fn verdict(answer: &Fact<ImageAnswer>) -> Result<&ImageAnswer, String> {
-    let why = match answer.get() {
-        Ok(ImageAnswer::Denied { .. } | ImageAnswer::NotAllowed) => "access to the image is denied",
-        Ok(ImageAnswer::Throttled { anonymous, .. }) => throttled(*anonymous),
-        Ok(answer) => return Ok(answer),
-        Err(why) => why,
-    };
-    Err(why.to_owned())
+/// The answer, if it says whether the image exists. Otherwise the reason why the registry did not
+/// say.
+pub(crate) fn definite(answer: &Fact<ImageAnswer>) -> Result<&ImageAnswer, &str> {
+    match answer.get()? {
+        ImageAnswer::Denied { .. } | ImageAnswer::NotAllowed => {
+            Err("access to the image is denied")
+        }
+        ImageAnswer::Throttled { anonymous, .. } => Err(throttled(*anonymous)),
+        answer => Ok(answer),
+    }
 }
 
 pub(crate) fn throttled(anonymous: bool) -> &'static str {
@@ -140,17 +154,17 @@ pub(crate) fn labels(target: &Target<'_>, image: &str) -> Option<String> {
     target.observed.images.get(image)?.value()?.details()?.labels(target.config.repo.fixed_tag()?)
 }
 
-/// Whether a Rollback stays away from a Release whose images are gone. An automatic one always
-/// does. For a fixed tag a user's Rollback without `force` does too, because registries often
-/// delete untagged digests.
+/// Whether a Rollback avoids a Release whose images are gone. An automatic one always does. For a
+/// fixed tag, a user's Rollback without `force` does too, because registries often delete untagged
+/// digests.
 pub(crate) fn avoids_gone_images(target: &Target<'_>, rollback: &Rollback) -> bool {
     is_system(rollback) || (target.config.repo.fixed_tag().is_some() && !rollback.spec.force)
 }
 
 /// Whether the images of an earlier Release can still be deployed.
 pub(crate) enum Recheck {
-    /// They can, as these images. If a tag has moved since, the image names the digest that was healthy
-    /// instead.
+    /// They can, as these images. If a tag has moved since, the image names the digest that was
+    /// healthy instead.
     Deployable(Vec<IntendedImage>),
     Gone,
     /// The registry must be asked for this image first.
@@ -160,23 +174,13 @@ pub(crate) enum Recheck {
 /// Checks a Release's images before a Rollback goes to it. Only answers from after the
 /// Rollback's creation count, and a registry outage never stops the Rollback.
 pub(crate) fn recheck(target: &Target<'_>, rollback: &Rollback, release: &Release) -> Recheck {
-    // The API server's clock may be ahead of ours.
-    let since = created(&rollback.metadata).map_or(Timestamp::MIN, |time| time.min(target.now));
-    let lifetime = target.settings.windows.image_answer.max(Duration::from_secs(1));
-    let fresh = |image: &str| {
-        target.observed.images.get(image).filter(|answer| {
-            answer.read() >= since
-                && !is_from_before_push(target, answer)
-                && target.now < time::after(answer.read(), lifetime)
-        })
-    };
     let mut images = target.images_of(release);
     if target.config.image_check == ImageCheck::Skip {
         return Recheck::Deployable(images);
     }
 
     for intended in &mut images {
-        let Some(answer) = fresh(&intended.image) else {
+        let Some(answer) = fresh_answer(target, rollback, &intended.image) else {
             return Recheck::Ask(intended.image.clone());
         };
         let (tagged, lacks, details) = match answer.value() {
@@ -195,12 +199,15 @@ pub(crate) fn recheck(target: &Target<'_>, rollback: &Rollback, release: &Releas
             continue;
         }
 
-        let Some(answer) = fresh(&ran.image) else { return Recheck::Ask(ran.image) };
+        let Some(answer) = fresh_answer(target, rollback, &ran.image) else {
+            return Recheck::Ask(ran.image);
+        };
         let is_usable = matches!(
             answer.value(),
             Some(ImageAnswer::Present { missing_platforms, .. })
                 if missing_platforms.iter().all(|platform| lacks.contains(platform))
         );
+
         // A node may report a digest that the registry never had, or that of its own platform only.
         // That does not show that the tag has moved, unless the tag now names the image that Belay
         // leaves.
@@ -217,12 +224,29 @@ pub(crate) fn recheck(target: &Target<'_>, rollback: &Rollback, release: &Releas
     Recheck::Deployable(images)
 }
 
+/// An answer that is recent enough for this Rollback.
+fn fresh_answer<'a>(
+    target: &Target<'a>,
+    rollback: &Rollback,
+    image: &str,
+) -> Option<&'a Fact<ImageAnswer>> {
+    // The API server's clock may be ahead of the operator's.
+    let since = created(&rollback.metadata).map_or(Timestamp::MIN, |time| time.min(target.now));
+    let lifetime = target.settings.windows.image_answer.max(Duration::from_secs(1));
+
+    target.observed.images.get(image).filter(|answer| {
+        answer.read() >= since
+            && !is_from_before_push(target, answer)
+            && target.now < time::after(answer.read(), lifetime)
+    })
+}
+
 /// What a tag named while its Release ran.
 struct RanImage {
     /// The repository and the digest.
     image: String,
     digest: String,
-    /// Otherwise it is from a pod's status.
+    /// Whether the registry gave the digest. Otherwise it is from a pod's status.
     is_from_registry: bool,
 }
 
@@ -244,13 +268,14 @@ impl RanImage {
     }
 }
 
-/// Whether pods with a fixed tag's previous digest still run, because the current rollout has not finished.
-/// Kubernetes keeps those pods if the pod template returns to that digest, so they need no pull.
+/// Whether pods with a fixed tag's previous digest still run, because the current rollout has not
+/// finished. Kubernetes keeps those pods if the pod template returns to that digest, so they need
+/// no pull.
 fn still_serves(target: &Target<'_>, release: &Release) -> bool {
     let rollout = &target.workload.rollout;
     version(release).is_digest()
         && rollout.available > 0
-        && (rollout.replicas > rollout.updated || rollout.observed_generation < rollout.generation)
+        && (rollout.replicas > rollout.updated || !rollout.is_observed())
         && target.active.is_some_and(|active| !is_healthy(active))
-        && target.last_active().is_some_and(|last| is_same(last, release))
+        && target.is_last_active(release)
 }

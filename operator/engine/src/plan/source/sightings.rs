@@ -1,8 +1,8 @@
 //! Measures the age of a registry's tags, for `min-age`.
 //!
-//! Whoever pushes an image chooses its date, so the age counts from when Belay first saw the tag with
-//! that digest. The ReleaseTarget's annotation `sightings` keeps those times. If the annotation is lost,
-//! every age starts again from zero.
+//! Whoever pushes an image chooses its date, so the age counts from when Belay first saw the tag
+//! with that digest. The ReleaseTarget's annotation `sightings` keeps those times. If the
+//! annotation is lost, every age starts again from zero.
 
 use std::{borrow::Cow, collections::BTreeMap};
 
@@ -22,7 +22,8 @@ use crate::{
     text, time,
 };
 
-/// The most digests that are stored. At this limit a new tag waits for room, and does not evict an older one.
+/// The most digests that are stored. At this limit a new tag waits for room, and does not evict an
+/// older one.
 const MAX_DIGESTS: usize = 100;
 /// The status gets a note once a fixed tag has moved on from this many digests in a row before they
 /// reached `min-age`.
@@ -30,6 +31,7 @@ const MAX_OUTRUN: u32 = 3;
 /// How often Belay asks again for the digest of a listed tag, until the registry gives one.
 const RETRY: Duration = Duration::from_secs(300);
 
+/// The annotation `sightings`, which is a stored format.
 #[derive(Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Sightings {
@@ -48,8 +50,11 @@ struct Sighting {
 
 /// Why a tag has no sighting now.
 enum Unseen {
+    /// The registry has not answered yet.
     Pending,
+    /// The registry does not have the image.
     Gone(String),
+    /// The registry could not be read.
     Unread(String),
 }
 
@@ -58,8 +63,12 @@ fn is_used(target: &Target<'_>) -> bool {
 }
 
 fn stored(target: &Target<'_>) -> Sightings {
+    if !is_used(target) {
+        return Sightings::default();
+    }
+
     let record = target.observed.target.value().and_then(Option::as_ref);
-    let text = record.and_then(|record| record.sightings.as_deref()).filter(|_| is_used(target));
+    let text = record.and_then(|record| record.sightings.as_deref());
     let mut stored: Sightings =
         text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
     stored.tags.truncate(MAX_DIGESTS);
@@ -67,8 +76,8 @@ fn stored(target: &Target<'_>) -> Sightings {
 }
 
 impl Sightings {
-    /// The stored sightings, brought up to date: a deleted tag is dropped, and the age of a tag that
-    /// points to another digest starts again.
+    /// The stored sightings, brought up to date: a deleted tag is dropped, and the age of a tag
+    /// that points to another digest starts again.
     pub(crate) fn of(target: &Target<'_>) -> Self {
         let Self { mut tags, mut outrun } = stored(target);
         tags.retain_mut(|old| {
@@ -92,38 +101,42 @@ impl Sightings {
         Self { tags, outrun }
     }
 
-    /// The shortlist keeps only a repository's highest tags (`ELIGIBLE`), so newer tags can push out one
-    /// that is still waiting for `min-age`. This adds such tags back. Otherwise no tag of a busy
-    /// repository would ever become old enough.
+    /// The shortlist keeps only a repository's highest tags (`ELIGIBLE`), so newer tags can push
+    /// out one that is still waiting for `min-age`. This adds such tags back. Otherwise no tag of a
+    /// busy repository would ever become old enough.
     pub(crate) fn complete<'v>(
         &self,
         target: &Target<'_>,
         listed: &'v Versions,
     ) -> Cow<'v, Versions> {
-        let mut all = Cow::Borrowed(listed);
-        let mut unlisted = self.tags.iter().filter(|one| listed.get(&one.tag).is_none()).peekable();
+        let mut versions = Cow::Borrowed(listed);
+        let mut unlisted =
+            self.tags.iter().filter(|sighting| listed.get(&sighting.tag).is_none()).peekable();
         if unlisted.peek().is_none() {
-            return all;
+            return versions;
         }
-        let ranks: Vec<_> = listed.items.iter().map(|one| target.rank_of_tag(&one.tag)).collect();
+
+        let ranks: Vec<_> =
+            listed.items.iter().map(|version| target.rank_of_tag(&version.tag)).collect();
         for Sighting { tag, .. } in unlisted {
             let rank = target.rank_of_tag(tag);
             if ranks.iter().filter(|other| !other.is_below(&rank)).count() >= ELIGIBLE {
                 let version =
                     ListedVersion { tag: tag.as_str().into(), ..ListedVersion::default() };
-                all.to_mut().items.push(version);
+                versions.to_mut().items.push(version);
             }
         }
-        all
+        versions
     }
 
     /// Since when each tag counts as seen.
     pub(crate) fn times(&self, target: &Target<'_>) -> BTreeMap<String, Timestamp> {
-        let seen = self.tags.iter().map(|one| (one.tag.clone(), one.since));
-        seen.chain(proven(target).map(|tag| (tag.to_owned(), Timestamp::MIN))).collect()
+        let seen = self.tags.iter().map(|sighting| (sighting.tag.clone(), sighting.since));
+        seen.chain(exempt(target).map(|tag| (tag.to_owned(), Timestamp::MIN))).collect()
     }
 
-    /// Keeps the sightings of tags that are still possible updates, adds new ones, and stores the result.
+    /// Keeps the sightings of tags that are still possible updates, adds new ones, and stores the
+    /// result.
     pub(crate) fn record(
         mut self,
         target: &Target<'_>,
@@ -133,23 +146,52 @@ impl Sightings {
         if !is_used(target) {
             return;
         }
+
         let mut waiting = selection.updates.clone();
-        let proven: Vec<_> = proven(target).collect();
-        waiting.retain(|tag| !proven.contains(&tag.as_str()));
-        self.tags.retain(|one| waiting.contains(&one.tag));
-        let mut room =
-            MAX_DIGESTS.saturating_sub(self.tags.iter().map(|one| one.digests.len()).sum());
-        let (mut new, mut is_complete) = (Vec::new(), true);
-        for tag in &waiting {
-            let (images, is_new) =
-                (images_of(target, tag), self.tags.iter().all(|one| one.tag != *tag));
+        let exempt: Vec<_> = exempt(target).collect();
+        waiting.retain(|tag| !exempt.contains(&tag.as_str()));
+        self.tags.retain(|sighting| waiting.contains(&sighting.tag));
+        self.add_new(target, &waiting, selection, findings);
+
+        // `outrun` is reset when a digest is old enough, even one that another gate holds back.
+        if self.outrun > 0 {
+            for sighting in &self.tags {
+                findings.wake(time::after(sighting.since, target.config.min_age));
+            }
+        }
+
+        if let Some(record) = target.observed.target.value().and_then(Option::as_ref)
+            && self != stored(target)
+            && let Ok(value) = serde_json::to_string(&self)
+        {
+            findings.write_when_idle(Step::RecordSightings { uid: record.uid.clone(), value });
+        }
+    }
+
+    /// Keeps asking for the digests of the `waiting` tags, and adds those that have no sighting
+    /// yet.
+    fn add_new(
+        &mut self,
+        target: &Target<'_>,
+        waiting: &[String],
+        selection: &mut Selection,
+        findings: &mut Findings,
+    ) {
+        let used: usize = self.tags.iter().map(|sighting| sighting.digests.len()).sum();
+        let mut room = MAX_DIGESTS.saturating_sub(used);
+        let mut new = Vec::new();
+        let mut is_complete = true;
+
+        for tag in waiting {
+            let images = images_of(target, tag);
+            let is_new = self.tags.iter().all(|sighting| sighting.tag != *tag);
             if is_new && room < images.len() {
                 let message =
-                    "too many tags are waiting; its age starts to count when there is room"
-                        .to_owned();
-                explain(selection, tag, Gate::Age, message);
+                    "too many tags are waiting; its age starts to count when there is room";
+                explain(selection, tag, Gate::Age, message.to_owned());
                 continue;
             }
+
             ask(target, &images, findings);
             if !is_new {
                 continue;
@@ -162,47 +204,44 @@ impl Sightings {
                 Err(Unseen::Unread(why)) => explain(selection, tag, Gate::RegistryUnavailable, why),
             }
         }
-        // Wait until the registry has answered for every new tag, so that all are stored in one write.
+
+        // Wait until the registry has answered for every new tag, so that all are stored in one
+        // write.
         if is_complete {
             self.tags.extend(new);
-        }
-        // The count ends when a digest is old enough, even one that another gate holds back.
-        for one in self.tags.iter().filter(|_| self.outrun > 0) {
-            findings.wake(time::after(one.since, target.config.min_age));
-        }
-        if let Some(record) = target.observed.target.value().and_then(Option::as_ref)
-            && self != stored(target)
-            && let Ok(value) = serde_json::to_string(&self)
-        {
-            findings.write_when_idle(Step::RecordSightings { uid: record.uid.clone(), value });
         }
     }
 }
 
-/// The versions that need not wait for `min-age`: their digest has run on this target, or the update to
-/// it has already begun. A first pin does not count, because that digest passed no gate.
-fn proven<'t>(target: &'t Target<'_>) -> impl Iterator<Item = &'t str> {
-    let is_proven = |release: &&Release| {
-        let has_run = !activations(release).is_empty() && !is_first_pin(release);
-        let has_begun = || version(release).is_digest() && approval::has_begun(target, release);
-        (has_run && images(release).iter().all(|one| one.digest.is_some())) || has_begun()
-    };
-    target.releases().filter(|_| is_used(target)).filter(is_proven).map(tag)
+/// The versions that need not wait for `min-age`: their digest has run on this target, or the
+/// update to it has already begun. A first pin does not count, because that digest passed no gate.
+fn exempt<'t>(target: &'t Target<'_>) -> impl Iterator<Item = &'t str> {
+    target.releases().filter(|release| is_used(target) && is_exempt(target, release)).map(tag)
+}
+
+fn is_exempt(target: &Target<'_>, release: &Release) -> bool {
+    let has_run = !activations(release).is_empty() && !is_first_pin(release);
+    if has_run && images(release).iter().all(|image| image.digest.is_some()) {
+        return true;
+    }
+    version(release).is_digest() && approval::has_begun(target, release)
 }
 
 /// The images whose digests must be looked up. There are none for a fixed tag, because polling the
 /// source already returns its digest.
 fn images_of(target: &Target<'_>, tag: &str) -> Vec<String> {
-    let images = target.config.repo.fixed_tag().is_none().then(|| target.next_images(tag, tag));
-    images.and_then(Result::ok).into_iter().flatten().map(|one| one.image).collect()
+    if target.config.repo.fixed_tag().is_some() {
+        return Vec::new();
+    }
+    let images = target.next_images(tag, tag).unwrap_or_default();
+    images.into_iter().map(|intended| intended.image).collect()
 }
 
 fn ask(target: &Target<'_>, images: &[String], findings: &mut Findings) {
-    let hourly = target.settings.windows.running_tag;
     for image in images {
         let answer = target.observed.heads.get(image).and_then(Fact::value);
         let is_present = matches!(answer, Some(ImageAnswer::Present { .. }));
-        let interval = if is_present { hourly } else { Some(RETRY) };
+        let interval = if is_present { target.settings.windows.running_tag } else { Some(RETRY) };
         registry::head(target, image, interval, findings);
     }
 }
@@ -215,10 +254,11 @@ fn sight(target: &Target<'_>, tag: &str) -> Result<Sighting, Unseen> {
         let pin = pin.ok_or_else(|| Unseen::Gone(String::new()))?;
         return Ok(Sighting { digests: vec![pin.digest.clone()], since: pin.since, ..sighting });
     }
-    for image in target.next_images(tag, tag).map_err(|(_, why)| Unseen::Unread(why))? {
+
+    for image in target.next_images(tag, tag).map_err(|error| Unseen::Unread(error.message))? {
         let answer = answer(target, &image.image).ok_or(Unseen::Pending)?;
         let ImageAnswer::Present { digest: Some(digest), .. } =
-            registry::verdict(answer).map_err(Unseen::Unread)?
+            registry::definite(answer).map_err(|why| Unseen::Unread(why.to_owned()))?
         else {
             return Err(Unseen::Gone(format!("the registry does not have {}", image.image)));
         };
@@ -228,24 +268,29 @@ fn sight(target: &Target<'_>, tag: &str) -> Result<Sighting, Unseen> {
     Ok(sighting)
 }
 
-/// The registry's newest answer about an image. An answer that the image check would still use for an update
-/// takes precedence, so that the digest that is deployed is always the one whose age was measured.
+/// The registry's newest answer about an image. An answer that the image check would still use for
+/// an update takes precedence, so that the digest that is deployed is always the one whose age was
+/// measured.
 fn answer<'a>(target: &Target<'a>, image: &str) -> Option<&'a Fact<ImageAnswer>> {
     let checked = target.observed.images.get(image);
-    let is_in_use = |answer: &&Fact<ImageAnswer>| {
-        matches!(answer.value(), Some(ImageAnswer::Present { .. }))
-            && target.now < time::after(answer.read(), target.settings.windows.image_answer)
-    };
-    let newest =
-        || target.observed.heads.get(image).into_iter().chain(checked).max_by_key(|it| it.read());
-    checked.filter(is_in_use).or_else(newest)
+    if let Some(answer) = checked
+        && matches!(answer.value(), Some(ImageAnswer::Present { .. }))
+        && target.now < time::after(answer.read(), target.settings.windows.image_answer)
+    {
+        return checked;
+    }
+    target.observed.heads.get(image).into_iter().chain(checked).max_by_key(|answer| answer.read())
 }
 
 /// Says why a candidate's age has not started to count.
 fn explain(selection: &mut Selection, tag: &str, gate: Gate, message: String) {
-    let mut candidates = selection.candidates.iter_mut();
-    if let Some(one) = candidates.find(|one| one.tag == tag && one.gate == Some(Gate::Age)) {
-        (one.gate, one.message) = (Some(gate), text::clipped(message, limits::ITEM_MESSAGE));
+    let too_young = selection
+        .candidates
+        .iter_mut()
+        .find(|candidate| candidate.tag == tag && candidate.gate == Some(Gate::Age));
+    if let Some(candidate) = too_young {
+        candidate.gate = Some(gate);
+        candidate.message = text::clipped(message, limits::ITEM_MESSAGE);
     }
 }
 
@@ -253,8 +298,8 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
     let Sightings { tags, outrun } = stored(target);
     if outrun >= MAX_OUTRUN && !tags.is_empty() {
         let message = format!(
-            "the tag moved {MAX_OUTRUN} or more times in a row, each within {}; nothing will deploy \
-             until it stays unchanged for that long",
+            "the tag moved {MAX_OUTRUN} or more times in a row, each within {}; nothing will \
+             deploy until it stays unchanged for that long",
             target.config.min_age
         );
         findings.note(Note::NeverOldEnough, message);

@@ -14,17 +14,19 @@ use crate::{
 };
 
 /// A poll of the source that did not return a list of versions.
-struct Failure {
+struct PollFailure {
     message: String,
     /// `None` while the failure may still be temporary.
     stall: Option<Stall>,
+    /// When the failure no longer counts as temporary.
     lasting_at: Timestamp,
 }
 
-/// Adds the note and the stall, even if selection did not run in this reconcile. Otherwise a Rollback
-/// during an outage would clear them, and Belay would announce the same outage again afterwards.
+/// Adds the note and the stall, even if selection did not run in this reconcile. Otherwise a
+/// Rollback during an outage would clear them, and Belay would announce the same outage again
+/// afterwards.
 pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
-    let Some(Failure { message, stall, lasting_at }) = failure(target) else { return };
+    let Some(PollFailure { message, stall, lasting_at }) = failure(target) else { return };
     findings.note(Note::SourceUnread, &message);
     match stall {
         Some(stall) => findings.stall(stall, message),
@@ -42,16 +44,19 @@ pub(crate) fn explain_wait(target: &Target<'_>, findings: &mut Findings) {
         };
         findings.wait_until(reason, *until);
     }
+
     let Some(failure) = failure(target).filter(|failure| failure.stall.is_none()) else { return };
     findings.unknown(&failure.message);
-    // These stalls can be detected only while the source can be read, so keep the stored one. Otherwise
-    // each failed poll would clear the stall, and the next successful poll would announce it again.
-    if let Some((stall, message)) = target.was.stalled_by(&Stall::OF_NEXT_UPDATE) {
+
+    // These stalls can be detected only while the source can be read, so keep the stored one.
+    // Otherwise each failed poll would clear the stall, and the next successful poll would announce
+    // it again.
+    if let Some((stall, message)) = target.stored_conditions.stalled_by(&Stall::OF_NEXT_UPDATE) {
         findings.stall(stall, message);
     }
 }
 
-fn failure(target: &Target<'_>) -> Option<Failure> {
+fn failure(target: &Target<'_>) -> Option<PollFailure> {
     let repo = &target.config.repo;
     let host = if repo.is_registry() { "the registry" } else { "GitHub" };
     let (answer, is_refusal) = match target.observed.source.get() {
@@ -68,26 +73,34 @@ fn failure(target: &Target<'_>) -> Option<Failure> {
         }
         Err(why) => (why.to_owned(), false),
     };
-    let note = target.was.note(Note::SourceUnread);
-    let since = note.map_or(target.now, |note| note.since);
-    let lasting_at = time::after(since, target.settings.windows.source);
-    // After a restart, only the status knows when the source was last read.
-    let clause = last_read_clause(&repo.to_string());
-    let read = target.observed.source_read.map(|read| read.strftime("%FT%TZ").to_string());
-    let read = read.or_else(|| Some(note?.message.rsplit_once(&clause)?.1.to_owned()));
-    let message = match read {
-        Some(read) => format!("{answer}{clause}{read}"),
+
+    let message = match last_read(target) {
+        Some(read) => format!("{answer}{}{read}", last_read_clause(&repo.to_string())),
         None if is_refusal => answer,
         None => format!("{answer}; no list has been read since the operator started"),
     };
-    let was = |stall: Stall| target.was.stalled_by(&[stall]).is_some();
-    let is_lasting = target.now >= lasting_at || was(Stall::SourceUnavailable);
-    let stall = if is_refusal || (is_lasting && was(Stall::RepositoryNotFound)) {
+
+    let lasting_at =
+        time::after(target.noted_since(Note::SourceUnread), target.settings.windows.source);
+    let was_stalled_by = |stall: Stall| target.stored_conditions.stalled_by(&[stall]).is_some();
+    let is_lasting = target.now >= lasting_at || was_stalled_by(Stall::SourceUnavailable);
+    let stall = if is_refusal || (is_lasting && was_stalled_by(Stall::RepositoryNotFound)) {
         Some(Stall::RepositoryNotFound)
     } else {
         is_lasting.then_some(Stall::SourceUnavailable)
     };
-    Some(Failure { message, stall, lasting_at })
+    Some(PollFailure { message, stall, lasting_at })
+}
+
+/// When the source was last read, as text. After a restart, only the stored note knows that.
+fn last_read(target: &Target<'_>) -> Option<String> {
+    if let Some(read) = target.observed.source_read {
+        return Some(read.strftime("%FT%TZ").to_string());
+    }
+
+    let note = target.stored_conditions.note(Note::SourceUnread)?;
+    let (_, read) = note.message.rsplit_once(&last_read_clause(&target.config.repo.to_string()))?;
+    Some(read.to_owned())
 }
 
 fn denial(target: &Target<'_>, is_anonymous: bool, status: u16) -> String {

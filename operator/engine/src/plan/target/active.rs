@@ -1,7 +1,8 @@
-//! Which Release runs, and which ran before.
+//! Finds the Release that runs, and the one that ran before it.
 //!
-//! The live images and the `release` annotation decide this in every reconcile. So if the operator
-//! crashes between an apply and its record, the next reconcile repairs the record.
+//! The stored status cannot answer that, because the operator may crash between an apply and its
+//! record, and anybody may change the image. So every reconcile works it out again from the live
+//! images and the `release` annotation.
 
 use std::cmp::Ordering;
 
@@ -11,7 +12,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::{Member, Target};
 use crate::{
     history::{
-        activations, changed_by, created, images, is_applied, is_written_by_other, last_activation,
+        activations, created, end_time, images, is_same, is_written_by_other, last_activation,
         name, open_activation, tag,
     },
     time,
@@ -23,65 +24,98 @@ const RESTORE_WINDOW: SignedDuration = SignedDuration::from_mins(10);
 /// A Release whose image another field manager has replaced.
 pub(crate) struct Replaced<'a> {
     pub(crate) release: &'a Release,
+    /// The run that the other manager has ended.
     pub(crate) activation: &'a Activation,
     pub(crate) ended: Timestamp,
 }
 
+/// Which of a Release's images count as a match for a live image.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Matching {
+    /// Only the image as the API server stored it, after admission.
+    Stored,
+    /// Also the image as Belay asked for it.
+    StoredOrAsked,
+}
+
 impl<'a> Target<'a> {
     pub(super) fn find_active(&self) -> Option<&'a Release> {
-        let runs = |release: &Release, or_asked: bool| {
-            // Skip a container for which the Release has no image, because Belay did not follow it then.
-            let mut matches = (self.config.containers.iter())
-                .filter_map(|container| {
-                    let (live, image) = (self.live(container), self.image_in(release, container)?);
-                    Some(image.stored.as_deref() == Some(live) || (or_asked && image.asked == live))
-                })
-                .peekable();
-            matches.peek().is_some() && matches.all(|is_live| is_live)
-        };
         // While Belay owns the images, its annotation counts even if admission has rewritten them.
-        if let Some(named) = self.annotated_release()
-            && !images(named).is_empty()
-            && (self.owns_images() || runs(named, true))
+        if let Some(annotated) = self.annotated_release()
+            && !images(annotated).is_empty()
+            && (self.owns_images() || self.has_live_images(annotated, Matching::StoredOrAsked))
         {
-            return Some(named);
+            return Some(annotated);
         }
-        let has_run = |release: &Release| last_activation(release).is_some();
-        let newest = |or_asked| {
-            self.releases().filter(|release| runs(release, or_asked)).max_by(|one, other| {
-                has_run(one).cmp(&has_run(other)).then_with(|| self.by_age(one, other))
+
+        self.releases()
+            .find(|release| {
+                open_activation(release).is_some()
+                    && self.has_live_images(release, Matching::Stored)
             })
-        };
-        let open = self.releases().find(|one| open_activation(one).is_some() && runs(one, false));
-        open.or_else(|| newest(false)).or_else(|| newest(true))
+            .or_else(|| self.newest_with_live_images(Matching::Stored))
+            .or_else(|| self.newest_with_live_images(Matching::StoredOrAsked))
+    }
+
+    /// Whether the followed containers run this Release's images. A container for which it has no
+    /// image is skipped, because Belay did not follow that container then.
+    fn has_live_images(&self, release: &Release, matching: Matching) -> bool {
+        let mut has_match = false;
+        for container in &self.config.containers {
+            let Some(image) = self.image_in(release, container) else { continue };
+            let live = self.live(container);
+            let is_live = image.stored.as_deref() == Some(live)
+                || (matching == Matching::StoredOrAsked && image.asked == live);
+            if !is_live {
+                return false;
+            }
+            has_match = true;
+        }
+        has_match
+    }
+
+    /// A Release that has run is preferred to a newer one that has not.
+    fn newest_with_live_images(&self, matching: Matching) -> Option<&'a Release> {
+        let has_run = |release: &Release| last_activation(release).is_some();
+        self.releases().filter(|release| self.has_live_images(release, matching)).max_by(
+            |left, right| has_run(left).cmp(&has_run(right)).then_with(|| self.by_age(left, right)),
+        )
     }
 
     /// The Release whose activation ended last, other than the active one.
     pub(crate) fn last_active(&self) -> Option<&'a Release> {
-        let ended = |release: &Release| Some(last_activation(release)?.end_time.as_ref()?.0);
+        let ended = |release: &Release| end_time(last_activation(release)?);
         self.releases()
             .filter(|release| !self.history.is_active(release) && ended(release).is_some())
-            .max_by(|one, other| {
-                ended(one).cmp(&ended(other)).then_with(|| self.by_age(one, other))
+            .max_by(|left, right| {
+                ended(left).cmp(&ended(right)).then_with(|| self.by_age(left, right))
             })
+    }
+
+    /// Whether this is the Release that [`Self::last_active`] returns.
+    pub(crate) fn is_last_active(&self, release: &Release) -> bool {
+        self.last_active().is_some_and(|last| is_same(last, release))
     }
 
     pub(crate) fn active_or_last(&self) -> Option<&'a Release> {
         self.active.or_else(|| self.last_active())
     }
 
+    /// The Release whose image another field manager has replaced, if that manager's image still
+    /// runs.
     pub(crate) fn replaced(&self) -> Option<Replaced<'a>> {
         if self.owns_images() || self.active.is_some_and(|active| !is_written_by_other(active)) {
             return None;
         }
+
         let release = self.last_active()?;
         let activation = last_activation(release).filter(|last| self.is_of_this_workload(last))?;
-        changed_by(release, activation)?;
-        Some(Replaced { release, activation, ended: activation.end_time.as_ref()?.0 })
+        self.history.changed_by(release, activation)?;
+        Some(Replaced { release, activation, ended: end_time(activation)? })
     }
 
-    /// False for an activation on a deleted workload of the same name, or on another workload with the
-    /// same target name.
+    /// Whether a run was on this workload, and not on a deleted one of the same name or another one
+    /// with the same target name.
     pub(crate) fn is_of_this_workload(&self, activation: &Activation) -> bool {
         match &activation.workload {
             Some(workload) => workload.uid == self.workload.uid,
@@ -93,15 +127,18 @@ impl<'a> Target<'a> {
     pub(crate) fn has_run(&self, release: &Release) -> bool {
         let version = tag(release);
         let has_run_on = |peer: &Member<'_>| {
-            let mut returns = peer.summary.blocks.iter().filter_map(|(_, block)| block.to.as_ref());
+            // A member that has rolled back to the version has run it too, even if the other
+            // members no longer see its Release.
+            let mut destinations =
+                peer.summary.blocks.iter().filter_map(|(_, block)| block.to.as_ref());
             peer.release(version).and_then(last_activation).is_some()
-                || returns.any(|to| to.tag == version)
+                || destinations.any(|to| to.tag == version)
         };
         last_activation(release).is_some() || self.peers.iter().any(has_run_on)
     }
 
     pub(crate) fn has_run_here(&self, release: &Release) -> bool {
-        activations(release).iter().any(|one| self.is_of_this_workload(one))
+        activations(release).iter().any(|run| self.is_of_this_workload(run))
     }
 
     /// Whether any Release has been active on this workload.
@@ -109,40 +146,51 @@ impl<'a> Target<'a> {
         self.releases().any(|release| self.has_run_here(release))
     }
 
-    /// Oldest first. Times are whole seconds, so the version and then the name break ties.
-    pub(crate) fn by_age(&self, one: &Release, other: &Release) -> Ordering {
+    /// Orders Releases by their last run, oldest first. Times are whole seconds, so the version and
+    /// then the name break ties.
+    pub(crate) fn by_age(&self, left: &Release, right: &Release) -> Ordering {
         let times = |release: &Release| match last_activation(release) {
-            Some(last) => (
-                Some(last.start_time.0),
-                Some(last.end_time.as_ref().map_or(Timestamp::MAX, |time| time.0)),
-            ),
+            Some(last) => (Some(last.start_time.0), Some(end_time(last).unwrap_or(Timestamp::MAX))),
             None => (created(&release.metadata), None),
         };
-        times(one)
-            .cmp(&times(other))
-            .then_with(|| self.rank(one).order(&self.rank(other)))
-            .then_with(|| name(one).cmp(name(other)))
+        times(left)
+            .cmp(&times(right))
+            .then_with(|| self.rank(left).order(&self.rank(right)))
+            .then_with(|| name(left).cmp(name(right)))
     }
 
-    /// Until when a restore from backup may create more Releases. A workload counts as restored if it
-    /// already had Belay's `release` annotation when it was created.
+    /// Until when a restore from backup may create more Releases. A workload counts as restored if
+    /// it already had Belay's `release` annotation when it was created.
     pub(crate) fn restore_ends(&self) -> Option<Timestamp> {
-        self.annotated()?;
+        self.release_annotation()?;
         let created = self.workload.created;
-        let end = Some(time::plus(created, RESTORE_WINDOW)).filter(|end| self.now < *end)?;
+        let end = time::plus(created, RESTORE_WINDOW);
+        if self.now >= end {
+            return None;
+        }
+
         let mut owners = self.workload.annotation_held_by.iter();
-        let was_applied_here = owners.any(|one| self.is_belay(one) && one.time >= Some(created));
-        // `kubectl rollout undo` also gives the annotation another owner. It differs from a restore in
-        // that an activation which Belay applied to this workload has ended. Nothing else about the
-        // Releases shows that the restore is over: Belay itself gives a status and an activation to a
-        // Release that was restored without them.
-        // `helmGuard=keep` puts the annotation back without an owner, while the activation goes on.
+        let was_applied_here =
+            owners.any(|owner| self.is_belay(owner) && owner.time >= Some(created));
+        if was_applied_here || self.has_lost_own_annotation() { None } else { Some(end) }
+    }
+
+    /// Whether Belay wrote the `release` annotation on this workload, but no longer owns it.
+    ///
+    /// Two things cause that, and both look like a restore from backup. After
+    /// `kubectl rollout undo`, a run that Belay applied here has ended. With `helmGuard=keep`, the
+    /// annotation comes back without an owner while that run goes on.
+    ///
+    /// Only such a run tells them from a restore, because Belay itself gives a status and a run to
+    /// a Release that was restored without them.
+    fn has_lost_own_annotation(&self) -> bool {
         let is_unowned = self.workload.annotation_held_by.is_empty();
-        let was_undone = self.releases().any(|release| {
-            let mut ended =
-                activations(release).iter().filter(|run| run.end_time.is_some() || is_unowned);
-            ended.any(|one| self.is_of_this_workload(one) && is_applied(release, one))
-        });
-        (!was_applied_here && !was_undone).then_some(end)
+        self.releases().any(|release| {
+            activations(release).iter().any(|run| {
+                (run.end_time.is_some() || is_unowned)
+                    && self.is_of_this_workload(run)
+                    && self.history.is_applied(release, run)
+            })
+        })
     }
 }

@@ -1,4 +1,7 @@
-//! The blocks on a target's Releases, and the annotation `allow` that overrides them once.
+//! Reads and writes the blocks on a target's Releases.
+//!
+//! Without a block, Belay would update again to the version that it has just rolled back from. A
+//! block is stored on that version's Release. The annotation `allow` overrides it once.
 
 use belay_api::{Release, reasons::BlockedReason};
 use jiff::{SignedDuration, Timestamp};
@@ -17,8 +20,8 @@ use crate::{
     version::Rank,
 };
 
-/// The pause before another try doubles up to this.
-const LONGEST_PAUSE: SignedDuration = SignedDuration::from_hours(24);
+/// The wait before another try doubles with each failure, up to this limit.
+const LONGEST_WAIT: SignedDuration = SignedDuration::from_hours(24);
 
 impl<'a> Target<'a> {
     /// Every block, expired ones too, with the Release that carries it.
@@ -27,7 +30,7 @@ impl<'a> Target<'a> {
     }
 
     pub(crate) fn block(&self, release: &Release) -> Option<&Block> {
-        self.blocks().find(|(one, _)| is_same(one, release)).map(|(_, block)| block)
+        self.blocks().find(|(carrier, _)| is_same(carrier, release)).map(|(_, block)| block)
     }
 
     /// The block that the activation `ordinal` of a Release has caused.
@@ -35,6 +38,7 @@ impl<'a> Target<'a> {
         self.block(release).filter(|block| block.ordinal == ordinal)
     }
 
+    /// Whether a block is in force and refuses this version.
     pub(crate) fn covers(&self, block: &Block, tag: &str, rank: &Rank) -> bool {
         block.counts_at(self.now) && block.covers(tag, rank, &self.config.tag_pattern)
     }
@@ -45,30 +49,38 @@ impl<'a> Target<'a> {
 
     /// Whether the live version was blocked already when its present run began.
     pub(crate) fn was_refused(&self) -> bool {
-        let (live, rank) = self.live_version();
+        let live = self.live_version();
         self.blocks().any(|(release, block)| {
-            // A failed run may have been judged again since, as another activation.
-            let is_of_this_run = self.history.is_active(release)
-                && block.to.is_none()
-                && block.ordinal != MIGRATION
-                && self.last_active().and_then(last_activation).is_none_or(|replaced| {
-                    let mut runs = activations(release).iter();
-                    runs.any(|run| {
-                        run.ordinal == block.ordinal && run.start_time >= replaced.start_time
-                    })
-                });
-            self.covers(block, &live, &rank) && !is_of_this_run
+            self.covers(block, &live.tag, &live.rank) && !self.is_from_present_run(release, block)
         })
+    }
+
+    /// Whether a block exists only because the present run of the active Release has failed. That
+    /// run may have been judged again since, under a later ordinal.
+    fn is_from_present_run(&self, release: &Release, block: &Block) -> bool {
+        if !self.history.is_active(release) || block.to.is_some() || block.ordinal == MIGRATION {
+            return false;
+        }
+
+        let Some(replaced) = self.last_active().and_then(last_activation) else { return true };
+        activations(release)
+            .iter()
+            .any(|run| run.ordinal == block.ordinal && run.start_time >= replaced.start_time)
     }
 
     /// Whether a person has rejected a version, on any member of the group.
     pub(crate) fn is_rejected(&self, version: &str) -> bool {
-        let mut own = self.releases().flat_map(|one| Rejected::all(one, &self.settings.prefix));
-        self.group.rejections.contains_key(version) || own.any(|one| one.tag == version)
+        self.group.rejections.contains_key(version)
+            || self.rejections().any(|rejected| rejected.tag == version)
     }
 
-    /// Whether any member of the group has blocked a Release's version. A failure on another member says
-    /// nothing about the versions that the member never ran.
+    /// The rejections that are stored on the target's own Releases.
+    pub(crate) fn rejections(&self) -> impl Iterator<Item = Rejected<'a>> {
+        self.releases().flat_map(|release| Rejected::all(release, &self.settings.prefix))
+    }
+
+    /// Whether any member of the group has blocked a Release's version. A failure on another member
+    /// says nothing about the versions that the member never ran.
     pub(crate) fn is_blocked_in_group(&self, release: &Release) -> bool {
         let is_blocked_by = |peer: &Member<'_>| {
             peer.blocks.iter().any(|(left, block)| {
@@ -83,17 +95,19 @@ impl<'a> Target<'a> {
         self.is_blocked(release) || self.peers.iter().any(is_blocked_by)
     }
 
+    /// Whether a block is in force and refuses this Release.
     pub(crate) fn blocks_release(&self, block: &Block, release: &Release) -> bool {
         let rank = self.rank(release);
-        // Without a publication time, a Release counts as a hotfix, which the block does not cover, if
-        // it was created after the target left the blocked version.
+        // Without a publication time, a Release counts as a hotfix, which the block does not cover,
+        // if it was created after the target left the blocked version.
         let is_hotfix = rank.published.is_none()
             && block.from.tag != tag(release)
             && block.left.is_some_and(|left| created(&release.metadata) > Some(left));
         self.covers(block, tag(release), &rank) && !is_hotfix
     }
 
-    pub(crate) fn mark(&self, tag: &str) -> Mark {
+    /// One end of a blocked range.
+    pub(crate) fn range_end(&self, tag: &str) -> Mark {
         Mark { tag: tag.into(), published: self.published(tag) }
     }
 
@@ -102,12 +116,13 @@ impl<'a> Target<'a> {
         let allow = self.config.allow.as_deref()?;
         let mut uses = self.blocks().filter_map(|(_, block)| block.allowed.as_ref());
         let Some(used) = uses.find(|used| used.value == allow) else { return Some(allow) };
+
         let named = self.releases().find(|release| self.has_tag(release, allow));
         let has_begun = named.is_some_and(|release| {
             used.ordinal == MIGRATION
-                || activations(release).iter().any(|one| one.ordinal >= used.ordinal)
+                || activations(release).iter().any(|run| run.ordinal >= used.ordinal)
         });
-        (!has_begun).then_some(allow)
+        if has_begun { None } else { Some(allow) }
     }
 
     /// Whether `text` is the Release's release tag or its image tag.
@@ -122,23 +137,25 @@ impl<'a> Target<'a> {
 
     /// When a release that is not to blame gets another try, after it has failed `count` times.
     ///
-    /// `None` if a person must decide, because a try takes the workload down. A release that the
-    /// cluster kept from starting gets a second try even then.
+    /// Returns `None` if a person must decide, because each try takes the workload down. Even then,
+    /// a release that the cluster kept from starting gets a second try.
     pub(crate) fn next_try(&self, release: &Release, count: i32) -> Option<Timestamp> {
         if self.workload.rollout.rolls_with_downtime() && (count > 1 || excuse(release).is_some()) {
             return None;
         }
+
         let doublings = u32::try_from(count.saturating_sub(1)).unwrap_or_default();
         let first = time::signed(self.settings.windows.temporary_block);
-        let pause = first.saturating_mul(2_i32.saturating_pow(doublings));
-        Some(time::plus(self.now, pause.min(LONGEST_PAUSE)))
+        let wait = first.saturating_mul(2_i32.saturating_pow(doublings));
+        Some(time::plus(self.now, wait.min(LONGEST_WAIT)))
     }
 
-    /// Why the next try of a version waits: what explained its failure may still be there while the
-    /// running version fails.
+    /// Why the next try of an excused version must wait. While the running version fails too,
+    /// whatever explained the earlier failure may still be there.
     pub(crate) fn retry_obstacle(&self, version: &str) -> Option<String> {
-        excuse(self.history.release(&self.release_name(version))?)?;
+        excuse(self.release_of(version)?)?;
         let active = self.active?;
+
         let is_failing = has_failed(active)
             || is_unavailable(active)
             || self.workload.rollout.availability.is_some_and(|state| !state.available)
@@ -153,6 +170,7 @@ impl<'a> Target<'a> {
             Evidence::Excused => BlockedReason::BlockedTemporarily,
             Evidence::Faulty => BlockedReason::RolloutFailed,
         };
+
         let is_due = self.block_of(release, ordinal).is_none();
         is_due.then(|| self.new_block(release, ordinal, None, reason))
     }
@@ -171,6 +189,7 @@ impl<'a> Target<'a> {
                 block.reason == BlockedReason::BlockedTemporarily && reason != block.reason;
             block.to.as_ref().is_some_and(|end| end.tag == to) && !must_last
         });
+
         (!is_done).then(|| self.new_block(from, ordinal, Some(to), reason))
     }
 
@@ -180,14 +199,15 @@ impl<'a> Target<'a> {
     }
 
     /// Blocks a Release whose migration failed and marks `allow` as used, unless that is done. The
-    /// versions between it and the running one are blocked too, because their migrations would meet a
-    /// half-migrated database.
+    /// versions between it and the running one are blocked too, because their migrations would meet
+    /// a half-migrated database.
     pub(crate) fn block_failed_migration(&self, release: &Release, attempt: u32) -> Option<Step> {
         let allow = self.config.allow.clone().filter(|allow| self.has_tag(release, allow));
-        let running = Some(self.live_version().0).filter(|running| running != tag(release));
+        let running = self.live_version().tag;
+        let to = if running == tag(release) { None } else { Some(self.range_end(&running)) };
         let block = Block {
-            from: self.mark(tag(release)),
-            to: running.map(|running| self.mark(&running)),
+            from: self.range_end(tag(release)),
+            to,
             reason: BlockedReason::RolloutFailed,
             until: None,
             count: attempt.try_into().unwrap_or(i32::MAX),
@@ -196,12 +216,15 @@ impl<'a> Target<'a> {
             left: None,
             last_patch: None,
         };
+
         let is_done = self
             .block_of(release, MIGRATION)
             .is_some_and(|old| old.count == block.count && old.allowed == block.allowed);
         (!is_done).then(|| write_block(release, &block))
     }
 
+    /// Writes the block that the run `ordinal` of a Release has caused. It replaces any earlier
+    /// block on that Release.
     fn new_block(
         &self,
         from: &Release,
@@ -209,28 +232,36 @@ impl<'a> Target<'a> {
         to: Option<&str>,
         reason: BlockedReason,
     ) -> Step {
-        let (old, extended) = (self.block(from), self.block_of(from, ordinal));
-        let count = old.map_or(0, |old| old.count).saturating_add(i32::from(extended.is_none()));
-        let until = match extended {
+        let old = self.block(from);
+        let of_same_run = self.block_of(from, ordinal);
+        let mut count = old.map_or(0, |old| old.count);
+        if of_same_run.is_none() {
+            count = count.saturating_add(1);
+        }
+
+        let until = match of_same_run {
             _ if reason != BlockedReason::BlockedTemporarily => None,
             Some(old) if old.reason == reason => old.until,
             _ => self.next_try(from, count),
+        };
+        let last_patch = match (to, self.versions()) {
+            (Some(to), Some(versions)) => Block::last_patch(to, versions, &self.config.tag_pattern),
+            _ => None,
         };
 
         // If `allow` only bypassed the breaker, no block has recorded its use yet.
         let allow = self.config.allow.as_deref().filter(|allow| self.has_tag(from, allow));
         let used = allow.map(|allow| Allowed { value: allow.to_owned(), ordinal });
         let block = Block {
-            from: self.mark(tag(from)),
-            to: to.map(|tag| self.mark(tag)),
+            from: self.range_end(tag(from)),
+            to: to.map(|tag| self.range_end(tag)),
             reason,
             until,
             count: count.max(1),
             ordinal,
             allowed: old.and_then(|old| old.allowed.clone()).or(used),
             left: None,
-            last_patch: (to.zip(self.versions()))
-                .and_then(|(to, all)| Block::last_patch(to, all, &self.config.tag_pattern)),
+            last_patch,
         };
         write_block(from, &block)
     }

@@ -1,48 +1,73 @@
-//! Tells from the post-renderer's mark what an image means that Helm has written.
+//! Uses the post-renderer's mark to tell why Helm has written an image.
+//!
+//! A Helm rollback restores the image of an old revision, which may be far behind the version that
+//! Belay has deployed since. So before each upgrade, the post-renderer marks the workload with what
+//! runs and what Helm may write.
 //!
 //! The rule is that **undoing an upgrade that used `belay` leaves the version that ran just before
 //! that upgrade.** It does not matter whether Helm or a person started the rollback. Two rollbacks
 //! are not covered, because people use them to go back on purpose: one after an update that came
 //! later than the upgrade, and one that restores an image of an older revision.
 
-use belay_api::{Release, annotations::AnnotationKey, release::Activation};
+use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, release::Activation};
 use belay_workload::UpgradeMark;
 use jiff::Timestamp;
 
-use super::Target;
+use super::{Target, images::repository_of};
 use crate::{
-    annotations::{annotation, is_helm},
-    history::{
-        Began, activations, began, images, is_applied, is_same, last_activation, open_activation,
-    },
-    image::ImageRef,
+    annotations::is_helm,
+    history::{Began, activations, images, is_same, last_activation, open_activation},
+    observed::WorkloadFacts,
 };
 
+/// The marks of a workload, parsed once for each plan.
+pub(super) struct UpgradeMarks<'a> {
+    on_workload: Option<UpgradeMark>,
+    /// The Release on which Belay has saved a mark.
+    keeper: Option<&'a Release>,
+    /// The mark on that Release, unless it is from a deleted workload.
+    saved: Option<UpgradeMark>,
+}
+
+impl<'a> UpgradeMarks<'a> {
+    pub(super) fn of(
+        workload: &WorkloadFacts,
+        releases: &[&'a Release],
+        prefix: &AnnotationPrefix,
+    ) -> Self {
+        let key = prefix.key(AnnotationKey::HelmUpgrade);
+        let on_workload = workload.annotations.get(&key).and_then(|text| UpgradeMark::parse(text));
+
+        let (keeper, text) = releases
+            .iter()
+            .find_map(|release| Some((*release, release.metadata.annotations.as_ref()?.get(&key)?)))
+            .unzip();
+        let saved = text
+            .and_then(|text| UpgradeMark::parse(text))
+            .filter(|saved| saved.time() >= workload.created);
+        Self { on_workload, keeper, saved }
+    }
+}
+
 impl<'a> Target<'a> {
-    pub(crate) fn mark_on_workload(&self) -> Option<UpgradeMark> {
-        UpgradeMark::parse(self.annotation(AnnotationKey::HelmUpgrade)?)
+    pub(crate) fn mark_on_workload(&self) -> Option<&UpgradeMark> {
+        self.marks.on_workload.as_ref()
     }
 
     /// The Release on which Belay has saved a mark.
     pub(crate) fn keeper_of_mark(&self) -> Option<&'a Release> {
-        self.releases().find(|release| self.mark_on(release).is_some())
+        self.marks.keeper
     }
 
-    pub(crate) fn saved_mark(&self) -> Option<UpgradeMark> {
-        let saved = UpgradeMark::parse(self.mark_on(self.keeper_of_mark()?)?)?;
-        // The mark of a deleted workload says nothing about this one.
-        (saved.time() >= self.workload.created).then_some(saved)
-    }
-
-    fn mark_on(&self, release: &'a Release) -> Option<&'a str> {
-        annotation(&release.metadata, &self.settings.prefix, AnnotationKey::HelmUpgrade)
+    pub(crate) fn saved_mark(&self) -> Option<&UpgradeMark> {
+        self.marks.saved.as_ref()
     }
 
     /// The mark of the last upgrade. The one on the workload may be older than the saved one,
     /// because `--force` and `kubectl rollout undo` bring old annotations back.
-    pub(crate) fn upgrade_mark(&self) -> Option<UpgradeMark> {
+    pub(crate) fn upgrade_mark(&self) -> Option<&UpgradeMark> {
         match (self.mark_on_workload(), self.saved_mark()) {
-            (Some(own), Some(saved)) if own.time() < saved.time() || own.is_like(&saved) => {
+            (Some(own), Some(saved)) if own.time() < saved.time() || own.is_like(saved) => {
                 Some(saved)
             }
             (own, saved) => own.or(saved),
@@ -53,25 +78,26 @@ impl<'a> Target<'a> {
     /// Helm wrote the image no later than that.
     fn images_by_helm(&self) -> impl Iterator<Item = (&str, Option<Timestamp>)> {
         self.config.containers.iter().filter_map(|container| {
-            let helms = self.owners(container).iter().filter(|owner| is_helm(&owner.manager));
-            Some((self.live(container), helms.map(|owner| owner.time).max()?))
+            let entries = self.owners(container).iter().filter(|owner| is_helm(&owner.manager));
+            Some((self.live(container), entries.map(|owner| owner.time).max()?))
         })
     }
 
-    /// Whether Helm has written such an image while the upgrade may still have been running.
+    /// Whether Helm has written an image for which `is_wanted` holds, while the upgrade may still
+    /// have been running.
     fn has_written_during(&self, mark: &UpgradeMark, is_wanted: impl Fn(&str) -> bool) -> bool {
         let is_in_time = |written: Timestamp| written <= mark.until;
         self.images_by_helm().any(|(image, time)| is_wanted(image) && time.is_some_and(is_in_time))
     }
 
-    /// The Release that should run, if the live image came with the last upgrade or its rollback
-    /// although nobody asked for it. `replaced` ran before that image.
+    /// The Release that should run, if the last upgrade or its rollback wrote the live image
+    /// although nobody asked for it. `replaced` is the Release that ran before that image.
     pub(crate) fn kept_by_upgrade(&self, replaced: &'a Release) -> Option<&'a Release> {
         let mark = self.upgrade_mark()?;
-        let Some(start) = &mark.start else { return self.kept_by_old_mark(&mark, replaced) };
+        let Some(start) = &mark.start else { return self.kept_by_old_mark(mark, replaced) };
 
         let may_be_restored =
-            start.unknown_revisions && !self.live_version().1.is_above(&self.rank(replaced));
+            start.unknown_revisions && !self.live_version().rank.is_above(&self.rank(replaced));
         let is_unasked = |image: &str| mark.lists(image) || mark.keeps(image) || may_be_restored;
         if !self.images_by_helm().any(|(image, _)| is_unasked(image)) {
             return None;
@@ -82,24 +108,32 @@ impl<'a> Target<'a> {
 
         let run = last_activation(replaced).filter(|run| run.start_time.0 >= start.time)?;
         let initiator = run.initiator.as_deref().unwrap_or_default();
-        let came_with_upgrade = is_accepted(replaced, run)
+        let came_with_upgrade = self.is_accepted(replaced, run)
             || (is_helm(initiator) && !has_image(replaced, |image| mark.lists(image)));
         if came_with_upgrade {
-            // That version may need the settings which the rollback has removed.
-            let ran_before = self.releases().filter(|release| {
-                let is_later_update = last_activation(release)
-                    .is_some_and(|run| is_applied(release, run) && run.start_time.0 >= start.time);
-                let is_kept = has_image(release, |image| mark.keeps(image));
-                self.has_run_here(release) && (is_kept || is_later_update)
-            });
-            return ran_before.max_by(|first, second| self.by_age(first, second));
+            // `replaced` may need the settings that the rollback has removed, so it must go too.
+            return self.ran_before_upgrade(mark, start.time);
         }
 
         // An update has landed since the upgrade began.
-        self.has_written_during(&mark, is_unasked).then_some(replaced)
+        self.has_written_during(mark, is_unasked).then_some(replaced)
     }
 
-    /// The post-renderer of version 0.1.1 does not say what ran, and marks only while Helm runs.
+    /// The last Release that ran here apart from the upgrade: the one that the mark names, or one
+    /// that Belay has applied since the upgrade `started`.
+    fn ran_before_upgrade(&self, mark: &UpgradeMark, started: Timestamp) -> Option<&'a Release> {
+        let candidates = self.releases().filter(|release| {
+            let is_later_update = last_activation(release).is_some_and(|run| {
+                self.history.is_applied(release, run) && run.start_time.0 >= started
+            });
+            let is_kept = has_image(release, |image| mark.keeps(image));
+            self.has_run_here(release) && (is_kept || is_later_update)
+        });
+        candidates.max_by(|left, right| self.by_age(left, right))
+    }
+
+    /// Like [`Self::kept_by_upgrade`], for the post-renderer of version 0.1.1. Its mark does not
+    /// say what ran, and counts only while Helm runs.
     fn kept_by_old_mark(&self, mark: &UpgradeMark, replaced: &'a Release) -> Option<&'a Release> {
         if !self.has_written_during(mark, |image| mark.lists(image)) {
             return None;
@@ -107,46 +141,51 @@ impl<'a> Target<'a> {
         if !has_image(replaced, |image| mark.accepts(image)) {
             return Some(replaced);
         }
-        self.line().into_iter().rfind(|release| !is_same(release, replaced)).or(Some(replaced))
+        self.lineage().into_iter().rfind(|release| !is_same(release, replaced)).or(Some(replaced))
     }
 
     /// Why Helm was right to write the live image, if it was: a person has accepted it, or
     /// undoing an upgrade has brought it back. The activation remembers that, because the next
     /// upgrade replaces the mark.
     pub(crate) fn acceptance(&self) -> Option<Began> {
-        let recorded = self.active.and_then(|active| Some(began(active, open_activation(active)?)));
+        let recorded = self
+            .active
+            .and_then(|active| Some(self.history.began(active, open_activation(active)?)));
         if matches!(recorded, Some(Began::Accepted | Began::AcceptedRepository | Began::Undone)) {
             return recorded;
         }
 
         let mark = self.upgrade_mark()?;
         let replaced = self.last_active();
-        // The image is accepted once. If it comes again, somebody has forgotten the post-renderer.
-        let has_arrived = self.releases().any(|release| {
-            activations(release).iter().any(|run| {
-                run.start_time.0 >= mark.time()
-                    && is_accepted(release, run)
-                    && run.end_time.is_some()
-            })
-        });
-        let is_again =
-            has_arrived && replaced.is_some_and(|ran| !has_image(ran, |image| mark.keeps(image)));
-        if is_again || !self.has_written_during(&mark, |image| mark.accepts(image)) {
+        let is_repeated = self.has_accepted_run_ended(mark)
+            && replaced.is_some_and(|replaced| !has_image(replaced, |image| mark.keeps(image)));
+        if is_repeated || !self.has_written_during(mark, |image| mark.accepts(image)) {
             let kept = self.kept_by_upgrade(replaced?)?;
             return self.history.is_active(kept).then_some(Began::Undone);
         }
 
-        let repository = |image: &str| Some(image.parse::<ImageRef>().ok()?.repository().clone());
-        let live = repository(self.live_image());
-        let mut before = replaced.into_iter().flat_map(images);
-        let stays =
-            before.any(|image| repository(image.stored.as_ref().unwrap_or(&image.asked)) == live);
-        Some(if stays { Began::Accepted } else { Began::AcceptedRepository })
+        let live_repository = repository_of(self.live_image());
+        let has_same_repository = replaced.into_iter().flat_map(images).any(|image| {
+            repository_of(image.stored.as_ref().unwrap_or(&image.asked)) == live_repository
+        });
+        Some(if has_same_repository { Began::Accepted } else { Began::AcceptedRepository })
     }
-}
 
-fn is_accepted(release: &Release, run: &Activation) -> bool {
-    matches!(began(release, run), Began::Accepted | Began::AcceptedRepository)
+    /// Whether the image that this upgrade accepted has already run and been replaced. An image is
+    /// accepted only once, so if it comes again, somebody has forgotten the post-renderer.
+    fn has_accepted_run_ended(&self, mark: &UpgradeMark) -> bool {
+        self.releases().any(|release| {
+            activations(release).iter().any(|run| {
+                run.start_time.0 >= mark.time()
+                    && self.is_accepted(release, run)
+                    && run.end_time.is_some()
+            })
+        })
+    }
+
+    fn is_accepted(&self, release: &Release, run: &Activation) -> bool {
+        matches!(self.history.began(release, run), Began::Accepted | Began::AcceptedRepository)
+    }
 }
 
 fn has_image(release: &Release, is_wanted: impl Fn(&str) -> bool) -> bool {

@@ -1,4 +1,10 @@
-//! The live images, and the repositories that new images must come from.
+//! Works out which image each followed container runs, and which one it gets next.
+//!
+//! Containers of the same repository and variant always get the same image, so the first of them,
+//! their *leader*, stands for all. An image is *live* as the pod template has it, and *asked* as
+//! Belay wrote it. The two differ if admission has rewritten it, for example to a mirror.
+
+use std::str::FromStr;
 
 use belay_api::{Release, annotations::AnnotationKey, release::ContainerImage};
 
@@ -10,52 +16,85 @@ use crate::{
     plan::{IntendedImage, findings::Stall},
 };
 
+/// Why Belay cannot tell which repository a container's next image comes from.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RepositoryError {
+    #[error("no container is followed")]
+    NoContainer,
+    #[error("{0}")]
+    InvalidImage(<ImageRef as FromStr>::Err),
+    #[error("the live image {live} is not from {wanted}")]
+    Differs { live: String, wanted: String },
+}
+
+/// Why Belay cannot name the images of a new version, and the stall that reports it.
+pub(crate) struct ImagesError {
+    pub(crate) stall: Stall,
+    pub(crate) message: String,
+}
+
+/// `None` if the image cannot be parsed.
+pub(super) fn repository_of(image: &str) -> Option<Repository> {
+    Some(image.parse::<ImageRef>().ok()?.repository().clone())
+}
+
 impl<'a> Target<'a> {
+    /// A container's image in the pod template.
     pub(crate) fn live(&self, container: &ContainerName) -> &'a str {
         self.workload.image(container).unwrap_or_default()
     }
 
     /// The image of the first followed container.
     pub(crate) fn live_image(&self) -> &'a str {
-        self.config.containers.first().map(|one| self.live(one)).unwrap_or_default()
+        self.config.containers.first().map(|first| self.live(first)).unwrap_or_default()
     }
 
     fn live_repository(&self, container: &ContainerName) -> Option<Repository> {
-        Some(self.live(container).parse::<ImageRef>().ok()?.repository().clone())
+        repository_of(self.live(container))
     }
 
-    /// Whether `image` is a different variant from the one that a container runs. A Rollback by digest
-    /// removes the tag from the live image, so the variant is read from the active Release if possible.
+    /// Whether `image` is a different variant from the one that a container runs. A Rollback by
+    /// digest removes the tag from the live image, so the variant is read from the active Release
+    /// if possible.
     fn is_other_variant(&self, container: &ContainerName, image: &str) -> bool {
-        let [own, other] = [self.asked_by_name(container), image].map(str::parse::<ImageRef>);
-        own.ok().zip(other.ok()).is_some_and(|(own, other)| own.is_other_variant(&other))
+        let Ok(own) = self.asked_by_name(container).parse::<ImageRef>() else { return false };
+        image.parse::<ImageRef>().is_ok_and(|other| own.is_other_variant(&other))
     }
 
-    /// Like [`Self::asked`], but finds the container in the active Release only by its name. `asked` may
-    /// fall back on another container's image by comparing variants, so calling it from that comparison
-    /// would recurse.
+    /// Like [`Self::asked`], but finds the container in the active Release only by its name.
+    /// `asked` may fall back on another container's image by comparing variants, so calling it from
+    /// that comparison would recurse.
     fn asked_by_name(&self, container: &ContainerName) -> &'a str {
         let name = container.to_string();
-        let image = self.active.into_iter().flat_map(images).find(|one| one.container == name);
+        let image = self.active.into_iter().flat_map(images).find(|image| image.container == name);
         image.map_or(self.live(container), |image| &image.asked)
     }
 
     /// The first followed container with the same repository and variant. Both get the same image.
     pub(crate) fn leader<'s>(&'s self, container: &'s ContainerName) -> &'s ContainerName {
-        let mut containers = self.config.containers.iter();
-        let is_alike = |other: &&ContainerName| {
-            *other == container
-                || self.live_repository(container).is_none_or(|own| {
-                    self.live_repository(other).is_some_and(|other| other.is_mirror_of(&own))
-                        && !self.is_other_variant(container, self.asked_by_name(other))
-                })
+        // The usual case needs no parsing.
+        if self.config.containers.first() == Some(container) {
+            return container;
+        }
+        let Some(own) = self.live_repository(container) else {
+            return self.config.containers.first().unwrap_or(container);
         };
-        containers.find(is_alike).unwrap_or(container)
+
+        let is_alike = |other: &ContainerName| {
+            self.live_repository(other).is_some_and(|repository| repository.is_mirror_of(&own))
+                && !self.is_other_variant(container, self.asked_by_name(other))
+        };
+        self.config
+            .containers
+            .iter()
+            .find(|other| *other == container || is_alike(other))
+            .unwrap_or(container)
     }
 
+    /// Whether all followed containers get the same image.
     pub(crate) fn has_one_image(&self) -> bool {
         let containers = &self.config.containers;
-        containers.iter().all(|one| Some(self.leader(one)) == containers.first())
+        containers.iter().all(|container| Some(self.leader(container)) == containers.first())
     }
 
     /// A container's image in a Release. If Belay did not follow the container when the Release was
@@ -65,15 +104,18 @@ impl<'a> Target<'a> {
         release: &'r Release,
         container: &ContainerName,
     ) -> Option<&'r ContainerImage> {
-        let (all, text) = (images(release), container.to_string());
-        let is_alike = |one: &&ContainerImage| {
-            self.is_of_repository(container, &one.asked)
-                && (self.has_one_image() || !self.is_other_variant(container, &one.asked))
-        };
-        all.iter()
-            .find(|one| one.container == text)
-            .or_else(|| all.iter().find(is_alike))
-            .or_else(|| all.first().filter(|_| self.has_one_image()))
+        let recorded = images(release);
+        let name = container.to_string();
+        if let Some(own) = recorded.iter().find(|image| image.container == name) {
+            return Some(own);
+        }
+
+        let has_one_image = self.has_one_image();
+        let alike = recorded.iter().find(|image| {
+            self.is_of_repository(container, &image.asked)
+                && (has_one_image || !self.is_other_variant(container, &image.asked))
+        });
+        if has_one_image { alike.or(recorded.first()) } else { alike }
     }
 
     /// The running image as Belay asked for it. Admission or a Rollback by digest may have changed
@@ -88,31 +130,41 @@ impl<'a> Target<'a> {
         self.asked(self.config.containers.first()?).parse().ok()
     }
 
+    /// Whether new images get a digest. Without the annotation `digest`, they do if the running
+    /// image has one.
     pub(crate) fn pins_digest(&self, container: &ContainerName) -> bool {
-        let asked = || self.asked(container).parse::<ImageRef>();
-        self.config.digest.unwrap_or_else(|| asked().is_ok_and(|image| image.digest().is_some()))
+        if let Some(is_requested) = self.config.digest {
+            return is_requested;
+        }
+        self.asked(container).parse::<ImageRef>().is_ok_and(|image| image.digest().is_some())
     }
 
-    /// The containers that were left on an earlier Release, and that the next apply takes along.
-    /// Moving them sooner would start a rollout that nobody has asked for.
+    /// The containers that Belay does not follow yet, but that the next apply updates too, because
+    /// they still run an earlier Release. Updating them sooner would start a rollout that nobody
+    /// has asked for.
     pub(crate) fn joining(&self) -> Vec<&ContainerName> {
         if self.annotation(AnnotationKey::Container).is_some() {
             return Vec::new();
         }
-        let joins = |container: &&ContainerName| {
-            let Ok(live) = self.live(container).parse::<ImageRef>() else { return false };
-            let has_live_tag = |earlier: &ContainerImage| {
+        self.config.left_out.iter().filter(|container| self.joins(container)).collect()
+    }
+
+    fn joins(&self, container: &ContainerName) -> bool {
+        let Ok(live) = self.live(container).parse::<ImageRef>() else { return false };
+        let runs_earlier_release = self
+            .releases()
+            .filter(|release| last_activation(release).is_some())
+            .flat_map(images)
+            .any(|earlier| {
                 earlier.asked.parse::<ImageRef>().is_ok_and(|earlier| earlier.tag() == live.tag())
-            };
-            let ran = self.releases().filter(|release| last_activation(release).is_some());
-            let mut owners = self.owners(container).iter();
-            ran.flat_map(images).any(has_live_tag)
-                && self.leader(container) != *container
-                && owners.all(|owner| {
-                    self.is_belay(owner) || self.is_tool(owner) || owner.is_kubectl_apply()
-                })
-        };
-        self.config.left_out.iter().filter(joins).collect()
+            });
+
+        // An image that a person has set stays.
+        runs_earlier_release
+            && self.leader(container) != container
+            && self.owners(container).iter().all(|owner| {
+                self.is_belay(owner) || self.is_tool(owner) || owner.is_kubectl_apply()
+            })
     }
 
     /// The images that deploy a Release.
@@ -125,7 +177,8 @@ impl<'a> Target<'a> {
         self.config.containers.iter().chain(self.joining()).filter_map(image).collect()
     }
 
-    /// What a Release records for a fixed tag's digest, which all followed containers share.
+    /// The images to record in the Release of a fixed tag's digest. All followed containers get the
+    /// same one.
     pub(crate) fn pinned(&self, image: &str, digest: &str) -> Vec<ContainerImage> {
         let pinned = |container: &ContainerName| ContainerImage {
             container: container.to_string(),
@@ -142,77 +195,95 @@ impl<'a> Target<'a> {
         &self,
         tag: &str,
         image_tag: &str,
-    ) -> Result<Vec<IntendedImage>, (Stall, String)> {
+    ) -> Result<Vec<IntendedImage>, ImagesError> {
         let first = self.asked_image();
-        let image = |container: &ContainerName| {
-            let repository =
-                self.repository_of(container).map_err(|why| (Stall::RepositoryDiffers, why))?;
-            let running = self.asked(container).parse::<ImageRef>().ok();
-            let running = running.as_ref().and_then(ImageRef::tag);
-            let is_fixed = self.config.repo.fixed_tag().is_some();
-            let image_tag = if is_fixed || running == first.as_ref().and_then(ImageRef::tag) {
-                Some(image_tag.to_owned())
-            } else {
-                // With `tag-template` or a registry's tags, every container would get the same variant.
-                // Refuse a tag that would change this container's variant.
-                self.image_tag_like(running, tag)
-                    .filter(|new| !self.is_other_variant(container, &repository.with_tag(new)))
-            };
-            let image_tag = image_tag.ok_or_else(|| {
-                let key = self.settings.prefix.key(AnnotationKey::Container);
-                let message = format!(
-                    "{container} runs {}, from which Belay cannot derive a tag of {}; set it to the \
-                     running version once, or remove it from {key}",
-                    self.live(container),
-                    self.config.repo
-                );
-                (Stall::CannotCompare, message)
+        let first_tag = first.as_ref().and_then(ImageRef::tag);
+
+        let mut images = Vec::new();
+        for container in &self.config.containers {
+            if self.leader(container) != container {
+                continue;
+            }
+
+            let repository = self.next_repository(container).map_err(|error| ImagesError {
+                stall: Stall::RepositoryDiffers,
+                message: error.to_string(),
             })?;
-            Ok(IntendedImage {
-                container: container.clone(),
-                image: repository.with_tag(&image_tag),
-            })
-        };
-        self.config.containers.iter().filter(|one| self.leader(one) == *one).map(image).collect()
+            let running = self.asked(container).parse::<ImageRef>().ok();
+            let running_tag = running.as_ref().and_then(ImageRef::tag);
+            let image = if self.config.repo.fixed_tag().is_some() || running_tag == first_tag {
+                repository.with_tag(image_tag)
+            } else {
+                // With `tag-template` or a registry's tags, every container would get the same
+                // variant. Refuse a tag that would change this container's variant.
+                self.image_tag_like(running_tag, tag)
+                    .map(|own_tag| repository.with_tag(&own_tag))
+                    .filter(|image| !self.is_other_variant(container, image))
+                    .ok_or_else(|| self.cannot_derive_tag(container))?
+            };
+            images.push(IntendedImage { container: container.clone(), image });
+        }
+        Ok(images)
+    }
+
+    fn cannot_derive_tag(&self, container: &ContainerName) -> ImagesError {
+        let key = self.settings.prefix.key(AnnotationKey::Container);
+        let message = format!(
+            "{container} runs {}, from which Belay cannot derive a tag of {}; set it to the \
+             running version once, or remove it from {key}",
+            self.live(container),
+            self.config.repo
+        );
+        ImagesError { stall: Stall::CannotCompare, message }
     }
 
     /// The repository of the first container's next image.
-    pub(crate) fn repository(&self) -> Result<Repository, String> {
-        self.repository_of(self.config.containers.first().ok_or("no container is followed")?)
+    pub(crate) fn repository(&self) -> Result<Repository, RepositoryError> {
+        self.next_repository(self.config.containers.first().ok_or(RepositoryError::NoContainer)?)
     }
 
-    fn repository_of(&self, container: &ContainerName) -> Result<Repository, String> {
+    /// The annotation `image` decides. Without it, Belay keeps the repository that it last asked
+    /// for, as long as the live one is a mirror of that.
+    fn next_repository(&self, container: &ContainerName) -> Result<Repository, RepositoryError> {
         let live = self.live(container);
-        let parsed = live.parse::<ImageRef>().map_err(|error| error.to_string())?;
-        let asked = self.active_or_last().and_then(|one| self.image_in(one, container));
-        let asked = asked.and_then(|one| one.asked.parse::<ImageRef>().ok());
-        let asked = asked.as_ref().map(ImageRef::repository);
-        let wanted = match (self.annotated_repository(container), asked) {
-            (Some(image), _) => image,
+        let parsed = live.parse::<ImageRef>().map_err(RepositoryError::InvalidImage)?;
+        let recorded = self.active_or_last().and_then(|release| self.image_in(release, container));
+        let asked = recorded.and_then(|image| image.asked.parse::<ImageRef>().ok());
+
+        let wanted = match (
+            self.annotated_repository(container),
+            asked.as_ref().map(ImageRef::repository),
+        ) {
+            (Some(annotated), _) => annotated,
             (None, Some(asked)) if asked.is_mirror_of(parsed.repository()) => asked,
             (None, _) => parsed.repository(),
         };
-        if wanted.is_mirror_of(parsed.repository()) {
-            return Ok(wanted.clone());
+        if !wanted.is_mirror_of(parsed.repository()) {
+            return Err(RepositoryError::Differs {
+                live: live.to_owned(),
+                wanted: wanted.to_string(),
+            });
         }
-        Err(format!("the live image {live} is not from {wanted}"))
+        Ok(wanted.clone())
     }
 
     /// The annotation `image`, unless it is about another followed container's repository.
     fn annotated_repository(&self, container: &ContainerName) -> Option<&Repository> {
         let image = self.config.image.as_ref()?;
-        let names = |one: &ContainerName| {
-            self.live_repository(self.leader(one)).is_some_and(|live| image.is_mirror_of(&live))
+        let is_about = |container: &ContainerName| {
+            self.live_repository(self.leader(container))
+                .is_some_and(|live| image.is_mirror_of(&live))
         };
-        (names(container) || !self.config.containers.iter().any(names)).then_some(image)
+        (is_about(container) || !self.config.containers.iter().any(is_about)).then_some(image)
     }
 
     /// Whether an image is from a container's repository or from a mirror of it.
     pub(crate) fn is_of_repository(&self, container: &ContainerName, image: &str) -> bool {
         let live = self.live_repository(self.leader(container));
-        let ours = self.annotated_repository(container).or(live.as_ref());
-        let image = image.parse::<ImageRef>().ok();
-        image.zip(ours).is_some_and(|(image, ours)| image.repository().is_mirror_of(ours))
+        let Some(own) = self.annotated_repository(container).or(live.as_ref()) else {
+            return false;
+        };
+        image.parse::<ImageRef>().is_ok_and(|image| image.repository().is_mirror_of(own))
     }
 
     /// Whether an image's registry is one that the workload runs from, that its `image` annotation
@@ -220,17 +291,18 @@ impl<'a> Target<'a> {
     pub(crate) fn uses_registry_of(&self, image: &str) -> bool {
         let Ok(image) = image.parse::<ImageRef>() else { return false };
         let host = image.repository().host();
-        let is_there = |image: &str| {
+        let is_on_host = |image: &str| {
             image.parse::<ImageRef>().is_ok_and(|image| image.repository().host() == host)
         };
+
         let applied = self.active.filter(|active| self.has_applied(active));
-        self.config.containers.iter().any(|container| is_there(self.live(container)))
+        self.config.containers.iter().any(|container| is_on_host(self.live(container)))
             || self.config.image.as_ref().is_some_and(|image| image.host() == host)
-            || applied.into_iter().flat_map(images).any(|image| is_there(&image.asked))
+            || applied.into_iter().flat_map(images).any(|image| is_on_host(&image.asked))
     }
 
     /// Whether the live images are those that Belay applied for this Release.
     pub(crate) fn has_applied(&self, release: &Release) -> bool {
-        self.owns_images() && self.annotated() == Some(name(release))
+        self.owns_images() && self.release_annotation() == Some(name(release))
     }
 }

@@ -1,10 +1,10 @@
-//! Reads another member of the group.
+//! Answers questions about another member of the group, from that member's stored objects.
 
 use belay_api::{
     Release,
     gates::WaitReason,
     reasons::ReleaseReadyReason,
-    target::{CandidateStatus, Gate, StalledReason},
+    target::{CandidateStatus, Gate, StalledReason, Wanted},
 };
 
 use crate::{
@@ -12,14 +12,15 @@ use crate::{
     block::{Block, MIGRATION},
     group::{Peer, Summary},
     history::{
-        has_ended, is_healthy, is_same, last_activation, name, open_activation, reason, tag,
+        has_ended, is_healthy, is_same, last_activation, name, open_activation, previous_release,
+        reason, tag,
     },
     migration::Record,
     observed::DryRun,
     plan::target::{Conditions, Target},
-    workload::WorkloadKind,
 };
 
+/// Another member of the target's group.
 pub(crate) struct Member<'a> {
     pub(crate) name: &'a str,
     /// `None` if its annotations are invalid.
@@ -27,7 +28,8 @@ pub(crate) struct Member<'a> {
     pub(crate) active: Option<&'a Release>,
     /// Without an active Release: the version of its live image.
     pub(crate) unrecorded: Option<String>,
-    /// The blocks in force. One that `allow` has since overridden on the active Release is left out.
+    /// The blocks in force. One that `allow` has since overridden on the active Release is left
+    /// out.
     pub(crate) blocks: Vec<(&'a Release, &'a Block)>,
     pub(crate) peer: &'a Peer,
     pub(crate) summary: &'a Summary,
@@ -37,21 +39,27 @@ pub(crate) struct Member<'a> {
 impl<'a> Member<'a> {
     pub(crate) fn new(target: &Target<'a>, peer: &'a Peer) -> Self {
         let summary = peer.summary(target.settings);
-        let (config, active) = (summary.config.as_deref(), summary.active.as_deref());
+        let config = summary.config.as_deref();
+        let active = summary.active.as_deref();
+
         let is_in_force = |(release, block): &(&Release, &Block)| {
             let is_retried = active.is_some_and(|active| is_same(active, release))
                 && open_activation(release).is_some_and(|open| open.ordinal != block.ordinal);
             block.counts_at(target.now) && !is_retried
         };
         let blocks = summary.blocks.iter().map(|(release, block)| (&**release, block));
-        let container = config.and_then(|config| config.containers.first());
-        let live =
-            container.filter(|_| active.is_none()).and_then(|name| peer.workload.image(name));
+
+        let live = match (config, active) {
+            (Some(config), None) => {
+                config.containers.first().and_then(|name| peer.workload.image(name))
+            }
+            _ => None,
+        };
         Self {
             name: &summary.name,
             config,
             active,
-            unrecorded: live.map(|live| target.version_of_image(live).0),
+            unrecorded: live.map(|live| target.version_of_image(live).tag),
             blocks: blocks.filter(is_in_force).collect(),
             peer,
             summary,
@@ -65,63 +73,72 @@ impl<'a> Member<'a> {
 
     /// Its active Release, or the last one if its workload has the bare tag now.
     pub(crate) fn active_or_replaced(&self) -> Option<&'a Release> {
-        let replaced = || {
-            let config = self.config?;
-            let live = self.peer.workload.image(config.containers.first()?)?;
-            let started = |one: &&Release| Some(last_activation(one)?.start_time.0);
-            let last = self.releases().filter(|one| started(one).is_some()).max_by_key(started);
-            last.filter(|_| config.repo.is_unpinned(live))
-        };
-        self.active.or_else(replaced)
+        if self.active.is_some() {
+            return self.active;
+        }
+
+        let config = self.config?;
+        let live = self.peer.workload.image(config.containers.first()?)?;
+        if !config.repo.is_unpinned(live) {
+            return None;
+        }
+
+        let started = |release: &&Release| Some(last_activation(release)?.start_time.0);
+        self.releases().filter(|release| started(release).is_some()).max_by_key(started)
+    }
+
+    /// The version that it runs, whether or not that has a Release.
+    pub(crate) fn version(&self) -> Option<&str> {
+        self.active.map(tag).or(self.unrecorded.as_deref())
     }
 
     /// Whether any Release has been active on its workload.
     pub(crate) fn has_history(&self) -> bool {
         let mut workloads =
-            self.releases().filter_map(|one| last_activation(one)?.workload.as_ref());
-        self.active.is_some() || workloads.any(|one| one.uid == self.peer.workload.uid)
+            self.releases().filter_map(|release| last_activation(release)?.workload.as_ref());
+        self.active.is_some() || workloads.any(|workload| workload.uid == self.peer.workload.uid)
     }
 
     pub(crate) fn migrations(&self) -> impl Iterator<Item = (&'a Release, &'a Record)> + use<'a> {
         self.summary.migrations.iter().map(|(release, record)| (&**release, record))
     }
 
-    /// The other operator that follows this member, if there is one. This operator cannot see that one's
-    /// dry runs.
+    /// The other operator that follows this member, if there is one. This operator cannot see that
+    /// one's dry runs.
     pub(crate) fn other_operator(&self, own: &str) -> Option<&'a str> {
         self.peer.status.as_ref()?.instance.as_deref().filter(|instance| *instance != own)
     }
 
     pub(crate) fn is_cron_job(&self) -> bool {
-        self.peer.workload.kind == WorkloadKind::CronJob.as_str()
+        self.peer.workload.is_cron_job()
     }
 
     pub(crate) fn has_pods(&self) -> bool {
-        !self.is_cron_job() && self.peer.workload.rollout.wanted != 0
+        self.peer.workload.has_pods()
     }
 
     pub(crate) fn runs(&self, wanted: &str) -> bool {
         self.active.is_some_and(|active| tag(active) == wanted)
     }
 
-    /// Whether it went from `left` further back than to the version that it ran before, for example because
-    /// that image is gone.
+    /// Whether its rollback from `left` went further back than to the version that it ran before,
+    /// for example because that image is gone.
     pub(crate) fn has_skipped(&self, left: &Release, block: &Block) -> bool {
-        let previous = left.status.as_ref().and_then(|status| status.previous_release.as_ref());
-        let to = block.to.as_ref().zip(self.config).filter(|_| block.ordinal != MIGRATION);
-        to.zip(previous).is_some_and(|((to, config), previous)| {
-            to.tag.release_name(&config.target) != previous.release_ref.name
-        })
+        let (Some(to), Some(config), Some(previous)) =
+            (&block.to, self.config, previous_release(left))
+        else {
+            return false;
+        };
+        block.ordinal != MIGRATION && to.tag.release_name(&config.target) != previous
     }
 
     /// Whether it runs `version`, or is going back to it.
     pub(crate) fn may_be_followed_to(&self, version: &str) -> bool {
-        let mut ends = self.blocks.iter().filter_map(|(_, block)| block.to.as_ref());
-        self.runs(version) || ends.any(|end| end.tag == version)
+        self.runs(version) || self.blocks.iter().any(|(_, block)| block.went_back_to(version))
     }
 
-    /// Whether it still has to move to `tag`, or to record that it has. A version that Helm or a person
-    /// has set may have no Release.
+    /// Whether it still has to move to `tag`, or to record that it has. A version that Helm or a
+    /// person has set may have no Release.
     pub(crate) fn is_behind(&self, tag: &str) -> bool {
         !self.runs(tag) && (self.unrecorded.as_deref() != Some(tag) || self.wants(tag))
     }
@@ -137,9 +154,10 @@ impl<'a> Member<'a> {
                 || reason(active, "Ready") == Some(ReleaseReadyReason::ScaledToZero))
     }
 
-    /// The member's Releases for which [`Peer::needs`] holds, and the one that its status names as `wanted`.
+    /// The member's Releases for which [`Peer::needs`] holds, and the one that its status names as
+    /// `wanted`.
     pub(crate) fn releases(&self) -> impl Iterator<Item = &'a Release> + use<'a> {
-        self.peer.releases.iter().map(|one| &**one)
+        self.peer.releases.iter().map(|release| &**release)
     }
 
     pub(crate) fn release(&self, wanted: &str) -> Option<&'a Release> {
@@ -148,9 +166,11 @@ impl<'a> Member<'a> {
 
     /// The accepted dry run of its move to `tag`, unless its workload has changed since.
     pub(crate) fn dry_run(&self, target: &Target<'a>, tag: &str) -> Option<&'a DryRun> {
-        let (release, sent) =
-            (self.release(tag)?, target.observed.automation.dry_runs.get(self.name)?);
-        (sent.is_for(&self.peer.workload) && sent.intent.release == name(release)).then_some(sent)
+        let release = self.release(tag)?;
+        let dry_run = target.observed.automation.dry_runs.get(self.name)?;
+        let is_current =
+            dry_run.is_for(&self.peer.workload) && dry_run.intent.release == name(release);
+        is_current.then_some(dry_run)
     }
 
     /// Whether its `allow` lets it try `tag` once more.
@@ -160,7 +180,7 @@ impl<'a> Member<'a> {
 
     pub(crate) fn waits_for_migration(&self) -> bool {
         let mut candidates = self.peer.status.iter().flat_map(|status| &status.candidates);
-        candidates.any(|one| one.known_gate() == Some(Gate::WaitingForMigration))
+        candidates.any(|candidate| candidate.known_gate() == Some(Gate::WaitingForMigration))
     }
 
     pub(crate) fn is_rolling_back(&self) -> bool {
@@ -172,48 +192,68 @@ impl<'a> Member<'a> {
         let Some(allow) = self.config.and_then(|config| config.allow.as_deref()) else {
             return false;
         };
-        let wanted = self.peer.status.as_ref().and_then(|status| status.wanted.as_ref());
-        let image_tag = wanted.filter(|_| self.wants(tag)).and_then(|one| one.tag.as_deref());
+
         let is_used = block.from.tag == tag
-            && (block.allowed.as_ref())
+            && block
+                .allowed
+                .as_ref()
                 .is_some_and(|used| used.value == allow && used.ordinal <= block.ordinal);
-        (allow == tag || Some(allow) == image_tag) && !is_used
+        let names_image_tag = self.wants(tag)
+            && self.wanted().and_then(|wanted| wanted.tag.as_deref()) == Some(allow);
+        (allow == tag || names_image_tag) && !is_used
     }
 
-    /// A member names a Release in `wanted` only after it has checked the image.
+    fn wanted(&self) -> Option<&'a Wanted> {
+        self.peer.status.as_ref()?.wanted.as_ref()
+    }
+
+    /// Whether its status names the Release of `tag` as wanted, which it does only after it has
+    /// checked the image.
     fn wants(&self, tag: &str) -> bool {
-        let wanted = self.peer.status.as_ref().and_then(|status| status.wanted.as_ref());
-        let wanted = wanted.and_then(|wanted| wanted.release.as_deref());
+        let wanted = self.wanted().and_then(|wanted| wanted.release.as_deref());
         self.release(tag).is_some_and(|release| wanted == Some(name(release)))
     }
 
-    /// Whether its status says that its image for `tag` exists, and that it waits only for the group, the
-    /// migration or a slot.
+    /// Whether its status says that its image for `tag` exists, and that it waits only for the
+    /// group, the migration or a slot.
     pub(crate) fn is_ready_for(&self, tag: &str) -> bool {
-        let Some(candidate) = self.candidate(tag).filter(|_| self.wants(tag)) else { return false };
+        let Some(candidate) = self.candidate(tag) else { return false };
+        if !self.wants(tag) {
+            return false;
+        }
+
         match candidate.gate() {
-            // A failed migration of an earlier release does not keep the member from taking this release.
+            // A failed migration of an earlier release does not keep the member from taking this
+            // release.
             None => {
                 self.conditions
                     .stall
-                    .is_none_or(|one| one.reason == Some(StalledReason::MigrationFailed))
+                    .is_none_or(|stall| stall.reason == Some(StalledReason::MigrationFailed))
                     && self.failed_write().is_none()
             }
             Some(gate) => gate.known().is_some_and(|gate| !gate.holds_group()),
         }
     }
 
-    /// Why the member does not run `tag`, according to its own status. Its messages about waiting for
-    /// the group are left out, because members would otherwise quote each other without end.
-    pub(crate) fn cause(&self, tag: &str) -> Option<&'a str> {
-        let own_gate = self.candidate(tag).filter(|candidate| {
-            let gate = candidate.known_gate();
-            gate.is_some_and(|gate| gate != Gate::WaitingForGroup && gate != Gate::Lower)
-        });
-        let condition = || self.failed_write().or(self.conditions.stall.map(|one| one.message));
-        own_gate.and_then(|one| one.message.as_deref()).or_else(condition)
+    /// Why the member does not run `tag`, as `: CAUSE` for the end of a message. It is empty if the
+    /// member's status does not say.
+    pub(crate) fn cause_suffix(&self, tag: &str) -> String {
+        self.cause(tag).map(|cause| format!(": {cause}")).unwrap_or_default()
     }
 
+    /// The member's messages about waiting for the group are left out, because members would
+    /// otherwise quote each other without end.
+    fn cause(&self, tag: &str) -> Option<&'a str> {
+        let gated = self.candidate(tag).filter(|candidate| {
+            !matches!(candidate.known_gate(), None | Some(Gate::WaitingForGroup | Gate::Lower))
+        });
+        gated
+            .and_then(|candidate| candidate.message.as_deref())
+            .or_else(|| self.failed_write())
+            .or(self.conditions.stall.map(|stall| stall.message))
+    }
+
+    /// The error of an apply that the member is waiting to retry.
     fn failed_write(&self) -> Option<&'a str> {
         let waiting = self.peer.status.as_ref()?.waiting.as_ref()?;
         let progress = self.conditions.progress?;
@@ -221,6 +261,6 @@ impl<'a> Member<'a> {
     }
 
     fn candidate(&self, tag: &str) -> Option<&'a CandidateStatus> {
-        self.peer.status.as_ref()?.candidates.iter().find(|one| one.tag == tag)
+        self.peer.status.as_ref()?.candidates.iter().find(|candidate| candidate.tag == tag)
     }
 }

@@ -4,7 +4,7 @@ mod active;
 mod blocks;
 mod helm_upgrade;
 mod images;
-mod line;
+mod lineage;
 mod member;
 mod owners;
 mod rebuild;
@@ -12,32 +12,37 @@ mod route;
 mod stored;
 mod versions;
 
+use std::sync::Arc;
+
 use belay_api::{
-    Duration, Release,
+    Duration, Release, TargetName,
     annotations::{AnnotationKey, PauseMode},
-    target::TargetStatus,
+    target::{CandidateStatus, Note, TargetStatus, Wanted},
 };
 use jiff::Timestamp;
 
+use self::helm_upgrade::UpgradeMarks;
 pub(super) use self::{
     active::Replaced, member::Member, owners::NOBODY, rebuild::Rebuild, stored::Conditions,
+    versions::RankedTag,
 };
-use super::findings::Stall;
+use super::{findings::Stall, saved_settings::SavedSettings};
 use crate::{
     annotations::{ParsedAnnotations, TargetSettings},
     block::Block,
     group::View,
-    history::{History, created, is_proven, name},
+    history::{History, is_proven, name},
     hold::HoldRecord,
     judge::{Facts, PodFacts, Terms, health},
     observed::{Neighbours, Observed, Refusal, Refused, WorkloadFacts},
     settings::Settings,
-    workload::WorkloadKind,
 };
 
-/// A proven version need only show that its pods serve again.
+/// The bake after a rollback to a proven version, which need only show that its pods serve again.
 const BAKE_OF_WAY_BACK: Duration = Duration::from_secs(15);
 
+/// Everything that a plan knows about one followed workload. The files of this module add the
+/// questions that the stages ask about it.
 pub(super) struct Target<'a> {
     pub(super) observed: &'a Observed,
     /// The operator's configuration.
@@ -51,7 +56,7 @@ pub(super) struct Target<'a> {
     /// The ReleaseTarget's status, as the last reconcile left it.
     pub(super) stored: Option<&'a TargetStatus>,
     /// The conditions of that status.
-    pub(super) was: Conditions<'a>,
+    pub(super) stored_conditions: Conditions<'a>,
     pub(super) neighbours: &'a Neighbours,
     /// Its Releases are sorted by name.
     pub(super) history: History<'a>,
@@ -63,9 +68,13 @@ pub(super) struct Target<'a> {
     pub(super) peers: Vec<Member<'a>>,
     /// Set if the fixed tag names another index of a Release's image.
     pub(super) rebuild: Option<&'a Rebuild>,
+    pub(super) saved_settings: SavedSettings<'a>,
+    marks: UpgradeMarks<'a>,
+    /// Every block, with the Release that carries it.
     blocks: Vec<(&'a Release, Block)>,
 }
 
+/// Why no [`Target`] can be built.
 pub(super) enum NoTarget<'a> {
     NotFollowed,
     /// The problems with the workload's annotations.
@@ -83,6 +92,7 @@ impl<'a> Target<'a> {
         let workload = observed.workload.get().map_err(NoTarget::Unknown)?;
         let workload = workload.as_ref().ok_or(NoTarget::Unknown("the workload is gone"))?;
         let record = observed.target.get().map_err(NoTarget::Unknown)?;
+
         let (mut config, unknown_annotations) = match workload.parse_annotations(settings) {
             ParsedAnnotations::Followed { settings, unknown } => (settings, unknown),
             ParsedAnnotations::NotFollowed => return Err(NoTarget::NotFollowed),
@@ -91,19 +101,33 @@ impl<'a> Target<'a> {
                 return Err(NoTarget::Invalid(texts.join("; ")));
             }
         };
-        let target = config.target.clone();
-        let mut releases: Vec<_> =
-            observed.releases.get().map_err(NoTarget::Unknown)?.iter().map(|one| &**one).collect();
-        releases.retain(|one| one.config().target_name == target.as_str());
-        releases.sort_by_key(|release| name(release));
-        let mut rollbacks: Vec<_> =
-            observed.rollbacks.get().map_err(NoTarget::Unknown)?.iter().collect();
-        rollbacks.retain(|one| one.spec.to_release_ref.target == target.as_str());
-        rollbacks.sort_by_key(|one| (created(&one.metadata), &one.metadata.name));
-        let namespace = &observed.namespace;
-        let stored = record.as_ref().map(|record| &record.status);
+
+        let observed_releases = observed.releases.get().map_err(NoTarget::Unknown)?;
+        let releases = releases_of(&config.target, observed_releases);
+        let observed_rollbacks = observed.rollbacks.get().map_err(NoTarget::Unknown)?;
+        let rollbacks = observed_rollbacks
+            .iter()
+            .filter(|rollback| rollback.spec.to_release_ref.target == config.target.as_str())
+            .collect();
         let neighbours = observed.neighbours.get().map_err(NoTarget::Unknown)?;
         config.is_frozen = neighbours.is_frozen;
+
+        let stored = record.as_ref().map(|record| &record.status);
+        let blocks = releases
+            .iter()
+            .filter_map(|release| Some((*release, Block::of(release, &settings.prefix)?)))
+            .collect();
+        let marks = UpgradeMarks::of(workload, &releases, &settings.prefix);
+        let saved_settings = SavedSettings::new(workload, releases.clone(), settings, now);
+        let history = History::new(
+            &observed.namespace,
+            config.target.clone(),
+            releases,
+            rollbacks,
+            settings,
+            now,
+        );
+
         let mut target = Self {
             observed,
             settings,
@@ -112,30 +136,22 @@ impl<'a> Target<'a> {
             config,
             unknown_annotations,
             stored,
-            was: Conditions::of(stored),
+            stored_conditions: Conditions::of(stored),
             neighbours,
-            history: History {
-                namespace,
-                target,
-                releases,
-                rollbacks,
-                active: None,
-                settings,
-                now,
-            },
+            history,
             active: None,
             group: neighbours.group.view(settings),
             peers: Vec::new(),
             rebuild: None,
-            blocks: Vec::new(),
+            saved_settings,
+            marks,
+            blocks,
         };
-        target.blocks = target
-            .releases()
-            .filter_map(|one| Some((one, Block::of(one, &settings.prefix)?)))
-            .collect();
-        let others =
-            neighbours.group.members().iter().filter(|one| one.workload.uid != workload.uid);
-        target.peers = others.map(|one| Member::new(&target, one)).collect();
+
+        // These fields are worked out from the ones above.
+        let peers =
+            neighbours.group.members().iter().filter(|peer| peer.workload.uid != workload.uid);
+        target.peers = peers.map(|peer| Member::new(&target, peer)).collect();
         target.active = target.find_active();
         target.history.active = target.active;
         Ok(target)
@@ -145,13 +161,34 @@ impl<'a> Target<'a> {
         self.history.releases.iter().copied()
     }
 
+    /// The target's Release of a version, if it has one.
+    pub(super) fn release_of(&self, version: &str) -> Option<&'a Release> {
+        let name = self.release_name(version);
+        self.history.release(&name)
+    }
+
+    /// The candidates that the stored status lists.
+    pub(super) fn stored_candidates(&self) -> &'a [CandidateStatus] {
+        self.stored.map(|status| status.candidates.as_slice()).unwrap_or_default()
+    }
+
+    /// What the stored status says that the target should run.
+    pub(super) fn stored_wanted(&self) -> Option<&'a Wanted> {
+        self.stored?.wanted.as_ref()
+    }
+
+    /// Since when the status has had a note. It is the present time if the note is new.
+    pub(super) fn noted_since(&self, note: Note) -> Timestamp {
+        self.stored_conditions.note(note).map_or(self.now, |stored| stored.since)
+    }
+
     /// The value of the workload's `release` annotation.
-    pub(super) fn annotated(&self) -> Option<&'a str> {
+    pub(super) fn release_annotation(&self) -> Option<&'a str> {
         self.annotation(AnnotationKey::Release)
     }
 
     pub(super) fn annotation(&self, key: AnnotationKey) -> Option<&'a str> {
-        self.workload.annotations.get(&self.settings.prefix.key(key)).map(String::as_str)
+        self.workload.annotation(&self.settings.prefix, key)
     }
 
     /// Who set the workload's hold, if that is recorded.
@@ -162,21 +199,24 @@ impl<'a> Target<'a> {
 
     /// The Release that the `release` annotation names.
     pub(super) fn annotated_release(&self) -> Option<&'a Release> {
-        self.history.release(self.annotated()?)
+        self.history.release(self.release_annotation()?)
     }
 
     /// The ScaledObject that the annotations ask Belay to pause, and how.
     pub(super) fn pause(&self) -> Option<(&str, PauseMode)> {
-        let mode = Some(self.config.pause.unwrap_or_default()).filter(|it| *it != PauseMode::None);
-        self.config.scaled_object.as_deref().zip(mode)
+        let scaled_object = self.config.scaled_object.as_deref()?;
+        match self.config.pause.unwrap_or_default() {
+            PauseMode::None => None,
+            mode => Some((scaled_object, mode)),
+        }
     }
 
     pub(super) fn is_cron_job(&self) -> bool {
-        self.workload.kind == WorkloadKind::CronJob.as_str()
+        self.workload.is_cron_job()
     }
 
     pub(super) fn has_pods(&self) -> bool {
-        !self.is_cron_job() && self.workload.rollout.wanted != 0
+        self.workload.has_pods()
     }
 
     /// A command of the plugin for this target.
@@ -186,18 +226,18 @@ impl<'a> Target<'a> {
 
     /// The last refusal of an update to this Release, or of a Rollback's attempt.
     pub(super) fn refused(&self, release: &str, attempt: Option<i32>) -> Option<&'a Refused> {
-        let mut known = self.observed.refused.iter().chain(&self.observed.automation.denied);
-        known.find(|refused| refused.release == release && refused.attempt == attempt)
+        let mut refusals = self.observed.refused.iter().chain(&self.observed.automation.denied);
+        refusals.find(|refused| refused.release == release && refused.attempt == attempt)
     }
 
-    /// The stall that stays while Belay retries the update to this Release. It ignores the workload's
+    /// The stall to show while Belay retries the update to this Release. It ignores the workload's
     /// generation, or else the stall would seem to end whenever an autoscaler changes the replicas.
     pub(super) fn refusal(&self, release: &str) -> Option<(Stall, &str)> {
         match &self.refused(release, None)?.cause {
             Refusal::Denied { message } => Some((Stall::ApplyRefused, message)),
-            // Most conflicts are with Helm and are forced, so keep only a stall that the status already
-            // shows.
-            Refusal::Conflict { .. } => self.was.stalled_by(&[Stall::FieldConflict]),
+            // Most conflicts are with Helm, and the next apply forces them. So a conflict counts
+            // only if the status already shows it as a stall.
+            Refusal::Conflict { .. } => self.stored_conditions.stalled_by(&[Stall::FieldConflict]),
             Refusal::Failed { .. } => None,
         }
     }
@@ -210,12 +250,20 @@ impl<'a> Target<'a> {
 
     /// The pods, if they are known and the workload's controller has seen its current template.
     pub(super) fn pods(&self) -> Option<&'a [PodFacts]> {
-        let rollout = &self.workload.rollout;
         let pods = self.observed.pods.value()?;
-        (rollout.observed_generation >= rollout.generation).then_some(pods)
+        self.workload.rollout.is_observed().then_some(pods)
     }
 
-    /// Describes a pod of the current template that crashes or cannot pull. No update waits for it.
+    /// The pods, or none if they are unknown. Unlike [`Self::pods`], they may be outdated.
+    pub(super) fn known_pods(&self) -> &'a [PodFacts] {
+        match self.observed.pods.value() {
+            Some(pods) => pods,
+            None => &[],
+        }
+    }
+
+    /// Describes a pod of the current template that crashes or cannot pull its image. An update
+    /// does not wait for the rollout of such a pod.
     pub(super) fn failing_pod(&self) -> Option<String> {
         health::cannot_run(self.pods()?)
     }
@@ -238,9 +286,15 @@ impl<'a> Target<'a> {
         } else {
             self.config.bake
         };
+        let resume = if self.pause().is_some() {
+            self.settings.windows.pause_proof
+        } else {
+            Duration::default()
+        };
+
         Terms {
             awaits_resume: false,
-            resume: self.pause().map(|_| self.settings.windows.pause_proof).unwrap_or_default(),
+            resume,
             applied,
             deadline: self.config.deadline,
             bake,
@@ -250,4 +304,15 @@ impl<'a> Target<'a> {
             is_rollback: way_back.is_some(),
         }
     }
+}
+
+/// The Releases of one target, sorted by name.
+pub(super) fn releases_of<'a>(
+    target: &TargetName,
+    observed: &'a [Arc<Release>],
+) -> Vec<&'a Release> {
+    let mut releases: Vec<&Release> = observed.iter().map(AsRef::as_ref).collect();
+    releases.retain(|release| release.config().target_name == target.as_str());
+    releases.sort_by_key(|release| name(release));
+    releases
 }

@@ -1,4 +1,4 @@
-//! The field managers of the followed images.
+//! Finds out from `managedFields` who owns the followed images.
 
 use jiff::Timestamp;
 
@@ -13,7 +13,7 @@ pub(crate) const NOBODY: &str = "unknown";
 
 impl<'a> Target<'a> {
     pub(crate) fn owners(&self, container: &ContainerName) -> &'a [HeldBy] {
-        self.workload.container(container).map(|one| one.held_by.as_slice()).unwrap_or_default()
+        self.workload.container(container).map(|state| state.held_by.as_slice()).unwrap_or_default()
     }
 
     pub(crate) fn is_belay(&self, owner: &HeldBy) -> bool {
@@ -24,12 +24,17 @@ impl<'a> Target<'a> {
     pub(crate) fn owns_images(&self) -> bool {
         let containers = &self.config.containers;
         !containers.is_empty()
-            && containers.iter().all(|name| self.owners(name).iter().any(|one| self.is_belay(one)))
+            && containers
+                .iter()
+                .all(|name| self.owners(name).iter().any(|owner| self.is_belay(owner)))
     }
 
     /// When Belay applied the images that it still owns, by the API server's clock.
     pub(crate) fn applied_at(&self) -> Option<Timestamp> {
-        let first = self.config.containers.first().filter(|_| self.owns_images())?;
+        if !self.owns_images() {
+            return None;
+        }
+        let first = self.config.containers.first()?;
         self.owners(first).iter().find(|owner| self.is_belay(owner))?.time
     }
 
@@ -39,7 +44,7 @@ impl<'a> Target<'a> {
         for owner in self.config.containers.iter().flat_map(|name| self.owners(name)) {
             let is_listed = others
                 .iter()
-                .any(|one| one.manager == owner.manager && one.applies == owner.applies);
+                .any(|listed| listed.manager == owner.manager && listed.applies == owner.applies);
             if !self.is_belay(owner) && !is_listed {
                 others.push(owner);
             }
@@ -57,7 +62,10 @@ impl<'a> Target<'a> {
 
     /// The GitOps controller that owns an image, if one does.
     pub(crate) fn gitops(&self) -> Option<&'a str> {
-        self.other_owners().into_iter().map(|one| &*one.manager).find(|one| is_gitops(one))
+        self.other_owners()
+            .into_iter()
+            .map(|owner| owner.manager.as_str())
+            .find(|manager| is_gitops(manager))
     }
 
     /// Whether a manager is a deployment tool, whose image Belay replaces without asking.
@@ -72,38 +80,58 @@ impl<'a> Target<'a> {
         }
     }
 
-    /// The field managers that the annotation `adopt` lets Belay force against. The annotation names a
-    /// manager and an image, and counts only while that manager still owns that image.
+    /// The field managers that the annotation `adopt` lets Belay force against. The annotation
+    /// names a manager and an image, and counts only while that manager still owns that image.
     pub(crate) fn adopted_managers(&self) -> Vec<&str> {
         let Some(Adopt::Image { manager, value }) = &self.config.adopt else { return Vec::new() };
-        let (others, containers) = (self.other_owners(), &self.config.containers);
-        let is_owner = others.iter().any(|one| one.manager == *manager)
-            || (others.is_empty() && !self.owns_images() && manager == NOBODY);
-        // The annotation can name only one image, so containers of other repositories need not match it.
-        let Some(named) = containers.iter().find(|name| self.live(name) == value) else {
-            return Vec::new();
-        };
-        let mut held = (containers.iter())
-            .filter(|name| {
-                let owners = self.owners(name);
-                self.leader(name) == self.leader(named)
-                    && (owners.is_empty() || owners.iter().any(|one| one.manager == *manager))
-            })
-            .peekable();
-        let has_value = held.peek().is_some() && held.all(|name| self.live(name) == value);
-        if !is_owner || !has_value || is_gitops(manager) {
+        if is_gitops(manager) || !self.still_owns(manager, value) {
             return Vec::new();
         }
-        // Managers that share the adopted image would cause the same conflict.
-        let owners = |has_value: bool| {
-            let names = containers.iter().filter(move |one| (self.live(one) == value) == has_value);
-            names.flat_map(|name| self.owners(name))
+
+        // Managers that share the adopted image would cause the same conflict, so they are adopted
+        // too, unless they also own another image.
+        let (adopted, others): (Vec<_>, Vec<_>) =
+            self.config.containers.iter().partition(|container| self.live(container) == value);
+        let owns_another_image = |manager: &str| {
+            others
+                .iter()
+                .flat_map(|container| self.owners(container))
+                .any(|owner| owner.manager == manager)
         };
-        owners(true)
+        adopted
+            .iter()
+            .flat_map(|container| self.owners(container))
             .chain(&self.workload.annotation_held_by)
-            .filter(|owner| !owners(false).any(|other| other.manager == owner.manager))
             .map(|owner| owner.manager.as_str())
+            .filter(|sharer| !owns_another_image(sharer))
             .chain([manager.as_str()])
             .collect()
+    }
+
+    /// Whether `manager` owns a followed image, and has set `image` in every container of that
+    /// image's repository that it owns.
+    fn still_owns(&self, manager: &str, image: &str) -> bool {
+        let others = self.other_owners();
+        let is_owner = others.iter().any(|owner| owner.manager == manager)
+            || (others.is_empty() && !self.owns_images() && manager == NOBODY);
+        if !is_owner {
+            return false;
+        }
+
+        // The annotation can name only one image, so containers of other repositories need not
+        // match it.
+        let containers = &self.config.containers;
+        let Some(named) = containers.iter().find(|container| self.live(container) == image) else {
+            return false;
+        };
+        let mut owned = containers
+            .iter()
+            .filter(|container| {
+                let owners = self.owners(container);
+                self.leader(container) == self.leader(named)
+                    && (owners.is_empty() || owners.iter().any(|owner| owner.manager == manager))
+            })
+            .peekable();
+        owned.peek().is_some() && owned.all(|container| self.live(container) == image)
     }
 }

@@ -1,4 +1,8 @@
-//! Which index to write for a Release whose image has been rebuilt with the same manifests.
+//! Chooses the digest to write for a Release whose image has been rebuilt.
+//!
+//! A rebuild gives the same manifests a new index, and the registry may then delete the old one.
+//! The Release keeps its original digest as its identity, but the workload needs one that can be
+//! pulled. `source::rebuild` recognises rebuilds.
 
 use belay_api::{Release, release::ContainerImage};
 
@@ -20,29 +24,34 @@ pub(crate) struct Rebuild {
 impl Target<'_> {
     /// The image as Belay last wrote it, which may be with a later index than the Release's own.
     pub(crate) fn written(&self, release: &Release, image: &ContainerImage) -> String {
-        let stored = image.stored.as_deref().and_then(|stored| stored.split_once('@'));
-        if let (Some((name, own)), Some((_, stored))) = (image.asked.split_once('@'), stored)
+        if let Some((name, own)) = image.asked.split_once('@')
+            && let Some((_, stored)) =
+                image.stored.as_deref().and_then(|stored| stored.split_once('@'))
             && own != stored
-            && Digests::of(release, &self.settings.prefix).indexes.iter().any(|one| one == stored)
+            && Digests::of(release, &self.settings.prefix)
+                .indexes
+                .iter()
+                .any(|index| index == stored)
         {
             return format!("{name}@{stored}");
         }
         image.asked.clone()
     }
 
-    /// The digest that the fixed tag points to. After a rebuild, it is not the digest of the tag's version.
+    /// The digest that the fixed tag points to. After a rebuild, it is not the digest of the tag's
+    /// version.
     pub(crate) fn polled_digest(&self) -> Option<&str> {
-        let (_, pin) = self.versions()?.pinned()?;
+        let (_, pin) = self.pinned_version()?;
         Some(self.rebuild.map_or(&pin.digest, |rebuild| &rebuild.index))
     }
 
-    /// `image` with the digest that the fixed tag now points to, if that is another index of `version`
-    /// and the registry has deleted `image`.
+    /// `image` with the digest that the fixed tag now points to, if that is another index of
+    /// `version` and the registry has deleted `image`.
     pub(crate) fn replacement(&self, version: &str, image: &str) -> Option<String> {
-        let (named, _) = self.versions()?.pinned()?;
+        let (current, _) = self.pinned_version()?;
         let index = self.polled_digest()?;
         let (name, digest) = image.split_once('@')?;
-        let is_replaced = named.tag == version && digest != index && self.is_gone(image);
+        let is_replaced = current.tag == version && digest != index && self.is_gone(image);
         is_replaced.then(|| format!("{name}@{index}"))
     }
 
@@ -52,7 +61,8 @@ impl Target<'_> {
         Some(self.repository().ok()?.with_tag(&format!("{fixed}@{digest}")))
     }
 
-    /// What a digest names never changes, so an answer of any age counts.
+    /// The labels and manifests of a digest of the fixed tag. They never change, so an answer of
+    /// any age counts.
     pub(crate) fn details(&self, digest: &str) -> Option<&ImageDetails> {
         self.observed.images.get(&self.image_with(digest)?)?.value()?.details()
     }
@@ -83,11 +93,12 @@ impl Target<'_> {
 
     /// Whether the registry's answers show that no node can pull the image.
     pub(crate) fn is_gone(&self, image: &str) -> bool {
-        let answers =
+        let facts =
             self.observed.heads.get(image).into_iter().chain(self.observed.images.get(image));
-        let answers: Vec<_> = answers.filter_map(|one| Some((one.read(), one.value()?))).collect();
-        // A HEAD request succeeds even for an index whose manifests are missing, so a later successful
-        // HEAD does not show that they are back.
+        let answers: Vec<_> = facts.filter_map(|fact| Some((fact.read(), fact.value()?))).collect();
+
+        // A HEAD request succeeds even for an index whose manifests are missing, so a later
+        // successful HEAD does not show that they are back.
         if answers.iter().any(|(_, answer)| matches!(answer, ImageAnswer::ManifestMissing { .. })) {
             return true;
         }

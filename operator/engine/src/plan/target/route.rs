@@ -1,4 +1,7 @@
-//! Where a Rollback may go.
+//! Decides where a Rollback may go.
+//!
+//! By default it goes to the nearest Release of the lineage that has been healthy and is not
+//! blocked. A user may name another Release, and `force` waives some of the checks on it.
 
 use belay_api::{Release, reasons::Rejection, shell::quote};
 
@@ -11,7 +14,7 @@ use crate::{
 
 impl<'a> Target<'a> {
     /// The Release that a Rollback from `from` goes to.
-    pub(crate) fn resolve(
+    pub(crate) fn resolve_destination(
         &self,
         from: &'a Release,
         named: Option<&str>,
@@ -20,6 +23,7 @@ impl<'a> Target<'a> {
         let Some(named) = named else {
             return self.destinations(from).first().copied().ok_or(Rejection::NoReleaseToGoTo);
         };
+
         match self.history.release(named) {
             None if self.is_name_taken(named) => Err(Rejection::OtherTarget),
             None => Err(Rejection::ReleaseNotFound),
@@ -27,46 +31,45 @@ impl<'a> Target<'a> {
             Some(to) if !self.has_run(to) => Err(Rejection::NoReleaseToGoTo),
             Some(to) if !self.has_our_images(to) => Err(Rejection::OtherRepository),
             Some(to) if !self.has_permitted_registries(to) => Err(Rejection::NotAllowed),
-            Some(to) if !force && self.floats(to) => Err(Rejection::NoReleaseToGoTo),
+            Some(to) if !force && self.has_bare_tag(to) => Err(Rejection::NoReleaseToGoTo),
             Some(to) if !force && !is_proven(to) => Err(Rejection::NotHealthy),
             Some(to) if !force && self.is_blocked_in_group(to) => Err(Rejection::Blocked),
             Some(to) => Ok(to),
         }
     }
 
-    /// The command that rolls back to this tag, or to the last healthy Release. `None` if it would be refused.
+    /// The command that rolls back to this tag, or to the last healthy Release. `None` if it would
+    /// be refused.
     pub(crate) fn rollback_command(&self, to: Option<&str>) -> Option<String> {
-        let from = self.active_or_last().filter(|_| self.gitops().is_none())?;
+        if self.gitops().is_some() {
+            return None;
+        }
+
+        let from = self.active_or_last()?;
         let command = self.command("rollback");
-        let Some(to) = to else { return self.resolve(from, None, false).ok().map(|_| command) };
-        let is_called = |release: &&Release| {
+        let Some(to) = to else {
+            self.resolve_destination(from, None, false).ok()?;
+            return Some(command);
+        };
+
+        let destination = self.releases().find(|release| {
             let image = first_image(release).and_then(|image| image.parse::<ImageRef>().ok());
             tag(release) == to || image.is_some_and(|image| image.tag() == Some(to))
-        };
-        self.resolve(from, Some(name(self.releases().find(is_called)?)), false).ok()?;
+        })?;
+        self.resolve_destination(from, Some(name(destination)), false).ok()?;
         Some(format!("{command} --to {}", quote(to)))
     }
 
     /// The Releases that a Rollback may go to without force, in the order in which it tries them.
     pub(crate) fn destinations(&self, from: &'a Release) -> Vec<&'a Release> {
-        let mut line = self.line();
-        // Leave out the digests that another member's rollback has skipped, even if this target has not
-        // followed that rollback yet.
-        for (_, block) in self.peers.iter().flat_map(|peer| &peer.blocks) {
-            let place = |version: &str| line.iter().position(|one| tag(one) == version);
-            let to = block
-                .to
-                .as_ref()
-                .and_then(|to| place(&to.tag))
-                .filter(|_| version(from).is_digest());
-            if let Some((to, left)) = to.zip(place(&block.from.tag)).filter(|(to, left)| to < left)
-            {
-                line.drain(to + 1..left);
-            }
+        let mut lineage = self.lineage();
+        if version(from).is_digest() {
+            self.drop_skipped_digests(&mut lineage);
         }
-        if let Some(place) = line.iter().position(|one| is_same(one, from)) {
-            line.truncate(place);
+        if let Some(index) = lineage.iter().position(|release| is_same(release, from)) {
+            lineage.truncate(index);
         }
+
         let rank = self.rank(from);
         let is_eligible = |release: &&Release| {
             is_proven(release)
@@ -75,19 +78,45 @@ impl<'a> Target<'a> {
                 && !self.history.is_active(release)
                 && self.has_our_images(release)
         };
-        line.into_iter().rev().filter(is_eligible).collect()
+        lineage.into_iter().rev().filter(is_eligible).collect()
+    }
+
+    /// The Release that a Rollback from `from` tries first.
+    pub(crate) fn first_destination(&self, from: &'a Release) -> Option<&'a Release> {
+        let destinations = self.destinations(from);
+        destinations.first().copied()
+    }
+
+    /// Removes the digests that another member's rollback has skipped, even if this target has not
+    /// followed that rollback yet.
+    fn drop_skipped_digests(&self, lineage: &mut Vec<&Release>) {
+        for (_, block) in self.peers.iter().flat_map(|peer| &peer.blocks) {
+            let index_of =
+                |version: &str| lineage.iter().position(|release| tag(release) == version);
+            if let Some(to) = block.to.as_ref().and_then(|to| index_of(&to.tag))
+                && let Some(from) = index_of(&block.from.tag)
+                && to < from
+            {
+                lineage.drain(to + 1..from);
+            }
+        }
     }
 
     /// Whether any observed Release has this name, whatever its target.
     pub(crate) fn is_name_taken(&self, wanted: &str) -> bool {
-        self.observed.releases.value().is_some_and(|all| all.iter().any(|one| name(one) == wanted))
+        self.observed
+            .releases
+            .value()
+            .is_some_and(|releases| releases.iter().any(|release| name(release) == wanted))
     }
 
-    /// Whether a Release has the fixed tag without a digest. Going there would deploy the newest push.
-    pub(crate) fn floats(&self, release: &Release) -> bool {
+    /// Whether a Release has the fixed tag without a digest. Going there would deploy the newest
+    /// push.
+    pub(crate) fn has_bare_tag(&self, release: &Release) -> bool {
         images(release).iter().any(|image| self.config.repo.is_unpinned(&image.asked))
     }
 
+    /// Whether a Release has an image from the right repository for every followed container.
     fn has_our_images(&self, release: &Release) -> bool {
         self.config.containers.iter().all(|container| {
             let image = self.image_in(release, container);
@@ -95,8 +124,8 @@ impl<'a> Target<'a> {
         })
     }
 
-    /// Anybody who can write a Release can put any registry host into it, and the same path on another
-    /// host is not necessarily a mirror.
+    /// Whether all images of a Release come from permitted registries. Anybody who can write a
+    /// Release can put any host into it, and the same path on another host need not be a mirror.
     fn has_permitted_registries(&self, release: &Release) -> bool {
         images(release).iter().all(|image| match &self.neighbours.registries {
             Registries::Listed { refused } => !refused.contains(&image.asked),

@@ -10,6 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::plan::findings::Stall;
 
+/// The conditions that are true in a stored status.
 pub(crate) struct Conditions<'a> {
     /// `Progressing`, if it is true.
     pub(crate) progress: Option<Reported<'a, ProgressingReason>>,
@@ -17,9 +18,10 @@ pub(crate) struct Conditions<'a> {
     all: &'a [Condition],
 }
 
+/// A condition that is true.
 #[derive(Clone, Copy)]
 pub(crate) struct Reported<'a, R> {
-    /// `None` if a newer operator wrote it.
+    /// `None` if only a later version of Belay knows the reason.
     pub(crate) reason: Option<R>,
     pub(crate) message: &'a str,
     /// When the condition became true, with whatever reason.
@@ -28,11 +30,11 @@ pub(crate) struct Reported<'a, R> {
 
 impl<'a> Conditions<'a> {
     pub(crate) fn of(status: Option<&'a TargetStatus>) -> Self {
-        let all = status.map(|status| status.conditions.as_slice()).unwrap_or_default();
+        let conditions = status.map(|status| status.conditions.as_slice()).unwrap_or_default();
         Self {
-            progress: reported(all, TargetCondition::Progressing.as_str()),
-            stall: reported(all, TargetCondition::Stalled.as_str()),
-            all,
+            progress: reported(conditions, TargetCondition::Progressing.as_str()),
+            stall: reported(conditions, TargetCondition::Stalled.as_str()),
+            all: conditions,
         }
     }
 
@@ -40,7 +42,7 @@ impl<'a> Conditions<'a> {
         self.progress?.reason
     }
 
-    /// The one of these stalls that the status shows, and its message.
+    /// The stall that the status shows, with its message, if it is one of `stalls`.
     pub(crate) fn stalled_by(&self, stalls: &[Stall]) -> Option<(Stall, &'a str)> {
         let stored = self.stall?;
         let stall = stalls.iter().find(|stall| Some(stall.reason()) == stored.reason)?;
@@ -53,10 +55,10 @@ impl<'a> Conditions<'a> {
 }
 
 fn reported<'a, R: std::str::FromStr>(
-    all: &'a [Condition],
+    conditions: &'a [Condition],
     type_: &str,
 ) -> Option<Reported<'a, R>> {
-    let condition = find(all, type_).filter(|one| one.status == "True")?;
+    let condition = find(conditions, type_).filter(|condition| condition.status == "True")?;
     Some(Reported {
         reason: condition.reason.parse().ok(),
         message: &condition.message,

@@ -12,9 +12,15 @@ use crate::{
     image::ImageRef,
     observed::SourceAnswer,
     plan::common::objects::FROM_IMAGE,
-    selection::{ListedVersion, Running, RunningVersion, TagForm, Versions},
+    selection::{ListedVersion, Pin, Running, RunningVersion, TagForm, Versions},
     version::{Rank, VersionId},
 };
+
+/// A version's tag, with the rank by which it is compared.
+pub(crate) struct RankedTag {
+    pub(crate) tag: String,
+    pub(crate) rank: Rank,
+}
 
 impl<'a> Target<'a> {
     /// The published versions, if the source has answered.
@@ -25,6 +31,12 @@ impl<'a> Target<'a> {
             }
             _ => None,
         }
+    }
+
+    /// The version that the fixed tag points to, with its digest.
+    pub(crate) fn pinned_version(&self) -> Option<(&'a ListedVersion, &'a Pin)> {
+        let versions = self.versions()?;
+        versions.pinned()
     }
 
     pub(crate) fn repository_id(&self) -> Option<i64> {
@@ -56,7 +68,8 @@ impl<'a> Target<'a> {
 
     /// Whether a Release names the repository that the workload follows.
     pub(crate) fn is_from_source(&self, release: &Release) -> bool {
-        let mut sources = release.config().revisions.iter().filter_map(|one| one.source.as_ref());
+        let mut sources =
+            release.config().revisions.iter().filter_map(|revision| revision.source.as_ref());
         sources.any(|source| self.config.repo.is(source))
     }
 
@@ -66,7 +79,11 @@ impl<'a> Target<'a> {
         'a: 'i,
     {
         let release = self.active.filter(|active| {
-            active.config().revisions.iter().all(|one| one.type_.as_deref() != Some(FROM_IMAGE))
+            active
+                .config()
+                .revisions
+                .iter()
+                .all(|revision| revision.type_.as_deref() != Some(FROM_IMAGE))
         });
         Running { release_tag: release.map(tag), image_tag: image.and_then(ImageRef::tag) }
     }
@@ -85,45 +102,54 @@ impl<'a> Target<'a> {
         if VersionId::from(tag).is_digest() {
             return self.version(tag)?.pinned_tag();
         }
-        let commit = self.version(tag).and_then(|one| one.commit.as_deref());
+        let commit = self.version(tag).and_then(|version| version.commit.as_deref());
         form.image_tag(tag, commit, &self.config.tag_pattern)
     }
 
-    /// The image tag of a release, in the form of `running`. `None` unless `running` is a version of
-    /// this target, which keeps a sidecar from getting the application's version.
+    /// The image tag of a release, in the form of `running`. `None` unless `running` is a version
+    /// of this target, which keeps a sidecar from getting the application's version.
     pub(super) fn image_tag_like(
         &self,
         running: Option<&str>,
         release_tag: &str,
     ) -> Option<String> {
         let version = self.version_of(Running { release_tag: None, image_tag: running });
-        let mut known = self.releases().map(|one| self.rank(one)).chain([self.live_version().1]);
-        let is_known = version.tag.is_some_and(|tag| self.version(&tag).is_some())
-            || known.any(|rank| rank.compare(&version.rank).is_some_and(Ordering::is_eq));
-        is_known.then(|| self.image_tag(&version.form, release_tag))?
+        let is_published = version.tag.is_some_and(|tag| self.version(&tag).is_some());
+        let mut own_ranks =
+            self.releases().map(|release| self.rank(release)).chain([self.live_version().rank]);
+        if !is_published
+            && !own_ranks.any(|rank| rank.compare(&version.rank).is_some_and(Ordering::is_eq))
+        {
+            return None;
+        }
+        self.image_tag(&version.form, release_tag)
     }
 
     /// The tag and rank of what runs: from the active Release, or else from the live image.
-    pub(crate) fn live_version(&self) -> (String, Rank) {
+    pub(crate) fn live_version(&self) -> RankedTag {
         if let Some(active) = self.active {
-            return (tag(active).to_owned(), self.rank(active));
+            return RankedTag { tag: tag(active).to_owned(), rank: self.rank(active) };
         }
         self.version_of_image(self.live_image())
     }
 
-    /// The release tag and rank that match an image. If no release matches, the image's own tag is used.
-    pub(crate) fn version_of_image(&self, image: &str) -> (String, Rank) {
+    /// The release tag and rank that match an image. If no release matches, the image's own tag is
+    /// used.
+    pub(crate) fn version_of_image(&self, image: &str) -> RankedTag {
         let parsed = image.parse::<ImageRef>().ok();
         let image_tag = parsed.as_ref().and_then(ImageRef::tag);
         let pinned = parsed.as_ref().and_then(|image| self.config.repo.pinned_version(image));
         let version = self.version_of(Running { release_tag: pinned.as_deref(), image_tag });
-        let fallback = || image_tag.unwrap_or(image).to_owned();
-        (version.tag.unwrap_or_else(fallback), version.rank)
+        let tag = version.tag.unwrap_or_else(|| image_tag.unwrap_or(image).to_owned());
+        RankedTag { tag, rank: version.rank }
     }
 
     /// Whether a followed container names the fixed tag without a digest.
     pub(crate) fn is_unpinned(&self) -> bool {
-        self.config.containers.iter().any(|one| self.config.repo.is_unpinned(self.live(one)))
+        self.config
+            .containers
+            .iter()
+            .any(|container| self.config.repo.is_unpinned(self.live(container)))
     }
 
     /// Whether `hold` names a tag that does not run.

@@ -9,18 +9,20 @@ use belay_api::{
 
 use super::{Deployer, analysis_started};
 use crate::{
-    analysis::{AnalysisFacts, Check, CheckState, Checks, Run, RunResult},
+    analysis::{AnalysisFacts, CheckState, Checks, Run, RunResult, TemplateCheck},
     history::{History, condition, last_activation, tag},
     plan::{
         Step,
-        common::objects::{put, update_release},
+        common::objects::{put_condition, update_release},
         findings::Findings,
     },
 };
 
 /// Whether a template with these labels counts towards the condition `kind`.
 fn feeds(kind: &str, health: bool, rollback: bool) -> bool {
-    kind == ANALYSIS_PASSED || kind == "Healthy" && health || kind == "RollbackRequired" && rollback
+    kind == ANALYSIS_PASSED
+        || (kind == "Healthy" && health)
+        || (kind == "RollbackRequired" && rollback)
 }
 
 impl History<'_> {
@@ -31,58 +33,68 @@ impl History<'_> {
         deployer: Deployer,
         findings: &mut Findings,
     ) -> Option<Step> {
-        self.releases.iter().find_map(|release| {
-            let activation = (release.metadata.uid.as_ref()?, last_activation(release)?.ordinal);
-            let runs: Vec<_> =
-                facts.runs.iter().filter(|run| (&run.release, run.ordinal) == activation).collect();
-            let checks = self.checks(release);
-            if runs.is_empty() && checks.is_none() && !analysis_started(release) {
-                return None;
+        self.releases
+            .iter()
+            .find_map(|release| self.record_results(release, facts, deployer, findings))
+    }
+
+    fn record_results(
+        &self,
+        release: &Release,
+        facts: &AnalysisFacts,
+        deployer: Deployer,
+        findings: &mut Findings,
+    ) -> Option<Step> {
+        let uid = release.metadata.uid.as_ref()?;
+        let ordinal = last_activation(release)?.ordinal;
+        let runs: Vec<_> =
+            facts.runs.iter().filter(|run| run.release == *uid && run.ordinal == ordinal).collect();
+        let checks = self.checks(release);
+        if runs.is_empty() && checks.is_none() && !analysis_started(release) {
+            return None;
+        }
+
+        let combined = |kind| combine(release, kind, checks.as_ref(), &runs);
+        // Where Belay has judged the rollout, only a failed analysis overrides its verdict.
+        let overrides =
+            |combined: &Combined| deployer == Deployer::Pipeline || combined.has_failed();
+        let health = combined("Healthy").filter(overrides);
+        let rollback = combined("RollbackRequired").filter(overrides);
+
+        update_release(release, |status| {
+            if let Some(passed) = combined(ANALYSIS_PASSED) {
+                self.set(status, ANALYSIS_PASSED, passed.healthy(), &passed.message);
             }
-            let combined = |kind| combine(release, kind, checks.as_ref(), &runs);
-            let overrides = |checks: &Combined| {
-                deployer == Deployer::Pipeline || checks.result == Some(RunResult::Failed)
-            };
-            let health = combined("Healthy").filter(overrides);
-            let rollback = combined("RollbackRequired").filter(overrides);
-            update_release(release, |status| {
-                if let Some(all) = combined(ANALYSIS_PASSED) {
-                    self.set(status, ANALYSIS_PASSED, all.healthy(), &all.message);
-                }
-                if let Some(checks) = &health {
-                    self.set(status, "Healthy", checks.healthy(), &checks.message);
-                }
-                if let Some(checks) = &rollback {
-                    self.set(
-                        status,
-                        "RollbackRequired",
-                        checks.rollback_required(),
-                        &checks.message,
-                    );
-                }
-                if let Some(failed) = health
-                    .iter()
-                    .chain(&rollback)
-                    .find(|checks| checks.result == Some(RunResult::Failed))
-                {
-                    let ready = ReleaseState::from(ReleaseReadyReason::Failed);
-                    put(
-                        &mut status.conditions,
-                        ready,
-                        ConditionStatus::False,
-                        &failed.message,
-                        self.now,
-                    );
-                    findings.event(
-                        EventReason::Failed,
-                        format!("{} failed: {}", tag(release), failed.message),
-                    );
-                }
-            })
+            if let Some(health) = &health {
+                self.set(status, "Healthy", health.healthy(), &health.message);
+            }
+            if let Some(rollback) = &rollback {
+                self.set(
+                    status,
+                    "RollbackRequired",
+                    rollback.rollback_required(),
+                    &rollback.message,
+                );
+            }
+            if let Some(failed) =
+                health.iter().chain(&rollback).find(|combined| combined.has_failed())
+            {
+                let message = &failed.message;
+                let ready = ReleaseState::from(ReleaseReadyReason::Failed);
+                put_condition(
+                    &mut status.conditions,
+                    ready,
+                    ConditionStatus::False,
+                    message,
+                    self.now,
+                );
+                findings.event(EventReason::Failed, format!("{} failed: {message}", tag(release)));
+            }
         })
     }
 
-    /// Why nothing will ever write the condition `kind` of the active Release, as far as Belay can tell.
+    /// Why nothing will ever write the condition `kind` of the active Release, as far as Belay can
+    /// tell.
     pub(crate) fn unwritten(
         &self,
         kind: &str,
@@ -96,19 +108,20 @@ impl History<'_> {
             _ => return None,
         };
         let active = self.active?;
+
         // Something other than analysis, such as the user's own tests, may write the condition.
         let is_written = self.releases.iter().any(|release| {
-            condition(release, kind).is_some_and(|one| {
-                let by_analysis =
-                    [HealthyReason::AnalysisSuccessful, HealthyReason::AnalysisFailed]
-                        .map(Ok)
-                        .contains(&one.reason.parse());
-                one.status != "Unknown" && (self.is_active(release) || !by_analysis)
-            })
+            let Some(condition) = condition(release, kind) else { return false };
+            let is_by_analysis = matches!(
+                condition.reason.parse(),
+                Ok(HealthyReason::AnalysisSuccessful | HealthyReason::AnalysisFailed)
+            );
+            condition.status != "Unknown" && (self.is_active(release) || !is_by_analysis)
         });
         if is_written {
             return None;
         }
+
         if facts.is_none() {
             return Some("analysis is off; set the chart's analysis.enabled".to_owned());
         }
@@ -121,7 +134,9 @@ impl History<'_> {
             return (reason == Ok(HealthyReason::AnalysisMissing))
                 .then(|| no_template(active, label));
         };
-        let feeding = checks.templates.values().filter(|one| feeds(kind, one.health, one.rollback));
+
+        let feeding =
+            checks.templates.values().filter(|check| feeds(kind, check.health, check.rollback));
         let mut skipped = None;
         for check in feeding {
             match &check.state {
@@ -155,27 +170,13 @@ fn combine(
     runs: &[&Run],
 ) -> Option<Combined> {
     use HealthyReason::{AnalysisError, AnalysisFailed, AnalysisInProgress, AnalysisSuccessful};
-    let all = || checks.into_iter().flat_map(|checks| checks.templates.values());
-    let counts = |check: &&Check| feeds(kind, check.health, check.rollback);
-    let without_run = all().filter(counts).filter_map(|check| match &check.state {
-        CheckState::Skipped(why) => Some(why.clone()),
-        CheckState::Run(name) if runs.iter().any(|run| run.name == *name) => None,
-        CheckState::Run(name) => Some(format!("AnalysisRun {name} is gone")),
-    });
-    let runs = runs.iter().filter(|run| match all().find(|check| check.run() == Some(&run.name)) {
-        Some(check) => counts(&check),
-        // This run ended with an error, and a run of the corrected template has replaced it.
-        None if checks.is_some() && run.result == RunResult::Error => false,
-        None => feeds(kind, run.health, run.rollback),
-    });
-    let results: Vec<_> = without_run
-        .map(|why| (RunResult::Error, why))
-        .chain(runs.map(|run| (run.result, about(run))))
-        .collect();
-    let is_open = all().filter(counts).any(|check| check.run().is_none())
-        || results.iter().any(|(result, _)| *result == RunResult::InProgress);
+
+    let results = results(kind, checks, runs);
+    let has_skipped = checks_for(kind, checks).any(|check| check.run().is_none());
+    let is_open = has_skipped || results.iter().any(|(result, _)| *result == RunResult::InProgress);
     let old = condition(release, kind);
-    let reason = old.and_then(|one| one.reason.parse().ok());
+    let reason = old.and_then(|old| old.reason.parse().ok());
+
     let (result, message) = match (results.into_iter().max_by_key(|(result, _)| *result), reason) {
         // A stored result stays, even after its AnalysisRuns have been deleted.
         (_, Some(AnalysisFailed)) => return None,
@@ -185,7 +186,7 @@ fn combine(
         _ if checks.is_none() && !analysis_started(release) => return None,
         // Another writer has set the condition.
         _ if reason != Some(AnalysisSuccessful)
-            && old.is_some_and(|one| one.status != "Unknown") =>
+            && old.is_some_and(|old| old.status != "Unknown") =>
         {
             return None;
         }
@@ -200,11 +201,54 @@ fn combine(
     Some(Combined { result, message })
 }
 
-fn about(run: &Run) -> String {
+/// The stored checks that count towards the condition `kind`.
+fn checks_for<'c>(
+    kind: &str,
+    checks: Option<&'c Checks>,
+) -> impl Iterator<Item = &'c TemplateCheck> {
+    let stored = checks.into_iter().flat_map(|checks| checks.templates.values());
+    stored.filter(move |check| feeds(kind, check.health, check.rollback))
+}
+
+/// The result and the message of everything that counts towards the condition `kind`. A check
+/// without a run counts as an error.
+fn results(kind: &str, checks: Option<&Checks>, runs: &[&Run]) -> Vec<(RunResult, String)> {
+    let mut results = Vec::new();
+    for check in checks_for(kind, checks) {
+        let why = match &check.state {
+            CheckState::Skipped(why) => why.clone(),
+            CheckState::Run(name) if runs.iter().any(|run| run.name == *name) => continue,
+            CheckState::Run(name) => format!("AnalysisRun {name} is gone"),
+        };
+        results.push((RunResult::Error, why));
+    }
+
+    for run in runs {
+        let check = checks.and_then(|checks| {
+            checks.templates.values().find(|check| check.run() == Some(&run.name))
+        });
+        let counts = match check {
+            Some(check) => feeds(kind, check.health, check.rollback),
+            // This run ended with an error, and a run of the corrected template has replaced it.
+            None if checks.is_some() && run.result == RunResult::Error => false,
+            None => feeds(kind, run.health, run.rollback),
+        };
+        if counts {
+            results.push((run.result, describe(run)));
+        }
+    }
+    results
+}
+
+fn describe(run: &Run) -> String {
     format!("AnalysisRun {}: {}", run.name, run.message).trim_end_matches([':', ' ']).to_owned()
 }
 
 impl Combined {
+    fn has_failed(&self) -> bool {
+        self.result == Some(RunResult::Failed)
+    }
+
     fn healthy(&self) -> (ConditionStatus, HealthyReason) {
         use ConditionStatus::{False, True, Unknown};
         match self.result {

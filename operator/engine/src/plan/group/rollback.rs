@@ -1,0 +1,233 @@
+//! Rolls a target back when another member of its group has gone back to an earlier version.
+//!
+//! A member that follows writes no block of its own. The block of the member that went back first
+//! applies to the whole group, so `allow` on that member, or the expiry of a temporary block, frees
+//! them all. Only if that member leaves the group does each follower write the block itself.
+
+use belay_api::{Release, reasons::BlockedReason};
+use jiff::Timestamp;
+
+use super::{Member, ReleaseCopy};
+use crate::{
+    block::{Block, MIGRATION},
+    history::{
+        Evidence, created, from_release, images, is_first_pin, is_group_rollback, is_proven,
+        is_same, is_system, last_activation, name, open_activation, tag, version,
+    },
+    message::Message,
+    plan::{
+        Step,
+        findings::{Findings, Stall},
+        target::Target,
+    },
+    stored,
+};
+
+/// Another member's move back from a version that this target has.
+struct MemberRollback<'t> {
+    member: &'t Member<'t>,
+    to: &'t str,
+    /// `None` until the member's activation has ended.
+    at: Option<Timestamp>,
+    is_by_person: bool,
+    /// See [`Member::has_skipped`].
+    has_skipped: bool,
+}
+
+impl<'t> MemberRollback<'t> {
+    /// The move that a member's block on its Release `left` records, if this target must follow it
+    /// from `ours`.
+    fn of(
+        target: &Target<'_>,
+        ours: &Release,
+        member: &'t Member<'t>,
+        left: &Release,
+        block: &'t Block,
+    ) -> Option<Self> {
+        if block.ordinal == MIGRATION {
+            return None;
+        }
+        let destination = block.to.as_ref()?;
+
+        // The member may have moved again since the block, forward or further back, so its active
+        // Release says where it is. Between two activations it has none, and its position is
+        // unknown.
+        let active = member.active?;
+        let to = if is_same(active, left) { destination.tag.as_str() } else { tag(active) };
+
+        let has_users_rollback = member.peer.rollback.as_ref().is_some_and(|rollback| {
+            !is_system(rollback) && from_release(rollback) == Some(name(left))
+        });
+        let is_by_person = has_users_rollback
+            || matches!(
+                block.reason,
+                BlockedReason::RolledBackByHelm | BlockedReason::RolledBackByPerson
+            );
+        // A failure says nothing about the versions that the member never ran.
+        let has_skipped = member.has_skipped(left, block);
+        let concerns_us = block.from.tag == tag(ours)
+            || ((is_by_person || has_skipped) && target.blocks_release(block, ours));
+
+        // Digests have no order, so any other digest ranks as a step back. A later update of the
+        // member must not be mistaken for one.
+        let has_updated = version(left).is_digest()
+            && !is_same(active, left)
+            && open_activation(active).is_some_and(|open| target.history.is_applied(active, open));
+        let is_behind = to != tag(ours)
+            && !has_updated
+            && target.rank_of_tag(to).is_back_from(&target.rank(ours));
+
+        if !concerns_us || !is_behind || member.overrides(block, tag(ours)) {
+            return None;
+        }
+        Some(Self { member, to, at: block.left, is_by_person, has_skipped })
+    }
+}
+
+fn member_rollbacks<'t>(
+    target: &'t Target<'_>,
+    ours: &'t Release,
+) -> impl Iterator<Item = MemberRollback<'t>> {
+    let peers = target.peers.iter().filter(|peer| peer.follows(&target.config.repo));
+    peers.flat_map(move |peer| {
+        peer.blocks
+            .iter()
+            .filter_map(move |(left, block)| MemberRollback::of(target, ours, peer, left, block))
+    })
+}
+
+/// Whether another member has gone back from this Release's version.
+pub(crate) fn has_left(target: &Target<'_>, release: &Release) -> bool {
+    member_rollbacks(target, release).next().is_some()
+}
+
+/// Creates the Rollback that follows another member's, or stalls if there is nowhere to go.
+pub(crate) fn follow_rollback(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
+    let group = target.config.group.as_ref()?;
+    let active = target.active?;
+    let open = open_activation(active)?;
+    if target.history.has_pending() || target.history.system_rollback(active).is_some() {
+        return None;
+    }
+
+    // A version that a person chose after the other member's rollback stays.
+    let followed = member_rollbacks(target, active).find(|followed| {
+        target.history.is_applied(active, open)
+            || followed.at.is_none_or(|at| open.start_time.0 <= at)
+    })?;
+    let reason = format!(
+        "{} of the group {group} went back from {} to {}",
+        followed.member.name,
+        tag(active),
+        followed.to
+    );
+    let Some(to) = destination(target, active, &followed) else {
+        return lacks_destination(target, &followed, &reason, findings);
+    };
+
+    let mut rollback = target.history.new_rollback(active, open.ordinal, &reason);
+    rollback.spec.initiated_by.principal = stored::group_principal(group);
+    name(to).clone_into(&mut rollback.spec.to_release_ref.name);
+    // The destination may never have been judged healthy, for example if this member had no
+    // replicas.
+    rollback.spec.force = !is_proven(to);
+    Some(Step::CreateRollback(Box::new(rollback)))
+}
+
+/// Copies the other member's Release if this target has none of that version, and otherwise stalls.
+fn lacks_destination(
+    target: &Target<'_>,
+    followed: &MemberRollback<'_>,
+    reason: &str,
+    findings: &mut Findings,
+) -> Option<Step> {
+    let is_missing = target.release_of(followed.to).is_none_or(|own| images(own).is_empty());
+    if is_missing {
+        if let Some(copy) =
+            followed.member.release(followed.to).and_then(|theirs| ReleaseCopy::of(target, theirs))
+        {
+            return copy.store(target, findings).break_value();
+        }
+        // This target sees the other member's Release of that version only once the member is
+        // moving to it. Until then, wait.
+        followed.at?;
+    }
+
+    let message = Message::advising(
+        format!("{reason}, but this member has no usable Release of {}", followed.to),
+        format!("see {}", target.command("history")),
+    );
+    findings.stall(Stall::RollbackFailed, message);
+    None
+}
+
+/// After this target has followed a rollback of its group, blocks the version that it left, once no
+/// other member has a block for that version any more.
+pub(crate) fn take_over_block(target: &Target<'_>) -> Option<Step> {
+    let rollback = target.history.rollbacks.iter().rfind(|rollback| is_group_rollback(rollback))?;
+    let left = target.history.release(from_release(rollback)?)?;
+    let active = target.active?;
+    let last_run = last_activation(left)?;
+    let rank = target.rank(left);
+
+    let runs_or_blocks_it = |peer: &Member<'_>| {
+        // An expired block counts too. Its expiry has freed the group, and a new block would undo
+        // that.
+        let mut blocks = peer.summary.blocks.iter().map(|(_, block)| block);
+        peer.runs(tag(left))
+            || blocks.any(|block| block.covers(tag(left), &rank, &target.config.tag_pattern))
+    };
+    let has_run_again = Some(last_run.start_time.0) > created(&rollback.metadata);
+    let is_due = target.rank(active).is_back_from(&rank)
+        && !has_run_again
+        && target.block_of(left, last_run.ordinal).is_none()
+        && !target.is_blocked(left)
+        && !target.peers.iter().any(runs_or_blocks_it);
+    if !is_due {
+        return None;
+    }
+    target.block_down_to(left, last_run.ordinal, tag(active), BlockedReason::RolledBack)
+}
+
+/// The Release to which this target follows the other member.
+fn destination<'a>(
+    target: &Target<'a>,
+    active: &'a Release,
+    followed: &MemberRollback<'_>,
+) -> Option<&'a Release> {
+    let previous = target.first_destination(active);
+
+    // If the member that failed was several versions behind, this target returns only to its own
+    // previous version, and not all the way down to that member's.
+    if let Some(previous) = previous
+        && !followed.is_by_person
+        && !followed.has_skipped
+    {
+        let rank = target.rank(previous);
+        if rank.is_above(&target.rank_of_tag(followed.to)) && rank.is_below(&target.rank(active)) {
+            return Some(previous);
+        }
+    }
+
+    // If the members ran different digests when Belay first pinned them, each returns to its own
+    // digest.
+    let own_digest =
+        if version(active).is_digest() && !followed.is_by_person { previous } else { None };
+    let same_version = target.release_of(followed.to);
+    let is_only_theirs = same_version.and_then(last_activation).is_none()
+        && followed.member.release(followed.to).is_some_and(is_first_pin);
+    if own_digest.is_some() && is_only_theirs {
+        return own_digest;
+    }
+
+    if let Ok(same) =
+        target.resolve_destination(active, Some(&target.release_name(followed.to)), true)
+        && matches!(target.evidence(same), Evidence::Proven | Evidence::Unjudged)
+        && !target.is_blocked(same)
+    {
+        return Some(same);
+    }
+    // This target's Release of that version is unusable. Without any, the caller makes a copy
+    // first.
+    if same_version.is_some() { own_digest } else { None }
+}

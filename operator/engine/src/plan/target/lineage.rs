@@ -1,0 +1,144 @@
+//! Finds the lineage: the Releases that led to the running one, and to which a rollback may go.
+//!
+//! Digests have no order, and a version number does not show whether the target was rolled back
+//! from it. So "back" is defined by what happened. An update adds a Release to the lineage, and a
+//! rollback removes everything after its destination.
+//!
+//! For example, after updates to A, B and C, a rollback to A and an update to D, the lineage is A,
+//! D. A rollback from D then goes to A, and not to C.
+
+use belay_api::{Release, gates::Verdict, release::Activation};
+use jiff::Timestamp;
+
+use super::Target;
+use crate::{
+    block::Block,
+    history::{Began, activations, end_time, is_same, name, tag, to_release, verdict},
+};
+
+/// One run, with its Release.
+#[derive(Clone, Copy)]
+struct ReleaseRun<'a> {
+    release: &'a Release,
+    activation: &'a Activation,
+}
+
+impl<'a> Target<'a> {
+    /// The lineage, oldest first.
+    pub(crate) fn lineage(&self) -> Vec<&'a Release> {
+        let mut lineage: Vec<&Release> = Vec::new();
+        let mut last_run = None;
+        // The Release that the last run added, if another tool began that run.
+        let mut newcomer: Option<&Release> = None;
+
+        for run in self.runs_in_order() {
+            let ReleaseRun { release, activation } = run;
+            let previous = last_run.replace(run);
+            let began = self.history.began(release, activation);
+
+            // A newcomer that a repair or a restore replaces ran by accident.
+            let replaces_newcomer = newcomer.take_if(|added| !is_same(added, release)).is_some();
+            if replaces_newcomer
+                && matches!(began, Began::Repair | Began::Restore)
+                && previous.is_some_and(|previous| !self.was_ended_by_other(previous, run))
+            {
+                lineage.pop();
+            }
+
+            let is_rollback = previous.is_some_and(|previous| self.is_rollback(previous, run));
+            match lineage.iter().position(|earlier| is_same(earlier, release)) {
+                Some(index) if began == Began::Update => {
+                    if previous.is_some_and(|previous| self.completes_rollback(previous, release)) {
+                        lineage.truncate(index);
+                    } else {
+                        lineage.remove(index);
+                    }
+                }
+                // A restore also passes over the versions that the group has left meanwhile.
+                Some(index) if is_rollback || began == Began::Restore => lineage.truncate(index),
+                // Helm reverted the image, or Belay repaired it afterwards. Neither changes the
+                // lineage.
+                Some(_) => continue,
+                // A member has followed its group back to a version that it never ran itself.
+                None if is_rollback && activation.ordinal == 1 => {
+                    lineage.retain(|earlier| self.rank(earlier).is_below(&self.rank(release)));
+                }
+                None if !is_rollback && !self.history.is_applied(release, activation) => {
+                    newcomer = Some(release);
+                }
+                None => {}
+            }
+            lineage.push(release);
+        }
+        lineage
+    }
+
+    /// All runs, oldest first. Those of a bare tag are left out, because it identifies no version.
+    fn runs_in_order(&self) -> Vec<ReleaseRun<'a>> {
+        let mut runs = Vec::new();
+        for release in self.releases().filter(|release| !self.has_bare_tag(release)) {
+            runs.extend(
+                activations(release).iter().map(|activation| ReleaseRun { release, activation }),
+            );
+        }
+
+        let times = |run: &ReleaseRun<'_>| {
+            (run.activation.start_time.0, end_time(run.activation).unwrap_or(Timestamp::MAX))
+        };
+        runs.sort_by(|left, right| {
+            times(left).cmp(&times(right)).then_with(|| self.by_age(left.release, right.release))
+        });
+        runs
+    }
+
+    /// Whether `previous` ended because somebody else changed the image or recreated the workload.
+    fn was_ended_by_other(&self, previous: ReleaseRun<'_>, next: ReleaseRun<'_>) -> bool {
+        self.history.changed_by(previous.release, previous.activation).is_some()
+            || previous.activation.workload != next.activation.workload
+    }
+
+    /// Whether an update reached the destination of a rollback that had failed, on any member. That
+    /// happens when the registry has dropped a digest, and the team pushes it again.
+    fn completes_rollback(&self, previous: ReleaseRun<'_>, release: &Release) -> bool {
+        let leads_here = |block: &Block| {
+            block.from.tag == tag(previous.release) && block.went_back_to(tag(release))
+        };
+        let own = self.block_of(previous.release, previous.activation.ordinal);
+        let of_peers = self.peers.iter().flat_map(|peer| &peer.blocks).map(|(_, block)| *block);
+        own.into_iter().chain(of_peers).any(leads_here)
+    }
+
+    /// Whether `run` began with a Rollback, or with another field manager's write that Belay
+    /// treated as a rollback.
+    fn is_rollback(&self, previous: ReleaseRun<'_>, run: ReleaseRun<'_>) -> bool {
+        if self.history.is_applied(run.release, run.activation) {
+            return false;
+        }
+
+        let has_left = !is_same(previous.release, run.release)
+            && (!self.was_ended_by_other(previous, run) || self.was_blocked_after(previous, run));
+
+        // The Release that the Rollback left may have been deleted, so that `previous` is an
+        // earlier run. The Rollback itself then shows what happened.
+        has_left
+            || self.history.rollbacks.iter().any(|rollback| {
+                to_release(rollback) == Some(name(run.release))
+                    && run.activation.initiator.as_ref()
+                        == Some(&rollback.spec.initiated_by.principal)
+            })
+    }
+
+    /// Whether the move from `previous` to `next` has blocked the version that it left.
+    fn was_blocked_after(&self, previous: ReleaseRun<'_>, next: ReleaseRun<'_>) -> bool {
+        let Some(block) = self.block(previous.release) else { return false };
+        if block.ordinal == previous.activation.ordinal {
+            return block.to.is_some();
+        }
+
+        // A later block of the same Release replaces the earlier one, which then shows only in the
+        // count. A failure that a new version has followed is counted too, but was no rollback.
+        let has_only_failed =
+            verdict(previous.activation) == Some(Verdict::Failed) && next.activation.ordinal == 1;
+        block.ordinal > previous.activation.ordinal && block.count > 1 && !has_only_failed
+    }
+}
