@@ -9,16 +9,17 @@ use serde::{Deserialize, Serialize};
 use super::Sample;
 use crate::annotations::annotation;
 
-/// How the pods of one run did, beside those of the previous version.
+/// How the pods of one run did, compared with those of the previous version.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Comparison {
     /// The ordinal of the run.
     pub ordinal: i64,
+    /// The pods of the run that failed.
     pub release: Sample,
-    /// It counts no pods until Belay has seen one of the previous version.
+    /// The pods of the previous version. It counts none until Belay has seen one.
     pub previous: Sample,
-    /// Absent while the rollback's pods have yet to show it.
+    /// Who is to blame. It is absent until the rollback's pods have shown that.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub finding: Option<AtFaultReason>,
     /// Set if the previous version's pods have failed only beside the release's, which may have

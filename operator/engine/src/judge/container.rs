@@ -27,7 +27,7 @@ impl ContainerFacts {
     /// Why it does not run. A crash loop cycles through `running`, `terminated` and `waiting`. All
     /// three count as a crash until the container is ready.
     pub fn problem(&self) -> Option<Problem> {
-        let says = |phrases: &[&str]| {
+        let mentions = |phrases: &[&str]| {
             let message = self.message.as_deref().unwrap_or_default();
             phrases.iter().any(|phrase| message.contains(phrase))
         };
@@ -36,12 +36,12 @@ impl ContainerFacts {
             Some(
                 "ErrImagePull" | "ImagePullBackOff" | "ErrImageNeverPull" | "RegistryUnavailable",
             ) => Problem::ImagePull,
-            Some("CreateContainerConfigError") if says(&["runAsNonRoot"]) => {
+            Some("CreateContainerConfigError") if mentions(&["runAsNonRoot"]) => {
                 Problem::ImageCannotRun
             }
             Some("CreateContainerConfigError") => Problem::Config,
             Some("CreateContainerError")
-                if says(&["deadline exceeded", "is reserved", "no space left"]) =>
+                if mentions(&["deadline exceeded", "is reserved", "no space left"]) =>
             {
                 Problem::Runtime
             }
@@ -63,7 +63,8 @@ impl ContainerFacts {
             Problem::Crash => ("CrashLoopBackOff", self.restart_details()),
             Problem::ImagePull if matches!(waiting, "ErrImagePull" | "ImagePullBackOff") => {
                 // A back-off repeats the error after a preamble.
-                let error = message.split_once("ErrImagePull: ").map_or(message, |parts| parts.1);
+                let error =
+                    message.split_once("ErrImagePull: ").map_or(message, |(_, error)| error);
                 ("ImagePullBackOff", error.to_owned())
             }
             _ => (waiting, message.to_owned()),
@@ -79,12 +80,14 @@ impl ContainerFacts {
                 parts.push("probably stopped by its liveness probe".to_owned());
             }
         }
+
         let plural = if self.restarts == 1 { "" } else { "s" };
         parts.push(format!("{} restart{plural}", self.restarts));
+
         // The message of a back-off only says how long the back-off lasts.
         let is_back_off = self.waiting.as_deref() == Some("CrashLoopBackOff");
-        let waiting = self.message.as_ref().filter(|_| !is_back_off);
-        match self.exit.as_ref().and_then(|exit| exit.message.as_ref()).or(waiting) {
+        let waiting_message = if is_back_off { None } else { self.message.as_ref() };
+        match self.exit.as_ref().and_then(|exit| exit.message.as_ref()).or(waiting_message) {
             Some(message) => format!("{}: {message}", parts.join(", ")),
             None => parts.join(", "),
         }

@@ -1,4 +1,5 @@
-//! What pods say outside a verdict: whether they crash, are only starting, or cannot run at all.
+//! Describes pods outside the judgement of a rollout: whether they crash, are only starting, or
+//! cannot run at all.
 
 use belay_api::Duration;
 use jiff::{SignedDuration, Timestamp};
@@ -18,7 +19,7 @@ const LONGEST_RUN: SignedDuration = SignedDuration::from_mins(10);
 pub(crate) struct CrashLoops {
     /// A description of each.
     pub(crate) pods: Vec<String>,
-    /// When that changes without news from a pod.
+    /// When to look again, because the list may then change although no pod does.
     pub(crate) wake: Option<Timestamp>,
 }
 
@@ -28,37 +29,58 @@ pub(crate) struct CrashLoops {
 /// known, pass `settle`: it then lasts until the container has run for that long, and twice as long
 /// as before its last crash.
 pub(crate) fn crash_loops(
-    all: &[PodFacts],
+    observed: &[PodFacts],
     settle: Option<Duration>,
     now: Timestamp,
 ) -> CrashLoops {
-    let mut wake = None;
-    let mut has_passed = |moment: Option<Timestamp>| {
-        let Some(moment) = moment.filter(|moment| *moment > now) else { return true };
-        time::earlier(&mut wake, moment);
-        false
-    };
-    let mut is_looping = |container: &&ContainerFacts| {
-        if container.restarts < RESTARTS {
-            return false;
+    let mut crash_loops = CrashLoops::default();
+    for pod in pods::new(observed) {
+        let looping = pod
+            .containers
+            .iter()
+            .find(|container| is_looping(container, settle, now, &mut crash_loops.wake));
+        if let Some(container) = looping {
+            crash_loops.pods.push(format!("pod {} {} keeps crashing", pod.name, container.name));
         }
-        if container.running {
-            return settle.is_some_and(|settle| !has_passed(stable_at(container, settle)));
-        }
-        let exited = container.exit.as_ref().and_then(|exit| exit.finished);
-        container.problem() == Some(Problem::Crash)
-            && (settle.is_some()
-                || container.waiting.is_some()
-                || has_passed(exited.map(|exited| time::plus(exited, BACK_OFF))))
-    };
-    let describe = |pod: &PodFacts| {
-        let container = pod.containers.iter().find(&mut is_looping)?;
-        Some(format!("pod {} {} keeps crashing", pod.name, container.name))
-    };
-    let pods = pods::new(all).filter_map(describe).collect();
-    CrashLoops { pods, wake }
+    }
+    crash_loops
 }
 
+/// Whether a container is in a crash loop. If the answer changes with time alone, `wake` is moved
+/// to that time.
+fn is_looping(
+    container: &ContainerFacts,
+    settle: Option<Duration>,
+    now: Timestamp,
+    wake: &mut Option<Timestamp>,
+) -> bool {
+    let mut is_before = |moment: Option<Timestamp>| match moment {
+        Some(moment) if now < moment => {
+            time::earlier(wake, moment);
+            true
+        }
+        _ => false,
+    };
+
+    if container.restarts < RESTARTS {
+        return false;
+    }
+    if container.running {
+        return settle.is_some_and(|settle| is_before(stable_at(container, settle)));
+    }
+    if container.problem() != Some(Problem::Crash) {
+        return false;
+    }
+    if settle.is_some() || container.waiting.is_some() {
+        return true;
+    }
+
+    // A container that has just exited may be restarted at once.
+    let exited = container.exit.as_ref().and_then(|exit| exit.finished);
+    !is_before(exited.map(|exited| time::plus(exited, BACK_OFF)))
+}
+
+/// When a running container has run for long enough to end its crash loop.
 fn stable_at(container: &ContainerFacts, settle: Duration) -> Option<Timestamp> {
     let last_run = container.exit.as_ref().and_then(|exit| exit.started.zip(exit.finished));
     let last_run = last_run.map(|(started, finished)| time::between(started, finished));
@@ -69,23 +91,24 @@ fn stable_at(container: &ContainerFacts, settle: Duration) -> Option<Timestamp> 
 /// If pods are missing only because they are starting, the time at which the first is overdue. A
 /// pod from before `served` has been available, so it is not starting.
 pub(crate) fn starting_until(
-    all: &[PodFacts],
+    observed: &[PodFacts],
     served: Timestamp,
     deadline: Duration,
 ) -> Option<Timestamp> {
-    let unready = || pods::new(all).filter(|pod| !pod.ready);
+    let unready = || pods::new(observed).filter(|pod| !pod.ready);
     if unready().any(pods::is_broken) {
         return None;
     }
+
     // If all are Ready, the newest waits for `minReadySeconds`.
-    let newest = pods::new(all).map(|pod| pod.created).max();
+    let newest = pods::new(observed).map(|pod| pod.created).max();
     let created = unready().map(|pod| pod.created).min().or(newest)?;
     (created >= served).then(|| time::after(created, deadline))
 }
 
 /// Describes a pod of the current template that keeps crashing or cannot pull its image.
-pub(crate) fn cannot_run(all: &[PodFacts]) -> Option<String> {
-    pods::containers(all).find_map(|(pod, container)| match container.problem()? {
+pub(crate) fn cannot_run(observed: &[PodFacts]) -> Option<String> {
+    pods::containers(observed).find_map(|(pod, container)| match container.problem()? {
         Problem::Config | Problem::Runtime => None,
         Problem::Crash if container.restarts < RESTARTS => None,
         _ => pods::describe(pod, container),

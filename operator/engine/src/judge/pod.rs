@@ -25,15 +25,8 @@ impl PodFacts {
         let metadata = &pod.metadata;
         let status = pod.status.as_ref();
         let conditions = status.and_then(|status| status.conditions.as_deref()).unwrap_or_default();
-        let statuses = |is_init: bool, all: Option<&Vec<ContainerStatus>>| {
-            let all = all.map(Vec::as_slice).unwrap_or_default();
-            all.iter().map(|one| container(is_init, one, pod.spec.as_ref())).collect::<Vec<_>>()
-        };
-        let mut containers =
-            statuses(true, status.and_then(|status| status.init_container_statuses.as_ref()));
-        containers
-            .extend(statuses(false, status.and_then(|status| status.container_statuses.as_ref())));
         let reason = status.and_then(|status| status.reason.as_deref());
+
         Self {
             name: metadata.name.clone().unwrap_or_default(),
             uid: metadata.uid.clone().unwrap_or_default(),
@@ -41,17 +34,17 @@ impl PodFacts {
             is_previous: false,
             created: metadata.creation_timestamp.as_ref().map_or(Timestamp::MIN, |time| time.0),
             started: status.and_then(|status| status.start_time.as_ref()).map(|time| time.0),
-            ready: is(conditions, "Ready", "True"),
+            ready: has_status(conditions, "Ready", "True"),
             ready_changed: find(conditions, "Ready")
                 .and_then(|ready| Some(ready.last_transition_time.as_ref()?.0)),
             images: pod.spec.as_ref().and_then(images),
             deleting: metadata.deletion_timestamp.is_some(),
             grace_ends: metadata.deletion_timestamp.as_ref().map(|time| time.0),
-            disrupted: is(conditions, "DisruptionTarget", "True")
+            disrupted: has_status(conditions, "DisruptionTarget", "True")
                 || reason.is_some_and(|reason| DISRUPTIONS.contains(&reason))
                 || is_node_unreachable(conditions),
             unschedulable: unschedulable(conditions),
-            containers,
+            containers: containers(pod),
             volumes: pod.spec.as_ref().map(volumes).unwrap_or_default(),
         }
     }
@@ -63,9 +56,10 @@ impl PodFacts {
         if self.uid != earlier.uid {
             return;
         }
-        for container in self.containers.iter_mut().filter(|one| one.restarts > 0) {
-            let before = earlier.containers.iter().find(|one| one.name == container.name);
-            if let (None, Some(exit)) = (&container.exit, before.and_then(|one| one.exit.as_ref()))
+        for container in self.containers.iter_mut().filter(|container| container.restarts > 0) {
+            let before = earlier.containers.iter().find(|before| before.name == container.name);
+            if container.exit.is_none()
+                && let Some(exit) = before.and_then(|before| before.exit.as_ref())
             {
                 // The earlier exit's time is not the time of the latest restart.
                 container.exit = Some(Exit { finished: None, ..exit.clone() });
@@ -74,25 +68,36 @@ impl PodFacts {
     }
 }
 
+/// Init containers come first.
+fn containers(pod: &Pod) -> Vec<ContainerFacts> {
+    let Some(status) = &pod.status else { return Vec::new() };
+    let spec = pod.spec.as_ref();
+    let init =
+        status.init_container_statuses.iter().flatten().map(|status| container(true, status, spec));
+    let regular =
+        status.container_statuses.iter().flatten().map(|status| container(false, status, spec));
+    init.chain(regular).collect()
+}
+
 fn find<'c>(conditions: &'c [PodCondition], kind: &str) -> Option<&'c PodCondition> {
     conditions.iter().find(|condition| condition.type_ == kind)
 }
 
-fn is(conditions: &[PodCondition], kind: &str, status: &str) -> bool {
+fn has_status(conditions: &[PodCondition], kind: &str, status: &str) -> bool {
     find(conditions, kind).is_some_and(|condition| condition.status == status)
 }
 
 /// Whether the pod's node has stopped reporting. Kubernetes then sets `Ready` to False without a
 /// reason and leaves the rest of the status unchanged. A kubelet would give a reason.
 fn is_node_unreachable(conditions: &[PodCondition]) -> bool {
-    let says_why =
-        |one: &PodCondition| one.reason.as_deref().is_some_and(|reason| !reason.is_empty());
-    is(conditions, "ContainersReady", "True")
-        && find(conditions, "Ready").is_some_and(|one| one.status == "False" && !says_why(one))
+    let Some(ready) = find(conditions, "Ready") else { return false };
+    let has_reason = ready.reason.as_deref().is_some_and(|reason| !reason.is_empty());
+    has_status(conditions, "ContainersReady", "True") && ready.status == "False" && !has_reason
 }
 
 fn unschedulable(conditions: &[PodCondition]) -> Option<String> {
-    let scheduled = find(conditions, "PodScheduled").filter(|one| one.status == "False")?;
+    let scheduled =
+        find(conditions, "PodScheduled").filter(|scheduled| scheduled.status == "False")?;
     let reason = scheduled.reason.as_deref()?;
     matches!(reason, "Unschedulable" | "SchedulingGated").then(|| {
         let message = scheduled.message.as_deref().and_then(|text| one_line(text, MAX_MESSAGE));
@@ -108,30 +113,32 @@ fn images(spec: &PodSpec) -> Option<u64> {
 }
 
 fn volumes(spec: &PodSpec) -> Vec<String> {
-    let source = |volume: &Volume| {
-        if let Some(claim) = &volume.persistent_volume_claim {
-            return Some(format!("PersistentVolumeClaim {}", claim.claim_name));
-        }
-        if let Some(secret) = volume.secret.as_ref().filter(|one| one.optional != Some(true)) {
-            return Some(format!("Secret {}", secret.secret_name.as_deref()?));
-        }
-        if let Some(map) = volume.config_map.as_ref().filter(|one| one.optional != Some(true)) {
-            return Some(format!("ConfigMap {}", map.name));
-        }
-        let is_local = volume.empty_dir.is_some() || volume.downward_api.is_some();
-        let is_optional = volume.secret.is_some() || volume.config_map.is_some();
-        // Admission adds this one to every pod, for its service account token.
-        let is_token = volume.name.starts_with("kube-api-access-");
-        (!is_local && !is_optional && !is_token).then(String::new)
-    };
-    let describe = |volume: &Volume| {
-        let text = match source(volume)? {
-            source if source.is_empty() => volume.name.clone(),
-            source => format!("{} ({source})", volume.name),
-        };
-        one_line(&text, MAX_MESSAGE)
-    };
-    spec.volumes.iter().flatten().filter_map(describe).take(MAX_VOLUMES).collect()
+    let descriptions = spec.volumes.iter().flatten().filter_map(describe_volume);
+    descriptions.filter_map(|text| one_line(&text, MAX_MESSAGE)).take(MAX_VOLUMES).collect()
+}
+
+/// A volume's name and source, or `None` if it cannot keep a pod from starting.
+fn describe_volume(volume: &Volume) -> Option<String> {
+    let name = &volume.name;
+    if let Some(claim) = &volume.persistent_volume_claim {
+        return Some(format!("{name} (PersistentVolumeClaim {})", claim.claim_name));
+    }
+    if let Some(secret) = &volume.secret
+        && secret.optional != Some(true)
+    {
+        return Some(format!("{name} (Secret {})", secret.secret_name.as_deref()?));
+    }
+    if let Some(map) = &volume.config_map
+        && map.optional != Some(true)
+    {
+        return Some(format!("{name} (ConfigMap {})", map.name));
+    }
+
+    let is_local = volume.empty_dir.is_some() || volume.downward_api.is_some();
+    let is_optional = volume.secret.is_some() || volume.config_map.is_some();
+    // Admission adds this one to every pod, for its service account token.
+    let is_token = name.starts_with("kube-api-access-");
+    if is_local || is_optional || is_token { None } else { Some(name.clone()) }
 }
 
 fn container(is_init: bool, status: &ContainerStatus, spec: Option<&PodSpec>) -> ContainerFacts {
@@ -146,38 +153,39 @@ fn container(is_init: bool, status: &ContainerStatus, spec: Option<&PodSpec>) ->
     let mut declared = spec
         .into_iter()
         .flat_map(|spec| spec.init_containers.iter().flatten().chain(&spec.containers));
+
     ContainerFacts {
         name: ContainerName { is_init, name: status.name.clone() },
         waiting: waiting
-            .map(|waiting| line(waiting.reason.as_ref(), MAX_REASON).unwrap_or_default()),
-        message: waiting.and_then(|waiting| line(waiting.message.as_ref(), MAX_MESSAGE)),
+            .map(|waiting| optional_line(waiting.reason.as_ref(), MAX_REASON).unwrap_or_default()),
+        message: waiting.and_then(|waiting| optional_line(waiting.message.as_ref(), MAX_MESSAGE)),
         restarts: status.restart_count,
         pulled: !status.image_id.is_empty() || running.is_some() || exit.is_some(),
-        // An image ID without a repository is the digest of the image's configuration, which cannot be
-        // pulled as an image.
+        // An image ID without a repository is the digest of the image's configuration, which cannot
+        // be pulled as an image.
         digest: (status.image_id.rsplit_once('@'))
             .and_then(|(_, digest)| is_digest(digest).then(|| digest.to_owned())),
         ready: status.ready,
         running: running.is_some(),
         started: running.and_then(|running| running.started_at.as_ref()).map(|time| time.0),
         exit: exit.map(exit_of),
-        has_liveness_probe: declared
-            .find(|one| one.name == status.name)
-            .is_some_and(|one| one.liveness_probe.is_some() || one.startup_probe.is_some()),
+        has_liveness_probe: declared.find(|declared| declared.name == status.name).is_some_and(
+            |declared| declared.liveness_probe.is_some() || declared.startup_probe.is_some(),
+        ),
     }
 }
 
 fn exit_of(exit: &ContainerStateTerminated) -> Exit {
     Exit {
         code: exit.exit_code,
-        reason: line(exit.reason.as_ref(), MAX_REASON),
-        message: line(exit.message.as_ref(), MAX_MESSAGE),
+        reason: optional_line(exit.reason.as_ref(), MAX_REASON),
+        message: optional_line(exit.message.as_ref(), MAX_MESSAGE),
         started: exit.started_at.as_ref().map(|time| time.0),
         finished: exit.finished_at.as_ref().map(|time| time.0),
     }
 }
 
-fn line(text: Option<&String>, limit: usize) -> Option<String> {
+fn optional_line(text: Option<&String>, limit: usize) -> Option<String> {
     one_line(text?, limit)
 }
 
@@ -208,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_that_says_nothing_is_new_and_not_ready() {
+    fn an_empty_pod_has_default_facts() {
         let pod = PodFacts::of(&Pod::default(), false);
         assert_eq!((pod.name.as_str(), pod.is_new, pod.created), ("", false, Timestamp::MIN));
         assert_eq!(
@@ -219,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_says_when_it_was_made_and_taken_and_whether_it_is_ready() {
+    fn creation_start_and_readiness_are_read_from_the_pod() {
         let ready = json!([condition("Ready", "True", None, None)]);
         let pod = facts(&json!({"startTime": "2026-01-01T00:00:05Z", "conditions": ready}));
         assert_eq!(pod.created.to_string(), "2026-01-01T00:00:00Z");
@@ -240,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_that_goes_says_so() {
+    fn a_pod_with_a_deletion_timestamp_is_deleting() {
         let pod = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}});
         assert!(PodFacts::of(&serde_json::from_value(pod).unwrap(), true).deleting);
     }
@@ -251,7 +259,7 @@ mod tests {
     #[case::config("CreateContainerConfigError", Some("configmap \"x\" not found"))]
     #[case::name("InvalidImageName", None)]
     #[case::harmless("ContainerCreating", None)]
-    fn a_container_says_why_it_waits(
+    fn a_waiting_container_keeps_its_reason_and_message(
         #[values(true, false)] is_init: bool,
         #[case] reason: &str,
         #[case] message: Option<&str>,
@@ -272,7 +280,8 @@ mod tests {
             "containerStatuses": [status(&json!({}), "")],
             "initContainerStatuses": [status(&json!({}), "")],
         }));
-        let names: Vec<_> = pod.containers.iter().map(|one| one.name.to_string()).collect();
+        let names: Vec<_> =
+            pod.containers.iter().map(|container| container.name.to_string()).collect();
         assert_eq!(names, ["init:app", "app"]);
     }
 
@@ -283,7 +292,7 @@ mod tests {
     #[case::ran_before(json!({"waiting": {}}), json!({"terminated": {"exitCode": 1}}), "", true)]
     #[case::waiting(json!({"waiting": {}}), json!({}), "", false)]
     #[case::nothing(json!({}), json!({}), "", false)]
-    fn an_image_was_pulled_if_it_is_known_or_ran(
+    fn an_image_counts_as_pulled_if_it_has_an_id_or_has_run(
         #[case] state: Value,
         #[case] last: Value,
         #[case] image_id: &str,
@@ -297,7 +306,10 @@ mod tests {
     }
 
     #[rstest]
-    #[case::target(json!({"conditions": [condition("DisruptionTarget", "True", None, None)]}), true)]
+    #[case::target(
+        json!({"conditions": [condition("DisruptionTarget", "True", None, None)]}),
+        true
+    )]
     #[case::target_no_more(
         json!({"conditions": [condition("DisruptionTarget", "False", None, None)]}),
         false
@@ -330,7 +342,7 @@ mod tests {
         ]}),
         false
     )]
-    fn a_pod_is_disrupted_from_outside(#[case] status: Value, #[case] disrupted: bool) {
+    fn only_an_outside_cause_makes_a_pod_disrupted(#[case] status: Value, #[case] disrupted: bool) {
         assert_eq!(facts(&status).disrupted, disrupted);
     }
 
@@ -341,7 +353,7 @@ mod tests {
     #[case::another_reason("False", Some("SchedulerError"), Some("x"), None)]
     #[case::no_reason("False", None, Some("x"), None)]
     #[case::scheduled("True", Some("Unschedulable"), Some("x"), None)]
-    fn a_pod_without_a_node_says_why(
+    fn an_unschedulable_pod_keeps_the_schedulers_message(
         #[case] status: &str,
         #[case] reason: Option<&str>,
         #[case] message: Option<&str>,
@@ -352,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn long_messages_of_others_are_cut() {
+    fn long_messages_from_the_kubelet_and_the_scheduler_are_truncated() {
         let long = "x".repeat(1_000_000);
         let state = json!({"waiting": {"reason": "ErrImagePull", "message": long}});
         let pod = facts(&json!({

@@ -7,7 +7,8 @@ use belay_api::{
 use jiff::Timestamp;
 
 use super::{
-    ContainerFacts, Facts, Failure, PodFacts, Problem, Sample, Terms, Trouble, TroubleKind,
+    ContainerFacts, Facts, Failure, PodFacts, Problem, ReplicaFailure, Sample, Terms, Trouble,
+    TroubleKind,
 };
 use crate::time;
 
@@ -32,32 +33,44 @@ pub(super) fn early_failure(
 ) -> Option<EarlyFailure> {
     containers(pods)
         .filter_map(|(pod, container)| {
-            let (reason, not_started) = match container.problem()? {
-                Problem::InvalidImageName => (HealthyReason::InvalidImageName, None),
-                Problem::Config => (HealthyReason::CreateContainerConfigError, None),
-                Problem::ImageCannotRun => (
-                    HealthyReason::CreateContainerConfigError,
-                    Some(ContainersStartedReason::ImageCannotRun),
-                ),
-                Problem::Runtime => (
-                    HealthyReason::CreateContainerConfigError,
-                    Some(ContainersStartedReason::EnvironmentNotReady),
-                ),
-                Problem::ImagePull if has_no_image(pods, container) => {
-                    (HealthyReason::ImagePullFailed, None)
-                }
-                Problem::ImagePull if is_degraded => (HealthyReason::ImagePullTimedOut, None),
-                Problem::Crash if crash_loops(pod, container, terms) => {
-                    (HealthyReason::CrashLoopBackOff, None)
-                }
-                Problem::ImagePull | Problem::Crash => return None,
-            };
+            let (reason, not_started) = early_reason(pods, pod, container, terms, is_degraded)?;
             let due = due(pod, container, terms);
             let failure = Failure { reason, message: describe(pod, container)?, not_started };
             Some((EarlyFailure { due, failure }, container.exit.is_none()))
         })
+        // Among problems that are due together, prefer one whose message can name an exit code.
         .min_by_key(|(early, lacks_exit)| (early.due, *lacks_exit))
         .map(|(early, _)| early)
+}
+
+/// The reasons with which a container's problem fails the rollout early, if it can do that.
+fn early_reason(
+    pods: &[PodFacts],
+    pod: &PodFacts,
+    container: &ContainerFacts,
+    terms: &Terms,
+    is_degraded: bool,
+) -> Option<(HealthyReason, Option<ContainersStartedReason>)> {
+    Some(match container.problem()? {
+        Problem::InvalidImageName => (HealthyReason::InvalidImageName, None),
+        Problem::Config => (HealthyReason::CreateContainerConfigError, None),
+        Problem::ImageCannotRun => (
+            HealthyReason::CreateContainerConfigError,
+            Some(ContainersStartedReason::ImageCannotRun),
+        ),
+        Problem::Runtime => (
+            HealthyReason::CreateContainerConfigError,
+            Some(ContainersStartedReason::EnvironmentNotReady),
+        ),
+        Problem::ImagePull if has_no_image(pods, container) => {
+            (HealthyReason::ImagePullFailed, None)
+        }
+        Problem::ImagePull if is_degraded => (HealthyReason::ImagePullTimedOut, None),
+        Problem::Crash if is_in_crash_loop(pod, container, terms) => {
+            (HealthyReason::CrashLoopBackOff, None)
+        }
+        Problem::ImagePull | Problem::Crash => return None,
+    })
 }
 
 /// When a container's problem will have lasted long enough. The time that its pod spent waiting for
@@ -79,10 +92,10 @@ pub(crate) fn crash_loop(pods: &[PodFacts], terms: &Terms) -> Option<EarlyFailur
     Some(EarlyFailure { due: due(pod, container, terms), failure })
 }
 
-/// Whether the container is in a crash loop. A running container is allowed one more restart, because its
-/// current run may still become ready. Only pods created since Belay's apply count, because the restarts of
-/// older pods may have had other causes.
-fn crash_loops(pod: &PodFacts, container: &ContainerFacts, terms: &Terms) -> bool {
+/// Whether the container is in a crash loop. A running container is allowed one more restart,
+/// because its current run may still become ready. Only pods created since Belay's apply count,
+/// because the restarts of older pods may have had other causes.
+fn is_in_crash_loop(pod: &PodFacts, container: &ContainerFacts, terms: &Terms) -> bool {
     container.problem() == Some(Problem::Crash)
         && container.restarts >= CRASHES + i32::from(container.running)
         && pod.created >= terms.applied
@@ -93,7 +106,7 @@ pub(super) fn is_broken(pod: &PodFacts) -> bool {
     pod.containers.iter().any(|container| {
         container
             .problem()
-            .is_some_and(|one| one != Problem::Crash || container.restarts >= CRASHES)
+            .is_some_and(|problem| problem != Problem::Crash || container.restarts >= CRASHES)
     })
 }
 
@@ -128,18 +141,10 @@ fn was_pulled(pods: &[PodFacts], container: &ContainerFacts) -> bool {
 
 /// Finds the most informative of the problems that may be temporary.
 pub(super) fn trouble(facts: &Facts) -> Option<Trouble> {
-    if let Some(failure) = &facts.replica_failure {
-        let text = failure.message.to_ascii_lowercase();
-        let says = |words: &[&str]| words.iter().any(|word| text.contains(word));
-        let kind = if says(&["exceeded quota", "limitrange"]) {
-            Some(TroubleKind::Quota)
-        } else {
-            (failure.reason == "FailedCreate").then_some(TroubleKind::Admission)
-        };
-        if let Some(kind) = kind {
-            return Some(Trouble { kind, message: limits::clip(&failure.message, MAX_MESSAGE) });
-        }
+    if let Some(trouble) = facts.replica_failure.as_ref().and_then(creation_trouble) {
+        return Some(trouble);
     }
+
     let pods = facts.pods.as_deref()?;
     new(pods).find_map(|pod| {
         if let Some(message) = &pod.unschedulable {
@@ -158,28 +163,51 @@ pub(super) fn trouble(facts: &Facts) -> Option<Trouble> {
     })
 }
 
-/// Whether a container that is being restarted is down right now.
-pub(super) fn is_down(pods: &[PodFacts]) -> bool {
-    containers(pods).any(|(_, one)| one.problem() == Some(Problem::Crash) && !one.running)
+/// Why the workload's controller cannot create pods.
+fn creation_trouble(failure: &ReplicaFailure) -> Option<Trouble> {
+    let text = failure.message.to_ascii_lowercase();
+    let kind = if text.contains("exceeded quota") || text.contains("limitrange") {
+        TroubleKind::Quota
+    } else if failure.reason == "FailedCreate" {
+        TroubleKind::Admission
+    } else {
+        return None;
+    };
+    Some(Trouble { kind, message: limits::clip(&failure.message, MAX_MESSAGE) })
 }
 
-/// Explains why new pods are not ready although the kubelet reports no error. The flag is true if
-/// the release never started to run.
-pub(super) fn stuck(pods: &[PodFacts], terms: &Terms) -> Option<(String, bool)> {
+/// Whether a container that is being restarted is down right now.
+pub(super) fn is_down(pods: &[PodFacts]) -> bool {
+    containers(pods)
+        .any(|(_, container)| container.problem() == Some(Problem::Crash) && !container.running)
+}
+
+/// Why pods are not ready, although the kubelet reports no error.
+pub(super) struct Unready {
+    pub(super) cause: String,
+    /// Whether the release never started to run, so that it cannot be to blame.
+    pub(super) never_started: bool,
+}
+
+/// Explains why new pods are not ready, preferring a pod in which the release has started.
+pub(super) fn unready(pods: &[PodFacts], terms: &Terms) -> Option<Unready> {
     let has_started = |pod: &PodFacts| {
-        let mut ran = pod.containers.iter().filter(|one| one.has_run());
-        ran.clone().any(|one| terms.followed.contains(&one.name))
-            && ran.any(|one| !one.has_completed())
+        let mut ran = pod.containers.iter().filter(|container| container.has_run());
+        ran.clone().any(|container| terms.followed.contains(&container.name))
+            && ran.any(|container| !container.has_completed())
     };
+
     let mut unready = new(pods).filter(|pod| !pod.ready);
     match unready.clone().find(|pod| has_started(pod)) {
-        Some(pod) => Some((not_ready(pod), false)),
-        None => unready.next().map(|pod| (not_started(pod), true)),
+        Some(pod) => Some(Unready { cause: not_ready(pod), never_started: false }),
+        None => unready.next().map(|pod| Unready { cause: not_started(pod), never_started: true }),
     }
 }
 
 fn not_ready(pod: &PodFacts) -> String {
-    let Some(container) = pod.containers.iter().find(|one| one.running && !one.ready) else {
+    let Some(container) =
+        pod.containers.iter().find(|container| container.running && !container.ready)
+    else {
         return format!("pod {} is not ready", pod.name);
     };
     let text = format!("pod {} {} is running but not ready", pod.name, container.name);
@@ -188,7 +216,7 @@ fn not_ready(pod: &PodFacts) -> String {
 
 fn not_started(pod: &PodFacts) -> String {
     let text = format!("pod {} never started", pod.name);
-    let cause = match pod.containers.iter().find(|one| one.running) {
+    let cause = match pod.containers.iter().find(|container| container.running) {
         Some(other) => format!("it waits for {}", other.name),
         None if pod.started.is_none() && pod.containers.is_empty() => {
             "no node has taken it".to_owned()
@@ -213,7 +241,7 @@ pub(super) fn evidence_against(
 ) -> Option<String> {
     let is_unready = |pod: &&PodFacts| {
         let crashes = pod.containers.iter().any(|container| {
-            terms.followed.contains(&container.name) && crash_loops(pod, container, terms)
+            terms.followed.contains(&container.name) && is_in_crash_loop(pod, container, terms)
         });
         !pod.ready && pod.unschedulable.is_none() && (was_there(pod, succeeded) || crashes)
     };
@@ -230,8 +258,8 @@ pub(super) fn only_few_fail(pods: &[PodFacts], succeeded: Timestamp, max_unavail
     Sample::of(started, |pod| pod.is_failing(succeeded)).is_small_minority(max_unavailable)
 }
 
-/// Whether the pod existed before the rollout succeeded. Both times are whole seconds, so a pod created in
-/// the same second may be a replacement, and does not count.
+/// Whether the pod existed before the rollout succeeded. Both times are whole seconds, so a pod
+/// created in the same second may be a replacement, and does not count.
 fn was_there(pod: &PodFacts, succeeded: Timestamp) -> bool {
     pod.created < succeeded
 }
@@ -294,7 +322,9 @@ pub(super) fn keeps_restarting(
 pub(super) fn last_restart(pods: &[PodFacts], until: Timestamp) -> Option<(Timestamp, String)> {
     let restarted = containers(pods).filter(|(_, container)| container.restarts > 0);
     let (time, pod, container) = restarted
-        .filter_map(|(pod, one)| Some((one.started.filter(|time| *time <= until)?, pod, one)))
+        .filter_map(|(pod, container)| {
+            Some((container.started.filter(|time| *time <= until)?, pod, container))
+        })
         .max_by_key(|(time, ..)| *time)?;
     Some((time, restarts(pod, container)))
 }

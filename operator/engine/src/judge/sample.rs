@@ -50,7 +50,7 @@ impl Sample {
         (1..=tolerated).contains(&self.failed) && self.failed.saturating_mul(2) < self.pods
     }
 
-    /// Whether there are pods, and at most one of four or more fails.
+    /// Whether there are pods and none fails. Among four or more, one may fail.
     pub(crate) fn serves(&self) -> bool {
         self.pods > 0 && (self.failed == 0 || (self.failed == 1 && self.is_small_minority(0)))
     }

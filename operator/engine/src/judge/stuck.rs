@@ -11,15 +11,15 @@ use jiff::Timestamp;
 use super::{Facts, KindFacts, PodFacts, Terms, pods};
 use crate::time;
 
-/// The old pods that must be deleted before the rollout can go on, highest ordinal first. If they are
-/// deleted in that order, the controller recreates each from the new template.
+/// The old pods that must be deleted before the rollout can go on, highest ordinal first. If they
+/// are deleted in that order, the controller recreates each from the new template.
 ///
-/// During a rollback every unready old pod counts. In any other rollout a pod counts only if it is broken
-/// and no new pod has been created yet. A pod that is only slow may recover, and an old pod that broke after
-/// a new one started is evidence against the new release.
+/// During a rollback every unready old pod counts. In any other rollout a pod counts only if it is
+/// broken and no new pod has been created yet. A pod that is only slow may recover, and an old pod
+/// that broke after a new one started is evidence against the new release.
 pub fn stuck_pods<'f>(facts: &'f Facts, terms: &Terms, now: Timestamp) -> Vec<&'f PodFacts> {
-    let all = facts.pods.as_deref().unwrap_or_default();
-    let has_begun = all.iter().any(|pod| pod.is_new && pod.created >= terms.applied);
+    let observed = facts.pods.as_deref().unwrap_or_default();
+    let has_begun = observed.iter().any(|pod| pod.is_new && pod.created >= terms.applied);
     let mut stuck: Vec<_> = unready_old_pods(facts, terms, now)
         .filter(|pod| terms.is_rollback || (!has_begun && pods::is_broken(pod)))
         .collect();
@@ -33,27 +33,35 @@ pub(super) fn is_blocked(facts: &Facts, terms: &Terms, now: Timestamp) -> bool {
         && !stuck_pods(facts, terms, now).is_empty()
 }
 
-/// The time by which a `Parallel` StatefulSet should have replaced its unready old pods during a rollback.
-/// After that they count as stuck. Returns `None` while a pod is being deleted or a new pod is not ready.
+/// The time by which a `Parallel` StatefulSet should have replaced its unready old pods during a
+/// rollback. After that they count as stuck. Returns `None` while a pod is being deleted or a new
+/// pod is not ready.
 pub(super) fn parallel_from(facts: &Facts, terms: &Terms) -> Option<Timestamp> {
-    let all = facts.pods.as_deref().filter(|_| terms.is_rollback)?;
+    let observed = facts.pods.as_deref()?;
     let is_parallel = matches!(&facts.kind, KindFacts::StatefulSet(set) if !set.is_ordered);
-    let is_busy = all.iter().any(|pod| pod.deleting || (pod.is_new && !pod.ready));
-    let last =
-        all.iter().filter(|pod| pod.is_new).map(|pod| pod.created).fold(terms.applied, Ord::max);
-    (is_parallel && !is_busy).then(|| time::plus(time::after(last, terms.fast), facts.min_ready()))
+    let is_busy = observed.iter().any(|pod| pod.deleting || (pod.is_new && !pod.ready));
+    if !terms.is_rollback || !is_parallel || is_busy {
+        return None;
+    }
+
+    let created = observed.iter().filter(|pod| pod.is_new).map(|pod| pod.created);
+    let last_change = created.fold(terms.applied, Ord::max);
+    Some(time::plus(time::after(last_change, terms.fast), facts.min_ready()))
 }
 
+/// The unready pods of an earlier template that the StatefulSet's controller is waiting for.
 pub(super) fn unready_old_pods<'f>(
     facts: &'f Facts,
     terms: &Terms,
     now: Timestamp,
 ) -> impl Iterator<Item = &'f PodFacts> + use<'f> {
     let is_ordered = matches!(&facts.kind, KindFacts::StatefulSet(set) if set.is_ordered);
-    // Until the controller has seen the new template, it would recreate a deleted pod from the old template.
+    // Until the controller has seen the new template, it would recreate a deleted pod from the old
+    // template.
     let waits = (is_ordered || parallel_from(facts, terms).is_some_and(|from| now >= from))
-        && facts.observed_generation >= facts.generation
+        && facts.is_observed()
         && !facts.paused;
-    let all = facts.pods.iter().flatten();
-    all.filter(move |pod| waits && !pod.is_new && !pod.ready && !pod.deleting && !pod.disrupted)
+    let observed = facts.pods.iter().flatten();
+    observed
+        .filter(move |pod| waits && !pod.is_new && !pod.ready && !pod.deleting && !pod.disrupted)
 }
