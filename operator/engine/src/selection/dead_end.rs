@@ -1,5 +1,7 @@
-//! Notices that no tag of a registry will follow the running one, so that updates do not stop in
-//! silence. Each message names the setting that would work.
+//! Notices that no tag of a registry will ever follow the running one.
+//!
+//! For example, the publisher may have replaced the suffix `alpine3.20` with `alpine3.21`. The
+//! target would then look up to date forever. Each message names the setting that would work.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +16,8 @@ use super::{
 use crate::version::{TagParts, Version};
 
 impl Gates<'_> {
-    /// For a target without any update. `tags` are sorted, best first.
+    /// Why a target without any update will never get one, if that is so. `tags` are sorted, best
+    /// first.
     pub(super) fn dead_end(&self, tags: &[Ranked<'_>]) -> Option<Obstacle> {
         let shape = self.running.shape.as_ref()?;
         let tag = limits::clip(self.context.running.image_tag.unwrap_or("latest"), 128);
@@ -22,10 +25,10 @@ impl Gates<'_> {
             return Some(Obstacle::Form(self.without_version(&tag)));
         };
 
-        if self.floats_in_range(version, shape, tags) {
+        if self.is_range_within_tag(version, shape, tags) {
             return Some(Obstacle::Form(format!(
-                "no other tag like {tag} can be in the range, so its new images are never deployed; \
-                 to follow them, {}",
+                "no other tag like {tag} can be in the range, so its new images are never \
+                 deployed; to follow them, {}",
                 self.how_to_follow(&tag)
             )));
         }
@@ -44,9 +47,9 @@ impl Gates<'_> {
     fn without_version(&self, tag: &str) -> String {
         if self.runs_commit() {
             return format!(
-                "the repository has no tag that can follow {tag}, because commits have no order; push \
-                 a tag such as main too and {}, or number the builds and set {} to a form such as \
-                 main-{{commit}}-{{version}}",
+                "the repository has no tag that can follow {tag}, because commits have no order; \
+                 push a tag such as main too and {}, or number the builds and set {} to a form \
+                 such as main-{{commit}}-{{version}}",
                 self.how_to_follow("main"),
                 self.key(AnnotationKey::TagPattern)
             );
@@ -74,7 +77,7 @@ impl Gates<'_> {
     }
 
     /// Whether the range asks for the releases within a short tag, as `^16` does for `16-alpine`.
-    fn floats_in_range(&self, running: &Version, shape: &Shape, tags: &[Ranked<'_>]) -> bool {
+    fn is_range_within_tag(&self, running: &Version, shape: &Shape, tags: &[Ranked<'_>]) -> bool {
         let Some(range) = &self.settings.range else { return false };
         let major = running.major();
         let minor = running.number(1);
@@ -94,6 +97,7 @@ impl Gates<'_> {
         !contains(&next) && (contains(&format!("{within}.1")) || contains(&format!("{within}.999")))
     }
 
+    /// Finds newer versions that exist only with another suffix than the running tag's.
     fn retired_suffix(
         &self,
         tag: &str,

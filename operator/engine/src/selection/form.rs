@@ -41,14 +41,16 @@ impl TagForm {
     pub(super) fn of(image_tag: &str, version: Option<&str>, settings: &TargetSettings) -> Self {
         let parts = version.and_then(TagParts::of);
         if let Some(template) = &settings.tag_template {
-            let prefix = parts.filter(|parts| !parts.product().is_empty()).map(|one| one.prefix);
+            let prefix =
+                parts.filter(|parts| !parts.product().is_empty()).map(|parts| parts.prefix);
             let written = template.version_in(image_tag, &settings.tag_pattern);
             let written = written.as_deref().unwrap_or(image_tag);
             let strips_prefix = prefix.is_some_and(|prefix| !written.contains(prefix));
             return Self { template: Ok(template.clone()), strips_prefix };
         }
-        if let Some(found) = version.and_then(|text| Located::of(image_tag, without_prefix(text))) {
-            return Self { template: found.template(), strips_prefix: true };
+        if let Some(located) = version.and_then(|text| Located::of(image_tag, without_prefix(text)))
+        {
+            return Self { template: located.template(), strips_prefix: true };
         }
         if is_plain(image_tag) {
             return Self { template: Ok(TagTemplate::default()), strips_prefix: false };
@@ -97,7 +99,7 @@ impl TagForm {
 
 fn is_plain(image_tag: &str) -> bool {
     image_tag.split(SEPARATORS).all(|word| {
-        PLAIN.contains(&word) || is_commit(word) || word.bytes().all(|b| b.is_ascii_digit())
+        PLAIN.contains(&word) || is_commit(word) || word.bytes().all(|byte| byte.is_ascii_digit())
     })
 }
 
@@ -105,7 +107,7 @@ fn without_prefix(text: &str) -> &str {
     TagParts::of(text).map_or(text, |parts| &text[parts.prefix.len()..])
 }
 
-/// The position of a release's version in an image tag.
+/// Where a release's version stands in an image tag.
 pub(super) struct Located<'t> {
     before: &'t str,
     placeholder: Placeholder,
@@ -118,8 +120,9 @@ impl<'t> Located<'t> {
         let spellings = [Placeholder::Version, Placeholder::Dashed, Placeholder::Base];
         spellings.into_iter().find_map(|placeholder| {
             let text = placeholder.value(version, version, None).filter(|text| !text.is_empty())?;
-            image_tag.match_indices(&text).find_map(|(at, _)| {
-                let (before, after) = (&image_tag[..at], &image_tag[at + text.len()..]);
+            image_tag.match_indices(&text).find_map(|(start, _)| {
+                let before = &image_tag[..start];
+                let after = &image_tag[start + text.len()..];
                 is_whole(before, &text, after).then_some(Self {
                     before,
                     placeholder,
@@ -139,23 +142,26 @@ impl<'t> Located<'t> {
     }
 }
 
-/// Whether `version`, found between `before` and `after`, is the tag's own version. `1.6.0` is not in
-/// `11.6.0`, where it is only a part, and `12` is not in `1.6.0-debian-12`, where it belongs to the base
-/// image.
+/// Whether `version`, found between `before` and `after`, is the tag's own version. `1.6.0` is not
+/// in `11.6.0`, where it is only a part, and `12` is not in `1.6.0-debian-12`, where it belongs to
+/// the base image.
 fn is_whole(before: &str, version: &str, after: &str) -> bool {
-    let is_digit = |one: char| one.is_ascii_digit();
+    let is_digit = |character: char| character.is_ascii_digit();
     let dots = |text: &str| {
         let is_dot = |three: &&[u8]| matches!(three, [b'0'..=b'9', b'.', b'0'..=b'9']);
         text.as_bytes().windows(3).filter(is_dot).count()
     };
+
     let starts = if version.starts_with(is_digit) {
         !before.trim_end_matches('.').ends_with(is_digit)
     } else {
         before.is_empty() || before.ends_with(SEPARATORS)
     };
+
     let ends = after.is_empty()
         || after.starts_with(['-', '_'])
         || after.strip_prefix('.').is_some_and(|rest| !rest.starts_with(is_digit));
+
     let follows_version = dots(before) > 0 || before.trim_start_matches('v').starts_with(is_digit);
     let is_main = if follows_version {
         dots(version) >= 2 && dots(before) < 2
@@ -186,33 +192,37 @@ pub(super) fn own_version(
     any_suffix: bool,
 ) -> Option<OwnVersion> {
     let parts = TagParts::of(image_tag)?;
-    let known = releases.items.iter().filter_map(|release| {
-        Some((TagParts::of(pattern.version_of(&release.tag)?)?, release.prerelease))
-    });
-    let known: Vec<_> = known.collect();
-    let is_product = known.iter().any(|(one, _)| one.product() == parts.product());
+    let known: Vec<_> = releases
+        .items
+        .iter()
+        .filter_map(|release| {
+            Some((TagParts::of(pattern.version_of(&release.tag)?)?, release.prerelease))
+        })
+        .collect();
+
+    let is_product = known.iter().any(|(release, _)| release.product() == parts.product());
     // `pr-123` and `cuda12.1` are not versions of the application.
-    if !(is_product || parts.product().is_empty() || parts.is_apart() && parts.is_dotted()) {
+    if !(is_product || parts.product().is_empty() || (parts.is_apart() && parts.is_dotted())) {
         return None;
     }
-    let ends = parts.suffix.match_indices(SEPARATORS).map(|(at, _)| at).chain([parts.suffix.len()]);
+
+    // The suffix may be the version's only up to some separator, so consider each such start of it.
+    let ends =
+        parts.suffix.match_indices(SEPARATORS).map(|(start, _)| start).chain([parts.suffix.len()]);
     let heads: Vec<&str> = ends.filter(|end| *end > 0).map(|end| &parts.suffix[..end]).collect();
-    let bare = |suffix| str::trim_start_matches(suffix, SEPARATORS);
-    let like_a_release = known.iter().filter_map(|(one, is_marked)| {
-        let head = heads.iter().find(|head| is_alike(bare(head), bare(one.suffix)))?;
+    let like_a_release = known.iter().filter_map(|(release, is_marked)| {
         let counts =
-            any_suffix || *is_marked || one.version().as_ref().is_some_and(Version::is_final);
-        // An image tag cannot contain the release's `+`.
-        let mut text = (*head).to_owned();
-        if let Some(plus) = one.suffix.find('+') {
-            let before = one.suffix[..plus].matches(SEPARATORS).count();
-            let (at, _) = head.match_indices(SEPARATORS).nth(before)?;
-            text.replace_range(at..=at, "+");
+            any_suffix || *is_marked || release.version().as_ref().is_some_and(Version::is_final);
+        if !counts {
+            return None;
         }
-        counts.then_some((text, *is_marked))
+        Some((suffix_like(release.suffix, &heads)?, *is_marked))
     });
-    let suffixes = like_a_release.chain(prerelease(parts.numbers, &heads).map(|one| (one, false)));
+
+    let suffixes =
+        like_a_release.chain(prerelease(parts.numbers, &heads).map(|suffix| (suffix, false)));
     let (suffix, is_marked) = suffixes.max_by_key(|(text, _)| text.len()).unwrap_or_default();
+
     let prefix = if is_product && !parts.product().is_empty() { parts.prefix } else { "" };
     Some(OwnVersion {
         text: format!("{prefix}{}{suffix}", parts.numbers),
@@ -222,10 +232,25 @@ pub(super) fn own_version(
     })
 }
 
+/// The first of `heads` that resembles a release's suffix, spelled as that release would spell it.
+fn suffix_like(release_suffix: &str, heads: &[&str]) -> Option<String> {
+    let bare = |suffix| str::trim_start_matches(suffix, SEPARATORS);
+    let head = heads.iter().find(|head| is_alike(bare(head), bare(release_suffix)))?;
+
+    // An image tag cannot contain the release's `+`, so put it back.
+    let mut text = (*head).to_owned();
+    if let Some(plus) = release_suffix.find('+') {
+        let separators_before = release_suffix[..plus].matches(SEPARATORS).count();
+        let (index, _) = head.match_indices(SEPARATORS).nth(separators_before)?;
+        text.replace_range(index..=index, "+");
+    }
+    Some(text)
+}
+
 /// The shortest of `heads` that looks like a prerelease, extended by the numbers that follow it.
 fn prerelease(numbers: &str, heads: &[&str]) -> Option<String> {
     let is_prerelease = |head: &str| {
-        Version::parse(&format!("{numbers}{head}")).is_some_and(|one| one.is_prerelease())
+        Version::parse(&format!("{numbers}{head}")).is_some_and(|version| version.is_prerelease())
     };
     let mut heads = heads.iter().skip_while(|head| !is_prerelease(head));
     let first = heads.next()?;

@@ -1,4 +1,8 @@
-//! The gates that a candidate must pass. They are checked in order of how useful their reasons are.
+//! The gates that a candidate must pass.
+//!
+//! The status shows only the first gate that stops a candidate, so they are checked in order of how
+//! useful their reasons are. The first ones say that a version is no update at all, and the later
+//! ones that it must wait.
 
 use std::{cell::OnceCell, cmp::Ordering};
 
@@ -22,6 +26,7 @@ use crate::{
 /// With a range, the next lower candidate is taken once an image has been missing for this long.
 const YIELD_AFTER: SignedDuration = SignedDuration::from_hours(1);
 
+/// A listed version, with what the gates need to know about it.
 pub(super) struct Ranked<'a> {
     pub(super) release: &'a ListedVersion,
     pub(super) mismatch: Option<Mismatch>,
@@ -40,23 +45,28 @@ impl<'a> Ranked<'a> {
             let rank = Rank::of(&release.tag, &settings.tag_pattern, None);
             return Self { release, mismatch: None, rank, image_tag };
         }
-        let (pattern, mismatch) = (&settings.tag_pattern, running.mismatch(release, settings));
-        // `allow` overrides a change of numbering scheme, so that a person can follow a project that has
-        // made one.
+
+        let pattern = &settings.tag_pattern;
+        let mismatch = running.mismatch(release, settings);
+        // `allow` overrides a change of numbering scheme, so that a person can follow a project
+        // that has made one.
         let is_allowed = allowed == Some(release.tag.as_str());
-        let mismatch =
-            mismatch.filter(|one| !is_allowed || *one != Mismatch::Shape(Difference::Scheme));
-        let image_tag = running.form.image_tag(&release.tag, release.commit.as_deref(), pattern);
+        let mismatch = mismatch
+            .filter(|mismatch| !is_allowed || *mismatch != Mismatch::Shape(Difference::Scheme));
+        let image_tag = match mismatch {
+            Some(_) => None,
+            None => running.form.image_tag(&release.tag, release.commit.as_deref(), pattern),
+        };
         let rank = Rank::of(&release.tag, pattern, release.published);
-        Self { release, mismatch, rank, image_tag: image_tag.filter(|_| mismatch.is_none()) }
+        Self { release, mismatch, rank, image_tag }
     }
 
-    /// Whether this candidate and `tag`, whose rank is `rank`, differ only in a commit hash, so that their
-    /// tags do not say which is newer.
+    /// Whether this candidate and `tag`, whose rank is `rank`, differ only in a commit hash, so
+    /// that their tags do not say which is newer.
     pub(super) fn differs_by_commit(&self, tag: &str, rank: &Rank, pattern: &TagPattern) -> bool {
         self.rank.versions(rank).is_some_and(|(own, other)| {
-            own == other && pattern.are_other_commits(&self.release.tag, tag)
-                || self.rank.published.is_none() && own.differs_by_commit(other, pattern)
+            (own == other && pattern.are_other_commits(&self.release.tag, tag))
+                || (self.rank.published.is_none() && own.differs_by_commit(other, pattern))
         })
     }
 
@@ -75,7 +85,9 @@ pub(super) struct Refusal {
 /// The reason why a refused candidate must not be reported as "up to date".
 #[derive(Clone, Copy)]
 pub(super) enum Concern {
+    /// It cannot be compared with the running version.
     Order,
+    /// Its image tag cannot be derived from the running one.
     Form,
     MayBeNewer,
     /// The tag looks like an update, but does not name an image that can run.
@@ -105,27 +117,35 @@ pub(super) struct Gates<'a> {
 
 impl Gates<'_> {
     /// Returns the first gate that stops the candidate.
-    pub(super) fn judge(&self, one: &Ranked<'_>, out: &mut Selection) -> Option<Refusal> {
+    pub(super) fn judge(
+        &self,
+        candidate: &Ranked<'_>,
+        selection: &mut Selection,
+    ) -> Option<Refusal> {
         let gated = |gate, message: Option<String>| Some(Refusal::new(gate, message?));
-        let draft = one.release.draft.then(|| "the release is a draft".to_owned());
+        let draft = candidate.release.draft.then(|| "the release is a draft".to_owned());
         let no_update = gated(Gate::Draft, draft)
-            .or_else(|| self.mismatch(one))
-            .or_else(|| gated(Gate::Prerelease, self.prerelease(one)))
-            .or_else(|| gated(Gate::Range, self.out_of_range(one)))
-            .or_else(|| self.lower(one))
-            .or_else(|| self.older_line(one))
-            .or_else(|| self.without_image_tag(one))
-            .or_else(|| self.flawed(one));
+            .or_else(|| self.mismatch(candidate))
+            .or_else(|| gated(Gate::Prerelease, self.prerelease(candidate)))
+            .or_else(|| gated(Gate::Range, self.out_of_range(candidate)))
+            .or_else(|| self.lower(candidate))
+            .or_else(|| self.older_numbering(candidate))
+            .or_else(|| self.without_image_tag(candidate))
+            .or_else(|| self.flawed(candidate));
         if no_update.is_some() {
             return no_update;
         }
-        out.updates.push(one.release.tag.to_string());
-        gated(Gate::Blocked, self.rejected(one).or_else(|| self.blocked(one, out)))
-            .or_else(|| gated(Gate::Age, self.too_young(one, out)))
-            .or_else(|| gated(Gate::Hold, self.held(one)))
-            .or_else(|| gated(Gate::WaitingForImage, self.image_overdue(one)))
-            .or_else(|| gated(Gate::Approval, self.unapproved(one)))
-            .or_else(|| gated(Gate::Window, self.outside_window(one, out)))
+
+        selection.updates.push(candidate.release.tag.to_string());
+        gated(
+            Gate::Blocked,
+            self.rejected(candidate).or_else(|| self.blocked(candidate, selection)),
+        )
+        .or_else(|| gated(Gate::Age, self.too_young(candidate, selection)))
+        .or_else(|| gated(Gate::Hold, self.held(candidate)))
+        .or_else(|| gated(Gate::WaitingForImage, self.image_overdue(candidate)))
+        .or_else(|| gated(Gate::Approval, self.unapproved(candidate)))
+        .or_else(|| gated(Gate::Window, self.outside_window(candidate, selection)))
     }
 
     pub(super) fn key(&self, annotation: AnnotationKey) -> String {
@@ -138,9 +158,10 @@ impl Gates<'_> {
         format!("kubectl release {verb} {}{}", self.settings.target, namespace.unwrap_or_default())
     }
 
-    /// The command with which a person tells Belay to deploy a tag that it would otherwise pass over.
-    pub(super) fn allow_command(&self, one: &Ranked<'_>) -> String {
-        format!("{} --allow {}", self.command("resume"), quote(&one.release.tag))
+    /// The command with which a person tells Belay to deploy a tag that it would otherwise pass
+    /// over.
+    pub(super) fn allow_command(&self, candidate: &Ranked<'_>) -> String {
+        format!("{} --allow {}", self.command("resume"), quote(&candidate.release.tag))
     }
 
     /// The running release's tag, or else the image's.
@@ -149,45 +170,52 @@ impl Gates<'_> {
         limits::clip(tag.unwrap_or_default(), 128)
     }
 
-    pub(super) fn prerelease(&self, one: &Ranked<'_>) -> Option<String> {
-        if !one.is_prerelease() || (self.settings.prereleases && self.settings.range.is_some()) {
+    pub(super) fn prerelease(&self, candidate: &Ranked<'_>) -> Option<String> {
+        if !candidate.is_prerelease()
+            || (self.settings.prereleases && self.settings.range.is_some())
+        {
             None
-        } else if one.release.prerelease {
+        } else if candidate.release.prerelease {
             Some("GitHub marks it as a prerelease".to_owned())
         } else {
             Some("its version is a prerelease".to_owned())
         }
     }
 
-    pub(super) fn out_of_range(&self, one: &Ranked<'_>) -> Option<String> {
+    pub(super) fn out_of_range(&self, candidate: &Ranked<'_>) -> Option<String> {
         let range = self.settings.range.as_ref()?;
-        match &one.rank.version {
+        match &candidate.rank.version {
             None => Some("its tag has no version, and range is set".to_owned()),
             Some(version) if !range.contains(version) => Some(format!("it is not in {range}")),
             Some(_) => None,
         }
     }
 
-    fn lower(&self, one: &Ranked<'_>) -> Option<Refusal> {
-        let lower = |message: String| Some(Refusal::new(Gate::Lower, message));
+    /// Refuses a candidate that is not above the running version.
+    fn lower(&self, candidate: &Ranked<'_>) -> Option<Refusal> {
+        let lower = |message: &str| Refusal::new(Gate::Lower, message);
         let running = &self.running.rank;
-        let is_running = self.running.tag.as_deref() == Some(&one.release.tag)
-            || (one.image_tag.is_some()
-                && one.image_tag.as_deref() == self.context.running.image_tag);
+        let is_running = self.running.tag.as_deref() == Some(&candidate.release.tag)
+            || (candidate.image_tag.is_some()
+                && candidate.image_tag.as_deref() == self.context.running.image_tag);
         if is_running {
-            return lower("it runs".to_owned());
+            return Some(lower("it runs"));
         }
-        // The current digest of a fixed tag is always the next version. And with a range, any version is an
-        // update from a running tag that has no version.
-        if one.rank.digest.is_some() || self.settings.range.is_some() && running.version.is_none() {
+
+        // The current digest of a fixed tag is always the next version. And with a range, any
+        // version is an update from a running tag that has no version.
+        if candidate.rank.digest.is_some()
+            || (self.settings.range.is_some() && running.version.is_none())
+        {
             return None;
         }
-        if one.rank.contradicts(running) {
-            return self.contradiction(one);
+        if candidate.rank.contradicts(running) {
+            return self.contradiction(candidate);
         }
+
         let tag = self.running_tag();
-        let times = one.rank.published.zip(running.published);
-        if one.differs_by_commit(&tag, running, &self.settings.tag_pattern)
+        let times = candidate.rank.published.zip(running.published);
+        if candidate.differs_by_commit(&tag, running, &self.settings.tag_pattern)
             && times.is_none_or(|(own, running)| own >= running)
         {
             let later = if times.is_some() { ", though it was published later" } else { "" };
@@ -195,17 +223,17 @@ impl Gates<'_> {
                 "only its commit differs from {tag}, which runs{later}; to run it, set the image \
                  yourself"
             );
-            return lower(message).map(|refusal| refusal.with(Some(Concern::MayBeNewer)));
+            return Some(lower(&message).with(Some(Concern::MayBeNewer)));
         }
-        match one.rank.compare(running) {
+
+        match candidate.rank.compare(running) {
             Some(Ordering::Greater) => None,
-            Some(_) => lower(format!("it is not above {tag}, which runs")),
+            Some(_) => Some(lower(&format!("it is not above {tag}, which runs"))),
             None if self.runs_commit() && self.settings.tag_template.is_none() => {
                 let refusal = Refusal::new(Gate::InvalidTag, self.ambiguity(&Ambiguity::Commit));
                 Some(refusal.with(Some(Concern::Form)))
             }
-            None => lower("it cannot be compared with what runs".to_owned())
-                .map(|refusal| refusal.with(Some(Concern::Order))),
+            None => Some(lower("it cannot be compared with what runs").with(Some(Concern::Order))),
         }
     }
 
@@ -216,13 +244,14 @@ impl Gates<'_> {
 
     /// Handles a candidate of the running version whose suffix and publication time suggest
     /// opposite orders.
-    fn contradiction(&self, one: &Ranked<'_>) -> Option<Refusal> {
-        let is_later = one.rank.published > self.running.rank.published;
-        let is_plain = one.rank.version.as_ref().is_some_and(|version| !version.has_suffix());
+    fn contradiction(&self, candidate: &Ranked<'_>) -> Option<Refusal> {
+        let is_later = candidate.rank.published > self.running.rank.published;
+        let is_plain = candidate.rank.version.as_ref().is_some_and(|version| !version.has_suffix());
         // npm's prerelease `1.6.0-1` looks like a build.
-        if is_later && is_plain && self.running.is_marked && !one.is_prerelease() {
+        if is_later && is_plain && self.running.is_marked && !candidate.is_prerelease() {
             return None;
         }
+
         let (sorts, published) = if is_later { ("below", "later") } else { ("above", "earlier") };
         let message = format!(
             "it sorts {sorts} {}, which runs, but was published {published}; to run it, set the \
@@ -231,36 +260,41 @@ impl Gates<'_> {
         );
         let runs_prerelease = self.running.is_marked
             || self.running.rank.version.as_ref().is_some_and(Version::is_prerelease);
-        let may_be_newer = runs_prerelease || !one.is_prerelease();
+        let may_be_newer = runs_prerelease || !candidate.is_prerelease();
         Some(Refusal::new(Gate::Lower, message).with(may_be_newer.then_some(Concern::MayBeNewer)))
     }
 
     /// A project that restarted its numbering has old releases with high versions. Belay takes one
     /// of those only if `range` asks for it.
-    fn older_line(&self, one: &Ranked<'_>) -> Option<Refusal> {
+    fn older_numbering(&self, candidate: &Ranked<'_>) -> Option<Refusal> {
+        if !matches!(self.scope, Scope::Recent | Scope::BeforeLatest) {
+            return None;
+        }
         let running = &self.running.rank;
-        let is_listed = matches!(self.scope, Scope::Recent | Scope::BeforeLatest);
-        let (own, version) = one.rank.versions(running).filter(|_| is_listed)?;
-        let is_older = one.rank.published? < running.published?;
-        (is_older && own.major() != version.major()).then(|| {
-            let message = format!(
-                "it is not the latest release, and is older than {}, which runs; to follow it, set {}",
-                self.running_tag(),
-                self.key(AnnotationKey::Range)
-            );
-            Refusal::new(Gate::Range, message).with(Some(Concern::MayBeNewer))
-        })
+        let (own, version) = candidate.rank.versions(running)?;
+        let is_older = candidate.rank.published? < running.published?;
+        if !is_older || own.major() == version.major() {
+            return None;
+        }
+
+        let message = format!(
+            "it is not the latest release, and is older than {}, which runs; to follow it, set {}",
+            self.running_tag(),
+            self.key(AnnotationKey::Range)
+        );
+        Some(Refusal::new(Gate::Range, message).with(Some(Concern::MayBeNewer)))
     }
 
-    fn without_image_tag(&self, one: &Ranked<'_>) -> Option<Refusal> {
-        if one.image_tag.is_some() && one.release.tag.chars().count() <= limits::TAG {
+    fn without_image_tag(&self, candidate: &Ranked<'_>) -> Option<Refusal> {
+        if candidate.image_tag.is_some() && candidate.release.tag.chars().count() <= limits::TAG {
             return None;
         }
         let Some(template) = self.running.form.template() else {
             let message = self.ambiguity(self.running.form.ambiguity()?);
             return Some(Refusal::new(Gate::InvalidTag, message).with(Some(Concern::Form)));
         };
-        let message = if template.needs_commit() && one.release.commit.is_none() {
+
+        let message = if template.needs_commit() && candidate.release.commit.is_none() {
             format!(
                 "{template} needs its commit, but its tag is not among the repository's first 1,000"
             )
@@ -282,36 +316,42 @@ impl Gates<'_> {
                 "the running tag {image_tag} has a commit; set {key}, with {{short-commit}} or \
                  {{commit}} in its place, or {{version}} to leave the commit out"
             ),
-            Ambiguity::Product(one, other) => format!(
-                "the running tag {image_tag} fits both {one} and {other}; set {} to choose a prefix",
+            Ambiguity::Product(first, second) => format!(
+                "the running tag {image_tag} fits both {first} and {second}; set {} to choose a \
+                 prefix",
                 self.key(AnnotationKey::TagPattern)
             ),
         }
     }
 
-    fn flawed(&self, one: &Ranked<'_>) -> Option<Refusal> {
-        let (message, concern) = match self.context.flaws.get(one.image_tag.as_ref()?)? {
+    fn flawed(&self, candidate: &Ranked<'_>) -> Option<Refusal> {
+        let (message, concern) = match self.context.flaws.get(candidate.image_tag.as_ref()?)? {
             Flaw::NoImage(message) => (message, Concern::NoImage),
             Flaw::Older(message) => (message, Concern::MayBeNewer),
         };
         Some(Refusal::new(Gate::Pattern, message).with(Some(concern)))
     }
 
-    fn blocked(&self, one: &Ranked<'_>, out: &mut Selection) -> Option<String> {
-        let (tag, pattern) = (&one.release.tag, &self.settings.tag_pattern);
+    fn blocked(&self, candidate: &Ranked<'_>, selection: &mut Selection) -> Option<String> {
+        let tag = &candidate.release.tag;
+        let pattern = &self.settings.tag_pattern;
         let allowed = self.context.allowed;
-        if allowed.is_some_and(|allow| allow == tag || Some(allow) == one.image_tag.as_deref()) {
+        if allowed
+            .is_some_and(|allow| allow == tag || Some(allow) == candidate.image_tag.as_deref())
+        {
             return None;
         }
+
         let covers = |block: &&Block| {
-            block.counts_at(self.context.now) && block.covers(tag, &one.rank, pattern)
+            block.counts_at(self.context.now) && block.covers(tag, &candidate.rank, pattern)
         };
         let blocks = self.context.blocks.iter().filter(covers);
         // The candidate is unblocked when the last of its blocks ends.
         let block = blocks
             .max_by_key(|block| (block.until.unwrap_or(Timestamp::MAX), block.from.tag == *tag))?;
+
         if let Some(until) = block.until {
-            out.record_wait(WaitReason::BlockExpires, until);
+            selection.record_wait(WaitReason::BlockExpires, until);
         }
         let description = describe_block(block);
         Some(if block.from.tag == *tag {
@@ -321,23 +361,25 @@ impl Gates<'_> {
         })
     }
 
-    fn too_young(&self, one: &Ranked<'_>, out: &mut Selection) -> Option<String> {
+    fn too_young(&self, candidate: &Ranked<'_>, selection: &mut Selection) -> Option<String> {
         let min_age = self.settings.min_age;
         if min_age.as_secs() == 0 {
             return None;
         }
+
         let (since, unknown) = if self.settings.repo.is_registry() {
-            let seen = self.context.seen.get(one.release.tag.as_str()).copied();
+            let seen = self.context.seen.get(candidate.release.tag.as_str()).copied();
             (seen, "its age counts from when the operator first sees its digest")
         } else {
-            (one.release.published, "GitHub gives no time of publication")
+            (candidate.release.published, "GitHub gives no time of publication")
         };
         let Some(since) = since else { return Some(unknown.to_owned()) };
+
         let old_enough = time::after(since, min_age);
         if self.context.now >= old_enough {
             return None;
         }
-        out.record_wait(WaitReason::MinAge, old_enough);
+        selection.record_wait(WaitReason::MinAge, old_enough);
         Some(if self.settings.repo.is_registry() {
             let [since, end] = [since, old_enough].map(|time| time.strftime("%FT%TZ"));
             format!("Belay first saw it at {since}, so it is younger than {min_age} until {end}")
@@ -355,6 +397,7 @@ impl Gates<'_> {
         {
             return Some("the registry has not had its image for 1h".to_owned());
         }
+
         let releases = self.context.releases;
         let latest = releases.get(releases.latest.as_ref()?)?;
         (latest.published? > candidate.release.published?).then(|| {

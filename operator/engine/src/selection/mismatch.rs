@@ -10,9 +10,10 @@ use super::{
 use crate::version::Rank;
 
 impl Gates<'_> {
-    pub(super) fn mismatch(&self, one: &Ranked<'_>) -> Option<Refusal> {
-        let (running, key) = (self.running_tag(), self.key(AnnotationKey::TagPattern));
-        let (message, concern) = match one.mismatch? {
+    pub(super) fn mismatch(&self, candidate: &Ranked<'_>) -> Option<Refusal> {
+        let running = self.running_tag();
+        let key = self.key(AnnotationKey::TagPattern);
+        let (message, concern) = match candidate.mismatch? {
             Mismatch::Pattern => {
                 (format!("the tag does not match {}", self.settings.tag_pattern), None)
             }
@@ -21,33 +22,35 @@ impl Gates<'_> {
             }
             Mismatch::Product => {
                 // The project may have started or stopped prefixing its tags.
-                let has_prefix =
-                    |rank: &Rank| rank.version.as_ref().is_some_and(|it| !it.product().is_empty());
+                let has_prefix = |rank: &Rank| {
+                    rank.version.as_ref().is_some_and(|version| !version.product().is_empty())
+                };
                 let may_be_newer = self.context.releases.latest.as_deref()
-                    == Some(&one.release.tag)
-                    && !(has_prefix(&one.rank) && has_prefix(&self.running.rank));
+                    == Some(&candidate.release.tag)
+                    && !(has_prefix(&candidate.rank) && has_prefix(&self.running.rank));
                 let message = format!(
-                    "the tag has a different prefix from {running}, which runs; set {key} to say which \
-                     tags count"
+                    "the tag has a different prefix from {running}, which runs; set {key} to say \
+                     which tags count"
                 );
                 (message, may_be_newer.then_some(Concern::MayBeNewer))
             }
             Mismatch::Shape(difference) => {
-                (self.describe(one, difference), self.concern(one, difference))
+                (self.describe(candidate, difference), self.concern(candidate, difference))
             }
         };
         Some(Refusal::new(Gate::Pattern, message).with(concern))
     }
 
-    fn describe(&self, one: &Ranked<'_>, difference: Difference) -> String {
-        let (running, key) = (self.running_tag(), self.key(AnnotationKey::TagPattern));
-        let versions = one.rank.versions(&self.running.rank);
+    fn describe(&self, candidate: &Ranked<'_>, difference: Difference) -> String {
+        let running = self.running_tag();
+        let key = self.key(AnnotationKey::TagPattern);
+        let versions = candidate.rank.versions(&self.running.rank);
         if difference == Difference::Scheme {
             format!(
                 "it is numbered differently from {running}, which runs: a date follows only a \
                  date; exclude it with {}, or to follow it: {}",
                 self.key(AnnotationKey::Range),
-                self.allow_command(one)
+                self.allow_command(candidate)
             )
         } else if versions.is_some_and(|(own, running)| own.may_be_build_of(running)) {
             format!(
@@ -67,23 +70,29 @@ impl Gates<'_> {
         }
     }
 
-    fn concern(&self, one: &Ranked<'_>, difference: Difference) -> Option<Concern> {
+    /// Whether a tag of another shape may still be a newer version, so that the status should
+    /// mention it.
+    fn concern(&self, candidate: &Ranked<'_>, difference: Difference) -> Option<Concern> {
         let running = &self.running.rank;
-        if self.prerelease(one).or_else(|| self.out_of_range(one)).is_some() {
+        if self.prerelease(candidate).or_else(|| self.out_of_range(candidate)).is_some() {
             return None;
         }
-        let Some((own, version)) = one.rank.versions(running) else {
+
+        let Some((own, version)) = candidate.rank.versions(running) else {
             let is_release = !matches!(difference, Difference::Commit | Difference::Unrelated);
             return is_release.then_some(Concern::MayBeNewer);
         };
+
         let may_be_newer = match difference {
             _ if own <= version => return None,
             Difference::Commit | Difference::Unrelated => false,
-            Difference::Scheme => {
-                one.rank.published.zip(running.published).is_none_or(|(own, other)| own >= other)
-            }
-            // A floating tag such as `1.6` is only another name for `1.6.3`. So compare only as many numbers
-            // as the running tag has.
+            Difference::Scheme => candidate
+                .rank
+                .published
+                .zip(running.published)
+                .is_none_or(|(own, other)| own >= other),
+            // A floating tag such as `1.6` is only another name for `1.6.3`. So compare only as
+            // many numbers as the running tag has.
             Difference::Length => {
                 own.leads(version, self.running.shape.as_ref().map_or(0, Shape::count))
             }

@@ -32,7 +32,8 @@ use crate::version::{Rank, VersionId};
 /// How many lower versions Belay tries if admission denies the chosen one. Each gets a Release.
 pub(crate) const FALLBACKS: usize = 8;
 
-/// A version that a source lists: a GitHub release, or a tag of a registry, which has only its name.
+/// A version that a source lists: a GitHub release, or a tag of a registry, which has only its
+/// name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ListedVersion {
@@ -58,8 +59,8 @@ pub struct ListedVersion {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pin {
     pub digest: String,
-    /// When this operator process first saw the tag with this digest. Every poll since has returned the same
-    /// digest.
+    /// When this operator process first saw the tag with this digest. Every poll since has returned
+    /// the same digest.
     pub since: Timestamp,
 }
 
@@ -100,7 +101,7 @@ impl Versions {
     }
 
     pub fn get(&self, tag: &str) -> Option<&ListedVersion> {
-        self.items.iter().find(|one| one.tag == tag)
+        self.items.iter().find(|version| version.tag == tag)
     }
 }
 
@@ -125,8 +126,8 @@ pub struct Selection {
     choice: Option<usize>,
     /// The lower candidates that have passed every gate too, best first.
     fallbacks: Vec<Candidate>,
-    /// The tags that the annotations allow and that are newer than the running version, best first. They may
-    /// still be blocked or waiting.
+    /// The tags that the annotations allow and that are newer than the running version, best first.
+    /// They may still be blocked or waiting.
     pub updates: Vec<String>,
     /// The image tags that have been missing for too long to wait for, but should still be checked.
     pub overdue: Vec<String>,
@@ -144,7 +145,7 @@ pub struct Selection {
     pub behind_hold: Vec<VersionId>,
 }
 
-/// A candidate that has passed the gates of [`select`], which alone can choose one.
+/// A candidate that has passed the gates of [`select`]. No other code can build one.
 pub(crate) struct Selected(Candidate);
 
 impl Selected {
@@ -176,13 +177,15 @@ impl Selection {
 
     /// The candidates that wait for an approval or a window.
     pub fn waiting(&self) -> impl Iterator<Item = &Candidate> {
-        self.candidates.iter().filter(|one| matches!(one.gate, Some(Gate::Approval | Gate::Window)))
+        self.candidates
+            .iter()
+            .filter(|candidate| matches!(candidate.gate, Some(Gate::Approval | Gate::Window)))
     }
 
     /// The candidates that a person can approve, so that each needs a Release.
     pub fn offers(&self) -> impl Iterator<Item = &Candidate> {
-        let held = self.candidates.iter().filter(|one| one.gate == Some(Gate::Hold));
-        self.waiting().chain(held.filter(|one| self.behind_hold.contains(&one.tag)))
+        let held = self.candidates.iter().filter(|candidate| candidate.gate == Some(Gate::Hold));
+        self.waiting().chain(held.filter(|candidate| self.behind_hold.contains(&candidate.tag)))
     }
 
     pub fn chosen(&self) -> Option<&Candidate> {

@@ -1,15 +1,18 @@
-//! What must be read of a target's source before a version can be selected.
+//! Works out what must be read of a target's source before a version can be selected.
+//!
+//! Listing all releases of every repository would use up GitHub's rate limit. Usually the latest
+//! release and the running one are enough, so Belay asks for more only if those do not decide.
 
 use std::collections::BTreeSet;
 
-use belay_api::{Release, annotations::AnnotationKey, release::Activation};
+use belay_api::{Release, annotations::AnnotationKey};
 use jiff::Timestamp;
 
 use super::{ListedVersion, Running, RunningVersion, TagFilter, Versions, scope::Scope};
 use crate::{
     annotations::{ParsedAnnotations, RepoSlug, Source, TargetSettings},
     group::Group,
-    history::open_activation,
+    history::{end_time, images, last_activation, open_activation},
     image::{ImageRef, Repository},
     observed::WorkloadFacts,
     settings::Settings,
@@ -33,14 +36,16 @@ pub struct ReleaseQuery {
 }
 
 impl ReleaseQuery {
-    /// Also asks for the releases that the other members of the group run, so that this one can catch up.
+    /// Also asks for the releases that the other members of the group run, so that this one can
+    /// catch up.
     #[must_use]
     pub fn with_group(mut self, group: &Group) -> Self {
         if !self.wants.list {
             let source = Source::Github(self.repo.clone());
             let releases = group.members().iter().flat_map(|peer| &peer.releases);
             let active = releases.filter(|release| open_activation(release).is_some());
-            let tags: BTreeSet<_> = active.filter_map(|one| tag_from(one, &source)).collect();
+            let tags: BTreeSet<_> =
+                active.filter_map(|release| tag_from(release, &source)).collect();
             self.wants.tags.extend(tags.into_iter().map(Into::into));
         }
         self
@@ -89,6 +94,39 @@ impl Wants {
             }
         }
     }
+
+    /// Asks for more if the `latest` release does not decide the next version.
+    fn widen(
+        &mut self,
+        latest: ListedVersion,
+        running: Running<'_>,
+        target: &TargetSettings,
+        now: Timestamp,
+    ) {
+        let unexplained = unexplained_tag(running);
+
+        // The running release's tag may have a prefix or a suffix like the latest one, even though
+        // its image tag has none.
+        let parts = TagParts::of(&latest.tag);
+        let is_plain =
+            parts.is_none_or(|parts| parts.product().is_empty() && parts.suffix.is_empty());
+        if let Some((latest, own)) = parts.zip(unexplained.and_then(TagParts::of))
+            && !latest.product().is_empty()
+        {
+            self.tags.insert(format!("{}{}", latest.prefix, own.numbers));
+        }
+
+        // A build suffix has many spellings, so a guess may miss it.
+        let has_build = |version: Version| version.has_suffix() && version.is_final();
+        let is_hard_to_guess = unexplained.is_some_and(|tag| {
+            self.commits || !is_plain || Version::find(tag).is_some_and(has_build)
+        });
+
+        let tag = Some(latest.tag.to_string());
+        let known = Versions { items: vec![latest], latest: tag, truncated: false };
+        let running = RunningVersion::of(running, &known, target);
+        self.recent = is_hard_to_guess || Scope::of(target, &running, &known, now) != Scope::Latest;
+    }
 }
 
 impl Query {
@@ -107,6 +145,7 @@ impl Query {
         else {
             return None;
         };
+
         let live = target.containers.first().and_then(|name| workload.image(name));
         let live = live.unwrap_or_default();
         let repo = match &target.repo {
@@ -119,45 +158,37 @@ impl Query {
                 return Some(Self::Tags(TagQuery { repository, filter, fixed_tag: None }));
             }
             Source::FixedTag(repository, tag) => {
-                let (repository, filter) = (repository.clone(), TagFilter::default());
+                let repository = repository.clone();
+                let filter = TagFilter::default();
                 let fixed_tag = Some(tag.clone());
                 return Some(Self::Tags(TagQuery { repository, filter, fixed_tag }));
             }
         };
+
         let commits = target.tag_template.as_ref().is_some_and(TagTemplate::needs_commit);
         if target.lists_all() {
             let wants = Wants { list: true, commits, ..Wants::default() };
             return Some(Self::Releases(ReleaseQuery { repo, wants }));
         }
+
         let annotated = workload.annotations.get(&settings.prefix.key(AnnotationKey::Release));
         let (tags, release_tag) = recorded_tags(releases, live, annotated, &target);
         let mut wants = Wants { latest: true, backport: true, commits, tags, ..Wants::default() };
         let image = live.parse::<ImageRef>().ok();
-        let image_tag = image.as_ref().and_then(ImageRef::tag);
-        let unexplained = image_tag.filter(|_| release_tag.is_none());
-        wants.tags.extend(unexplained.into_iter().flat_map(|tag| guesses(tag, &target)));
+        let running = Running { release_tag, image_tag: image.as_ref().and_then(ImageRef::tag) };
+        if let Some(image_tag) = unexplained_tag(running) {
+            wants.tags.extend(guesses(image_tag, &target));
+        }
         if let Some(latest) = latest(&repo) {
-            // The running release's tag may have a prefix or a suffix like the latest one, even though its
-            // image tag has none.
-            let parts = TagParts::of(&latest.tag);
-            let is_plain =
-                parts.is_none_or(|one| one.product().is_empty() && one.suffix.is_empty());
-            if let Some((latest, own)) = parts.zip(unexplained.and_then(TagParts::of))
-                && !latest.product().is_empty()
-            {
-                wants.tags.insert(format!("{}{}", latest.prefix, own.numbers));
-            }
-            let tag = Some(latest.tag.to_string());
-            let known = Versions { items: vec![latest], latest: tag, truncated: false };
-            let running = RunningVersion::of(Running { release_tag, image_tag }, &known, &target);
-            // A build suffix has many spellings, so a guess may miss it.
-            let has_build = |one: Version| one.has_suffix() && one.is_final();
-            let is_hard = |tag| commits || !is_plain || Version::find(tag).is_some_and(has_build);
-            wants.recent = unexplained.is_some_and(is_hard)
-                || Scope::of(&target, &running, &known, now) != Scope::Latest;
+            wants.widen(latest, running, &target, now);
         }
         Some(Self::Releases(ReleaseQuery { repo, wants }))
     }
+}
+
+/// The running image's tag, if no Release says which release it belongs to.
+fn unexplained_tag(running: Running<'_>) -> Option<&str> {
+    if running.release_tag.is_none() { running.image_tag } else { None }
 }
 
 /// The `live` image as Belay wrote it. Admission may have replaced its tag with a digest.
@@ -189,24 +220,24 @@ fn recorded_tags<'r>(
             continue;
         }
         let Some(tag) = tag_from(release, &target.repo) else { continue };
-        let status = release.status.as_ref();
-        let images = status.map(|status| status.images.as_slice()).unwrap_or_default();
-        let is_live =
-            images.iter().any(|image| image.stored.as_deref() == Some(live) || image.asked == live);
+
+        let is_live = images(release)
+            .iter()
+            .any(|image| image.stored.as_deref() == Some(live) || image.asked == live);
         let is_named = release.metadata.name.as_ref() == annotated && annotated.is_some();
-        let activation = status.and_then(|status| status.activations.last());
-        if (is_named && is_live) || activation.is_some_and(|one| one.end_time.is_none()) {
+        if (is_named && is_live) || open_activation(release).is_some() {
             tags.insert(tag.to_owned());
         }
         if is_live && (is_named || live_tag.is_none()) {
             live_tag = Some(tag);
         }
-        if let Some(ended) = activation.and_then(ended)
+        if let Some(ended) = last_activation(release).and_then(end_time)
             && last.is_none_or(|(newest, _)| newest < ended)
         {
             last = Some((ended, tag));
         }
     }
+
     if tags.is_empty()
         && let Some((_, tag)) = last
     {
@@ -232,13 +263,10 @@ fn guesses(image_tag: &str, target: &TargetSettings) -> BTreeSet<String> {
     versions.into_iter().flat_map(|version| [version.to_owned(), format!("v{version}")]).collect()
 }
 
-fn ended(activation: &Activation) -> Option<Timestamp> {
-    activation.end_time.as_ref().map(|time| time.0)
-}
-
 /// The tag of a Release, if it is from this source.
 fn tag_from<'r>(release: &'r Release, source: &Source) -> Option<&'r str> {
     let mut revisions = release.config().revisions.iter();
-    let revision = revisions.find(|one| one.source.as_ref().is_some_and(|text| source.is(text)))?;
+    let revision =
+        revisions.find(|revision| revision.source.as_ref().is_some_and(|text| source.is(text)))?;
     Some(&revision.id)
 }

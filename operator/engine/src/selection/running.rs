@@ -1,8 +1,12 @@
 //! Identifies the running release, and the releases that can follow it.
+//!
+//! An image tag rarely equals its release's tag: `1.6.0-alpine` may come from `v1.6.0` or from
+//! `app@1.6.0`. Until a Release records which one it is, Belay looks for the release that fits
+//! best.
 
 use super::{
     ListedVersion, Versions,
-    form::{Ambiguity, Located, TagForm, own_version},
+    form::{Ambiguity, Located, OwnVersion, TagForm, own_version},
     shape::{Difference, Shape},
 };
 use crate::{
@@ -59,19 +63,26 @@ impl RunningVersion {
         if settings.repo.is_registry() {
             let (shape, version) = Shape::after(image_tag, pattern, settings.tag_template.as_ref());
             let form = TagForm::of_listed(image_tag, version.is_some(), settings);
-            let (tag, rank) =
-                (running.image_tag.map(Into::into), Rank { version, ..Rank::default() });
+            let tag = running.image_tag.map(Into::into);
+            let rank = Rank { version, ..Rank::default() };
             return Self { tag, rank, is_marked: false, form, shape: Some(shape) };
         }
+        Self::on_github(running, releases, settings)
+    }
+
+    fn on_github(running: Running<'_>, releases: &Versions, settings: &TargetSettings) -> Self {
+        let pattern = &settings.tag_pattern;
+        let image_tag = running.image_tag.unwrap_or_default();
         let (tag, ambiguity) = match running.release_tag {
             Some(tag) => (Some(tag), None),
             None => match identify(image_tag, releases, settings) {
-                Ok(release) => (release.map(|one| one.tag.as_str()), None),
+                Ok(release) => (release.map(|release| release.tag.as_str()), None),
                 Err(ambiguity) => (None, Some(ambiguity)),
             },
         };
+
         let release = tag.and_then(|tag| releases.get(tag));
-        let mut is_marked = release.is_some_and(|one| one.prerelease);
+        let mut is_marked = release.is_some_and(|release| release.prerelease);
         let text = tag.and_then(|tag| pattern.version_of(tag)).map(ToOwned::to_owned);
         let text = text.or_else(|| {
             let template = settings.tag_template.as_ref();
@@ -80,15 +91,21 @@ impl RunningVersion {
             is_marked |= own.is_marked;
             Some(own.text)
         });
+
         let form = match ambiguity {
             Some(ambiguity) => TagForm::ambiguous(ambiguity),
             None => TagForm::of(image_tag, text.as_deref(), settings),
         };
         let version = text.as_deref().and_then(Version::find);
-        let rank = Rank { version, published: release.and_then(|one| one.published), digest: None };
+        let rank = Rank {
+            version,
+            published: release.and_then(|release| release.published),
+            digest: None,
+        };
         Self { tag: tag.map(ToOwned::to_owned), rank, is_marked, form, shape: None }
     }
 
+    /// Why a release cannot follow the running one, if it cannot.
     pub(super) fn mismatch(
         &self,
         release: &ListedVersion,
@@ -103,6 +120,7 @@ impl RunningVersion {
                 own.map_or(Some(Difference::Unrelated), |(own, _)| shape.difference(&own));
             return difference.map(Mismatch::Shape);
         }
+
         let running = self.rank.version.as_ref();
         let has_range = settings.range.is_some();
         let Some(own) = Version::find(text) else {
@@ -115,6 +133,7 @@ impl RunningVersion {
         if product.is_some_and(|product| product != own.product()) {
             return Some(Mismatch::Product);
         }
+
         // An unknown suffix names a prerelease, not a variant, if the source marks the release as a
         // prerelease.
         let variant = |version: &Version, is_marked: bool| {
@@ -123,15 +142,77 @@ impl RunningVersion {
             if is_unnamed_prerelease { String::new() } else { variant }
         };
         let is_same = |running_is_marked, own_is_marked| {
-            running.map(|one| variant(one, running_is_marked)).unwrap_or_default()
+            running.map(|version| variant(version, running_is_marked)).unwrap_or_default()
                 == variant(&own, own_is_marked)
         };
-        let difference = if is_same(false, false) || is_same(self.is_marked, release.prerelease) {
-            running?.differs_by_date(&own).then_some(Difference::Scheme)?
-        } else {
-            Difference::Variant
+        if !is_same(false, false) && !is_same(self.is_marked, release.prerelease) {
+            return Some(Mismatch::Shape(Difference::Variant));
+        }
+        running?.differs_by_date(&own).then_some(Mismatch::Shape(Difference::Scheme))
+    }
+}
+
+/// A release whose version appears in an image tag.
+struct Fit<'r> {
+    score: Score,
+    /// The prefix of the release's tag, such as `app` in `app@1.6.0`.
+    product: &'r str,
+    rank: Rank,
+    release: &'r ListedVersion,
+}
+
+/// How well a release fits an image tag. The fields are compared in this order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Score {
+    /// How much of the image tag the version covers. An exact match of `tag-template` beats any
+    /// length.
+    length: usize,
+    /// Whether the image tag contains the release's prefix.
+    names_product: bool,
+    has_no_product: bool,
+}
+
+impl<'r> Fit<'r> {
+    /// `own` is the version that the image tag seems to have.
+    fn of(
+        release: &'r ListedVersion,
+        image_tag: &str,
+        own: Option<&OwnVersion>,
+        settings: &TargetSettings,
+    ) -> Option<Self> {
+        let pattern = &settings.tag_pattern;
+        let text = pattern.version_of(&release.tag)?;
+        let (product, bare) = match TagParts::of(text) {
+            Some(parts) => (parts.product(), &text[parts.prefix.len()..]),
+            None => ("", text),
         };
-        Some(Mismatch::Shape(difference))
+
+        let is_exact = settings.tag_template.as_ref().is_some_and(|template| {
+            let render = |text| template.render(&release.tag, text, release.commit.as_deref());
+            [text, bare].into_iter().any(|text| render(text).as_deref() == Some(image_tag))
+        });
+        let length = if is_exact {
+            usize::MAX
+        } else {
+            let located = Located::of(image_tag, bare)?;
+            // `1.6.0-rc.1` and `1.6.0-r9` are not variants of the release `1.6.0`.
+            if own.is_some_and(|own| own.has_suffix && located.after.len() > own.rest) {
+                return None;
+            }
+            located.length
+        };
+
+        let score = Score {
+            length,
+            names_product: !product.is_empty() && image_tag.contains(product),
+            has_no_product: product.is_empty(),
+        };
+        Some(Self {
+            score,
+            product,
+            rank: Rank::of(&release.tag, pattern, release.published),
+            release,
+        })
     }
 }
 
@@ -142,42 +223,36 @@ fn identify<'r>(
     settings: &TargetSettings,
 ) -> Result<Option<&'r ListedVersion>, Ambiguity> {
     let pattern = &settings.tag_pattern;
-    // `1.6.0-rc.1` and `1.6.0-r9` are not variants of the release `1.6.0`.
     let own = own_version(image_tag, releases, pattern, false);
-    let covers_own = |found: &Located<'_>| {
-        own.as_ref().is_none_or(|own| !own.has_suffix || found.after.len() <= own.rest)
-    };
-    let fit = |release: &'r ListedVersion| {
-        let text = pattern.version_of(&release.tag)?;
-        let parts = TagParts::of(text);
-        let (product, bare) =
-            parts.map_or(("", text), |one| (one.product(), &text[one.prefix.len()..]));
-        let is_exact = settings.tag_template.as_ref().is_some_and(|template| {
-            let made = |text| template.render(&release.tag, text, release.commit.as_deref());
-            [text, bare].into_iter().any(|text| made(text).as_deref() == Some(image_tag))
-        });
-        let found = Located::of(image_tag, bare).filter(covers_own);
-        let length = if is_exact { usize::MAX } else { found?.length };
-        let is_named = !product.is_empty() && image_tag.contains(product);
-        let rank = Rank::of(&release.tag, pattern, release.published);
-        Some(((length, is_named, product.is_empty()), product, rank, release))
-    };
-    let fits: Vec<_> = releases.items.iter().filter(|one| !one.draft).filter_map(fit).collect();
-    let best = fits.iter().max_by(|one, other| one.0.cmp(&other.0).then(one.2.order(&other.2)));
-    let Some((score, product, rank, release)) = best else { return Ok(None) };
-    if !matches!(score, (_, false, false)) {
-        return Ok(Some(release));
+    let fits: Vec<_> = releases
+        .items
+        .iter()
+        .filter(|release| !release.draft)
+        .filter_map(|release| Fit::of(release, image_tag, own.as_ref(), settings))
+        .collect();
+    let best = fits
+        .iter()
+        .max_by(|left, right| left.score.cmp(&right.score).then(left.rank.order(&right.rank)));
+    let Some(best) = best else { return Ok(None) };
+    if best.score.names_product || best.score.has_no_product {
+        return Ok(Some(best.release));
     }
+
     // The image tag does not confirm the prefix, so the match may be a coincidence.
-    let is_plain_above = |one: &ListedVersion| {
-        let version = Rank::of(&one.tag, pattern, None).version;
-        version.is_some_and(|one| one.product().is_empty() && Some(&one) > rank.version.as_ref())
-    };
-    if releases.items.iter().any(is_plain_above) {
+    let has_higher_plain_release = releases.items.iter().any(|release| {
+        let version = Rank::of(&release.tag, pattern, None).version;
+        version.is_some_and(|version| {
+            version.product().is_empty() && Some(&version) > best.rank.version.as_ref()
+        })
+    });
+    if has_higher_plain_release {
         return Ok(None);
     }
-    match fits.iter().find(|other| other.0 == *score && other.1 != *product) {
-        Some(other) => Err(Ambiguity::Product(release.tag.to_string(), other.3.tag.to_string())),
-        None => Ok(Some(release)),
+
+    match fits.iter().find(|other| other.score == best.score && other.product != best.product) {
+        Some(other) => {
+            Err(Ambiguity::Product(best.release.tag.to_string(), other.release.tag.to_string()))
+        }
+        None => Ok(Some(best.release)),
     }
 }

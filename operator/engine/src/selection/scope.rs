@@ -10,16 +10,20 @@ use crate::{
     version::{Rank, Version},
 };
 
+/// Which releases are candidates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scope {
+    /// Only the latest release.
     Latest,
-    /// The latest release may wait for its age, an approval or a window, while an earlier one need not.
+    /// Also the releases below the latest one. That may wait for its age, an approval or a window,
+    /// while an earlier one need not.
     UpToLatest,
-    /// The latest release is a backport, but not below the running release. Higher releases that
-    /// were published after it do not count, because the project chose not to mark them as the
-    /// latest.
+    /// Also the releases that were published before the latest one, because that is a backport.
+    /// Higher releases that were published after it do not count, because the project chose not to
+    /// mark them as the latest.
     BeforeLatest,
-    /// The latest release is below the running one, or belongs to another product or variant.
+    /// All recent releases, because the latest one is below the running one, or belongs to another
+    /// product or variant.
     Recent,
     All,
 }
@@ -37,10 +41,12 @@ impl Scope {
         let Some(latest) = releases.latest.as_deref().and_then(|tag| releases.get(tag)) else {
             return Self::Latest;
         };
+
         let is_new = running.tag.as_deref() != Some(&latest.tag);
         let rank = Rank::of(&latest.tag, &settings.tag_pattern, None);
         let is_young = settings.min_age.as_secs() > 0
             && latest.published.is_some_and(|time| now < time::after(time, settings.min_age));
+
         if is_new && (running.mismatch(latest, settings).is_some() || rank.is_below(&running.rank))
         {
             Self::Recent
@@ -57,13 +63,16 @@ impl Scope {
 /// Whether a higher release of the same product and variant existed when `latest` was published.
 pub fn is_backport(latest: &ListedVersion, releases: &[ListedVersion]) -> bool {
     let Some(own) = Version::find(&latest.tag) else { return false };
-    let others = releases.iter().filter(|one| !one.draft && !one.prerelease);
-    let others = others.filter(|one| one.tag != latest.tag).filter_map(|one| {
-        let version = Version::find(&one.tag).filter(|version| !version.is_prerelease())?;
-        let is_alike = version.product() == own.product() && version.variant() == own.variant();
-        is_alike.then_some((version, one.published?))
-    });
-    let others: Vec<_> = others.collect();
+    let others: Vec<_> = releases
+        .iter()
+        .filter(|release| !release.draft && !release.prerelease && release.tag != latest.tag)
+        .filter_map(|release| {
+            let version = Version::find(&release.tag).filter(|version| !version.is_prerelease())?;
+            let is_alike = version.product() == own.product() && version.variant() == own.variant();
+            is_alike.then_some((version, release.published?))
+        })
+        .collect();
+
     // Higher versions from before this major version began belong to an abandoned numbering.
     let same_major = others.iter().filter(|(version, _)| version.major() == own.major());
     let began = same_major.map(|(_, published)| *published).min();

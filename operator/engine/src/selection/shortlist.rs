@@ -1,4 +1,7 @@
 //! Reduces a repository's tags, page by page, to the few that selection needs.
+//!
+//! A repository can have tens of thousands of tags, which the operator must not keep in memory for
+//! every target.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,26 +17,26 @@ use crate::{
 
 /// How many eligible tags are kept. If all of them are blocked, the target stays on its version.
 pub(crate) const ELIGIBLE: usize = 32;
-/// How many prereleases and tags outside the range are kept, so that the status can say why they are not
-/// deployed.
+/// How many prereleases and tags outside the range are kept, so that the status can say why they
+/// are not deployed.
 const EXCLUDED: usize = 3;
-/// How many tags are kept for each way in which a tag can differ from the running one, so that the status
-/// can name them.
+/// How many tags are kept for each way in which a tag can differ from the running one, so that the
+/// status can name them.
 const SIMILAR: usize = 2;
 /// The most extra tags that are kept to make up for those whose images turn out to be unusable.
 const MAX_SPARE: usize = 512;
 
-/// Selects the tags that matter to a target. Unless `approval` is set, the filter stays the same when the
-/// target updates to one of those tags.
+/// Selects the tags that matter to a target. Unless `approval` is set, the filter stays the same
+/// when the target updates to one of those tags.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TagFilter {
     pattern: TagPattern,
     shape: Shape,
     range: Option<Range>,
     prereleases: bool,
-    /// With `approval`, the running major and minor version. The highest update within each is kept, however
-    /// many higher versions wait for approval.
-    line: Option<[u64; 2]>,
+    /// With `approval`, the running major and minor version. The highest update within each is
+    /// kept, however many higher versions wait for approval.
+    running_numbers: Option<[u64; 2]>,
     /// How many extra tags to keep, to make up for those whose images turn out to be unusable.
     spare: usize,
 }
@@ -45,13 +48,14 @@ impl TagFilter {
         let (shape, running) = Shape::after(image_tag, &pattern, settings.tag_template.as_ref());
         let range = settings.range.clone();
         let prereleases = settings.prereleases && range.is_some();
-        let line = settings.approval.and(running).map(|it| [it.number(0), it.number(1)]);
-        Self { pattern, shape, range, prereleases, line, spare: 0 }
+        let running_numbers =
+            settings.approval.and(running).map(|version| [version.number(0), version.number(1)]);
+        Self { pattern, shape, range, prereleases, running_numbers, spare: 0 }
     }
 
-    /// Keeps more tags for a target that has already checked `checked` images. Otherwise many higher tags
-    /// that turn out to be charts could push every real image off the shortlist. The number grows in steps,
-    /// because each change of the filter lists the repository again.
+    /// Keeps more tags for a target that has already checked `checked` images. Otherwise many
+    /// higher tags that turn out to be charts could push every real image off the shortlist. The
+    /// number grows in steps, because each change of the filter lists the repository again.
     #[must_use]
     pub fn after_checks(self, checked: usize) -> Self {
         Self { spare: (checked / (ELIGIBLE / 2) * ELIGIBLE).min(MAX_SPARE), ..self }
@@ -65,19 +69,18 @@ pub struct Shortlist<'f> {
     eligible: BTreeSet<(Version, String)>,
     excluded: BTreeSet<(Version, String)>,
     /// The highest eligible tags of the running major version, and of the running minor version.
-    lesser: [Option<(Version, String)>; 2],
+    highest_within: [Option<(Version, String)>; 2],
     /// The highest tags that would be eligible but for their shape.
     similar: BTreeMap<Difference, BTreeSet<(Version, String)>>,
 }
 
 impl<'f> Shortlist<'f> {
     pub fn new(filter: &'f TagFilter) -> Self {
-        let empty = BTreeSet::new;
         Self {
             filter,
-            eligible: empty(),
-            excluded: empty(),
-            lesser: [None, None],
+            eligible: BTreeSet::new(),
+            excluded: BTreeSet::new(),
+            highest_within: [None, None],
             similar: BTreeMap::new(),
         }
     }
@@ -88,37 +91,50 @@ impl<'f> Shortlist<'f> {
         if tag.starts_with("sha256-") || !is_tag(tag) {
             return;
         }
+
         let filter = self.filter;
         let Some((shape, version)) = Shape::of(tag, &filter.pattern) else { return };
         let is_wanted = (filter.prereleases || !version.is_prerelease())
             && filter.range.as_ref().is_none_or(|range| range.contains(&version));
+
         let (kept, limit) = match (filter.shape.difference(&shape), is_wanted) {
             (None, true) => {
-                let line = filter.line.iter().flatten().zip(&mut self.lesser).enumerate();
-                for (_, (_, highest)) in
-                    line.take_while(|(at, (number, _))| version.number(*at) == **number)
-                {
-                    *highest = highest.take().max(Some((version.clone(), tag.to_owned())));
-                }
+                self.add_within_running(&version, tag);
                 (&mut self.eligible, ELIGIBLE + filter.spare)
             }
             (None, false) => (&mut self.excluded, EXCLUDED),
             (Some(Difference::Unrelated), _) | (Some(_), false) => return,
             (Some(difference), true) => (self.similar.entry(difference).or_default(), SIMILAR),
         };
+
         kept.insert((version, tag.to_owned()));
         if kept.len() > limit {
             kept.pop_first();
         }
     }
 
+    /// Keeps an eligible tag if it is the highest of the running major or minor version.
+    fn add_within_running(&mut self, version: &Version, tag: &str) {
+        let Some(running) = self.filter.running_numbers else { return };
+        for (index, (number, highest)) in
+            running.into_iter().zip(&mut self.highest_within).enumerate()
+        {
+            if version.number(index) != number {
+                return;
+            }
+            *highest = highest.take().max(Some((version.clone(), tag.to_owned())));
+        }
+    }
+
     /// The result, once every tag of the repository was added.
     pub fn finish(mut self) -> Versions {
-        self.eligible.extend(self.lesser.into_iter().flatten());
-        // A tag of another shape is worth reporting only if its version is above every eligible one.
+        self.eligible.extend(self.highest_within.into_iter().flatten());
+        // A tag of another shape is worth reporting only if its version is above every eligible
+        // one.
         let highest = self.eligible.last().map(|(version, _)| version);
-        let is_news = |(version, _): &(Version, String)| highest.is_none_or(|own| version > own);
-        let similar: Vec<_> = self.similar.into_values().flatten().filter(is_news).collect();
+        let is_higher = |(version, _): &(Version, String)| highest.is_none_or(|own| version > own);
+        let similar: Vec<_> = self.similar.into_values().flatten().filter(is_higher).collect();
+
         let tags = self.eligible.into_iter().chain(self.excluded).chain(similar);
         let items =
             tags.map(|(_, tag)| ListedVersion { tag: tag.into(), ..ListedVersion::default() });

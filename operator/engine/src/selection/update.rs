@@ -1,4 +1,7 @@
-//! Whether a target is worth planning before its Releases are known.
+//! Estimates whether a target has an update, before its Releases are known.
+//!
+//! After a start, the operator uses that to let such targets start before it has listed all
+//! Releases.
 
 use std::collections::BTreeMap;
 
@@ -26,6 +29,7 @@ pub fn has_update(
     else {
         return false;
     };
+
     let live = target.containers.first().and_then(|name| workload.image(name));
     let live = live.and_then(|image| image.parse::<ImageRef>().ok());
     let digest = live.as_ref().and_then(|image| target.repo.pinned_version(image));
@@ -45,11 +49,12 @@ pub fn has_update(
         seen: &BTreeMap::new(),
         now,
     };
+
     let is_stuck = |tag: &str| {
         let gate = stored
             .candidates
             .iter()
-            .find(|one| one.tag == tag)
+            .find(|candidate| candidate.tag == tag)
             .and_then(CandidateStatus::known_gate);
         gate.is_some_and(|gate| gate.attention() != Attention::Quiet || gate.step().is_none())
     };
