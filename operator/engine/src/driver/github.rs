@@ -4,10 +4,11 @@ use belay_api::limits::clip;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Answer, Journal, Request, ResolvedRollback, State, text};
+use super::{Answer, InvalidOptions, Journal, Request, ResolvedRollback, State, text};
 use crate::annotations::RepoSlug;
 
-const NO_STATUS: &str = "no workflow has reported a status; GitHub runs only the workflows that the deployed commit has";
+const NO_STATUS: &str = "no workflow has reported a status; GitHub runs only the workflows that \
+                         the deployed commit has";
 
 /// A deployment to create.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,12 +20,16 @@ pub struct Deployment {
 }
 
 impl Deployment {
-    pub(super) fn of(resolved: &ResolvedRollback<'_>, attempt: i32) -> Result<Self, String> {
+    pub(super) fn of(
+        resolved: &ResolvedRollback<'_>,
+        attempt: i32,
+    ) -> Result<Self, InvalidOptions> {
         let revision = resolved.revision("deployment_revision_name", Some("github"))?;
         let repo = revision.source.clone().unwrap_or_default();
-        repo.parse::<RepoSlug>().map_err(|error| error.to_string())?;
-        let (spec, status) =
-            (&resolved.rollback.spec, resolved.rollback.status.clone().unwrap_or_default());
+        repo.parse::<RepoSlug>().map_err(InvalidOptions::Repo)?;
+
+        let spec = &resolved.rollback.spec;
+        let status = resolved.rollback.status.clone().unwrap_or_default();
         let mut payload = spec.deployment_options.clone();
         let own = [
             ("target", json!(spec.to_release_ref.target)),
@@ -38,6 +43,7 @@ impl Deployment {
             ("attempt", json!(attempt)),
         ];
         payload.extend(own.map(|(key, value)| (key.to_owned(), value)));
+
         let to = resolved.to.metadata.name.as_deref().unwrap_or_default();
         // An old commit is behind its branch and may have failed checks. Neither should stop a
         // rollback.
@@ -61,17 +67,20 @@ impl Deployment {
     /// For a deployment that does not exist yet, returns the answer to give if it must not be
     /// created now.
     pub fn instead_of_creating(&self, request: &Request) -> Option<Answer> {
-        let (repo, reference) = (&self.repo, text(&self.body["ref"]));
+        let repo = &self.repo;
+        let reference = text(&self.body["ref"]);
         if request.withdraw {
             return Some(Answer::new(
                 State::Abandoned,
                 format!("{repo} has no open deployment from Belay"),
             ));
         }
+
         let journal = Journal {
             rollback: request.rollback.clone(),
             left_behind: format!(
-                "a workflow of {repo} may still deploy {reference}: cancel it, or record that Release when it is done"
+                "a workflow of {repo} may still deploy {reference}: cancel it, or record that \
+                 Release when it is done"
             ),
             ..Journal::default()
         };
@@ -83,7 +92,7 @@ impl Deployment {
     /// `inactive`, which must not hide an earlier success.
     pub fn answer(&self, id: u64, statuses: &[Value]) -> Answer {
         let is_final =
-            |one: &&Value| matches!(text(&one["state"]), "success" | "failure" | "error");
+            |status: &&Value| matches!(text(&status["state"]), "success" | "failure" | "error");
         let status = statuses.iter().find(is_final).or(statuses.first()).unwrap_or(&Value::Null);
         let word = status["state"].as_str().unwrap_or(NO_STATUS);
         let state = match word {
@@ -92,6 +101,7 @@ impl Deployment {
             "inactive" => State::Superseded,
             _ => State::Pending,
         };
+
         let message =
             format!("deployment {id} of {}: {word} {}", self.repo, text(&status["description"]));
         let url =

@@ -7,10 +7,14 @@
 pub mod argocd;
 pub mod github;
 
+use std::str::FromStr;
+
 use belay_api::{AnnotationPrefix, Release, Rollback, release::Revision, rollback::Driver};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+
+use crate::annotations::RepoSlug;
 
 /// The drivers that a target may use.
 #[derive(Debug, Clone, Default)]
@@ -146,6 +150,24 @@ impl Answer {
     }
 }
 
+/// Why a Rollback's `deploymentOptions` and its Release do not make a valid request.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum InvalidOptions {
+    #[error("{0} must be a string")]
+    NotAString(&'static str),
+    #[error("{0} is not a valid name")]
+    NotAName(&'static str),
+    #[error("{0} is not one of {known}", known = argocd::OPTIONS.join(", "))]
+    UnknownArgocdOption(String),
+    #[error("{0}")]
+    Repo(<RepoSlug as FromStr>::Err),
+    /// `of_type` is empty, or the words that name the type of revision that is needed.
+    #[error("the Release has no revision{of_type}")]
+    NoRevision { of_type: String },
+    #[error("{option} must name one of the Release's revisions{of_type}")]
+    UnclearRevision { option: &'static str, of_type: String },
+}
+
 /// A Rollback with the Releases that it moves between.
 pub(crate) struct ResolvedRollback<'a> {
     pub(crate) rollback: &'a Rollback,
@@ -158,7 +180,7 @@ pub(crate) struct ResolvedRollback<'a> {
 impl ResolvedRollback<'_> {
     /// Builds the first request of the current attempt. Fails if the deployment options are
     /// invalid.
-    pub(crate) fn request(&self) -> Result<Request, String> {
+    pub(crate) fn request(&self) -> Result<Request, InvalidOptions> {
         let status = self.rollback.status.as_ref();
         let rollback = self.rollback.metadata.uid.clone().unwrap_or_default();
         let attempt = status.and_then(|status| status.attempt_count).unwrap_or(1);
@@ -166,6 +188,7 @@ impl ResolvedRollback<'_> {
             Driver::Argocd => Deployment::Argocd(argocd::Deployment::of(self)?),
             _ => Deployment::Github(github::Deployment::of(self, attempt)?),
         };
+
         Ok(Request {
             rollback,
             attempt,
@@ -177,25 +200,31 @@ impl ResolvedRollback<'_> {
         })
     }
 
-    fn option(&self, name: &str) -> Result<Option<&str>, String> {
-        let value = self.rollback.spec.deployment_options.get(name);
-        value
-            .map(|value| value.as_str().ok_or_else(|| format!("{name} must be a string")))
-            .transpose()
+    fn option(&self, name: &'static str) -> Result<Option<&str>, InvalidOptions> {
+        match self.rollback.spec.deployment_options.get(name) {
+            None => Ok(None),
+            Some(Value::String(text)) => Ok(Some(text)),
+            Some(_) => Err(InvalidOptions::NotAString(name)),
+        }
     }
 
     /// Among the revisions of type `kind`, finds the one that `option` names, or else the only one.
-    fn revision(&self, option: &str, kind: Option<&str>) -> Result<&Revision, String> {
+    fn revision(
+        &self,
+        option: &'static str,
+        kind: Option<&str>,
+    ) -> Result<&Revision, InvalidOptions> {
         let named = self.option(option)?;
-        let mut fitting = self.to.config().revisions.iter().filter(|one| {
-            named.is_none_or(|name| one.name == name)
-                && (kind.is_none() || one.type_.as_deref() == kind)
+        let mut fitting = self.to.config().revisions.iter().filter(|revision| {
+            named.is_none_or(|name| revision.name == name)
+                && (kind.is_none() || revision.type_.as_deref() == kind)
         });
-        let kind = kind.map(|kind| format!(" of type {kind}")).unwrap_or_default();
+
+        let of_type = kind.map(|kind| format!(" of type {kind}")).unwrap_or_default();
         match (fitting.next(), fitting.next(), named) {
             (Some(revision), None, _) => Ok(revision),
-            (None, _, None) => Err(format!("the Release has no revision{kind}")),
-            _ => Err(format!("{option} must name one of the Release's revisions{kind}")),
+            (None, _, None) => Err(InvalidOptions::NoRevision { of_type }),
+            _ => Err(InvalidOptions::UnclearRevision { option, of_type }),
         }
     }
 }

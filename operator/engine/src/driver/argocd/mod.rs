@@ -8,12 +8,16 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use self::{
-    sources::{Revision, Targets, assign, has, sources},
+    sources::{Targets, Unsuitable, WantedRevision, assign, has, sources},
     syncs::{Syncs, history_id},
 };
-use super::{Answer, Journal, Request, ResolvedRollback, State, list, text};
+use super::{Answer, InvalidOptions, Journal, Request, ResolvedRollback, State, list, text};
 
-const OPTIONS: [&str; 3] = ["argocd_app_name", "argocd_app_namespace", "target_revision_name"];
+const APP_NAME: &str = "argocd_app_name";
+const APP_NAMESPACE: &str = "argocd_app_namespace";
+const REVISION_NAME: &str = "target_revision_name";
+/// The keys that a Rollback's `deploymentOptions` may have.
+pub(super) const OPTIONS: [&str; 3] = [APP_NAME, APP_NAMESPACE, REVISION_NAME];
 /// The name of the entry in an operation's `info` that marks a sync as Belay's.
 const MARK: &str = "belay-rollback";
 
@@ -23,7 +27,7 @@ pub struct Deployment {
     pub application: String,
     /// The Application's namespace. Empty means Argo CD's own.
     pub namespace: String,
-    revisions: Vec<Revision>,
+    revisions: Vec<WantedRevision>,
     /// The ID of the only revision, or of the one that `target_revision_name` names.
     chosen: Option<String>,
     /// The key and value of the annotation by which the Application's owner allows rollbacks.
@@ -57,39 +61,45 @@ pub enum Action {
 }
 
 impl Deployment {
-    pub(super) fn of(resolved: &ResolvedRollback<'_>) -> Result<Self, String> {
-        let (spec, [name, namespace, revision]) = (&resolved.rollback.spec, OPTIONS);
+    pub(super) fn of(resolved: &ResolvedRollback<'_>) -> Result<Self, InvalidOptions> {
+        let spec = &resolved.rollback.spec;
         if let Some(unknown) =
             spec.deployment_options.keys().find(|key| !OPTIONS.contains(&key.as_str()))
         {
-            return Err(format!("{unknown} is not one of {}", OPTIONS.join(", ")));
+            return Err(InvalidOptions::UnknownArgocdOption(unknown.clone()));
         }
+
         let object_name = |option| match resolved.option(option)? {
-            Some(name) if !is_dns1123_subdomain(name) => {
-                Err(format!("{option} is not a valid name"))
-            }
+            Some(name) if !is_dns1123_subdomain(name) => Err(InvalidOptions::NotAName(option)),
             name => Ok(name),
         };
-        let chosen = match resolved.option(revision)? {
-            Some(_) => Some(resolved.revision(revision, None)?),
-            None => resolved.revision(revision, None).ok(),
+        let chosen = match resolved.option(REVISION_NAME)? {
+            Some(_) => Some(resolved.revision(REVISION_NAME, None)?),
+            None => resolved.revision(REVISION_NAME, None).ok(),
         };
-        let running = resolved.from.map(|from| &*from.config().revisions).unwrap_or_default();
-        let revisions = resolved.to.config().revisions.iter().map(|one| Revision {
-            name: one.name.clone(),
-            id: one.id.clone(),
-            source: one.source.clone(),
-            // An image revision needs no source of its own: the manifests name the image, so it is rolled
-            // back with them.
-            is_required: one.type_.as_deref() != Some("container_image")
-                && !running.iter().any(|other| (&other.name, &other.id) == (&one.name, &one.id)),
+
+        let running =
+            resolved.from.map(|from| from.config().revisions.as_slice()).unwrap_or_default();
+        let revisions = resolved.to.config().revisions.iter().map(|revision| {
+            // An image revision needs no source of its own: the manifests name the image, so it is
+            // rolled back with them.
+            let is_image = revision.type_.as_deref() == Some("container_image");
+            let is_unchanged =
+                running.iter().any(|old| old.name == revision.name && old.id == revision.id);
+            WantedRevision {
+                name: revision.name.clone(),
+                id: revision.id.clone(),
+                source: revision.source.clone(),
+                is_required: !is_image && !is_unchanged,
+            }
         });
+
         let target = &spec.to_release_ref.target;
         Ok(Self {
-            application: object_name(name)?.unwrap_or(target).to_owned(),
-            namespace: object_name(namespace)?.unwrap_or_default().to_owned(),
+            application: object_name(APP_NAME)?.unwrap_or(target).to_owned(),
+            namespace: object_name(APP_NAMESPACE)?.unwrap_or_default().to_owned(),
             revisions: revisions.collect(),
-            chosen: chosen.map(|one| one.id.clone()),
+            chosen: chosen.map(|revision| revision.id.clone()),
             consent: (
                 resolved.prefix.key(AnnotationKey::MovedBy),
                 format!("{}/{target}", resolved.namespace),
@@ -102,9 +112,12 @@ impl Deployment {
         let targets = match self.targets(application) {
             Ok(targets) => targets,
             Err(why) => {
-                return Action::Report(request.read_failed(self.answer(State::Refused, &why)));
+                return Action::Report(
+                    request.read_failed(self.answer(State::Refused, &why.to_string())),
+                );
             }
         };
+
         let Some((journal, baseline)) = request
             .journal
             .as_ref()
@@ -113,11 +126,13 @@ impl Deployment {
         else {
             return Action::Report(self.begin(application, &targets, request));
         };
+
         let mark = format!("{}/{}", request.rollback, request.attempt);
         let id = format!("{}/{mark}", self.application);
         let mark = json!({ "name": MARK, "value": mark });
         let syncs = Syncs { application, targets: &targets, baseline, mark: &mark };
         let attempt = Attempt { deployment: self, request, journal, syncs };
+
         let has_begun = attempt.has_begun();
         match attempt.next() {
             Action::Report(answer) if has_begun => {
@@ -140,7 +155,8 @@ impl Deployment {
     /// sync window or when its own Kubernetes read fails. So everything is retried, except a
     /// revision that does not exist.
     pub fn write_failed(attempt: &str, status: u16, body: &Value) -> Answer {
-        let (answer, detail) = (Answer::of_status(attempt, status, body), text(&body["message"]));
+        let answer = Answer::of_status(attempt, status, body);
+        let detail = text(&body["message"]);
         match status {
             400 if detail.contains("unable to resolve") => answer,
             403 if detail.contains("sync window") => {
@@ -154,27 +170,24 @@ impl Deployment {
         Answer::new(state, format!("Application {}: {what}", self.application))
     }
 
-    fn targets(&self, application: &Value) -> Result<Targets, String> {
+    fn targets(&self, application: &Value) -> Result<Targets, Unsuitable> {
         let (key, value) = &self.consent;
         if application["metadata"]["annotations"][key] != *value {
-            // Use one message for all three cases, so that a tenant learns nothing about others'
-            // Applications.
-            return Err(format!(
-                "it does not exist, the operator's token cannot read it, or it lacks the annotation {key}: {value}"
-            ));
+            return Err(Unsuitable::NoConsent { key: key.clone(), value: value.clone() });
         }
         assign(&application["spec"], &self.revisions, self.chosen.as_deref())
     }
 
     /// Proposes the journal for a new attempt.
     fn begin(&self, application: &Value, targets: &Targets, request: &Request) -> Answer {
-        let (journal, status) =
-            (request.journal.clone().unwrap_or_default(), &application["status"]);
+        let journal = request.journal.clone().unwrap_or_default();
+        let status = &application["status"];
         let first = journal.application.clone().unwrap_or_else(|| {
             let mut revisions = current(application, targets);
-            revisions.retain(|at, id| targets.get(at) != Some(id));
+            revisions.retain(|index, id| targets.get(index) != Some(id));
             Baseline { was_set: revisions.is_empty(), revisions, ..Baseline::default() }
         });
+
         let baseline = Baseline {
             attempt: request.attempt,
             last_sync: text(&status["operationState"]["startedAt"]).to_owned(),
@@ -185,18 +198,20 @@ impl Deployment {
         self.store(journal, baseline, targets, "it can be rolled back")
     }
 
+    /// Proposes a journal with this baseline. `what` describes the Application's state.
     fn store(&self, journal: Journal, baseline: Baseline, targets: &Targets, what: &str) -> Answer {
+        let verb = if baseline.was_set { "keeps" } else { "may have" };
+        let instead = if baseline.revisions.is_empty() {
+            String::new()
+        } else {
+            format!(" instead of {}", shown(&baseline.revisions))
+        };
         let left_behind = format!(
-            "Application {} {} targetRevision {}{}, which its next sync deploys",
+            "Application {} {verb} targetRevision {}{instead}, which its next sync deploys",
             self.application,
-            if baseline.was_set { "keeps" } else { "may have" },
-            shown(targets),
-            if baseline.revisions.is_empty() {
-                String::new()
-            } else {
-                format!(" instead of {}", shown(&baseline.revisions))
-            },
+            shown(targets)
         );
+
         let journal = Journal { left_behind, application: Some(baseline), ..journal };
         Answer { journal: Some(journal), ..self.answer(State::Pending, what) }
     }
@@ -204,15 +219,17 @@ impl Deployment {
     /// Builds a JSON patch that sets these revisions. It fails if the consent annotation or the
     /// sources have changed since they were read.
     fn patch(&self, application: &Value, revisions: &Targets) -> Value {
-        let (spec, (key, value)) = (&application["spec"], &self.consent);
+        let spec = &application["spec"];
+        let (key, value) = &self.consent;
         let test = |path, value: &Value| json!({ "op": "test", "path": path, "value": value });
+
         let mut patch =
             vec![test(format!("/metadata/annotations/{}", key.replace('/', "~1")), &json!(value))];
-        for (at, source) in sources(spec).iter().enumerate() {
-            let Some(id) = revisions.get(&at) else { continue };
+        for (index, source) in sources(spec).iter().enumerate() {
+            let Some(id) = revisions.get(&index) else { continue };
             let path = match list(&spec["sources"]) {
                 [] => "/spec/source".to_owned(),
-                _ => format!("/spec/sources/{at}"),
+                _ => format!("/spec/sources/{index}"),
             };
             for field in ["repoURL", "chart", "targetRevision"] {
                 patch.extend(source.get(field).map(|value| test(format!("{path}/{field}"), value)));
@@ -220,7 +237,9 @@ impl Deployment {
             let op = if source.get("targetRevision").is_some() { "replace" } else { "add" };
             patch.push(json!({ "op": op, "path": format!("{path}/targetRevision"), "value": id }));
         }
-        json!({ "appNamespace": self.namespace, "patchType": "json", "patch": json!(patch).to_string() })
+
+        let patch = json!(patch).to_string();
+        json!({ "appNamespace": self.namespace, "patchType": "json", "patch": patch })
     }
 }
 
@@ -257,18 +276,11 @@ impl Attempt<'_> {
         // A sync of the Release proves that the patch took effect, even if its response was lost.
         let is_overwritten = !is_set && (baseline.was_set || !is_original || self.has_begun());
         let now = shown(&current(application, targets));
+
         // Without automated sync, the synced revision keeps running whatever the spec says.
-        if is_set || is_overwritten && self.automated().is_none() {
+        if is_set || (is_overwritten && self.automated().is_none()) {
             if syncs.has_succeeded() {
-                let what = if is_set {
-                    "it is synced".to_owned()
-                } else {
-                    format!(
-                        "it is synced, but somebody set targetRevision to {now} for the next sync"
-                    )
-                };
-                let answer = deployment.answer(State::Succeeded, &what);
-                return Action::Report(Answer { finished: syncs.finished(), ..answer });
+                return self.succeeded(is_set, &now);
             }
             if syncs.is_busy() && self.has_begun() {
                 return self.wait_for("it is being synced");
@@ -278,13 +290,7 @@ impl Attempt<'_> {
             return self.withdraw(is_set, &now);
         }
         if is_overwritten {
-            let owners = list(&application["metadata"]["ownerReferences"]);
-            let who = owners.iter().find(|one| one["kind"] == "ApplicationSet").map_or_else(
-                || "somebody".to_owned(),
-                |set| format!("its ApplicationSet {}", text(&set["name"])),
-            );
-            let what = format!("{who} set its revision to {now}; roll back there");
-            return self.report(State::Superseded, &what);
+            return self.overwritten(&now);
         }
         if self.has_begun() {
             return if syncs.is_last_of_attempt() {
@@ -293,6 +299,7 @@ impl Attempt<'_> {
                 self.report(State::Superseded, "somebody else has synced something else since")
             };
         }
+
         let was_set = || {
             let baseline = Baseline { was_set: true, ..baseline.clone() };
             deployment.store(self.journal.clone(), baseline, targets, "targetRevision is set")
@@ -303,6 +310,26 @@ impl Attempt<'_> {
             (false, _) => Action::Patch(deployment.patch(application, targets), was_set()),
             (true, true) => self.sync(),
         }
+    }
+
+    /// `now` shows the revisions that the Application's spec has.
+    fn succeeded(&self, is_set: bool, now: &str) -> Action {
+        let what = if is_set {
+            "it is synced".to_owned()
+        } else {
+            format!("it is synced, but somebody set targetRevision to {now} for the next sync")
+        };
+        let answer = self.deployment.answer(State::Succeeded, &what);
+        Action::Report(Answer { finished: self.syncs.finished(), ..answer })
+    }
+
+    fn overwritten(&self, now: &str) -> Action {
+        let owners = list(&self.syncs.application["metadata"]["ownerReferences"]);
+        let who = match owners.iter().find(|owner| owner["kind"] == "ApplicationSet") {
+            Some(set) => format!("its ApplicationSet {}", text(&set["name"])),
+            None => "somebody".to_owned(),
+        };
+        self.report(State::Superseded, &format!("{who} set its revision to {now}; roll back there"))
     }
 
     fn wait_for(&self, what: &str) -> Action {
@@ -326,6 +353,7 @@ impl Attempt<'_> {
             // pruned.
             return self.report(State::Pending, "Argo CD has not looked at the revision yet");
         }
+
         let prune = automated.is_some_and(|automated| automated["prune"] == true);
         let status = &self.syncs.application["status"];
         let resources = list(&status["resources"]);
@@ -333,7 +361,7 @@ impl Attempt<'_> {
         if prune
             && automated.is_some_and(|automated| automated["allowEmpty"] != true)
             && !resources.is_empty()
-            && resources.iter().all(|one| one["requiresPruning"] == true)
+            && resources.iter().all(|resource| resource["requiresPruning"] == true)
         {
             let state = if status["sync"]["status"] == "OutOfSync" {
                 State::Refused
@@ -343,6 +371,7 @@ impl Attempt<'_> {
             return self
                 .report(state, "Argo CD finds no resources in that revision, and would prune all");
         }
+
         let namespace = &self.deployment.namespace;
         Action::Sync(
             json!({ "appNamespace": namespace, "prune": prune, "infos": [self.syncs.mark] }),
@@ -354,10 +383,11 @@ impl Attempt<'_> {
     fn withdraw(&self, is_set: bool, now: &str) -> Action {
         let Syncs { application, targets, baseline, .. } = self.syncs;
         let mut original = baseline.revisions.clone();
-        original.retain(|at, _| targets.contains_key(at));
+        original.retain(|index, _| targets.contains_key(index));
         if !is_set || original.is_empty() {
             return self.report(State::Abandoned, &format!("Belay leaves targetRevision at {now}"));
         }
+
         let mut what = format!("Belay set targetRevision back to {}", shown(&original));
         if self.has_begun() && self.automated().is_none() {
             what.push_str("; what the failed sync applied stays until you sync it");
@@ -369,15 +399,17 @@ impl Attempt<'_> {
 
 /// Returns the current revisions of the sources in `targets`.
 fn current(application: &Value, targets: &Targets) -> Targets {
-    let all = sources(&application["spec"]).iter().enumerate();
-    all.filter(|(at, _)| targets.contains_key(at))
-        .map(|(at, source)| (at, text(&source["targetRevision"]).to_owned()))
+    let indexed = sources(&application["spec"]).iter().enumerate();
+    indexed
+        .filter(|(index, _)| targets.contains_key(index))
+        .map(|(index, source)| (index, text(&source["targetRevision"]).to_owned()))
         .collect()
 }
 
+/// Formats revisions for a message. Argo CD treats an empty one as `HEAD`.
 fn shown(revisions: &Targets) -> String {
-    let mut all: Vec<_> =
+    let mut names: Vec<_> =
         revisions.values().map(|id| if id.is_empty() { "HEAD" } else { id }).collect();
-    all.dedup();
-    all.join(" and ")
+    names.dedup();
+    names.join(" and ")
 }

@@ -48,16 +48,14 @@ impl<'a> Syncs<'a> {
         !compared.is_null() && !has(compared, self.targets)
     }
 
-    /// Also compares the commit, since `argocd app sync --revision` syncs another one without
-    /// changing `targetRevision`.
+    /// Whether a sync deployed the Release. This also compares the commit, because
+    /// `argocd app sync --revision` syncs another one without changing `targetRevision`.
     fn is_of_release(&self, sync: &Value) -> bool {
         let wanted = &self.status()["sync"];
-        let differs = |key| {
-            let (synced, wanted) = (&sync[key], &wanted[key]);
-            !synced.is_null() && !wanted.is_null() && synced != wanted
-        };
+        let differs =
+            |key| !sync[key].is_null() && !wanted[key].is_null() && sync[key] != wanted[key];
         has(sync, self.targets)
-            && (self.is_comparison_stale() || !differs("revision") && !differs("revisions"))
+            && (self.is_comparison_stale() || !(differs("revision") || differs("revisions")))
     }
 
     fn is_marked(&self) -> bool {
@@ -67,12 +65,14 @@ impl<'a> Syncs<'a> {
     /// Whether the last operation deploys the Release. A person's partial sync does not count.
     /// Self-healing does: it lists only the drifted resources, but follows a full sync.
     fn last_deploys_release(&self) -> bool {
-        let (operation, result) = (self.operation(), &self.state()["syncResult"]);
+        let operation = self.operation();
+        let result = &self.state()["syncResult"];
         let asked = &operation["sync"];
         let sync = if sources(result).is_empty() { asked } else { result };
         if self.is_marked() {
             return sources(sync).is_empty() || has(sync, self.targets);
         }
+
         asked["dryRun"] != true
             && (list(&asked["resources"]).is_empty()
                 || operation["initiatedBy"]["automated"] == true)
@@ -90,14 +90,14 @@ impl<'a> Syncs<'a> {
     /// Returns the full syncs that succeeded since the baseline, oldest first.
     fn history(&self) -> impl Iterator<Item = &'a Value> {
         let since = self.baseline.last_history;
-        list(&self.status()["history"]).iter().filter(move |one| Some(history_id(one)) > since)
+        list(&self.status()["history"]).iter().filter(move |entry| Some(history_id(entry)) > since)
     }
 
     /// Whether any sync of the Release started during this attempt.
     pub(super) fn has_begun(&self) -> bool {
         self.is_marked()
             || self.is_last_of_attempt()
-            || self.history().any(|one| self.is_of_release(one))
+            || self.history().any(|entry| self.is_of_release(entry))
     }
 
     /// Whether Argo CD's latest deployment is the Release.
@@ -105,17 +105,18 @@ impl<'a> Syncs<'a> {
         if self.is_busy() && !self.last_deploys_release() {
             return false;
         }
+
         let is_in_sync = self.status()["sync"]["status"] == "Synced" && !self.is_comparison_stale();
         let last_succeeded = !self.is_busy()
             && self.state()["phase"] == "Succeeded"
-            && (self.is_last_of_attempt() || is_in_sync && self.last_deploys_release());
-        last_succeeded || self.history().last().is_some_and(|one| self.is_of_release(one))
+            && (self.is_last_of_attempt() || (is_in_sync && self.last_deploys_release()));
+        last_succeeded || self.history().last().is_some_and(|entry| self.is_of_release(entry))
     }
 
     /// When the last full sync ended.
     pub(super) fn finished(&self) -> Option<Timestamp> {
         let time =
-            self.history().last().map_or(&self.state()["finishedAt"], |one| &one["deployedAt"]);
+            self.history().last().map_or(&self.state()["finishedAt"], |entry| &entry["deployedAt"]);
         text(time).parse().ok()
     }
 }
