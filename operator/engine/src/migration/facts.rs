@@ -15,9 +15,11 @@ use crate::{
     workload::PodSpec,
 };
 
-/// The label in which the Job controller names a pod's Job. It stays on the pod after the Job is deleted.
+/// The label in which the Job controller names a pod's Job. It stays on the pod after the Job is
+/// deleted.
 pub const JOB_LABEL: &str = "batch.kubernetes.io/job-name";
-/// Kueue decides when a Job with this label starts, and suspends the Job again if anyone else starts it.
+/// Kueue decides when a Job with this label starts, and suspends the Job again if anyone else
+/// starts it.
 const QUEUE_LABEL: &str = "kueue.x-k8s.io/queue-name";
 
 /// Which Job to read, and which CronJob if there is no such Job.
@@ -41,7 +43,7 @@ pub struct MigrationFacts {
 pub struct Found {
     pub job: Option<Job>,
     pub template: Option<Template>,
-    /// Looked for only while this migration's Job has not started.
+    /// It is looked for only while this migration's Job has not started.
     pub earlier: Option<EarlierPod>,
 }
 
@@ -112,14 +114,17 @@ pub enum PodState {
 }
 
 impl EarlierPod {
-    /// Among the unfinished pods of all Jobs, finds one from a migration of the same group or target as
-    /// `job`.
+    /// Among the unfinished pods of all Jobs, finds one from a migration of the same group or
+    /// target as `job`.
     pub fn among<'p>(job: &str, mut pods: impl Iterator<Item = &'p ObjectMeta>) -> Option<Self> {
         let (own, _) = job.rsplit_once(JOB_INFIX)?;
         let pod = pods.find(|pod| {
-            let of = pod.labels.as_ref().and_then(|labels| labels.get(JOB_LABEL));
-            of.and_then(|of| of.rsplit_once(JOB_INFIX)).is_some_and(|(stem, _)| stem == own)
+            let its_job = pod.labels.as_ref().and_then(|labels| labels.get(JOB_LABEL));
+            its_job
+                .and_then(|its_job| its_job.rsplit_once(JOB_INFIX))
+                .is_some_and(|(stem, _)| stem == own)
         })?;
+
         let since = pod.deletion_timestamp.as_ref().or(pod.creation_timestamp.as_ref());
         Some(Self {
             name: pod.name.clone().unwrap_or_default(),
@@ -136,14 +141,14 @@ impl Template {
             resource_version: cron_job.metadata.resource_version.clone().unwrap_or_default(),
             is_suspended: cron_job.spec.suspend,
             containers: job.spec.pod().map(PodSpec::containers).unwrap_or_default(),
-            named: named(&cron_job.metadata, prefix)
-                .or_else(|| named(&job.metadata, prefix))
+            named: named_containers(&cron_job.metadata, prefix)
+                .or_else(|| named_containers(&job.metadata, prefix))
                 .map(str::to_owned),
         }
     }
 }
 
-fn named<'m>(metadata: &'m ObjectMeta, prefix: &AnnotationPrefix) -> Option<&'m str> {
+fn named_containers<'m>(metadata: &'m ObjectMeta, prefix: &AnnotationPrefix) -> Option<&'m str> {
     annotation(metadata, prefix, AnnotationKey::Container)
 }
 
@@ -151,15 +156,16 @@ impl Job {
     /// Reads the Job alone. `with_pods` and `with_events` add what its pods and events show.
     pub fn of(job: &slim::Job) -> Self {
         let conditions = job.status.conditions.as_deref();
-        let holds = |kind: &str| {
+        let true_condition = |kind: &str| {
             conditions?
                 .iter()
                 .find(|condition| condition.type_ == kind && condition.status == "True")
         };
+
         let queue = job.metadata.labels.as_ref().and_then(|labels| labels.get(QUEUE_LABEL));
-        let state = if holds("Complete").is_some() {
+        let state = if true_condition("Complete").is_some() {
             JobState::Succeeded
-        } else if let Some(failed) = holds("Failed") {
+        } else if let Some(failed) = true_condition("Failed") {
             let reason = text::one_line(failed.reason.as_deref().unwrap_or_default(), 100);
             JobState::Failed(reason.unwrap_or_else(|| "Failed".to_owned()))
         } else if !job.spec.suspend {
@@ -171,6 +177,7 @@ impl Job {
         } else {
             JobState::Suspended
         };
+
         let mut owners = job.metadata.owner_references.iter().flatten();
         Self {
             uid: job.metadata.uid.clone().unwrap_or_default(),
@@ -188,7 +195,7 @@ impl Job {
         let exists = pods.iter().any(|pod| pod.metadata.deletion_timestamp.is_none());
         Self {
             pod: if exists { PodState::Exists } else { PodState::Missing },
-            trouble: trouble::of_pods(pods, named(&job.metadata, prefix)),
+            trouble: trouble::of_pods(pods, named_containers(&job.metadata, prefix)),
             ..Self::of(job)
         }
     }

@@ -1,8 +1,8 @@
 //! The migration that runs before a release: one Job for each group and release.
 //!
-//! The Job is created suspended, recorded on the Release, and only then started. A Job that vanishes
-//! before the record never ran, so creating it again is safe. One that vanishes afterwards may have
-//! run, so it counts as failed. No crash or deletion can therefore run a migration twice.
+//! The Job is created suspended, recorded on the Release, and only then started. A Job that
+//! vanishes before the record never ran, so creating it again is safe. One that vanishes afterwards
+//! may have run, so it counts as failed. No crash or deletion can therefore run a migration twice.
 
 mod facts;
 mod images;
@@ -105,6 +105,7 @@ pub(crate) fn job_name(target: &TargetSettings, tag: &str, attempt: u32) -> Stri
         None => ("target", target.target.as_str()),
     };
     let hash = Signature::of(name, [(kind, tag)]);
+
     let stem = format!("{name:.32}").replace('.', "-");
     let retry = if attempt > 1 { format!("-{attempt}") } else { String::new() };
     format!("{stem}{JOB_INFIX}{hash}{retry}")
@@ -119,15 +120,15 @@ impl Migration<'_> {
     /// Decides the next step of an attempt that the Release has no record of yet.
     pub fn begin(&self, template: &str, attempt: u32, tags: Tags<'_>) -> Decision {
         let query = Query { job: self.job_name(attempt), template: Some(template.to_owned()) };
-        self.decide(query, |job, found| match (&found.job, &found.template) {
-            (Some(found), _) if !found.is_owned_by_release => Next::CannotStart(Message::advising(
-                format!("a Job {job} exists that Belay did not create"),
-                format!("to delete it: kubectl delete job {job} -n {}", self.namespace),
+        self.decide(query, |name, found| match (&found.job, &found.template) {
+            (Some(job), _) if !job.is_owned_by_release => Next::CannotStart(Message::advising(
+                format!("a Job {name} exists that Belay did not create"),
+                format!("to delete it: kubectl delete job {name} -n {}", self.namespace),
             )),
-            (Some(existing), _) => self.await_earlier(found).unwrap_or_else(|| {
+            (Some(job), _) => self.await_earlier(found).unwrap_or_else(|| {
                 Next::Store(Record {
-                    job: job.to_owned(),
-                    uid: existing.uid.clone(),
+                    job: name.to_owned(),
+                    uid: job.uid.clone(),
                     attempt,
                     since: self.now,
                     outcome: Outcome::Running,
@@ -136,65 +137,71 @@ impl Migration<'_> {
             }),
             (None, None) => self.unsuitable(template, "does not exist"),
             (None, Some(template)) => {
-                self.await_earlier(found).unwrap_or_else(|| self.create(job, template, tags))
+                self.await_earlier(found).unwrap_or_else(|| self.create(name, template, tags))
             }
         })
     }
 
     /// Decides the next step while the Release's record says that the Job is running.
     pub fn follow(&self, record: &Record) -> Decision {
+        let query = Query { job: record.job.clone(), template: None };
+        self.decide(query, |name, found| self.next_for_job(record, name, found))
+    }
+
+    fn next_for_job(&self, record: &Record, name: &str, found: &Found) -> Next {
         let ended = |outcome| {
             Next::Store(Record { outcome, since: self.now, trouble: None, ..record.clone() })
         };
-        self.decide(Query { job: record.job.clone(), template: None }, |name, found| {
-            let job = found.job.as_ref().filter(|job| job.uid == record.uid);
-            let trouble = match job {
-                Some(job) if job.trouble.is_some() || job.pod == PodState::Exists => &job.trouble,
-                _ => &record.trouble,
-            };
-            let describe = |doing: &str| {
-                let trouble = trouble.as_ref().map(|text| format!(": {text}")).unwrap_or_default();
-                format!("the migration's Job {name} {doing}{trouble}")
-            };
-            let Some(job) = job else {
-                return ended(Outcome::Failed(describe("was deleted before Belay saw its result")));
-            };
-            let message = match (&job.state, job.pod) {
-                (JobState::Succeeded, _) => return ended(Outcome::Succeeded),
-                (JobState::Failed(reason), PodState::Missing) if trouble.is_none() => {
-                    let doing = format!("failed ({reason}), and its pod is gone");
-                    return ended(Outcome::Failed(describe(&doing)));
-                }
-                (JobState::Failed(reason), _) => {
-                    return ended(Outcome::Failed(describe(&format!("failed ({reason})"))));
-                }
-                // Tenants can edit the record, so check that it names the Job that Belay would have created.
-                (JobState::New, _)
-                    if job.is_owned_by_release && name == self.job_name(record.attempt) =>
-                {
-                    let start = JobWrite::Start { job: name.to_owned(), uid: job.uid.clone() };
-                    return self.await_earlier(found).unwrap_or_else(|| self.write(start));
-                }
-                // Store the pod's problem now, because the pod may be gone by the time the Job fails.
-                _ if *trouble != record.trouble => {
-                    return Next::Store(Record { trouble: trouble.clone(), ..record.clone() });
-                }
-                (JobState::New | JobState::Suspended, _) => describe("is suspended"),
-                (JobState::Queued(queue), _) => {
-                    describe(&format!("waits until Kueue admits it to the queue {queue}"))
-                }
-                (JobState::Running, PodState::Refused) => {
-                    return Next::CannotStart(describe("has no pod").into());
-                }
-                (JobState::Running, PodState::Missing) => describe("has no pod"),
-                (JobState::Running, PodState::Exists | PodState::Unknown) => describe("is running"),
-            };
-            self.wait(record.since, message)
-        })
+        let job = found.job.as_ref().filter(|job| job.uid == record.uid);
+        let trouble = match job {
+            Some(job) if job.trouble.is_some() || job.pod == PodState::Exists => &job.trouble,
+            _ => &record.trouble,
+        };
+        let describe = |doing: &str| {
+            let trouble = trouble.as_ref().map(|text| format!(": {text}")).unwrap_or_default();
+            format!("the migration's Job {name} {doing}{trouble}")
+        };
+
+        let Some(job) = job else {
+            return ended(Outcome::Failed(describe("was deleted before Belay saw its result")));
+        };
+
+        let message = match (&job.state, job.pod) {
+            (JobState::Succeeded, _) => return ended(Outcome::Succeeded),
+            (JobState::Failed(reason), PodState::Missing) if trouble.is_none() => {
+                let doing = format!("failed ({reason}), and its pod is gone");
+                return ended(Outcome::Failed(describe(&doing)));
+            }
+            (JobState::Failed(reason), _) => {
+                return ended(Outcome::Failed(describe(&format!("failed ({reason})"))));
+            }
+            // Tenants can edit the record, so check that it names the Job that Belay would have
+            // created.
+            (JobState::New, _)
+                if job.is_owned_by_release && name == self.job_name(record.attempt) =>
+            {
+                let start = JobWrite::Start { job: name.to_owned(), uid: job.uid.clone() };
+                return self.await_earlier(found).unwrap_or_else(|| self.write(start));
+            }
+            // Store the pod's problem now, because the pod may be gone by the time the Job fails.
+            _ if *trouble != record.trouble => {
+                return Next::Store(Record { trouble: trouble.clone(), ..record.clone() });
+            }
+            (JobState::New | JobState::Suspended, _) => describe("is suspended"),
+            (JobState::Queued(queue), _) => {
+                describe(&format!("waits until Kueue admits it to the queue {queue}"))
+            }
+            (JobState::Running, PodState::Refused) => {
+                return Next::CannotStart(describe("has no pod").into());
+            }
+            (JobState::Running, PodState::Missing) => describe("has no pod"),
+            (JobState::Running, PodState::Exists | PodState::Unknown) => describe("is running"),
+        };
+        self.wait(record.since, message)
     }
 
-    /// Waits for any pod of an earlier migration. The pod of a deleted Job keeps running through its grace
-    /// period, and an orphaned pod runs until it finishes.
+    /// Waits for any pod of an earlier migration. The pod of a deleted Job keeps running through
+    /// its grace period, and an orphaned pod runs until it finishes.
     fn await_earlier(&self, found: &Found) -> Option<Next> {
         let EarlierPod { name, since } = found.earlier.as_ref()?;
         let message =
@@ -220,14 +227,17 @@ impl Migration<'_> {
             );
             return Decision { next: Next::CannotStart(message.into()), query, read_at: None };
         }
+
         let Some((_, answer)) = self.facts.answer.as_ref().filter(|(asked, _)| *asked == query)
         else {
             return Decision { next: Next::Read, query, read_at: None };
         };
+
         let next = match answer.get() {
             Ok(found) => next(&query.job, found),
             Err(why) => Next::Wait(format!("the state of the migration is unknown: {why}")),
         };
+
         let due = match next {
             Next::CannotStart(_) | Next::Overdue(_) => {
                 time::after(answer.read(), self.settings.windows.attempt)
@@ -249,10 +259,11 @@ impl Migration<'_> {
             return self
                 .unsuitable(&template.name, "is not suspended; set its spec.suspend to true");
         }
+
         let key = self.settings.prefix.key(AnnotationKey::Container);
         let images = match images::of_release(template, tags, &key) {
             Ok(images) => images,
-            Err(problem) => return self.unsuitable(&template.name, &problem),
+            Err(problem) => return self.unsuitable(&template.name, &problem.to_string()),
         };
         self.write(JobWrite::Create {
             job: job.to_owned(),
@@ -263,7 +274,7 @@ impl Migration<'_> {
         })
     }
 
-    /// A refused write is tried again after a while.
+    /// Asks for a write, unless the API server has refused it a moment ago.
     fn write(&self, write: JobWrite) -> Next {
         match &self.facts.refused {
             Some(RefusedJob { job, message, at })

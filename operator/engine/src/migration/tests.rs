@@ -8,15 +8,20 @@ use crate::{
 };
 
 fn containers(images: &[&str]) -> Vec<LiveContainer> {
-    let one = |(index, image): (usize, &&str)| LiveContainer {
+    let container = |(index, image): (usize, &&str)| LiveContainer {
         name: format!("c{index}").parse().unwrap(),
         image: (*image).to_owned(),
     };
-    images.iter().enumerate().map(one).collect()
+    images.iter().enumerate().map(container).collect()
 }
 
 /// Calls `ask` for the workload `name`, in `group` unless that is empty.
-fn with<T>(name: &str, group: &str, facts: &MigrationFacts, ask: impl Fn(Migration<'_>) -> T) -> T {
+fn with_migration<T>(
+    name: &str,
+    group: &str,
+    facts: &MigrationFacts,
+    ask: impl Fn(Migration<'_>) -> T,
+) -> T {
     let settings = Settings { migrations: true, ..Settings::default() };
     let annotations = [("belay.dev/repo", "acme/web"), ("belay.dev/group", group)];
     let annotations = annotations.iter().filter(|(_, value)| !value.is_empty());
@@ -46,7 +51,7 @@ fn with<T>(name: &str, group: &str, facts: &MigrationFacts, ask: impl Fn(Migrati
 }
 
 fn job_name(name: &str, group: &str, attempt: u32) -> String {
-    with(name, group, &MigrationFacts::default(), |one| one.job_name(attempt))
+    with_migration(name, group, &MigrationFacts::default(), |migration| migration.job_name(attempt))
 }
 
 fn answer(job: &str, template: Option<&str>, found: Found) -> MigrationFacts {
@@ -58,7 +63,7 @@ fn answer(job: &str, template: Option<&str>, found: Found) -> MigrationFacts {
 }
 
 #[test]
-fn a_group_has_one_job_name_and_any_name_fits_a_label() {
+fn members_share_a_job_name_that_always_fits_a_label() {
     assert_eq!(job_name("web", "shop", 1), job_name("worker", "shop", 1));
     assert_ne!(job_name("web", "shop", 1), job_name("shop", "", 1));
     assert_ne!(job_name("web", "shop", 1), job_name("web", "shop", 2));
@@ -81,9 +86,9 @@ fn job_images(
     let found = Found { template: Some(template), ..Found::default() };
     let facts = answer(&job_name("web", "", 1), Some("migrate"), found);
     let tags = Tags { images, earlier: &[("1.4", "2.0")] };
-    match with("web", "", &facts, |one| one.begin("migrate", 1, tags).next) {
+    match with_migration("web", "", &facts, |migration| migration.begin("migrate", 1, tags).next) {
         Next::Write(JobWrite::Create { images, .. }) => {
-            Ok(images.into_iter().map(|one| one.image).collect())
+            Ok(images.into_iter().map(|container| container.image).collect())
         }
         Next::CannotStart(why) => Err(why.to_string()),
         other => panic!("{other:?}"),
@@ -92,8 +97,18 @@ fn job_images(
 
 #[rstest]
 #[case::only_the_followed(&["r.io/web:1.0", "r.io/psql:1"], None, &["r.io/web:2"], &["r.io/web:2"])]
-#[case::each_its_own(&["r.io/ui:1", "r.io/web"], None, &["r.io/web:2", "r.io/ui:2"], &["r.io/ui:2", "r.io/web:2"])]
-#[case::its_variant(&["r.io/web:1.0-cli"], None, &["r.io/web:2.0", "r.io/web:2.0-cli"], &["r.io/web:2.0-cli"])]
+#[case::each_its_own(
+    &["r.io/ui:1", "r.io/web"],
+    None,
+    &["r.io/web:2", "r.io/ui:2"],
+    &["r.io/ui:2", "r.io/web:2"]
+)]
+#[case::its_variant(
+    &["r.io/web:1.0-cli"],
+    None,
+    &["r.io/web:2.0", "r.io/web:2.0-cli"],
+    &["r.io/web:2.0-cli"]
+)]
 #[case::never_the_workloads_host(&["r.io/web:1"], None, &["tenant.io/web:2"], &["r.io/web:2"])]
 #[case::pinned(
     &["r.io/web:1@md5:00000000000000000000000000000000"],
@@ -101,9 +116,24 @@ fn job_images(
     &["r.io/web:2@md5:11111111111111111111111111111111"],
     &["r.io/web:2@md5:11111111111111111111111111111111"]
 )]
-#[case::a_longer_number(&["r.io/web:1.4", "r.io/psql:11.4", "r.io/sh:1.4.2"], None, &["r.io/web:2.0"], &["r.io/web:2.0"])]
-#[case::named(&["r.io/web:1.4", "r.io/sql:1.4", "r.io/sh:1.4"], Some("c0, c1"), &["r.io/web:2.0"], &["r.io/web:2.0", "r.io/sql:2.0"])]
-#[case::named_keeps_its_form(&["r.io/sql:v1.4-slim"], Some("c0"), &["r.io/web:2.0"], &["r.io/sql:v2.0-slim"])]
+#[case::a_longer_number(
+    &["r.io/web:1.4", "r.io/psql:11.4", "r.io/sh:1.4.2"],
+    None,
+    &["r.io/web:2.0"],
+    &["r.io/web:2.0"]
+)]
+#[case::named(
+    &["r.io/web:1.4", "r.io/sql:1.4", "r.io/sh:1.4"],
+    Some("c0, c1"),
+    &["r.io/web:2.0"],
+    &["r.io/web:2.0", "r.io/sql:2.0"]
+)]
+#[case::named_keeps_its_form(
+    &["r.io/sql:v1.4-slim"],
+    Some("c0"),
+    &["r.io/web:2.0"],
+    &["r.io/sql:v2.0-slim"]
+)]
 #[case::named_variant(&["r.io/web:1.4-cli"], Some("c0"), &["r.io/web:2.0"], &["r.io/web:2.0-cli"])]
 #[case::named_placeholder(&["r.io/sql:latest"], Some("c0"), &["r.io/web:2.0"], &["r.io/sql:2.0"])]
 #[case::named_gets_no_foreign_digest(
@@ -122,7 +152,11 @@ fn the_template_gets_only_a_new_tag(
 }
 
 #[rstest]
-#[case::another_variant(&["r.io/web:1.0", "r.io/web:1.0-cli"], None, "still run r.io/web:1.0-cli in c1")]
+#[case::another_variant(
+    &["r.io/web:1.0", "r.io/web:1.0-cli"],
+    None,
+    "still run r.io/web:1.0-cli in c1"
+)]
 #[case::another_repository(&["r.io/backup:1"], None, "no container with an image of r.io/web")]
 #[case::the_running_tag(&["r.io/web:1.4", "r.io/sql:v1.4"], None, "belay.dev/container: c0,c1")]
 #[case::the_charts_old_tag(&["r.io/web:0.9", "r.io/sql:0.9"], None, "still run r.io/sql:0.9 in c1")]
@@ -138,7 +172,10 @@ fn a_job_that_would_run_old_code_does_not_start(
 }
 
 fn status(name: &str, state: &Value) -> Value {
-    json!({ "name": name, "image": "", "imageID": "", "ready": false, "restartCount": 0, "state": state })
+    json!({
+        "name": name, "image": "", "imageID": "", "ready": false, "restartCount": 0,
+        "state": state,
+    })
 }
 
 fn exited(code: i32) -> Value {
@@ -153,15 +190,22 @@ fn exited(code: i32) -> Value {
     Some("sql ended with exit code 1: no such table")
 )]
 #[case::stopped_native_sidecar(exited(143), exited(0), exited(0), None)]
-#[case::endless_sidecar(exited(0), json!({ "running": {} }), exited(0), Some("its sidecar mesh keeps the Job running"))]
+#[case::endless_sidecar(
+    exited(0),
+    json!({ "running": {} }),
+    exited(0),
+    Some("its sidecar mesh keeps the Job running")
+)]
 #[case::sidecar_has_ended_first(exited(0), exited(0), json!({ "running": {} }), None)]
 #[case::missing_secret(
     json!({ "running": {} }),
     json!({ "running": {} }),
-    json!({ "waiting": { "reason": "CreateContainerConfigError", "message": "secret db not found" } }),
+    json!({
+        "waiting": { "reason": "CreateContainerConfigError", "message": "secret db not found" },
+    }),
     Some("sql CreateContainerConfigError: secret db not found")
 )]
-fn the_cause_is_the_migration_s_own(
+fn trouble_names_the_migrations_container_before_a_sidecar(
     #[case] proxy: Value,
     #[case] mesh: Value,
     #[case] sql: Value,
@@ -169,7 +213,10 @@ fn the_cause_is_the_migration_s_own(
 ) {
     let pod = json!({
         "metadata": { "name": "p" },
-        "spec": { "containers": [], "initContainers": [{ "name": "proxy", "restartPolicy": "Always" }] },
+        "spec": {
+            "containers": [],
+            "initContainers": [{ "name": "proxy", "restartPolicy": "Always" }],
+        },
         "status": {
             "initContainerStatuses": [status("proxy", &proxy)],
             "containerStatuses": [status("mesh", &mesh), status("sql", &sql)],
@@ -183,7 +230,10 @@ fn the_cause_is_the_migration_s_own(
 #[rstest]
 #[case::refused(&["FailedCreate"], Some("its pod is refused: failed quota: budget"))]
 #[case::accepted_later(&["FailedCreate", "SuccessfulCreate"], None)]
-#[case::retry_refused(&["SuccessfulCreate", "FailedCreate"], Some("its pod is refused: failed quota: budget"))]
+#[case::retry_refused(
+    &["SuccessfulCreate", "FailedCreate"],
+    Some("its pod is refused: failed quota: budget")
+)]
 #[case::expired(&[], None)]
 fn the_last_attempt_says_why_there_is_no_pod(
     #[case] reasons: &[&str],
@@ -193,9 +243,9 @@ fn the_last_attempt_says_why_there_is_no_pod(
         let time = format!("2026-01-01T00:00:0{second}Z");
         let note =
             "Error creating: pods \"web-migrate-1-x7k2p\" is forbidden: failed quota: budget";
-        from_value(
-            json!({ "metadata": {}, "reason": reason, "note": note, "deprecatedLastTimestamp": time }),
-        )
+        from_value(json!({
+            "metadata": {}, "reason": reason, "note": note, "deprecatedLastTimestamp": time,
+        }))
     };
     let events: Vec<_> = reasons.iter().enumerate().map(event).map(Result::unwrap).collect();
     assert_eq!(trouble::refusal(&events).as_deref(), expected);
@@ -215,7 +265,7 @@ fn a_job_that_kueue_has_claimed_is_not_new() {
 #[case::named_by_a_forged_record(Some("backup"), true, JobState::New, false)]
 #[case::not_belays(None, false, JobState::New, false)]
 #[case::suspended_by_a_person(None, true, JobState::Suspended, false)]
-#[case::kueue_s(None, true, JobState::Queued("default".to_owned()), false)]
+#[case::queued_by_kueue(None, true, JobState::Queued("default".to_owned()), false)]
 fn only_belays_own_new_job_is_started(
     #[case] name: Option<&str>,
     #[case] is_owned_by_release: bool,
@@ -234,6 +284,6 @@ fn only_belays_own_new_job_is_started(
         outcome: Outcome::Running,
         trouble: None,
     };
-    let next = with("web", "", &facts, |one| one.follow(&record).next);
+    let next = with_migration("web", "", &facts, |migration| migration.follow(&record).next);
     assert_eq!(matches!(next, Next::Write(_)), expected, "{next:?}");
 }

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use jiff::Timestamp;
 use k8s_openapi::api::events::v1::Event;
 
 use crate::{
@@ -25,70 +26,112 @@ pub(super) fn of_pods(pods: &[Pod], own: Option<&str>) -> Option<String> {
     })
 }
 
+/// The most telling problem of one pod.
 fn cause(pod: &PodFacts, object: &Pod, own: Option<&str>) -> Option<String> {
-    let is_own = |one: &ContainerFacts| may_be_followed(own, &one.name);
-    let is_native_sidecar = |one: &ContainerFacts| {
-        let mut init = object.spec.iter().flat_map(|spec| spec.init_containers.iter().flatten());
-        init.any(|init| {
-            init.name == one.name.name && init.restart_policy.as_deref() == Some("Always")
-        })
-    };
+    // The migration's own containers come before its sidecars.
     let mut containers: Vec<_> = pod.containers.iter().collect();
-    containers.sort_by_key(|one| !is_own(one));
-    let exited = containers.iter().filter(|one| !is_native_sidecar(one)).find_map(|one| {
-        let is_killed = |code| pod.deleting && KILLED.contains(&code);
-        let exit = one.exit.as_ref().filter(|exit| exit.code != 0 && !is_killed(exit.code))?;
-        let reason = exit.reason.as_ref().map(|text| format!(" ({text})")).unwrap_or_default();
-        let message = exit.message.as_ref().map(|text| format!(": {text}")).unwrap_or_default();
-        Some(format!("{} ended with exit code {}{reason}{message}", one.name, exit.code))
-    });
-    let has_ended = |one: &&ContainerFacts| !one.running && one.waiting.is_none();
-    let ordinary = || pod.containers.iter().filter(|one| !one.name.is_init);
-    let is_done = ordinary().any(|one| has_ended(&one) && one.exit.is_some())
-        && pod.containers.iter().filter(|one| is_own(one)).all(|one| has_ended(&one));
-    if let Some(sidecar) = ordinary().find(|one| is_done && one.running && !pod.deleting) {
+    containers.sort_by_key(|container| !may_be_followed(own, &container.name));
+    let error = containers
+        .iter()
+        .filter(|container| !is_native_sidecar(object, container))
+        .find_map(|container| describe_error(pod, container));
+
+    if let Some(sidecar) = lingering_sidecar(pod, own) {
         // Name the sidecar before the error, because a long message is truncated.
-        let error = exited.map(|error| format!("; {error}")).unwrap_or_default();
+        let error = error.map(|error| format!("; {error}")).unwrap_or_default();
         return Some(format!(
             "the migration has ended, but its sidecar {} keeps the Job running; make it an init \
              container with restartPolicy Always{error}",
             sidecar.name
         ));
     }
-    let waiting = || {
-        containers.iter().filter(|one| one.waiting.is_some()).find_map(|one| {
-            let (word, details) = one.summary()?;
-            Some(format!("{} {word}: {details}", one.name))
-        })
+
+    let eviction = if pod.disrupted {
+        object.status.as_ref().and_then(|status| status.message.clone())
+    } else {
+        None
     };
-    let pending = || {
-        let has_run = pod.containers.iter().any(|one| one.running || one.exit.is_some());
-        (!has_run && !pod.deleting && !pod.volumes.is_empty()).then(|| {
-            format!("not started; it may wait for the volume {}", pod.volumes.join(" or "))
-        })
-    };
-    let evicted = || object.status.as_ref().filter(|_| pod.disrupted)?.message.clone();
-    (evicted().or(exited).or_else(waiting)).or_else(|| pod.unschedulable.clone()).or_else(pending)
+    eviction
+        .or(error)
+        .or_else(|| containers.iter().find_map(|container| describe_waiting(container)))
+        .or_else(|| pod.unschedulable.clone())
+        .or_else(|| describe_pending(pod))
+}
+
+/// Kubernetes stops such a sidecar when the Job's containers end, so its exit code means nothing.
+fn is_native_sidecar(pod: &Pod, container: &ContainerFacts) -> bool {
+    let mut init = pod.spec.iter().flat_map(|spec| spec.init_containers.iter().flatten());
+    init.any(|init| {
+        init.name == container.name.name && init.restart_policy.as_deref() == Some("Always")
+    })
+}
+
+/// Describes a container that has exited with an error, unless it was killed because its pod is
+/// being deleted.
+fn describe_error(pod: &PodFacts, container: &ContainerFacts) -> Option<String> {
+    let exit = container.exit.as_ref()?;
+    if exit.code == 0 || (pod.deleting && KILLED.contains(&exit.code)) {
+        return None;
+    }
+
+    let reason = exit.reason.as_ref().map(|text| format!(" ({text})")).unwrap_or_default();
+    let message = exit.message.as_ref().map(|text| format!(": {text}")).unwrap_or_default();
+    Some(format!("{} ended with exit code {}{reason}{message}", container.name, exit.code))
+}
+
+/// An ordinary container that still runs although the migration's own containers have ended.
+fn lingering_sidecar<'p>(pod: &'p PodFacts, own: Option<&str>) -> Option<&'p ContainerFacts> {
+    let has_ended = |container: &ContainerFacts| !container.running && container.waiting.is_none();
+    let ordinary = || pod.containers.iter().filter(|container| !container.name.is_init);
+    let is_done = ordinary().any(|container| has_ended(container) && container.exit.is_some())
+        && pod
+            .containers
+            .iter()
+            .filter(|container| may_be_followed(own, &container.name))
+            .all(has_ended);
+    if !is_done || pod.deleting {
+        return None;
+    }
+    ordinary().find(|container| container.running)
+}
+
+fn describe_waiting(container: &ContainerFacts) -> Option<String> {
+    container.waiting.as_ref()?;
+    let (status, details) = container.summary()?;
+    Some(format!("{} {status}: {details}", container.name))
+}
+
+fn describe_pending(pod: &PodFacts) -> Option<String> {
+    let has_run =
+        pod.containers.iter().any(|container| container.running || container.exit.is_some());
+    if has_run || pod.deleting || pod.volumes.is_empty() {
+        return None;
+    }
+    Some(format!("not started; it may wait for the volume {}", pod.volumes.join(" or ")))
 }
 
 /// The API server's answer, if the Job controller's last attempt to create a pod has failed.
 pub(super) fn refusal(events: &[Event]) -> Option<String> {
-    let time = |event: &Event| {
-        let repeated = event.series.as_ref().map(|series| series.last_observed_time.0);
-        (repeated.or(event.event_time.as_ref().map(|time| time.0)))
-            .max(event.deprecated_last_timestamp.as_ref().map(|time| time.0))
-    };
-    let attempts = events.iter().filter_map(|event| match event.reason.as_deref()? {
-        "FailedCreate" => Some((time(event), false, event)),
-        "SuccessfulCreate" => Some((time(event), true, event)),
-        _ => None,
-    });
-    let (_, false, event) = attempts.max_by_key(|(time, is_created, _)| (*time, *is_created))?
-    else {
+    let is_created = |event: &Event| event.reason.as_deref() == Some("SuccessfulCreate");
+    let attempts = events
+        .iter()
+        .filter(|event| is_created(event) || event.reason.as_deref() == Some("FailedCreate"));
+    let event = attempts.max_by_key(|event| (last_seen(event), is_created(event)))?;
+    if is_created(event) {
         return None;
-    };
+    }
+
     // Drop the pod's name. It differs in each attempt, so it would change the status each time.
     let note = event.note.as_deref().unwrap_or_default();
     let cause = note.split_once(" is forbidden: ").map_or(note, |(_, cause)| cause);
     text::one_line(&format!("its pod is refused: {cause}"), MAX_MESSAGE)
+}
+
+/// When an event last happened. Kubernetes has three fields for that, and writers differ in which
+/// they set.
+fn last_seen(event: &Event) -> Option<Timestamp> {
+    let repeated = event.series.as_ref().map(|series| series.last_observed_time.0);
+    let first = event.event_time.as_ref().map(|time| time.0);
+    let deprecated = event.deprecated_last_timestamp.as_ref().map(|time| time.0);
+    repeated.or(first).max(deprecated)
 }
