@@ -23,8 +23,9 @@ pub struct Digests {
     /// The images that only its migration runs, each with its digest.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub migration: Vec<String>,
-    /// By container: the digest that its pods ran, unless the status has the registry's. Some
-    /// runtimes report the manifest of their platform, so it need not equal the tag's digest.
+    /// By container, the digest that its pods ran. It is recorded only if the status lacks the
+    /// registry's digest. Some runtimes report the manifest of their platform, so it need not equal
+    /// the tag's digest.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub ran: BTreeMap<String, String>,
     /// For a fixed tag: the platforms of the nodes that its image lacks.
@@ -33,8 +34,8 @@ pub struct Digests {
 }
 
 impl Digests {
-    /// Empty if the annotation is missing or damaged. Another index then counts as a new image, and an
-    /// approval that covered a migration's image is void.
+    /// Empty if the annotation is missing or damaged. Another index then counts as a new image, and
+    /// an approval that covered a migration's image is void.
     pub fn of(release: &Release, prefix: &AnnotationPrefix) -> Self {
         let text = annotation(&release.metadata, prefix, AnnotationKey::Digests);
         text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()

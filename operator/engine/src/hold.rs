@@ -28,6 +28,7 @@ impl HoldRecord {
         if record.hold != hold {
             return None;
         }
+
         let by = text::one_line(&record.by, limits::PRINCIPAL)?;
         let reason = record.reason.as_deref();
         let reason = reason.and_then(|reason| text::one_line(reason, limits::ROLLBACK_REASON));
@@ -39,6 +40,7 @@ impl HoldRecord {
     pub fn of_namespace(metadata: &ObjectMeta, prefix: &AnnotationPrefix) -> Option<Self> {
         let hold = annotation(metadata, prefix, AnnotationKey::Hold)?;
         let record = Self::parse(annotation(metadata, prefix, AnnotationKey::HeldBy)?, hold)?;
+
         let ownership = Ownership::decode(metadata.managed_fields.as_deref().unwrap_or_default());
         let written = |key: AnnotationKey| {
             let path = FieldPath::of_fields(["metadata", "annotations", prefix.key(key).as_str()]);
@@ -83,10 +85,11 @@ mod tests {
         let record =
             r#"{"hold":"true","by":"alice","time":"2026-01-02T00:00:00Z","reason":"year\nend"}"#;
         let entry = |key: &str, day: u8| {
+            let annotations = json!({ format!("f:belay.dev/{key}"): {} });
             json!({
                 "manager": key, "operation": "Update", "apiVersion": "v1", "fieldsType": "FieldsV1",
                 "time": format!("2026-01-0{day}T00:00:00Z"),
-                "fieldsV1": { "f:metadata": { "f:annotations": { format!("f:belay.dev/{key}"): {} } } },
+                "fieldsV1": { "f:metadata": { "f:annotations": annotations } },
             })
         };
         let metadata = json!({

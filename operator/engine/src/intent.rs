@@ -33,10 +33,11 @@ pub enum Reason {
     Rollback,
     /// A new workload gets the Release that its predecessor or its group ran.
     Restore,
-    /// A deployment tool has replaced the image of the active Release, or the registry has deleted its index.
+    /// A deployment tool has replaced the image of the active Release, or the registry has deleted
+    /// its index.
     Repair,
-    /// The pods already run this digest of a fixed tag. It has passed no gate, so the other members do
-    /// not treat it as an update of the group.
+    /// The pods already run this digest of a fixed tag. It has passed no gate, so the other members
+    /// do not treat it as an update of the group.
     FirstPin,
 }
 

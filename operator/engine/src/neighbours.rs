@@ -2,9 +2,8 @@
 //! failed elsewhere.
 
 use belay_api::{
-    AnnotationPrefix, NamedValue as _, Release,
+    AnnotationPrefix, Release,
     annotations::AnnotationKey,
-    conditions::find,
     gates::Verdict,
     reasons::{BlockedReason, ReleaseReadyReason},
 };
@@ -14,22 +13,21 @@ use crate::{
     Timestamp,
     annotations::{Source, annotation},
     block::Block,
-    history::{Evidence, activations, has_failed, last_activation, verdict},
+    history::{
+        Evidence, activations, end_time, has_failed, last_activation, open_activation, reason,
+        verdict,
+    },
 };
 
 /// Whether a Release is being rolled out: it is active, has no verdict and is not complete. A
 /// baking Release does not count against the limit on concurrent rollouts.
 pub fn is_rolling(release: &Release) -> bool {
-    let Some(status) = &release.status else { return false };
-    let is_open = status
-        .activations
-        .last()
-        .is_some_and(|last| last.end_time.is_none() && last.verdict.is_none());
-    let reason = find(&status.conditions, "Ready").map(|ready| ready.reason.as_str());
-    is_open
-        && [ReleaseReadyReason::Rolling, ReleaseReadyReason::Pausing]
-            .iter()
-            .any(|rolling| reason == Some(rolling.as_str()))
+    let is_unjudged = open_activation(release).is_some_and(|open| open.verdict.is_none());
+    is_unjudged
+        && matches!(
+            reason(release, "Ready"),
+            Some(ReleaseReadyReason::Rolling | ReleaseReadyReason::Pausing)
+        )
 }
 
 /// What one target has found out about a version.
@@ -49,11 +47,11 @@ impl Trial {
     ) -> Option<(Source, &'r str, Self)> {
         let revision = release.config().revisions.first()?;
         let trial = if failed_by_itself(release, prefix) {
-            Self::Failed(last_activation(release)?.end_time.as_ref().map(|time| time.0))
+            Self::Failed(end_time(last_activation(release)?))
         } else {
             let healthy =
-                activations(release).iter().filter(|one| verdict(one) == Some(Verdict::Healthy));
-            Self::Healthy(healthy.map(|one| one.start_time.0).max()?)
+                activations(release).iter().filter(|run| verdict(run) == Some(Verdict::Healthy));
+            Self::Healthy(healthy.map(|run| run.start_time.0).max()?)
         };
         Some((revision.source.as_deref()?.parse().ok()?, &revision.id, trial))
     }
@@ -73,9 +71,13 @@ pub fn rolled_back<'r>(
     release: &'r Release,
     prefix: &AnnotationPrefix,
 ) -> Option<(Source, &'r str)> {
-    let (block, last) = (block(release, prefix)?, last_activation(release)?);
-    let is_left = block.to.is_some() && block.ordinal == last.ordinal && last.end_time.is_some();
-    let revision = release.config().revisions.first().filter(|_| is_left)?;
+    let block = block(release, prefix)?;
+    let last = last_activation(release)?;
+    if block.to.is_none() || block.ordinal != last.ordinal || last.end_time.is_none() {
+        return None;
+    }
+
+    let revision = release.config().revisions.first()?;
     Some((revision.source.as_deref()?.parse().ok()?, &revision.id))
 }
 
@@ -83,11 +85,12 @@ fn block(release: &Release, prefix: &AnnotationPrefix) -> Option<Block> {
     Block::parse(annotation(&release.metadata, prefix, AnnotationKey::Blocked)?).ok()
 }
 
-/// A temporary block means that the cluster was at fault, not the release.
+/// Whether a Release has failed through its own fault. A temporary block means that the cluster was
+/// at fault instead.
 fn failed_by_itself(release: &Release, prefix: &AnnotationPrefix) -> bool {
     has_failed(release)
         && block(release, prefix).is_some_and(|block| {
-            // Earlier versions of Belay made the third block last, whoever was at fault.
+            // Earlier versions of Belay made the third block permanent, whoever was at fault.
             let ran_out_of_tries =
                 block.count >= 3 && Evidence::of(release, false) != Evidence::Faulty;
             block.reason == BlockedReason::RolloutFailed && !ran_out_of_tries
@@ -139,7 +142,7 @@ mod tests {
     #[case::baking("Baking", None, None, false)]
     #[case::ended("Rolling", None, Some(5), false)]
     #[case::judged("Rolling", Some("Failed"), None, false)]
-    fn a_rollout_under_way_is_active_and_not_complete(
+    fn a_release_is_rolling_until_it_bakes_ends_or_is_judged(
         #[case] reason: &str,
         #[case] verdict: Option<&str>,
         #[case] end: Option<u32>,
@@ -166,12 +169,12 @@ mod tests {
         #[case] healthy_from: Option<u32>,
         #[case] expected: bool,
     ) {
-        let mut all = vec![release("a", "v2", &activation(verdict, 3, Some(5)), reason)];
+        let mut releases = vec![release("a", "v2", &activation(verdict, 3, Some(5)), reason)];
         if let Some(start) = healthy_from {
-            all.push(release("b", "v2", &activation(Some("Healthy"), start, None), None));
+            releases.push(release("b", "v2", &activation(Some("Healthy"), start, None), None));
         }
         let prefix = AnnotationPrefix::default();
-        let trials = all.iter().filter_map(|one| Some(Trial::of(one, &prefix)?.2));
+        let trials = releases.iter().filter_map(|release| Some(Trial::of(release, &prefix)?.2));
         assert_eq!(still_fails(trials), expected);
     }
 }

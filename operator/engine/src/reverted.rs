@@ -17,8 +17,9 @@ pub fn reverted<'s>(target: &str, status: &'s TargetStatus) -> Option<&'s BlockS
         // Without a Release, the block holds either the image's tag or its GitHub release's tag.
         None => image.contains(tag.trim_start_matches('v')),
     };
+
     // Blocks are sorted highest first, so the first match is the latest revert to this image.
-    let block = status.blocked.iter().find(|one| one.to.as_deref().is_some_and(is_running))?;
+    let block = status.blocked.iter().find(|block| block.to.as_deref().is_some_and(is_running))?;
     let by_others = [BlockedReason::RolledBackByHelm, BlockedReason::RolledBackByPerson];
     by_others.contains(&block.reason.known()?).then_some(block)
 }

@@ -11,10 +11,10 @@ pub(crate) fn clipped(text: String, limit: usize) -> String {
 /// Turns external text into one line of at most `limit` code points, or `None` if nothing remains.
 /// Removes control characters and bidirectional overrides, which could corrupt a terminal or a log.
 pub(crate) fn one_line(text: &str, limit: usize) -> Option<String> {
-    let is_gap = |c: char| {
-        c.is_whitespace()
-            || c.is_control()
-            || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+    let is_gap = |character: char| {
+        character.is_whitespace()
+            || character.is_control()
+            || matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
     };
     let text = limits::clip(text, limit);
     let words: Vec<_> = text.split(is_gap).filter(|word| !word.is_empty()).collect();

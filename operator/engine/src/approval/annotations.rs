@@ -1,7 +1,7 @@
 //! The annotations `approved` and `rejected`, which record a person's decision about a version.
 //!
-//! They are stored on Releases and not on the workload, where a chart or `kubectl rollout undo` could bring
-//! back an old value.
+//! They are stored on Releases and not on the workload, where a chart or `kubectl rollout undo`
+//! could bring back an old value.
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, limits};
 use serde::{Deserialize, Serialize};
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     annotations::annotation,
     digests::Digests,
-    history::{images, last_activation},
+    history::{activations, images, last_activation, next_ordinal},
     migration::{Outcome, Record},
     text,
 };
@@ -24,11 +24,12 @@ pub struct Approved {
     /// Whether it may start outside a window.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub now: bool,
-    /// The number of the migration attempt that had already failed when the approval was given, if any.
+    /// The number of the migration attempt that had already failed when the approval was given, if
+    /// any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migration: Option<u32>,
-    /// The members of the group when the approval was given. It also covers a member that joins later with
-    /// the same images.
+    /// The members of the group when the approval was given. It also covers a member that joins
+    /// later with the same images.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<String>,
 }
@@ -39,7 +40,7 @@ impl Approved {
         Self {
             by: by.to_owned(),
             images: pinned_images(release, prefix),
-            ordinal: last_activation(release).map_or(1, |last| last.ordinal.saturating_add(1)),
+            ordinal: next_ordinal(activations(release)),
             now,
             migration: failed_migration(release, prefix),
             members: Vec::new(),
@@ -49,43 +50,46 @@ impl Approved {
     /// Reads the Release's approval. An annotation that cannot be parsed counts as no approval.
     pub fn of(release: &Release, prefix: &AnnotationPrefix) -> Option<Self> {
         let text = annotation(&release.metadata, prefix, AnnotationKey::Approved)?;
-        let read: Self = serde_json::from_str(text).ok()?;
-        Some(Self { by: text::one_line(&read.by, limits::PRINCIPAL)?, ..read })
+        let approved: Self = serde_json::from_str(text).ok()?;
+        Some(Self { by: text::one_line(&approved.by, limits::PRINCIPAL)?, ..approved })
     }
 
-    /// Reads the Release's approval, if it is unused and the Release still has the images that the approver
-    /// was shown.
+    /// Reads the Release's approval, if it is unused and the Release still has the images that the
+    /// approver was shown.
     pub fn valid(release: &Release, prefix: &AnnotationPrefix) -> Option<Self> {
-        Self::of(release, prefix).filter(|it| {
-            !it.is_used(release, prefix)
-                && !it.images.is_empty()
-                && it.images == pinned_images(release, prefix)
+        Self::of(release, prefix).filter(|approved| {
+            !approved.is_used(release, prefix)
+                && !approved.images.is_empty()
+                && approved.images == pinned_images(release, prefix)
         })
     }
 
-    /// Whether the approval is used up, because the Release has been activated or its migration has failed
-    /// since.
+    /// Whether the approval is used up, because the Release has been activated or its migration has
+    /// failed since.
     pub fn is_used(&self, release: &Release, prefix: &AnnotationPrefix) -> bool {
         let next = Self::new(release, prefix, &self.by, self.now);
         next.ordinal != self.ordinal || next.migration > self.migration
     }
 
-    /// Whether the approval also covers `member`, because it joined the group afterwards. `release` is that
-    /// member's Release of the version, if it has one yet.
+    /// Whether the approval also covers `member`, because it joined the group afterwards. `release`
+    /// is that member's Release of the version, if it has one yet.
     pub fn covers(
         &self,
         member: &str,
         release: Option<&Release>,
         prefix: &AnnotationPrefix,
     ) -> bool {
-        let has_joined = !self.members.is_empty() && !self.members.iter().any(|one| one == member);
-        has_joined
-            && release.is_none_or(|release| {
-                let is_first_attempt = last_activation(release).is_none()
-                    && failed_migration(release, prefix).is_none();
-                is_first_attempt
-                    && pinned_images(release, prefix).iter().all(|one| self.images.contains(one))
-            })
+        let has_joined =
+            !self.members.is_empty() && !self.members.iter().any(|known| known == member);
+        if !has_joined {
+            return false;
+        }
+        let Some(release) = release else { return true };
+
+        let is_first_attempt =
+            last_activation(release).is_none() && failed_migration(release, prefix).is_none();
+        is_first_attempt
+            && pinned_images(release, prefix).iter().all(|image| self.images.contains(image))
     }
 
     pub fn to_annotation(&self) -> String {
@@ -101,21 +105,24 @@ fn failed_migration(release: &Release, prefix: &AnnotationPrefix) -> Option<u32>
 
 /// A Release's distinct images and those of its migration, each with its digest if that is known.
 pub fn pinned_images(release: &Release, prefix: &AnnotationPrefix) -> Vec<String> {
-    let all = images(release).iter().map(|image| match &image.digest {
-        Some(digest) if !image.asked.contains('@') => format!("{}@{digest}", image.asked),
-        _ => image.asked.clone(),
-    });
-    let mut all: Vec<_> = all.collect();
-    if !all.is_empty() {
-        all.extend(Digests::of(release, prefix).migration);
+    let mut pinned: Vec<_> = images(release)
+        .iter()
+        .map(|image| match &image.digest {
+            Some(digest) if !image.asked.contains('@') => format!("{}@{digest}", image.asked),
+            _ => image.asked.clone(),
+        })
+        .collect();
+    if !pinned.is_empty() {
+        pinned.extend(Digests::of(release, prefix).migration);
     }
-    all.sort();
-    all.dedup();
-    all
+
+    pinned.sort();
+    pinned.dedup();
+    pinned
 }
 
-/// One line of the annotation `rejected`: `v2.0.0 by alice`. The first word of a line is the rejected tag,
-/// whatever follows, so a badly edited line cannot make the other lines unreadable.
+/// One line of the annotation `rejected`: `v2.0.0 by alice`. The first word of a line is the
+/// rejected tag, whatever follows, so a badly edited line cannot make the other lines unreadable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rejected<'a> {
     pub tag: &'a str,
@@ -123,8 +130,9 @@ pub struct Rejected<'a> {
 }
 
 impl<'a> Rejected<'a> {
-    /// The rejections that are stored on this Release. They may name any version of its target, because a
-    /// version that waits for `min-age` has no Release of its own yet, and users may not create Releases.
+    /// The rejections that are stored on this Release. They may name any version of its target,
+    /// because a version that waits for `min-age` has no Release of its own yet, and users may not
+    /// create Releases.
     pub fn all(
         release: &'a Release,
         prefix: &AnnotationPrefix,
@@ -137,10 +145,12 @@ impl<'a> Rejected<'a> {
         })
     }
 
-    /// `None` if there are none.
-    pub fn to_annotation(all: impl IntoIterator<Item = Self>) -> Option<String> {
-        let lines: Vec<_> =
-            all.into_iter().map(|one| format!("{} by {}", one.tag, one.by)).collect();
+    /// The annotation's value, or `None` if there are no rejections.
+    pub fn to_annotation(rejections: impl IntoIterator<Item = Self>) -> Option<String> {
+        let lines: Vec<_> = rejections
+            .into_iter()
+            .map(|rejected| format!("{} by {}", rejected.tag, rejected.by))
+            .collect();
         (!lines.is_empty()).then(|| lines.join("\n"))
     }
 }

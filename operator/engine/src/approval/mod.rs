@@ -1,7 +1,7 @@
 //! Approvals and rejections of versions.
 //!
-//! `plan::approval` reads a [`Standing`] for each version from the Releases, and `selection::approval`
-//! has the gates that use it.
+//! `plan::approval` reads a [`Standing`] for each version from the Releases, and
+//! `selection::approval` has the gates that use it.
 
 mod annotations;
 mod size;
@@ -21,7 +21,7 @@ pub struct Standing {
     /// Why a stored approval does not count.
     pub void: Option<String>,
     pub rejected_by: Option<String>,
-    /// Whether the update has already begun: its migration has started, or another member of the group has
-    /// moved to this version. The remaining members must then follow.
+    /// Whether the update has already begun: its migration has started, or another member of the
+    /// group has moved to this version. The remaining members must then follow.
     pub has_begun: bool,
 }

@@ -1,11 +1,11 @@
-//! Whether an update is a major, minor or patch update.
+//! Classifies an update as a major, minor or patch update, for the annotation `approval`.
 
 use belay_api::annotations::Approval;
 
 use crate::version::{Rank, Version};
 
-/// The numbers that identify a major version, up to the first that is not 0: `[2, 0, 0]` for 2.3.1, but
-/// `[0, 3, 0]` for 0.3.1, because before 1.0 each minor version may break compatibility.
+/// The numbers that identify a major version, up to the first that is not 0: `[2, 0, 0]` for 2.3.1,
+/// but `[0, 3, 0]` for 0.3.1, because before 1.0 each minor version may break compatibility.
 pub(crate) fn major_line(version: &Version) -> [u64; 3] {
     let first = (0..3).position(|index| version.number(index) != 0).unwrap_or(2);
     std::array::from_fn(|index| if index <= first { version.number(index) } else { 0 })

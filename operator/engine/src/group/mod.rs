@@ -1,7 +1,8 @@
-//! What all members of a group see, derived from their stored objects alone.
+//! The state of a group, which is derived from its members' stored objects alone.
 //!
-//! A [`Peer`] is read once for each change of its objects, and the [`View`] is folded from all of them
-//! once for each change of any. Every member plans from the same [`Group`].
+//! Every member's plan needs the state of all others, which would be slow to work out again in each
+//! plan. So a [`Peer`] is parsed once after its objects change, the [`View`] is combined once after
+//! any member changes, and all members plan from the same [`Group`].
 
 mod fingerprint;
 mod peer;
@@ -50,8 +51,8 @@ impl Group {
     }
 }
 
-/// A cached value that is computed from the other fields of its struct, so debug files and comparisons leave
-/// it out.
+/// A cached value that is computed from the other fields of its struct, so debug files and
+/// comparisons leave it out.
 #[derive(Debug)]
 struct Derived<T>(OnceLock<T>);
 

@@ -46,15 +46,16 @@ pub(crate) struct Summary {
 }
 
 impl Peer {
-    /// `releases` must include those for which [`Self::needs`] holds, and the one that `status` names as
-    /// wanted.
+    /// `releases` must include those for which [`Self::needs`] holds, and the one that `status`
+    /// names as wanted.
     pub fn new(
         workload: WorkloadFacts,
         status: Option<TargetStatus>,
         releases: Vec<Arc<Release>>,
         rollbacks: impl Iterator<Item = Arc<Rollback>>,
     ) -> Self {
-        let rollback = rollbacks.max_by_key(|one| (!has_ended(one), created(&one.metadata)));
+        let rollback =
+            rollbacks.max_by_key(|rollback| (!has_ended(rollback), created(&rollback.metadata)));
         Self { workload, status, releases, rollback, summary: Derived::default() }
     }
 
@@ -90,16 +91,26 @@ impl Peer {
                 open.workload.as_ref().is_none_or(|workload| workload.uid == self.workload.uid)
             })
         };
-        let (all, prefix) = (|| self.releases.iter(), &settings.prefix);
-        let name = config.as_ref().map_or(&*self.workload.name, |one| one.target.as_str());
+        let prefix = &settings.prefix;
+        let blocks = self
+            .releases
+            .iter()
+            .filter_map(|release| Some((Arc::clone(release), Block::of(release, prefix)?)));
+        let migrations = self
+            .releases
+            .iter()
+            .filter_map(|release| Some((Arc::clone(release), Record::of(release, prefix)?.ok()?)));
+        let name = match &config {
+            Some(config) => config.target.as_str().to_owned(),
+            None => self.workload.name.clone(),
+        };
+
         let mut summary = Summary {
-            name: name.to_owned(),
+            name,
             config,
-            active: all().find(is_active).cloned(),
-            blocks: all().filter_map(|one| Some((one.clone(), Block::of(one, prefix)?))).collect(),
-            migrations: all()
-                .filter_map(|one| Some((one.clone(), Record::of(one, prefix)?.ok()?)))
-                .collect(),
+            active: self.releases.iter().find(is_active).cloned(),
+            blocks: blocks.collect(),
+            migrations: migrations.collect(),
             fingerprint: Fingerprint::default(),
         };
         summary.fingerprint = Fingerprint::of_member(self, &summary, prefix);

@@ -2,17 +2,16 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use belay_api::annotations::AnnotationKey;
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use jiff::Timestamp;
 
-use super::{Fingerprint, Group, Peer};
+use super::{Fingerprint, Group, Peer, Summary};
 use crate::{
     annotations::TargetSettings,
     approval::{Approved, Rejected},
     history::{group_update, tag},
-    migration::{Outcome, job_name},
+    migration::job_name,
     settings::Settings,
-    workload::WorkloadKind,
 };
 
 #[derive(Debug, Default)]
@@ -21,8 +20,8 @@ pub(crate) struct View {
     pub(crate) mismatch: Option<String>,
     /// The template of the migration, if any member has `before`.
     pub(crate) before: Option<String>,
-    /// For each version, when a member last began the group's update to it, by starting the migration or by
-    /// applying the image.
+    /// For each version, when a member last began the group's update to it, by starting the
+    /// migration or by applying the image.
     pub(crate) begun: BTreeMap<String, Timestamp>,
     /// By version: the approvals that no attempt has used.
     pub(crate) approvals: BTreeMap<String, Vec<Approved>>,
@@ -31,43 +30,60 @@ pub(crate) struct View {
     pub(super) fingerprint: Fingerprint,
 }
 
-/// A member with valid annotations, and whether it is a CronJob.
-type Valid<'a> = (&'a TargetSettings, bool);
+/// A member with valid annotations.
+#[derive(Clone, Copy)]
+struct ValidMember<'a> {
+    config: &'a TargetSettings,
+    is_cron_job: bool,
+}
 
 impl View {
     pub(super) fn of(members: &[Arc<Peer>], settings: &Settings) -> Self {
-        let (mut view, mut valid, prefix) = (Self::default(), Vec::new(), &settings.prefix);
+        let mut view = Self::default();
+        let mut valid = Vec::new();
         for peer in members {
-            for release in &peer.releases {
-                let rejections = Rejected::all(release, prefix);
-                view.rejections
-                    .extend(rejections.map(|one| (one.tag.to_owned(), one.by.to_owned())));
-                if let Some(approved) = Approved::valid(release, prefix) {
-                    view.approvals.entry(tag(release).to_owned()).or_default().push(approved);
-                }
-            }
+            view.add_decisions(peer, &settings.prefix);
+
             let summary = peer.summary(settings);
-            let Some(config) = summary.config.as_deref() else { continue };
-            valid.push((config, peer.workload.kind == WorkloadKind::CronJob.as_str()));
-            // Count only updates made as a member. One from before the member joined has not passed the
-            // group's gates.
-            if let Some((active, group)) = summary.active.as_ref().zip(config.group.as_ref())
-                && let Some(update) = group_update(active, group)
-            {
-                view.begin(tag(active), update.start_time.0);
-            }
-            for (release, record) in &summary.migrations {
-                let is_the_groups = record.job == job_name(config, tag(release), record.attempt);
-                if is_the_groups && matches!(record.outcome, Outcome::Running | Outcome::Succeeded)
-                {
-                    view.begin(tag(release), record.since);
-                }
+            if let Some(config) = summary.config.as_deref() {
+                valid.push(ValidMember { config, is_cron_job: peer.workload.is_cron_job() });
+                view.add_updates(summary, config);
             }
         }
-        view.fingerprint = Fingerprint::of(members.iter().map(|one| one.summary(settings)));
-        view.before = migrating(&valid).first().and_then(|(config, _)| config.before.clone());
+
+        view.fingerprint = Fingerprint::of(members.iter().map(|peer| peer.summary(settings)));
+        view.before = migrating(&valid).first().and_then(|member| member.config.before.clone());
         view.mismatch = mismatch(&valid, members.len(), settings);
         view
+    }
+
+    /// Adds the approvals and rejections that a member's Releases hold.
+    fn add_decisions(&mut self, peer: &Peer, prefix: &AnnotationPrefix) {
+        for release in &peer.releases {
+            for rejected in Rejected::all(release, prefix) {
+                self.rejections.insert(rejected.tag.to_owned(), rejected.by.to_owned());
+            }
+            if let Some(approved) = Approved::valid(release, prefix) {
+                self.approvals.entry(tag(release).to_owned()).or_default().push(approved);
+            }
+        }
+    }
+
+    /// Adds the updates that a member has begun. One from before it joined does not count, because
+    /// that has not passed the group's gates.
+    fn add_updates(&mut self, summary: &Summary, config: &TargetSettings) {
+        if let (Some(active), Some(group)) = (&summary.active, &config.group)
+            && let Some(update) = group_update(active, group)
+        {
+            self.begin(tag(active), update.start_time.0);
+        }
+
+        for (release, record) in &summary.migrations {
+            let is_of_group = record.job == job_name(config, tag(release), record.attempt);
+            if is_of_group && record.outcome.is_under_way() {
+                self.begin(tag(release), record.since);
+            }
+        }
     }
 
     fn begin(&mut self, version: &str, time: Timestamp) {
@@ -77,23 +93,29 @@ impl View {
 }
 
 /// The members that have `before`, CronJobs last.
-fn migrating<'a>(members: &[Valid<'a>]) -> Vec<Valid<'a>> {
-    let mut all: Vec<_> = members.iter().copied().filter(|(one, _)| one.before.is_some()).collect();
-    all.sort_by_key(|(config, is_cron_job)| (*is_cron_job, config.target.as_str()));
-    all
+fn migrating<'a>(members: &[ValidMember<'a>]) -> Vec<ValidMember<'a>> {
+    let mut migrating = members.to_vec();
+    migrating.retain(|member| member.config.before.is_some());
+    migrating.sort_by_key(|member| (member.is_cron_job, member.config.target.as_str()));
+    migrating
 }
 
-fn mismatch(members: &[Valid<'_>], count: usize, settings: &Settings) -> Option<String> {
-    let (first, _) = members.first()?;
+/// Why the members cannot move together. `count` includes those with invalid annotations.
+fn mismatch(members: &[ValidMember<'_>], count: usize, settings: &Settings) -> Option<String> {
+    let first = members.first()?.config;
     let group = first.group.as_ref()?;
     if count > Group::MAX_MEMBERS {
         return Some(format!("the group {group} has more than {} members", Group::MAX_MEMBERS));
     }
-    let differ = |one: &TargetSettings, other: &TargetSettings, key| {
-        let (one, other, key) = (&one.target, &other.target, settings.prefix.key(key));
-        format!("{one} and {other} are in the group {group}, but differ in {key}")
+
+    let differ = |left: &TargetSettings, right: &TargetSettings, key| {
+        let key = settings.prefix.key(key);
+        format!(
+            "{} and {} are in the group {group}, but differ in {key}",
+            left.target, right.target
+        )
     };
-    for (other, _) in members {
+    for ValidMember { config: other, .. } in members {
         // These annotations decide which version a member chooses.
         let agreement = [
             (AnnotationKey::Repo, other.repo == first.repo),
@@ -108,15 +130,17 @@ fn mismatch(members: &[Valid<'_>], count: usize, settings: &Settings) -> Option<
             return Some(differ(first, other, key));
         }
     }
+
     let migrating = migrating(members);
-    let (runner, is_cron_job) = migrating.first()?;
-    if let Some((other, _)) = migrating.iter().find(|(other, _)| other.before != runner.before) {
-        return Some(differ(runner, other, AnnotationKey::Before));
+    let ValidMember { config: runner, is_cron_job } = migrating.first()?;
+    if let Some(other) = migrating.iter().find(|other| other.config.before != runner.before) {
+        return Some(differ(runner, other.config, AnnotationKey::Before));
     }
     // A CronJob moves last, so it cannot run what must come first.
     is_cron_job.then(|| {
         format!(
-            "in the group {group} only the CronJob {} has {}; put it on a Deployment or StatefulSet",
+            "in the group {group} only the CronJob {} has {}; put it on a Deployment or \
+             StatefulSet",
             runner.target,
             settings.prefix.key(AnnotationKey::Before)
         )

@@ -53,6 +53,7 @@ impl WorkloadObject {
                 Availability { available: counts.available > 0, since }
             }
         });
+
         Facts {
             paused: self.spec.paused,
             recreates: self.spec.strategy.type_.as_deref() == Some("Recreate"),
@@ -87,14 +88,17 @@ impl WorkloadObject {
             }
             _ => None,
         };
-        // The API server drops `maxUnavailable` if its feature gate is off, so a value that is present is in
-        // effect.
-        let at_once = strategy.rolling_update.as_ref().and_then(|one| one.max_unavailable.as_ref());
+
+        // The API server drops `maxUnavailable` if its feature gate is off, so a value that is
+        // present is in effect.
+        let at_once =
+            strategy.rolling_update.as_ref().and_then(|update| update.max_unavailable.as_ref());
         let at_once = self.hundredths(at_once).map_or(1, |hundredths| (hundredths / 100).max(1));
         // Pods that a scale-out has not created yet do not count as unavailable.
         let needed = counts.wanted.min(counts.replicas).saturating_sub(at_once).max(1);
         let available = counts.wanted == 0 || counts.available >= needed;
         let grace = self.spec.pod().and_then(|pod| pod.termination_grace_period_seconds);
+
         Facts {
             // Such a strategy holds a rollout as `spec.paused` does, so no deadline may run.
             paused: unsupported.is_some(),
@@ -118,7 +122,8 @@ impl WorkloadObject {
         self.status.conditions.as_ref()?.iter().find(|condition| condition.type_ == kind)
     }
 
-    /// As the Deployment controller computes it: rounded down, but 1 if no surge is allowed either.
+    /// The `maxUnavailable` of a Deployment, as its controller computes it: rounded down, but 1 if
+    /// no surge is allowed either.
     fn max_unavailable(&self) -> Option<i32> {
         let update = self.spec.strategy.rolling_update.as_ref()?;
         let least = i32::from(self.hundredths(update.max_surge.as_ref()) == Some(0));
