@@ -15,6 +15,7 @@ pub mod driver;
 pub mod group;
 pub mod history;
 pub mod hold;
+pub mod hold_log;
 mod intent;
 pub mod judge;
 pub mod message;

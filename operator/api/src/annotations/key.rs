@@ -171,6 +171,8 @@ table! {
         Journal = "journal", Place::Own,
         /// On a Release: the Job of its migration, and the result.
         Migration = "migration", Place::Own,
+        /// On a Release: the last ten holds and freezes that began while it was active.
+        HoldLog = "hold-log", Place::Own,
         /// On a Release that Belay found running: the digests that its pods ran. On a Release of a
         /// fixed tag: the manifests of its image, the platforms that it lacks, later indexes of
         /// that image, and the digest of its migration's own image.

@@ -14,6 +14,7 @@ mod decide;
 mod findings;
 mod foresee;
 mod group;
+mod hold_log;
 mod maintain;
 mod migration;
 mod new_release;
@@ -85,6 +86,7 @@ pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan {
 
     // These are idle steps, so that their failure delays neither the status nor a Rollback.
     let idle_step = delete_pod.or_else(|| update_annotations(&target, &plan)).or(plan.idle_step);
+    let idle_step = idle_step.or_else(|| hold_log::next_write(&target));
     Plan { idle_step, ..plan }
 }
 

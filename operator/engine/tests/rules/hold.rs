@@ -1,9 +1,13 @@
 //! Hold and allow.
 
 use belay_api::{
-    annotations::AnnotationKey, gates::Verdict, rollback::InitiatorType, target::Gate,
+    AnnotationPrefix, annotations::AnnotationKey, gates::Verdict, rollback::InitiatorType,
+    target::Gate,
 };
-use belay_engine::hold::HoldRecord;
+use belay_engine::{
+    hold::HoldRecord,
+    hold_log::{self, LoggedHold},
+};
 use rstest::rstest;
 
 use crate::{
@@ -191,4 +195,25 @@ fn a_crash_between_the_note_and_the_move_does_not_cost_the_permission() {
     }
     case.observed.images.clear();
     assert_eq!(applies(&case.work(100)), [(image("1.1.0"), false)]);
+}
+
+#[test]
+fn a_release_remembers_the_last_holds_that_have_ended() {
+    let mut case = Case::new();
+    for _ in 0..=hold_log::LIMIT {
+        case.annotate(AnnotationKey::Hold, "true");
+        case.annotate(AnnotationKey::HeldBy, RECORD);
+        case.work(100);
+        case.strip(AnnotationKey::Hold);
+        case.strip(AnnotationKey::HeldBy);
+        case.work(100);
+    }
+
+    let holds = LoggedHold::all(case.release_mut("v1.0.0"), &AnnotationPrefix::default());
+
+    assert_eq!(holds.len(), hold_log::LIMIT);
+    for hold in holds {
+        assert_eq!((hold.by.as_deref(), hold.reason.as_deref()), (Some("alice"), Some("year end")));
+        assert!(hold.end.is_some() && !hold.freeze, "{hold:?}");
+    }
 }

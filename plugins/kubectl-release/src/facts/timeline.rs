@@ -9,6 +9,7 @@ use belay_engine::{
     approval::Approved,
     history::{self, activations, revision},
     hold::HoldRecord,
+    hold_log::LoggedHold,
 };
 use jiff::Timestamp;
 use kube::ResourceExt as _;
@@ -21,6 +22,9 @@ use crate::print::Paint;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Change {
     pub time: Timestamp,
+    /// When a hold or a freeze ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub until: Option<Timestamp>,
     pub namespace: String,
     /// `None` for a freeze.
     pub target: Option<String>,
@@ -54,7 +58,26 @@ impl Change {
         };
         let time = record.as_ref().map_or(since, |record| record.time);
         let (by, note) = record.map_or((None, None), |record| (Some(record.by), record.reason));
-        Self { time, namespace, target, event, version: None, by, note, url: None, object }
+        let (until, version, url) = (None, None, None);
+        Self { time, until, namespace, target, event, version, by, note, url, object }
+    }
+
+    /// `None` if the hold still lasts.
+    fn of_ended_hold(release: &Release, hold: LoggedHold) -> Option<Self> {
+        let target = (!hold.freeze).then(|| release.spec.config.target_name.clone());
+        let version = target.as_ref().map(|_| history::tag(release).to_owned());
+        let row = Self::of_hold(release.namespace().unwrap_or_default(), target, None, hold.start);
+        Some(Self { until: Some(hold.end?), version, by: hold.by, note: hold.reason, ..row })
+    }
+
+    /// Every target of a namespace records a freeze, each at a slightly different time.
+    fn is_same_freeze(&self, other: &Self) -> bool {
+        let starts_in = |row: &Self, period: &Self| {
+            row.time >= period.time && period.until.is_none_or(|until| row.time <= until)
+        };
+        self.target.is_none()
+            && (&self.object, &self.by, &self.note) == (&other.object, &other.by, &other.note)
+            && (starts_in(self, other) || starts_in(other, self))
     }
 
     pub fn paint(&self) -> Paint {
@@ -66,11 +89,11 @@ impl Change {
     }
 }
 
-/// The changes that these objects record, with `holds`, newest first.
+/// The changes that these objects record, with the `holds` in force, newest first.
 pub fn timeline(
     releases: &[Release],
     rollbacks: &[Rollback],
-    holds: Vec<Change>,
+    mut holds: Vec<Change>,
     prefix_of: impl Fn(&str, &str) -> AnnotationPrefix,
 ) -> Vec<Change> {
     let mut targets = BTreeMap::<_, (Vec<&Release>, Vec<&Rollback>)>::new();
@@ -88,6 +111,13 @@ pub fn timeline(
         for release in releases {
             for activation in activations(release) {
                 changes.extend(of_activation(release, activation, rollbacks, &prefix));
+            }
+
+            let logged = LoggedHold::all(release, &prefix).into_iter();
+            for ended in logged.filter_map(|hold| Change::of_ended_hold(release, hold)) {
+                if !holds.iter().any(|known| known.is_same_freeze(&ended)) {
+                    holds.push(ended);
+                }
             }
         }
         changes.extend(rollbacks.iter().filter_map(|rollback| of_rollback(rollback, releases)));
@@ -110,6 +140,7 @@ fn of_activation(
     let approval = approval.filter(|approval| approval.ordinal == activation.ordinal);
     let start = Change {
         time: activation.start_time.0,
+        until: None,
         namespace: release.namespace().unwrap_or_default(),
         target: Some(release.spec.config.target_name.clone()),
         event: DEPLOYED,
@@ -160,6 +191,7 @@ fn of_rollback(rollback: &Rollback, releases: &[&Release]) -> Option<Change> {
     let notes: Vec<_> = notes.into_iter().flatten().collect();
     Some(Change {
         time: status.start_time.as_ref().or(rollback.metadata.creation_timestamp.as_ref())?.0,
+        until: None,
         namespace: rollback.namespace().unwrap_or_default(),
         target: Some(rollback.spec.to_release_ref.target.clone()),
         event,

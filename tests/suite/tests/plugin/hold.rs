@@ -69,6 +69,7 @@ async fn a_rollback_a_hold_and_a_freeze_say_who_and_why() -> Result<()> {
     bed.patch("web", "kubectl-label", &labels).await?;
     cli(&bed, &["resume", "-l", "team=shop"]).run().await.ok()?;
     shows(&["why", "web"], &[&frozen]).await?;
+    shows(&["history"], &[&format!("{reason}; ended after")]).await?;
     cli(&bed, &["hold", "-l", "team=shop", "--reason", "audit"]).run().await.ok()?;
     shows(&["why", "web"], &[&format!("held by {user}: audit")]).await?;
     has(&cli(&bed, &["pause", "web"]).run().await.stderr, &["`hold`"])?;

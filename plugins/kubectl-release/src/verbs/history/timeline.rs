@@ -158,6 +158,9 @@ fn print_table(
         let when = if is_absolute { seconds(change.time) } else { age::between(change.time, now) };
         let version = change.version.as_deref().unwrap_or_default();
         let by = change.by.as_ref().map(|by| actor(by, version));
+        let ended =
+            change.until.map(|end| format!("ended after {}", age::between(change.time, end)));
+        let notes: Vec<_> = change.note.iter().cloned().chain(ended).collect();
         let cells = [
             change.namespace.clone().into(),
             when.into(),
@@ -165,7 +168,7 @@ fn print_table(
             Line::new().with(change.paint(), change.event),
             cell(&change.version),
             cell(&by),
-            cell(&change.note),
+            notes.join("; ").into(),
             change.object.clone().into(),
             cell(&change.url),
         ];
