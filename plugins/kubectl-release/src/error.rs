@@ -65,14 +65,15 @@ pub struct Details {
 }
 
 impl Error {
-    /// A message that quotes a refusal by RBAC gets a hint about the right that is missing.
+    /// Creates an error. If the message quotes a denial by RBAC, a hint says how to get the
+    /// missing permission.
     pub fn new(class: Class, message: impl Into<String>) -> Self {
         let message = message.into();
         Self(Box::new(Details {
             class,
             reason: None,
             names_object: false,
-            hints: missing_right(&message).map(str::to_owned).into_iter().collect(),
+            hints: permission_hint(&message).map(str::to_owned).into_iter().collect(),
             message,
             causes: Vec::new(),
             detail: None,
@@ -97,15 +98,18 @@ impl Error {
             (504, _) => Class::Unreachable,
             _ => Class::Other,
         };
-        let said = if status.message.is_empty() {
+
+        let message = if status.message.is_empty() {
             format!("{attempt}: the server answered {}", status.code)
         } else {
             status.message.clone()
         };
-        let reason = Some(&status.reason).filter(|reason| !reason.is_empty()).cloned();
-        let reason = reason.unwrap_or_else(|| status.code.to_string());
-        let mut error = Self::new(class, said).reason(reason);
-        error.names_object = status.details.as_ref().is_some_and(|one| !one.name.is_empty());
+        let reason =
+            if status.reason.is_empty() { status.code.to_string() } else { status.reason.clone() };
+
+        let mut error = Self::new(class, message).reason(reason);
+        error.names_object =
+            status.details.as_ref().is_some_and(|details| !details.name.is_empty());
         error
     }
 
@@ -114,6 +118,7 @@ impl Error {
         if let Some(proxy) = ProxyError::within(error) {
             return Self::new(Class::Unreachable, format!("{attempt}: {proxy}")).hint(&proxy.hint);
         }
+
         match error {
             kube::Error::Api(status) => {
                 let mut error = Self::of_status(attempt, status);
@@ -121,12 +126,12 @@ impl Error {
                 error
             }
             kube::Error::HyperError(_) | kube::Error::Service(_) => {
-                let words = error_chain(error);
+                let chain = error_chain(error);
                 // Strip the prefixes of the client's layers, which mean nothing to users.
-                let words = words.trim_start_matches("ServiceError: ");
-                let why = match words.strip_prefix("client error (Connect): ") {
+                let chain = chain.trim_start_matches("ServiceError: ");
+                let why = match chain.strip_prefix("client error (Connect): ") {
                     Some(why) => format!("cannot connect: {why}"),
-                    None => words.to_owned(),
+                    None => chain.to_owned(),
                 };
                 Self::new(Class::Unreachable, format!("{attempt}: {why}"))
             }
@@ -163,10 +168,12 @@ impl Error {
         if self.class == Class::ClosedPipe {
             return Vec::new();
         }
+
         let first = match &self.reason {
             Some(reason) => format!("Error from server ({reason}): {}", self.message),
             None => format!("error: {}", self.message),
         };
+
         let mut lines = vec![first];
         lines.extend(self.causes.iter().map(|cause| format!("cause: {cause}")));
         lines.extend(self.hints.iter().map(|hint| format!("hint: {hint}")));
@@ -177,16 +184,19 @@ impl Error {
     }
 }
 
-/// Says what grants the right that RBAC has refused with this message.
-fn missing_right(message: &str) -> Option<&'static str> {
+/// Says how to get the permission that is missing, if `message` is a denial by RBAC.
+fn permission_hint(message: &str) -> Option<&'static str> {
     let (verb, rest) = message.split_once(" cannot ")?.1.split_once(" resource \"")?;
-    let is_ours = rest.contains(&format!("API group \"{}\"", belay_api::GROUP));
+    let is_belay_resource = rest.contains(&format!("API group \"{}\"", belay_api::GROUP));
+
     Some(match (verb, rest.split('"').next()?) {
         ("create", "rollbacks") => {
-            "the role edit may roll back once an administrator sets the chart's rbac.editCanRollback"
+            "the role edit may roll back once an administrator sets the chart's \
+             rbac.editCanRollback"
         }
         ("patch", "namespaces") => {
-            "the role edit may freeze a namespace once an administrator sets the chart's rbac.editCanFreeze"
+            "the role edit may freeze a namespace once an administrator sets the chart's \
+             rbac.editCanFreeze"
         }
         ("create", "releases") => {
             "a pipeline needs a Role and a RoleBinding to create and patch releases.belay.dev"
@@ -194,8 +204,9 @@ fn missing_right(message: &str) -> Option<&'static str> {
         ("get" | "list" | "watch", _) if rest.contains("at the cluster scope") => {
             "all namespaces need a ClusterRoleBinding to the role view; or name one with -n"
         }
-        ("get" | "list" | "watch", _) if is_ours => {
-            "you need a RoleBinding to the role view, which covers Belay unless the chart's rbac.aggregateToPeople is false"
+        ("get" | "list" | "watch", _) if is_belay_resource => {
+            "you need a RoleBinding to the role view, which covers Belay unless the chart's \
+             rbac.aggregateToPeople is false"
         }
         ("get" | "list", "deployments" | "statefulsets" | "cronjobs") => {
             "you need a RoleBinding to the role view in this namespace"
@@ -262,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn causes_and_hints_follow_and_details_only_when_asked_for() {
+    fn detail_is_printed_only_when_verbose() {
         let mut error = Error::usage("no").cause("a").hint("b");
         error.detail = Some("c".to_owned());
         assert_eq!(error.lines(false), ["error: no", "cause: a", "hint: b"]);
@@ -270,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn a_closed_pipe_says_nothing() {
+    fn closed_pipe_prints_no_message() {
         let error = Error::from(io::Error::from(io::ErrorKind::BrokenPipe));
         assert_eq!((error.lines(true).len(), error.exit()), (0, Exit::ClosedPipe));
     }

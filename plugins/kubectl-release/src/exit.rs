@@ -33,7 +33,8 @@ impl Exit {
         match self {
             Self::Done => "done, the condition is met, or there was nothing to do",
             Self::Error => {
-                "an error, such as not found or forbidden; for history --diff --exit-code, a difference"
+                "an error, such as not found or forbidden; for history --diff --exit-code, \
+                 a difference"
             }
             Self::Usage => "wrong usage, or a confirmation was needed and not given",
             Self::Bad => "the target, Rollback or check has a problem",

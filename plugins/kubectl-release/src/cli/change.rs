@@ -34,10 +34,17 @@ pub struct ChangeArgs {
     pub output: OutputArgs,
 }
 
-pub(crate) fn pair(text: &str) -> Result<(String, String), &'static str> {
-    let pair = text.split_once('=').filter(|(key, value)| !key.is_empty() && !value.is_empty());
-    pair.map(|(key, value)| (key.to_owned(), value.to_owned()))
-        .ok_or("expected KEY=VALUE, neither of them empty")
+#[derive(Debug, thiserror::Error)]
+#[error("expected KEY=VALUE, neither of them empty")]
+pub(crate) struct InvalidPair;
+
+/// Parses a value of the form `KEY=VALUE`.
+pub(crate) fn pair(text: &str) -> Result<(String, String), InvalidPair> {
+    let (key, value) = text.split_once('=').ok_or(InvalidPair)?;
+    if key.is_empty() || value.is_empty() {
+        return Err(InvalidPair);
+    }
+    Ok((key.to_owned(), value.to_owned()))
 }
 
 /// Parses the value of `--reason`.

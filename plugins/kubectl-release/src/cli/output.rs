@@ -24,11 +24,27 @@ pub enum Format {
     },
 }
 
+/// Why a value of `-o` is refused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidFormat {
+    #[error("it needs columns: custom-columns=NAME:.metadata.name")]
+    MissingColumns,
+    #[error("it needs a template: jsonpath='{{.status.active}}'")]
+    MissingTemplate,
+    #[error("expected one of json, yaml, name, wide, jsonpath=TEMPLATE, custom-columns=SPEC")]
+    Unknown,
+}
+
 impl FromStr for Format {
-    type Err = String;
+    type Err = InvalidFormat;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        match text.split_once('=').map_or((text, None), |(name, rest)| (name, Some(rest))) {
+        let (name, argument) = match text.split_once('=') {
+            Some((name, argument)) => (name, Some(argument)),
+            None => (text, None),
+        };
+
+        match (name, argument) {
             ("wide", None) => Ok(Self::Wide),
             ("json", None) => Ok(Self::Json),
             ("yaml", None) => Ok(Self::Yaml),
@@ -41,14 +57,9 @@ impl FromStr for Format {
             {
                 Ok(Self::Columns { columns: columns.to_owned(), has_headers: true })
             }
-            ("custom-columns", _) => {
-                Err("it needs columns: custom-columns=NAME:.metadata.name".to_owned())
-            }
-            ("jsonpath", _) => Err("it needs a template: jsonpath='{.status.active}'".to_owned()),
-            _ => Err(
-                "expected one of json, yaml, name, wide, jsonpath=TEMPLATE, custom-columns=SPEC"
-                    .to_owned(),
-            ),
+            ("custom-columns", _) => Err(InvalidFormat::MissingColumns),
+            ("jsonpath", _) => Err(InvalidFormat::MissingTemplate),
+            _ => Err(InvalidFormat::Unknown),
         }
     }
 }
@@ -74,7 +85,7 @@ impl OutputArgs {
 
     /// Returns the requested format, if it is machine-readable.
     pub fn machine_format(&self) -> Option<&Format> {
-        self.output.as_ref().filter(|_| !self.is_wide())
+        if self.is_wide() { None } else { self.output.as_ref() }
     }
 }
 
@@ -112,12 +123,12 @@ mod tests {
     #[case("wide", Format::Wide)]
     #[case("jsonpath={.a}", Format::JsonPath("{.a}".to_owned()))]
     #[case("jsonpath={.a=1}", Format::JsonPath("{.a=1}".to_owned()))]
-    fn a_format_is_one_of_kubectls(#[case] text: &str, #[case] expected: Format) {
+    fn kubectl_formats_are_parsed(#[case] text: &str, #[case] expected: Format) {
         assert_eq!(text.parse(), Ok(expected));
     }
 
     #[rstest]
-    fn others_are_refused(
+    fn unknown_or_incomplete_formats_are_refused(
         #[values("", "xml", "jsonpath", "jsonpath=", "json=x", "custom-columns=A")] text: &str,
     ) {
         text.parse::<Format>().unwrap_err();

@@ -40,12 +40,15 @@ pub struct Cluster {
 impl Cluster {
     /// Returns the namespace to list in, or `None` for `-A`.
     pub fn scope(&self, all_namespaces: bool) -> Option<&str> {
-        (!all_namespaces).then_some(&self.namespace)
+        if all_namespaces { None } else { Some(&self.namespace) }
     }
 
     /// Names the cluster in headings: by its context, or else by its server.
     pub fn place(&self) -> String {
-        self.context.as_ref().map_or_else(|| self.server.clone(), |name| format!("context {name}"))
+        match &self.context {
+            Some(name) => format!("context {name}"),
+            None => self.server.clone(),
+        }
     }
 }
 
@@ -65,42 +68,55 @@ pub fn connect(args: &ClusterArgs, environment: &Environment) -> Result<Cluster,
     let endpoint = belay_connect::resolve(&overrides, environment)?;
     let server = endpoint.server();
     let attempt = format!("prepare the connection to {server}");
+
     let proxy = Proxy::of(&endpoint.config, &overrides, environment)
         .map_err(|error| Error::other(format!("{attempt}: {error}")).hint(error.hint))?;
-    let shown = proxy.as_ref().map(Proxy::shown);
+    let proxy_url = proxy.as_ref().map(Proxy::shown);
+
     let agent = format!("kubectl-release/{} ({OS}/{ARCH})", env!("CARGO_PKG_VERSION"));
-    let timeout = Some(args.request_timeout).filter(|limit| !limit.is_zero());
+    let timeout = if args.request_timeout.is_zero() { None } else { Some(args.request_timeout) };
     let retry_for = timeout.unwrap_or(Duration::MAX);
     let options =
         belay_connect::TransportOptions { agent: &agent, proxy, retry_for, multiplex: true };
     let service = belay_connect::transport(&endpoint.config, options)
         .map_err(|cause| Error::other(format!("{attempt}: {}", error_chain(cause.as_ref()))))?;
+
     Ok(Cluster {
         client: Client::new(service, endpoint.config.default_namespace.clone()),
         namespace: endpoint.config.default_namespace,
         has_namespace_flag: args.namespace.as_ref().is_some_and(|name| !name.is_empty()),
         context: endpoint.context,
         server,
-        proxy: shown,
+        proxy: proxy_url,
         timeout,
         helm_driver: Driver::of(environment.get("HELM_DRIVER").map(String::as_str)),
     })
 }
 
-fn overrides(args: &ClusterArgs) -> Result<Overrides, Error> {
-    let args = args.clone();
-    // As in kubectl, an empty flag counts as unset.
-    let text = |flag: Option<String>| flag.filter(|text| !text.is_empty());
-    let secret =
-        |flag: Option<Redacted>| text(flag.map(|one| one.expose().to_owned())).map(Into::into);
-    let path = |flag: Option<PathBuf>| flag.map(|path| path.to_string_lossy().into_owned());
+/// Groups the values of `--as-user-extra` by their keys.
+fn user_extra(pairs: &[String]) -> Result<HashMap<String, Vec<String>>, Error> {
     let mut extra: HashMap<String, Vec<String>> = HashMap::new();
-    for pair in &args.as_user_extra {
-        let malformed = || Error::usage(format!("--as-user-extra {pair:?}: expected KEY=VALUE"));
-        let (key, value) =
-            pair.split_once('=').filter(|(key, _)| !key.is_empty()).ok_or_else(malformed)?;
+    for pair in pairs {
+        let Some((key, value)) = pair.split_once('=').filter(|(key, _)| !key.is_empty()) else {
+            return Err(Error::usage(format!("--as-user-extra {pair:?}: expected KEY=VALUE")));
+        };
         extra.entry(key.to_owned()).or_default().push(value.to_owned());
     }
+    Ok(extra)
+}
+
+/// Converts the flags into the settings that take precedence over the kubeconfig.
+fn overrides(args: &ClusterArgs) -> Result<Overrides, Error> {
+    let args = args.clone();
+    let extra = user_extra(&args.as_user_extra)?;
+
+    // As in kubectl, an empty flag counts as unset.
+    let text = |flag: Option<String>| flag.filter(|text| !text.is_empty());
+    let secret = |flag: Option<Redacted>| {
+        text(flag.map(|secret| secret.expose().to_owned())).map(Into::into)
+    };
+    let path = |flag: Option<PathBuf>| flag.map(|path| path.to_string_lossy().into_owned());
+
     let login = AuthInfo {
         token: secret(args.token),
         username: text(args.username),
@@ -109,10 +125,11 @@ fn overrides(args: &ClusterArgs) -> Result<Overrides, Error> {
         client_key: path(args.client_key),
         impersonate: text(args.as_user),
         impersonate_uid: text(args.as_uid),
-        impersonate_groups: Some(args.as_group).filter(|all| !all.is_empty()),
-        impersonate_user_extra: Some(extra).filter(|all| !all.is_empty()),
+        impersonate_groups: Some(args.as_group).filter(|groups| !groups.is_empty()),
+        impersonate_user_extra: Some(extra).filter(|extra| !extra.is_empty()),
         ..AuthInfo::default()
     };
+
     if login.token.is_some() && (login.username.is_some() || login.password.is_some()) {
         return Err(Error::usage("--token cannot be used with --username or --password"));
     }
@@ -121,6 +138,7 @@ fn overrides(args: &ClusterArgs) -> Result<Overrides, Error> {
             "--certificate-authority and --insecure-skip-tls-verify exclude each other",
         ));
     }
+
     Ok(Overrides {
         kubeconfig: args.kubeconfig,
         context: args.context,

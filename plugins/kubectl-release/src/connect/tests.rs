@@ -7,7 +7,7 @@ use tempfile::NamedTempFile;
 use super::*;
 use crate::cli::Cli;
 
-const ONE: &str = "\
+const BLUE_CONFIG: &str = "\
 apiVersion: v1
 kind: Config
 current-context: blue
@@ -22,7 +22,7 @@ contexts:
 - {name: far, context: {cluster: proxied, user: admin}}
 ";
 
-const TWO: &str = "\
+const GREEN_CONFIG: &str = "\
 apiVersion: v1
 kind: Config
 current-context: green
@@ -63,24 +63,28 @@ fn resolved(flags: &[&str], environment: &Environment) -> Result<belay_connect::
 #[case(&["--cluster", "green"], "https://green.example/", "shop")]
 #[case(&["--server", "other:1234"], "https://other:1234/", "shop")]
 #[case(&["-s", "http://localhost:8080"], "http://localhost:8080/", "shop")]
-fn flags_go_over_the_context_of_the_merged_files(
+fn flags_override_the_context_of_the_merged_files(
     #[case] flags: &[&str],
     #[case] url: &str,
     #[case] namespace: &str,
 ) {
-    let (one, two) = (file(ONE), file(TWO));
-    let place = resolved(flags, &environment(&[&one, &two])).unwrap();
-    assert_eq!(place.config.cluster_url.to_string(), url);
-    assert_eq!(place.config.default_namespace, namespace);
+    let blue = file(BLUE_CONFIG);
+    let green = file(GREEN_CONFIG);
+
+    let endpoint = resolved(flags, &environment(&[&blue, &green])).unwrap();
+
+    assert_eq!(endpoint.config.cluster_url.to_string(), url);
+    assert_eq!(endpoint.config.default_namespace, namespace);
 }
 
 #[test]
-fn the_first_file_decides_and_missing_ones_do_not_count() {
-    let (one, two) = (file(ONE), file(TWO));
+fn first_existing_kubeconfig_sets_the_current_context() {
+    let blue = file(BLUE_CONFIG);
+    let green = file(GREEN_CONFIG);
     let gone = NamedTempFile::new().unwrap();
-    let all = environment(&[&gone, &two, &one]);
+    let variables = environment(&[&gone, &green, &blue]);
     drop(gone);
-    assert_eq!(resolved(&[], &all).unwrap().context.as_deref(), Some("green"));
+    assert_eq!(resolved(&[], &variables).unwrap().context.as_deref(), Some("green"));
 }
 
 #[rstest]
@@ -97,9 +101,9 @@ fn the_first_file_decides_and_missing_ones_do_not_count() {
     &["--certificate-authority", "/no/ca", "--insecure-skip-tls-verify"],
     "--certificate-authority and --insecure-skip-tls-verify exclude each other"
 )]
-fn what_is_not_there_is_named(#[case] flags: &[&str], #[case] message: &str) {
-    let one = file(ONE);
-    let error = resolved(flags, &environment(&[&one])).unwrap_err();
+fn error_names_the_missing_or_invalid_setting(#[case] flags: &[&str], #[case] message: &str) {
+    let blue = file(BLUE_CONFIG);
+    let error = resolved(flags, &environment(&[&blue])).unwrap_err();
     assert!(error.message.starts_with(message), "{error}");
 }
 
@@ -111,10 +115,10 @@ fn a_broken_kubeconfig_is_not_quoted() {
 }
 
 #[test]
-fn a_proxy_is_one_of_the_kubeconfig_alone() {
-    let one = file(ONE);
-    let all = environment(&[&one]);
-    let proxy = |flags: &[&str]| resolved(flags, &all).unwrap().config.proxy_url;
+fn proxy_comes_from_the_selected_cluster() {
+    let blue = file(BLUE_CONFIG);
+    let variables = environment(&[&blue]);
+    let proxy = |flags: &[&str]| resolved(flags, &variables).unwrap().config.proxy_url;
     assert_eq!(proxy(&[]), None);
     assert_eq!(proxy(&["--context", "far"]).unwrap().host(), Some("proxy.example"));
     assert_eq!(proxy(&["--cluster", "proxied"]).unwrap().host(), Some("proxy.example"));
@@ -123,8 +127,8 @@ fn a_proxy_is_one_of_the_kubeconfig_alone() {
 #[test]
 fn without_any_kubeconfig_a_server_is_enough() {
     let none = [("KUBECONFIG".to_owned(), "/no/such/file".to_owned())].into();
-    let place = resolved(&["--server", "https://x", "--token", "t"], &none).unwrap();
-    assert_eq!((place.context, place.config.default_namespace.as_str()), (None, "default"));
+    let endpoint = resolved(&["--server", "https://x", "--token", "t"], &none).unwrap();
+    assert_eq!((endpoint.context, endpoint.config.default_namespace.as_str()), (None, "default"));
     let error = resolved(&[], &none).unwrap_err();
     assert!(error.message.starts_with("no cluster is configured"), "{error}");
 }
@@ -135,14 +139,14 @@ fn without_any_kubeconfig_a_server_is_enough() {
 #[case(&["--insecure-skip-tls-verify=false"], false)]
 #[case(&[], false)]
 fn certificates_are_checked_unless_told_not_to(#[case] flags: &[&str], #[case] skips: bool) {
-    let one = file(ONE);
-    let place = resolved(flags, &environment(&[&one])).unwrap();
-    assert_eq!(place.config.accept_invalid_certs, skips);
+    let blue = file(BLUE_CONFIG);
+    let endpoint = resolved(flags, &environment(&[&blue])).unwrap();
+    assert_eq!(endpoint.config.accept_invalid_certs, skips);
 }
 
 fn login(user: &str, flags: &str) -> Result<serde_json::Value, Error> {
-    let one = file(&ONE.replace("{token: secret}", user));
-    let endpoint = resolved(&flags.split(' ').collect::<Vec<_>>(), &environment(&[&one]))?;
+    let blue = file(&BLUE_CONFIG.replace("{token: secret}", user));
+    let endpoint = resolved(&flags.split(' ').collect::<Vec<_>>(), &environment(&[&blue]))?;
     Ok(serde_json::to_value(endpoint.config.auth_info).unwrap())
 }
 
@@ -156,7 +160,11 @@ fn login(user: &str, flags: &str) -> Result<serde_json::Value, Error> {
 #[case("{tokenFile: /t, username: u, exec: {command: c}}", "--token=t", "{token: t}")]
 #[case("{token: t, password: p}", "--username=ann", "{username: ann, password: p}")]
 #[case("{token: t}", "--token=", "{token: t}")]
-fn flags_go_over_the_user(#[case] user: &str, #[case] flags: &str, #[case] expected: &str) {
+fn flags_override_the_kubeconfig_user(
+    #[case] user: &str,
+    #[case] flags: &str,
+    #[case] expected: &str,
+) {
     assert_eq!(
         login(user, flags).unwrap(),
         serde_yaml::from_str::<serde_json::Value>(expected).unwrap()
@@ -164,7 +172,7 @@ fn flags_go_over_the_user(#[case] user: &str, #[case] flags: &str, #[case] expec
 }
 
 #[test]
-fn half_an_impersonation_and_two_logins_are_refused() {
+fn incomplete_impersonation_and_conflicting_logins_are_refused() {
     for flags in [
         "--as-group=a",
         "--as-uid=7",

@@ -6,7 +6,7 @@ use belay_api::rollback::Driver;
 use clap::Args;
 use serde_json::Value;
 
-use crate::cli::change::{ChangeArgs, pair, reason};
+use crate::cli::change::{ChangeArgs, InvalidPair, pair, reason};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
@@ -60,6 +60,12 @@ pub struct RollbackArgs {
     pub change: ChangeArgs,
 }
 
-fn option(text: &str) -> Result<(String, Value), &'static str> {
-    pair(text).map(|(key, value)| (key, value.parse().map_or(Value::String(value), Value::Bool)))
+/// Parses the value of `--option`. `true` and `false` become booleans.
+fn option(text: &str) -> Result<(String, Value), InvalidPair> {
+    let (key, value) = pair(text)?;
+    let value = match value.parse() {
+        Ok(boolean) => Value::Bool(boolean),
+        Err(_) => Value::String(value),
+    };
+    Ok((key, value))
 }
