@@ -15,23 +15,28 @@ pub fn between(since: Timestamp, now: Timestamp) -> String {
 /// Formats a duration, such as `41s`, `6m30s`, `3d4h` or `212d`.
 pub fn human(length: SignedDuration) -> String {
     let seconds = length.as_secs();
-    let two = |big: i64, unit: char, small: i64, other: char| match small {
-        0 => format!("{big}{unit}"),
-        _ => format!("{big}{unit}{small}{other}"),
-    };
     match seconds {
         // Tolerate one second of clock skew between machines.
         ..-1 => "<invalid>".to_owned(),
         -1 => "0s".to_owned(),
         _ if seconds < 2 * MINUTE => format!("{seconds}s"),
-        _ if seconds < 10 * MINUTE => two(seconds / MINUTE, 'm', seconds % MINUTE, 's'),
+        _ if seconds < 10 * MINUTE => two_units(seconds / MINUTE, 'm', seconds % MINUTE, 's'),
         _ if seconds < 3 * HOUR => format!("{}m", seconds / MINUTE),
-        _ if seconds < 8 * HOUR => two(seconds / HOUR, 'h', seconds / MINUTE % 60, 'm'),
+        _ if seconds < 8 * HOUR => two_units(seconds / HOUR, 'h', seconds / MINUTE % 60, 'm'),
         _ if seconds < 2 * DAY => format!("{}h", seconds / HOUR),
-        _ if seconds < 8 * DAY => two(seconds / DAY, 'd', seconds / HOUR % 24, 'h'),
+        _ if seconds < 8 * DAY => two_units(seconds / DAY, 'd', seconds / HOUR % 24, 'h'),
         _ if seconds < 2 * YEAR => format!("{}d", seconds / DAY),
-        _ if seconds < 8 * YEAR => two(seconds / YEAR, 'y', seconds / DAY % 365, 'd'),
+        _ if seconds < 8 * YEAR => two_units(seconds / YEAR, 'y', seconds / DAY % 365, 'd'),
         _ => format!("{}y", seconds / YEAR),
+    }
+}
+
+/// Formats two counts with their units, and leaves out the second if it is zero.
+fn two_units(major: i64, major_unit: char, minor: i64, minor_unit: char) -> String {
+    if minor == 0 {
+        format!("{major}{major_unit}")
+    } else {
+        format!("{major}{major_unit}{minor}{minor_unit}")
     }
 }
 
@@ -65,7 +70,7 @@ mod tests {
     #[case(2 * YEAR + DAY, "2y1d")]
     #[case(8 * YEAR, "8y")]
     #[case(9 * YEAR + 100 * DAY, "9y")]
-    fn an_age_is_kubectls(#[case] seconds: i64, #[case] expected: &str) {
+    fn ages_are_formatted_as_in_kubectl(#[case] seconds: i64, #[case] expected: &str) {
         assert_eq!(human(SignedDuration::from_secs(seconds)), expected);
     }
 }

@@ -29,62 +29,89 @@ impl Row {
         condition: &Condition,
         explanation: Option<Explanation>,
     ) -> Self {
-        let why = explanation.filter(|_| condition.message.is_empty()).map(Explanation::why);
-        let text = format!("{}: {}", condition.reason, why.as_ref().unwrap_or(&condition.message));
+        let message = match explanation {
+            Some(explanation) if condition.message.is_empty() => explanation.why(),
+            _ => condition.message.clone(),
+        };
+        let text = format!("{}: {message}", condition.reason);
         Self { label, icon, text, explanation }
     }
 
+    /// Puts the name of the object that the row describes before its text.
     pub(super) fn about(self, name: &str) -> Self {
         Self { text: format!("{name} {}", self.text), ..self }
     }
 }
 
+/// Returns the Release whose condition `Active` is true.
 pub fn active(snapshot: &Snapshot) -> Option<&Release> {
     snapshot
         .releases
         .values()
-        .find(|one| condition(one, "Active").is_some_and(|active| active.status == "True"))
+        .find(|release| condition(release, "Active").is_some_and(|active| active.status == "True"))
 }
 
 /// Returns the rows about analysis and policies. A target without either has none.
 pub fn rows(snapshot: &Snapshot) -> Vec<Row> {
-    let of_active = |kind| condition(active(snapshot)?, kind);
-    let started = of_active(ANALYSIS_STARTED)
-        .filter(|one| one.reason.parse() != Ok(AnalysisStartedReason::Started));
-    let started = started.map(|one| {
-        Row::of("Analysis", Icon::Warn, one, explain::<AnalysisStartedReason>(&one.reason))
-    });
-    let passed = of_active(ANALYSIS_PASSED).and_then(|one| {
-        let (icon, text) = match one.reason.parse() {
-            Ok(HealthyReason::AnalysisMissing) => return None,
-            Ok(HealthyReason::AnalysisSuccessful) => (Icon::Good, "all runs succeeded"),
-            Ok(HealthyReason::AnalysisInProgress) => (Icon::Busy, &*one.message),
-            Ok(HealthyReason::AnalysisFailed) => (Icon::Bad, &*one.message),
-            _ => (Icon::Warn, &*one.message),
-        };
-        Some(Row {
-            label: "Analysis",
-            icon,
-            text: text.to_owned(),
-            explanation: explain::<HealthyReason>(&one.reason),
-        })
-    });
-    let policies = snapshot.policies.values().map(|one| policy(one).about(&one.name_any()));
-    started.into_iter().chain(passed).chain(policies).collect()
+    let mut rows = Vec::new();
+    if let Some(release) = active(snapshot) {
+        rows.extend(analysis_not_started(release));
+        rows.extend(analysis_result(release));
+    }
+    for policy in snapshot.policies.values() {
+        rows.push(policy_row(policy).about(&policy.name_any()));
+    }
+    rows
 }
 
-fn policy(policy: &AutomatedRollbackPolicy) -> Row {
-    let (label, trigger) = ("Policy", &policy.spec.trigger);
+fn analysis_not_started(release: &Release) -> Option<Row> {
+    let started = condition(release, ANALYSIS_STARTED)?;
+    if started.reason.parse() == Ok(AnalysisStartedReason::Started) {
+        return None;
+    }
+
+    let explanation = explain::<AnalysisStartedReason>(&started.reason);
+    Some(Row::of("Analysis", Icon::Warn, started, explanation))
+}
+
+fn analysis_result(release: &Release) -> Option<Row> {
+    let passed = condition(release, ANALYSIS_PASSED)?;
+    let (icon, text) = match passed.reason.parse() {
+        Ok(HealthyReason::AnalysisMissing) => return None,
+        Ok(HealthyReason::AnalysisSuccessful) => (Icon::Good, "all runs succeeded"),
+        Ok(HealthyReason::AnalysisInProgress) => (Icon::Busy, passed.message.as_str()),
+        Ok(HealthyReason::AnalysisFailed) => (Icon::Bad, passed.message.as_str()),
+        _ => (Icon::Warn, passed.message.as_str()),
+    };
+
+    let explanation = explain::<HealthyReason>(&passed.reason);
+    Some(Row { label: "Analysis", icon, text: text.to_owned(), explanation })
+}
+
+fn policy_row(policy: &AutomatedRollbackPolicy) -> Row {
+    let label = "Policy";
+    let trigger = &policy.spec.trigger;
     let condition = |kind| find(&policy.status.as_ref()?.conditions, kind);
+
     let (icon, text) = match (condition("Automated"), condition("RollbackBlocked")) {
-        (_, Some(one)) if one.status == "True" => {
-            return Row::of(label, Icon::Bad, one, explain::<RollbackBlockedReason>(&one.reason));
+        (_, Some(blocked)) if blocked.status == "True" => {
+            return Row::of(
+                label,
+                Icon::Bad,
+                blocked,
+                explain::<RollbackBlockedReason>(&blocked.reason),
+            );
         }
-        (Some(one), _) if one.status != "True" => {
-            return Row::of(label, Icon::Warn, one, explain::<AutomatedReason>(&one.reason));
+        (Some(automated), _) if automated.status != "True" => {
+            return Row::of(
+                label,
+                Icon::Warn,
+                automated,
+                explain::<AutomatedReason>(&automated.reason),
+            );
         }
-        (Some(one), _) if !one.message.is_empty() => {
-            (Icon::Warn, format!("may not be able to roll back: {}", one.message))
+        (Some(automated), _) if !automated.message.is_empty() => {
+            (Icon::Warn, format!("may not be able to roll back: {}", automated.message))
         }
         (Some(_), _) => (
             Icon::Good,

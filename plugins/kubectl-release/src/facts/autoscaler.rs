@@ -1,4 +1,7 @@
-//! An autoscaler at its maximum may be the only sign of a version that is up but does no work.
+//! Detects an autoscaler that is at its maximum.
+//!
+//! A bad version can pass its probes and still do no work. If a queue then grows, the only
+//! visible sign may be that the autoscaler wants more replicas than it may have.
 
 use kube::{ResourceExt as _, api::DynamicObject};
 
@@ -10,21 +13,24 @@ pub struct AtMaximum {
 }
 
 impl AtMaximum {
-    /// `kind` and `name` are those of the workload that it must scale.
+    /// Returns `None` unless the autoscaler scales the workload with this `kind` and `name`, and is
+    /// at its maximum.
     pub fn of(autoscaler: &DynamicObject, kind: &str, name: &str) -> Option<Self> {
         let spec = &autoscaler.data["spec"];
         let status = &autoscaler.data["status"];
         if spec["scaleTargetRef"]["kind"] != kind || spec["scaleTargetRef"]["name"] != name {
             return None;
         }
+
         let replicas = spec["maxReplicas"].as_u64()?;
-        // The condition stays behind when KEDA scales to zero.
+        // The condition alone is not enough, because it stays true after KEDA has scaled to zero.
         if status["desiredReplicas"] != replicas {
             return None;
         }
+
         let is_limited = status["conditions"].as_array()?.iter().any(|condition| {
             condition["status"] == "True" && condition["reason"] == "TooManyReplicas"
         });
-        is_limited.then(|| Self { name: autoscaler.name_any(), replicas })
+        if is_limited { Some(Self { name: autoscaler.name_any(), replicas }) } else { None }
     }
 }

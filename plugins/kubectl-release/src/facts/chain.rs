@@ -1,4 +1,7 @@
-//! Lays a diagnosis out along the steps of an update, from policy to health, as `why` shows it.
+//! Describes each step of an update, from policy to health, for `why`.
+//!
+//! A cause alone does not tell users how far an update got. So the steps before the cause are
+//! shown as passed, the cause's own step explains it, and later steps are shown as not reached.
 
 use belay_api::{
     AnnotationPrefix, NamedValue as _, Release,
@@ -51,10 +54,10 @@ impl Chain {
     ) -> Self {
         let status = snapshot.status().cloned().unwrap_or_default();
         let live = snapshot.workload().map(|workload| Live::of(workload, prefix));
-        let target =
-            Target { snapshot, prefix, diagnosis, status: &status, live: live.as_ref(), now };
-        let links = Step::ALL.iter().map(|step| target.link(*step)).collect();
-        Self { title: target.title(), links }
+        let inputs =
+            ChainInputs { snapshot, prefix, diagnosis, status: &status, live: live.as_ref(), now };
+        let links = Step::ALL.iter().map(|step| inputs.link(*step)).collect();
+        Self { title: inputs.title(), links }
     }
 }
 
@@ -63,7 +66,8 @@ pub fn is_same(left: &str, right: &str) -> bool {
     left.trim_start_matches('v') == right.trim_start_matches('v')
 }
 
-struct Target<'a> {
+/// Everything that is known about the target whose steps are described.
+struct ChainInputs<'a> {
     snapshot: &'a Snapshot,
     prefix: &'a AnnotationPrefix,
     diagnosis: &'a Diagnosis,
@@ -73,7 +77,7 @@ struct Target<'a> {
     now: Timestamp,
 }
 
-impl Target<'_> {
+impl ChainInputs<'_> {
     fn title(&self) -> String {
         let place = format!("{}/{}", self.snapshot.namespace, self.snapshot.name);
         if let Some(outage) = self.snapshot.outage() {
@@ -104,26 +108,26 @@ impl Target<'_> {
             Some(wanted) if cause.severity == Severity::Busy => {
                 format!("{place} is moving to {wanted}.")
             }
-            Some(wanted) if !is_same(wanted, running) && self.was_left(wanted) => {
+            Some(wanted) if !is_same(wanted, running) && self.was_rolled_back(wanted) => {
                 format!("{place} {verb} {running}; it went back from {wanted}.")
             }
             Some(wanted) if !is_running(wanted) => {
-                let lasting = self.lasting(self.appeared(wanted).or(state.since));
+                let lasting = self.duration_suffix(self.first_seen(wanted).or(state.since));
                 format!("{place} has not moved to {wanted}{lasting}; it {verb} {running}.")
             }
             _ => {
-                let lasting = self.lasting(state.since);
+                let lasting = self.duration_suffix(state.since);
                 format!("{place} {verb} {running} and is {}{lasting}.", state.word)
             }
         }
     }
 
-    /// The version that the target goes to, or would go to.
+    /// Returns the version that the target is moving to, or would move to if nothing stopped it.
     fn wanted(&self) -> Option<&str> {
         let intended = self.status.wanted.as_ref().and_then(|wanted| wanted.tag.as_deref());
         let selected = selected(self.status).map(|candidate| candidate.tag.as_str());
 
-        // A rollout or a rollback goes to its own version, whichever release waits behind it.
+        // During a rollout or a rollback, its version counts, even if a newer one is waiting.
         let progress = self.diagnosis.state.progressing.as_ref();
         let step = progress.and_then(|progress| progress.reason).and_then(ProgressingReason::step);
         match (selected, intended) {
@@ -136,8 +140,8 @@ impl Target<'_> {
         }
     }
 
-    /// Whether a version has run, and was then replaced or blocked.
-    fn was_left(&self, version: &str) -> bool {
+    /// Whether a version has run, has been replaced, and is now blocked.
+    fn was_rolled_back(&self, version: &str) -> bool {
         let is_blocked = |candidate: &CandidateStatus| {
             candidate.tag == version && candidate.known_gate().is_some_and(is_block)
         };
@@ -149,12 +153,12 @@ impl Target<'_> {
             && self.snapshot.releases.values().any(has_ended)
     }
 
-    fn lasting(&self, since: Option<Timestamp>) -> String {
+    fn duration_suffix(&self, since: Option<Timestamp>) -> String {
         since.map(|since| format!(" for {}", age::between(since, self.now))).unwrap_or_default()
     }
 
     /// The earliest time at which Belay is known to have seen a version.
-    fn appeared(&self, version: &str) -> Option<Timestamp> {
+    fn first_seen(&self, version: &str) -> Option<Timestamp> {
         let candidates = self.status.candidates.iter();
         let candidates = candidates.map(|candidate| (&*candidate.tag, &candidate.since));
         let wanted = self.status.wanted.iter();
@@ -163,8 +167,8 @@ impl Target<'_> {
         let releases = releases.map(|release| (tag(release), &release.metadata.creation_timestamp));
 
         let sightings = candidates.chain(wanted).chain(releases);
-        let own = sightings.filter(|(seen, _)| is_same(seen, version));
-        own.filter_map(|(_, since)| Some(since.as_ref()?.0)).min()
+        let of_version = sightings.filter(|(seen, _)| is_same(seen, version));
+        of_version.filter_map(|(_, since)| Some(since.as_ref()?.0)).min()
     }
 
     fn link(&self, step: Step) -> Link {
@@ -172,14 +176,14 @@ impl Target<'_> {
         let (icon, text) = match (&self.diagnosis.cause, unread) {
             (Some(cause), _) if cause.step == step => (icon(cause.severity), self.at_cause(cause)),
             (Some(cause), _) if cause.step < step => (Icon::None, self.not_reached(step)),
-            // Whatever else goes on, "no newer release" needs a list.
+            // If the source could not be read, "no newer release" would be a guess.
             (_, Some(why)) if step == Step::Policy => {
                 (Icon::Warn, format!("{}: {why}", Note::SourceUnread))
             }
             _ => (Icon::Good, self.passed(step)),
         };
 
-        // Nobody has looked for a newer release since then.
+        // While no operator runs, nobody looks for newer releases.
         if step == Step::Policy && self.snapshot.outage().is_some() {
             return Link { step, icon: Icon::Warn, text: format!("when it last ran: {text}") };
         }
@@ -255,7 +259,8 @@ impl Target<'_> {
         }];
         parts.extend(setting(AnnotationKey::Range).map(|range| format!("range {range}")));
 
-        // The operator notes every other derived form. Candidates show that it has read the source.
+        // The operator adds a note if it derived any tag form other than `{version}`. Without that
+        // note, candidates prove that it has read the source, and so uses `{version}`.
         if let Some(form) = selection_note(self.status, Note::TagFormDerived) {
             parts.push(format!("image tag {form}"));
         } else if !self.status.candidates.is_empty()
@@ -297,7 +302,8 @@ impl Target<'_> {
         )
     }
 
-    /// The details are left out if an earlier step has the cause.
+    /// Describes the verdict on the active Release. Callers leave out the details if the update
+    /// stops at an earlier step.
     fn health(&self, with_details: bool) -> String {
         let Some(release) = self.snapshot.active_release() else {
             return "no active Release is known".to_owned();
@@ -330,7 +336,7 @@ fn icon(severity: Severity) -> Icon {
     }
 }
 
-/// Says why the target's settings rule a candidate out. `None` if they do not.
+/// Says why the target's settings rule a candidate out. Returns `None` if they do not.
 fn ignored(candidate: &CandidateStatus) -> Option<String> {
     let gate = candidate.known_gate()?;
     if gate.step() != Some(Step::Policy) {
@@ -406,7 +412,7 @@ mod tests {
     #[rstest]
     #[case(Note::TagFormDerived, Icon::Good, true)]
     #[case(Note::NextReleaseUnclear, Icon::Warn, false)]
-    fn notes_about_the_next_image_are_at_the_policy(
+    fn notes_about_the_next_image_appear_at_the_policy_step(
         #[case] note: Note,
         #[case] icon: Icon,
         #[case] is_up_to_date: bool,
@@ -420,7 +426,7 @@ mod tests {
     #[rstest]
     #[case(Scene::new(TargetReadyReason::Unknown).saying("timeout"))]
     #[case(Scene::progressing(ProgressingReason::Baking))]
-    fn without_a_list_nothing_is_up_to_date(#[case] scene: Scene) {
+    fn target_with_an_unread_source_is_not_up_to_date(#[case] scene: Scene) {
         let Chain { title, links } = chain(&scene.note(Note::SourceUnread, "timeout"));
         assert!(links[0].text.ends_with("timeout") && links[0].icon == Icon::Warn, "{links:?}");
         assert!(!title.contains("up to date"), "{title}");

@@ -1,4 +1,7 @@
 //! Finds workloads that ran the same image as a target, and now run another version than it does.
+//!
+//! A chart often uses one image in several workloads, and Helm updates them together. If Belay
+//! follows only the Deployment `api`, the CronJob `report` silently stays on the old version.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -27,18 +30,18 @@ pub struct Neighbour {
     images: Vec<ImageRef>,
 }
 
-/// One such workload.
+/// A note about a workload that runs a version which a target has left.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeftBehind {
-    /// The targets of both sides.
+    /// The targets whose status shows the note, including the workload's own if it is followed.
     targets: Vec<String>,
-    /// The other workload's name without its kind.
+    /// The workload's name without its kind.
     pub name: String,
     text: String,
 }
 
 impl Neighbour {
-    /// `None` for one that runs nothing, such as a migration's template.
+    /// Returns `None` for a workload that runs nothing, such as the template of a migration.
     pub fn of(
         kind: WorkloadKind,
         object: DynamicObject,
@@ -48,13 +51,20 @@ impl Neighbour {
         if spec["suspend"] == true || spec["replicas"] == 0 {
             return None;
         }
-        let (name, annotations) = (object.name_any(), object.annotations());
+
+        let name = object.name_any();
+        let annotations = object.annotations();
         let value = |key: String| annotations.get(&key).cloned();
         let repo = value(prefix.key(AnnotationKey::Repo));
-        let target = target_name(prefix, kind.as_str(), &name, annotations);
+        let target = if repo.is_some() {
+            target_name(prefix, kind.as_str(), &name, annotations)
+        } else {
+            None
+        };
+
         Some(Self {
             name: format!("{}/{name}", kind.as_str().to_lowercase()),
-            target: target.filter(|_| repo.is_some()).map(|target| target.to_string()),
+            target: target.map(|target| target.to_string()),
             repo,
             range: value(prefix.key(AnnotationKey::Range)),
             group: value(prefix.key(AnnotationKey::Group)),
@@ -65,18 +75,22 @@ impl Neighbour {
         })
     }
 
-    /// The tag that it runs in place of `image`. `None` if it runs that too, or nothing like it.
+    /// Returns the tag that the workload runs in place of `image`. Returns `None` if it also runs
+    /// `image`, or has no image of the same repository and variant.
     fn instead_of(&self, image: &ImageRef) -> Option<&str> {
         let own =
             self.images.iter().filter(|own| own.repository().is_mirror_of(image.repository()));
         let mut tags = own.filter(|own| !own.is_other_variant(image)).filter_map(ImageRef::tag);
-        tags.clone().all(|tag| Some(tag) != image.tag()).then(|| tags.next())?
+        if tags.clone().any(|tag| Some(tag) == image.tag()) {
+            return None;
+        }
+        tags.next()
     }
 }
 
 impl LeftBehind {
     pub fn concerns(&self, target: &str) -> bool {
-        self.targets.iter().any(|one| one == target)
+        self.targets.iter().any(|concerned| concerned == target)
     }
 }
 
@@ -86,59 +100,108 @@ impl fmt::Display for LeftBehind {
     }
 }
 
-/// Whether any workload runs another version than a target does. Otherwise no Release need be read.
-pub fn differ(workloads: &[Neighbour]) -> bool {
-    let mut targets = workloads.iter().filter(|one| one.target.is_some());
-    let all = || workloads.iter().flat_map(|one| &one.images);
-    targets.any(|target| all().any(|image| target.instead_of(image).is_some()))
+/// Whether any workload runs another version of a target's image. If none does, the caller need not
+/// read any Release.
+pub fn versions_differ(workloads: &[Neighbour]) -> bool {
+    let images = || workloads.iter().flat_map(|workload| &workload.images);
+    let mut targets = workloads.iter().filter(|workload| workload.target.is_some());
+    targets.any(|target| images().any(|image| target.instead_of(image).is_some()))
 }
 
+/// An image that a followed workload has run.
+struct PastImage<'a> {
+    workload: &'a Neighbour,
+    image: ImageRef,
+}
+
+/// A followed workload that has moved on from a tag that another workload still runs.
+struct MovedOn<'a> {
+    workload: &'a Neighbour,
+    old_tag: &'a str,
+    new_tag: &'a str,
+}
+
+/// Returns a note for each workload that runs a version which a target has left.
 pub fn find(
     workloads: &[Neighbour],
     releases: &[Release],
     prefix: &AnnotationPrefix,
 ) -> Vec<LeftBehind> {
-    // By tag: each target that has run it, with the image.
-    let mut ran: HashMap<String, Vec<(&str, ImageRef)>> = HashMap::new();
-    for release in releases.iter().filter(|one| last_activation(one).is_some()) {
-        for image in images(release).iter().filter_map(|one| one.asked.parse::<ImageRef>().ok()) {
-            let Some(tag) = image.tag() else { continue };
-            ran.entry(tag.to_owned()).or_default().push((&release.config().target_name, image));
-        }
-    }
-    let by_target: HashMap<_, _> =
-        workloads.iter().filter_map(|one| Some((one.target.as_deref()?, one))).collect();
-    let mut found = Vec::new();
-    // After a rollback, each side runs a version that the other has run. One note is enough.
-    let mut named: HashSet<(&str, &str)> = HashSet::new();
-    for other in workloads {
-        let mut moved: Vec<(&Neighbour, &str, &str)> = Vec::new();
-        for (image, tag) in other.images.iter().filter_map(|one| Some((one, one.tag()?))) {
-            let same = ran.get(tag).into_iter().flatten();
-            let same = same.filter(|(_, old)| old.repository().is_mirror_of(image.repository()));
-            let targets = same.filter_map(|(target, _)| by_target.get(target).copied());
-            let targets = targets.filter(|target| should_agree(target, other));
-            moved.extend(targets.filter_map(|one| Some((one, tag, one.instead_of(image)?))));
-        }
-        moved.retain(|(target, ..)| !named.contains(&(&target.name, &other.name)));
-        named.extend(moved.iter().map(|(target, ..)| (other.name.as_str(), target.name.as_str())));
-        let Some(&(first, old, new)) = moved.first() else { continue };
-        let targets = moved.iter().map(|(one, ..)| *one).chain([other]);
-        found.push(LeftBehind {
-            targets: targets.filter_map(|one| one.target.clone()).collect(),
-            name: other.name.split_once('/').map(|(_, name)| name.to_owned()).unwrap_or_default(),
+    let past_images = past_images_by_tag(workloads, releases);
+
+    let mut notes = Vec::new();
+    // After a rollback, each of two workloads runs a version that the other has run. One note is
+    // enough for both.
+    let mut reported: HashSet<(&str, &str)> = HashSet::new();
+    for behind in workloads {
+        let mut ahead = moved_on_from(behind, &past_images);
+        ahead.retain(|moved| !reported.contains(&(&moved.workload.name, &behind.name)));
+        reported
+            .extend(ahead.iter().map(|moved| (behind.name.as_str(), moved.workload.name.as_str())));
+        let Some(first) = ahead.first() else { continue };
+
+        let involved = ahead.iter().map(|moved| moved.workload).chain([behind]);
+        notes.push(LeftBehind {
+            targets: involved.filter_map(|workload| workload.target.clone()).collect(),
+            name: behind.name.split_once('/').map(|(_, name)| name.to_owned()).unwrap_or_default(),
             text: format!(
-                "{} runs {old}, but {} runs {new}; {}",
-                other.name,
-                first.name,
-                advice(first, other, prefix)
+                "{} runs {}, but {} runs {}; {}",
+                behind.name,
+                first.old_tag,
+                first.workload.name,
+                first.new_tag,
+                advice(first.workload, behind, prefix)
             ),
         });
     }
-    found
+    notes
 }
 
-/// A group reports on its own members, and another range is a choice.
+fn past_images_by_tag<'a>(
+    workloads: &'a [Neighbour],
+    releases: &[Release],
+) -> HashMap<String, Vec<PastImage<'a>>> {
+    let by_target: HashMap<_, _> = workloads
+        .iter()
+        .filter_map(|workload| Some((workload.target.as_deref()?, workload)))
+        .collect();
+
+    let mut by_tag: HashMap<String, Vec<PastImage<'a>>> = HashMap::new();
+    for release in releases.iter().filter(|release| last_activation(release).is_some()) {
+        let Some(&workload) = by_target.get(release.config().target_name.as_str()) else {
+            continue;
+        };
+        for recorded in images(release) {
+            let Ok(image) = recorded.asked.parse::<ImageRef>() else { continue };
+            let Some(tag) = image.tag() else { continue };
+            by_tag.entry(tag.to_owned()).or_default().push(PastImage { workload, image });
+        }
+    }
+    by_tag
+}
+
+/// Returns the followed workloads that once ran an image of `behind`, and now run another tag.
+fn moved_on_from<'a>(
+    behind: &'a Neighbour,
+    past_images: &HashMap<String, Vec<PastImage<'a>>>,
+) -> Vec<MovedOn<'a>> {
+    let mut moved = Vec::new();
+    for image in &behind.images {
+        let Some(old_tag) = image.tag() else { continue };
+        for past in past_images.get(old_tag).into_iter().flatten() {
+            if past.image.repository().is_mirror_of(image.repository())
+                && should_agree(past.workload, behind)
+                && let Some(new_tag) = past.workload.instead_of(image)
+            {
+                moved.push(MovedOn { workload: past.workload, old_tag, new_tag });
+            }
+        }
+    }
+    moved
+}
+
+/// Whether two workloads are expected to run the same version. Members of one group are left out,
+/// because the group reports on them. A target with another range differs on purpose.
 fn should_agree(target: &Neighbour, other: &Neighbour) -> bool {
     let is_member = other.target.is_some() && other.group.is_some() && other.group == target.group;
     target.name != other.name
@@ -152,8 +215,10 @@ fn advice(target: &Neighbour, other: &Neighbour, prefix: &AnnotationPrefix) -> S
         "to keep them on one version, give both {}: {group}",
         prefix.key(AnnotationKey::Group)
     );
-    if let (None, Some(repo)) = (&other.repo, &target.repo) {
-        let range = target.range.as_ref().map(|_| " and the same range").unwrap_or_default();
+    if other.repo.is_none()
+        && let Some(repo) = &target.repo
+    {
+        let range = if target.range.is_some() { " and the same range" } else { "" };
         text = format!(
             "{text}, and {} {}: {repo}{range}",
             other.name,
@@ -175,7 +240,7 @@ mod tests {
         name: &str,
         image: &str,
         mut spec: Value,
-        notes: &Value,
+        annotations: &Value,
     ) -> Option<Neighbour> {
         let template = json!({ "spec": { "containers": [{ "name": "main", "image": image }] } });
         if kind == WorkloadKind::CronJob {
@@ -183,7 +248,8 @@ mod tests {
         } else {
             spec["template"] = template;
         }
-        let object = json!({ "metadata": { "name": name, "annotations": notes }, "spec": spec });
+        let object =
+            json!({ "metadata": { "name": name, "annotations": annotations }, "spec": spec });
         Neighbour::of(kind, from_value(object).unwrap(), &AnnotationPrefix::default())
     }
 
@@ -207,38 +273,45 @@ mod tests {
     #[case::template("r.io/api:3.0", json!({ "suspend": true }), json!({}), &[])]
     #[case::member("r.io/api:3.0", json!({}), json!({ "belay.dev/repo": "acme/api", "belay.dev/group": "pay" }), &[])]
     #[case::own_range("r.io/api:3.0", json!({}), json!({ "belay.dev/repo": "acme/api", "belay.dev/range": "~3.0" }), &[])]
-    fn a_workload_on_a_target_s_earlier_image_is_named_on_both_sides(
+    fn workload_on_an_earlier_image_is_reported_to_both_targets(
         #[case] image: &str,
         #[case] spec: Value,
         #[case] annotations: Value,
-        #[case] told: &[&str],
+        #[case] expected_targets: &[&str],
     ) {
         let followed = json!({ "belay.dev/repo": "acme/api", "belay.dev/group": "pay" });
-        let all = [
+        let workloads = [
             workload(WorkloadKind::Deployment, "api", "r.io/api:3.1", json!({}), &followed),
             workload(WorkloadKind::CronJob, "tidy", image, spec, &annotations),
         ];
-        let all: Vec<_> = all.into_iter().flatten().collect();
-        let found = find(&all, &[has_run("api", "r.io/api:3.0")], &AnnotationPrefix::default());
-        assert_eq!(found.iter().flat_map(|one| &one.targets).collect::<Vec<_>>(), told);
-        for one in found {
-            assert!(differ(&all));
+        let workloads: Vec<_> = workloads.into_iter().flatten().collect();
+
+        let notes =
+            find(&workloads, &[has_run("api", "r.io/api:3.0")], &AnnotationPrefix::default());
+        assert_eq!(
+            notes.iter().flat_map(|note| &note.targets).collect::<Vec<_>>(),
+            expected_targets
+        );
+        for note in notes {
+            assert!(versions_differ(&workloads));
             let expected = "cronjob/tidy runs 3.0, but deployment/api runs 3.1; to keep them on \
                             one version, give both belay.dev/group: pay";
-            assert!(one.text.starts_with(expected), "{one}");
+            assert!(note.text.starts_with(expected), "{note}");
         }
     }
 
     #[test]
     fn two_targets_get_one_note_after_one_of_them_is_rolled_back() {
         let followed = json!({ "belay.dev/repo": "acme/api" });
-        let all = [("api", "r.io/api:3.0"), ("worker", "r.io/api:3.1")].map(|(name, image)| {
-            workload(WorkloadKind::Deployment, name, image, json!({}), &followed).unwrap()
-        });
+        let workloads =
+            [("api", "r.io/api:3.0"), ("worker", "r.io/api:3.1")].map(|(name, image)| {
+                workload(WorkloadKind::Deployment, name, image, json!({}), &followed).unwrap()
+            });
         let releases = ["api", "worker"]
             .map(|target| [has_run(target, "r.io/api:3.0"), has_run(target, "r.io/api:3.1")]);
-        let found = find(&all, releases.as_flattened(), &AnnotationPrefix::default());
-        let [note] = &found[..] else { panic!("{found:?}") };
+
+        let notes = find(&workloads, releases.as_flattened(), &AnnotationPrefix::default());
+        let [note] = &notes[..] else { panic!("{notes:?}") };
         assert!(note.concerns("api") && note.concerns("worker"), "{note:?}");
         assert!(note.text.starts_with("deployment/api runs 3.0, but deployment/worker runs 3.1;"));
     }

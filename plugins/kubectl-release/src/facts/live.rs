@@ -51,7 +51,7 @@ pub struct Live {
 pub struct LiveContainer {
     pub name: ContainerName,
     pub image: String,
-    /// What [`version`] gives for the image.
+    /// The image's version, as [`version`] formats it.
     version: String,
     /// The field managers that own the image.
     pub owners: Vec<Identity>,
@@ -77,16 +77,23 @@ impl Live {
         let ownership = Ownership::decode(object.managed_fields());
         let workload = workload(object);
         let source = source(object.annotations(), prefix);
+
         let container = |live: annotations::LiveContainer| {
             let owners = ownership.at(&workload.kind.image_path(&live.name)).owners;
             let owners = owners.iter().map(|owner| owner.entry.identity().clone()).collect();
             let version = version(&live.image, source.as_ref());
             LiveContainer { name: live.name, image: live.image, version, owners }
         };
-        let pod = workload.containers();
-        let applied =
-            Applied::of(workload.kind, &pod, &ownership, &prefix.key(AnnotationKey::Release));
-        let containers = pod.into_iter().map(container).collect();
+
+        let pod_containers = workload.containers();
+        let applied = Applied::of(
+            workload.kind,
+            &pod_containers,
+            &ownership,
+            &prefix.key(AnnotationKey::Release),
+        );
+        let containers = pod_containers.into_iter().map(container).collect();
+
         let rollout = workload.rollout();
         Self {
             resource: object::name(&api_version, &kind, &name),
@@ -113,17 +120,17 @@ impl Live {
         self.annotations.get(&prefix.key(annotation)).map(String::as_str)
     }
 
-    /// What it follows.
+    /// Returns the repository or registry whose releases the workload follows.
     pub fn source(&self, prefix: &AnnotationPrefix) -> Option<Source> {
         source(&self.annotations, prefix)
     }
 
-    /// Whether it has a hold of its own.
+    /// Whether the workload itself is on hold. A freeze of its namespace does not count.
     pub fn is_held(&self, prefix: &AnnotationPrefix) -> bool {
         self.annotation(prefix, AnnotationKey::Hold).is_some_and(|hold| hold != "false")
     }
 
-    /// Who set its own hold, if that is recorded.
+    /// Returns who set the workload's hold, if that is recorded.
     pub fn hold_record(&self, prefix: &AnnotationPrefix) -> Option<HoldRecord> {
         let hold = self.annotation(prefix, AnnotationKey::Hold)?;
         HoldRecord::parse(self.annotation(prefix, AnnotationKey::HeldBy)?, hold)
@@ -135,25 +142,27 @@ impl Live {
         mode.is_some_and(|mode| mode.trim().parse() == Ok(Mode::Observe))
     }
 
-    /// Returns the containers in `names`, which come from the ReleaseTarget. If it is empty, the
-    /// annotations decide. The first one gives the running version.
+    /// Returns the followed containers. `names` come from the ReleaseTarget, and if there are none,
+    /// the annotations decide. The first container's image gives the running version.
     pub fn followed(&self, names: &[String], prefix: &AnnotationPrefix) -> Vec<&LiveContainer> {
         let plain = |container: &LiveContainer| annotations::LiveContainer {
             name: container.name.clone(),
             image: container.image.clone(),
         };
         let names = if names.is_empty() {
-            let all: Vec<_> = self.containers.iter().map(plain).collect();
+            let containers: Vec<_> = self.containers.iter().map(plain).collect();
             let choice = ContainerChoice::of(|key| self.annotation(prefix, key));
-            choice.followed(&all, &self.applied).unwrap_or_default()
+            choice.followed(&containers, &self.applied).unwrap_or_default()
         } else {
             names.iter().filter_map(|name| name.parse().ok()).collect()
         };
+
         let named = |name| self.containers.iter().find(|container| container.name == name);
         names.into_iter().filter_map(named).collect()
     }
 
-    /// Other kinds with a pod template have it where a Deployment does.
+    /// Returns the kind that says where the pod template is. An unknown kind is assumed to have it
+    /// where a Deployment does.
     pub fn layout(&self) -> WorkloadKind {
         self.kind.parse().unwrap_or_default()
     }
@@ -197,9 +206,7 @@ impl LiveContainer {
 /// Returns an image's tag, or the whole image if it has none.
 pub fn tag(image: &str) -> String {
     let parsed = image.parse::<ImageRef>().ok();
-    parsed
-        .and_then(|parsed| parsed.tag().map(ToOwned::to_owned))
-        .unwrap_or_else(|| image.to_owned())
+    parsed.as_ref().and_then(ImageRef::tag).unwrap_or(image).to_owned()
 }
 
 fn source(annotations: &BTreeMap<String, String>, prefix: &AnnotationPrefix) -> Option<Source> {
@@ -208,8 +215,13 @@ fn source(annotations: &BTreeMap<String, String>, prefix: &AnnotationPrefix) -> 
 
 /// Like [`tag`], but a fixed tag comes with the start of its digest.
 pub fn version(image: &str, source: Option<&Source>) -> String {
-    let pinned = source.zip(image.parse().ok()).and_then(|(it, image)| it.pinned_version(&image));
-    pinned.unwrap_or_else(|| tag(image))
+    if let Some(source) = source
+        && let Ok(parsed) = image.parse()
+        && let Some(pinned) = source.pinned_version(&parsed)
+    {
+        return pinned;
+    }
+    tag(image)
 }
 
 /// Like [`short`], but shows the image's `version` if that is a digest.
@@ -242,12 +254,11 @@ pub fn short_digest(digest: &str) -> String {
 fn operator(ownership: &Ownership, prefix: &AnnotationPrefix) -> String {
     let key = prefix.key(AnnotationKey::Release);
     let answer = ownership.at(&FieldPath::of_fields(["metadata", "annotations", key.as_str()]));
-    answer
-        .owners
-        .iter()
-        .map(|owner| owner.entry.identity())
-        .find(|owner| owner.operation() == Operation::Apply)
-        .map_or_else(|| IMAGE_FIELD_MANAGER.to_owned(), |owner| owner.manager().to_owned())
+    let mut owners = answer.owners.iter().map(|owner| owner.entry.identity());
+    match owners.find(|owner| owner.operation() == Operation::Apply) {
+        Some(applier) => applier.manager().to_owned(),
+        None => IMAGE_FIELD_MANAGER.to_owned(),
+    }
 }
 
 #[cfg(test)]
@@ -302,20 +313,20 @@ mod tests {
     }
 
     #[test]
-    fn a_workload_says_images_owners_and_replicas() {
+    fn images_owners_and_replicas_are_read_from_a_workload() {
         let live = live(deployment());
         assert_eq!(live.resource, "deployment.apps/web");
         assert_eq!((live.operator.as_str(), live.revision.as_deref()), ("roller", Some("14")));
         assert_eq!(live.replicas, Replicas { wanted: 4, updated: 2, ..Replicas::default() });
         let followed = live.followed(&[], &AnnotationPrefix::default());
-        let names: Vec<_> = followed.iter().map(|one| one.name.to_string()).collect();
+        let names: Vec<_> = followed.iter().map(|container| container.name.to_string()).collect();
         assert_eq!(names, ["init:setup", "app"]);
         assert_eq!(followed[1].managers(), ["helm"]);
         assert!(!followed[1].is_owned_by("helm"));
     }
 
     #[test]
-    fn without_names_only_an_only_container_is_followed() {
+    fn without_names_a_container_is_followed_only_if_it_is_alone() {
         let mut object = deployment();
         object["metadata"]["annotations"] = json!({});
         assert!(live(object.clone()).followed(&[], &AnnotationPrefix::default()).is_empty());
@@ -349,7 +360,7 @@ mod tests {
     #[case(json!({}))]
     #[case(json!({"spec": 1, "status": []}))]
     #[case(json!({"spec": {"template": {"spec": {"containers": [1, null]}}}}))]
-    fn nonsense_is_no_panic(#[case] data: Value) {
+    fn malformed_workload_causes_no_panic(#[case] data: Value) {
         let mut object = json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {}});
         object.as_object_mut().unwrap().extend(data.as_object().unwrap().clone());
         let _ = live(object);

@@ -34,14 +34,20 @@ pub fn end(pause: &PauseStatus, now: Timestamp) -> (String, bool) {
 
 /// Describes the pause, and any notes about it, in one sentence.
 pub fn sentence(status: &TargetStatus, now: Timestamp) -> Option<String> {
-    let held = status.pause.as_ref().map(|pause| format!("{}, {}", held(pause), end(pause, now).0));
-    let notes = [Note::RolledUnpaused, Note::ResumeUnproven, Note::PauseOverdue];
-    let notes = notes.into_iter().filter_map(|note| {
-        let condition = find(&status.conditions, NamedValue::as_str(note))?;
-        (condition.status == "True").then(|| format!("{}: {}", condition.reason, condition.message))
-    });
-    let all: Vec<String> = held.into_iter().chain(notes).collect();
-    (!all.is_empty()).then(|| all.join("; "))
+    let mut parts = Vec::new();
+    if let Some(pause) = &status.pause {
+        let (expiry, _) = end(pause, now);
+        parts.push(format!("{}, {expiry}", held(pause)));
+    }
+    for note in [Note::RolledUnpaused, Note::ResumeUnproven, Note::PauseOverdue] {
+        if let Some(condition) = find(&status.conditions, NamedValue::as_str(note))
+            && condition.status == "True"
+        {
+            parts.push(format!("{}: {}", condition.reason, condition.message));
+        }
+    }
+
+    if parts.is_empty() { None } else { Some(parts.join("; ")) }
 }
 
 #[cfg(test)]
@@ -68,7 +74,7 @@ mod tests {
     #[case("scale-in", "ScaledObject web, scale-in held for web-abc1234")]
     #[case("full", "ScaledObject web, scaling held both ways for web-abc1234")]
     #[case("sideways", "ScaledObject web, held (sideways) for web-abc1234")]
-    fn what_is_held_is_said_by_its_mode(#[case] mode: &str, #[case] expected: &str) {
+    fn description_of_a_pause_follows_its_mode(#[case] mode: &str, #[case] expected: &str) {
         assert_eq!(held(&pause(mode)), expected);
     }
 
@@ -76,14 +82,19 @@ mod tests {
     #[case(880, "expires in 2m", false)]
     #[case(1000, "should have ended 0s ago", true)]
     #[case(1130, "should have ended 2m10s ago", true)]
-    fn it_has_an_end(#[case] now: i64, #[case] expected: &str, #[case] is_over: bool) {
+    fn pause_is_overdue_from_its_expiry_on(
+        #[case] now: i64,
+        #[case] expected: &str,
+        #[case] is_over: bool,
+    ) {
         assert_eq!(end(&pause("scale-in"), at(now)), (expected.to_owned(), is_over));
     }
 
     #[test]
-    fn what_could_not_be_proven_is_said_too() {
+    fn sentence_includes_the_notes_about_the_pause() {
         let mut status = TargetStatus::default();
         assert_eq!(sentence(&status, at(0)), None);
+
         status.conditions.push(Condition {
             type_: "RolledUnpaused".to_owned(),
             status: "True".to_owned(),
@@ -94,8 +105,9 @@ mod tests {
         });
         let unpaused = "RolledUnpaused: there is no ScaledObject web";
         assert_eq!(sentence(&status, at(0)).as_deref(), Some(unpaused));
+
         status.pause = Some(pause("full"));
-        let said = sentence(&status, at(940)).unwrap();
-        assert!(said.starts_with("ScaledObject web, scaling held") && said.ends_with(unpaused));
+        let text = sentence(&status, at(940)).unwrap();
+        assert!(text.starts_with("ScaledObject web, scaling held") && text.ends_with(unpaused));
     }
 }

@@ -1,7 +1,8 @@
-//! A target that a pipeline deploys. It has only Releases, Rollbacks and policies.
+//! Describes a target that a pipeline deploys, and plans its rollback. Such a target has no
+//! ReleaseTarget, only Releases, Rollbacks and policies.
 
 use belay_api::{
-    AnnotationPrefix, Rollback, TargetName,
+    AnnotationPrefix, Release, Rollback, TargetName,
     conditions::find,
     reasons::{AnnotationsValidReason, RollbackRequiredReason, SucceededReason},
 };
@@ -23,52 +24,65 @@ use crate::{print::Icon, read::Snapshot};
 /// Returns the rows that describe the target's state.
 pub fn rows(snapshot: &Snapshot, prefix: Option<&AnnotationPrefix>) -> Vec<Row> {
     let active = active(snapshot);
-    let (icon, text) = match active {
-        Some(active) => (Icon::Good, format!("{} ({})", tag(active), name(active))),
-        None => (Icon::Warn, "none is active; is the operator running?".to_owned()),
-    };
-    let mut release = Row { label: "Release", icon, text, explanation: None };
-    for (kind, status) in [("RollbackRequired", "True"), ("Healthy", "False")] {
-        if active.and_then(|active| condition(active, kind)).is_some_and(|one| one.status == status)
-        {
-            let explanation = Some(Explanation::of(RollbackRequiredReason::AnalysisFailed));
-            release = Row {
-                icon: Icon::Bad,
-                text: format!("{}, {kind}={status}", release.text),
-                explanation,
-                ..release
-            };
-        }
-    }
-    let unparsable = snapshot.releases.values().filter_map(|release| {
-        let one = condition(release, "AnnotationsValid").filter(|one| one.status == "False")?;
-        Some(
-            Row::of("Release", Icon::Warn, one, explain::<AnnotationsValidReason>(&one.reason))
-                .about(name(release)),
-        )
-    });
-    // Omit a Rollback that ended before the active Release started.
-    let since = active.and_then(last_activation).map(|last| &last.start_time);
-    let is_recent = |one: &&Rollback| {
-        let end = one.status.as_ref().and_then(|status| status.completion_time.as_ref());
-        end.is_none() || end >= since
-    };
-    let rollback = snapshot.rollbacks.values().find(is_recent).map(rollback);
-    [release]
-        .into_iter()
-        .chain(unfinished(snapshot, prefix))
-        .chain(unparsable)
-        .chain(automation::rows(snapshot))
-        .chain(rollback)
-        .collect()
+
+    let mut rows = vec![release_row(active)];
+    rows.extend(unfinished_deployment_row(snapshot, prefix));
+    rows.extend(snapshot.releases.values().filter_map(invalid_annotations_row));
+    rows.extend(automation::rows(snapshot));
+    rows.extend(recent_rollback(snapshot, active).map(rollback_row));
+    rows
 }
 
-fn unfinished(snapshot: &Snapshot, prefix: Option<&AnnotationPrefix>) -> Option<Row> {
+fn release_row(active: Option<&Release>) -> Row {
+    let label = "Release";
+    let Some(release) = active else {
+        let text = "none is active; is the operator running?".to_owned();
+        return Row { label, icon: Icon::Warn, text, explanation: None };
+    };
+
+    let text = format!("{} ({})", tag(release), name(release));
+    let mut row = Row { label, icon: Icon::Good, text, explanation: None };
+    for (kind, bad_status) in [("RollbackRequired", "True"), ("Healthy", "False")] {
+        if condition(release, kind).is_some_and(|condition| condition.status == bad_status) {
+            row.icon = Icon::Bad;
+            row.text = format!("{}, {kind}={bad_status}", row.text);
+            row.explanation = Some(Explanation::of(RollbackRequiredReason::AnalysisFailed));
+        }
+    }
+    row
+}
+
+fn invalid_annotations_row(release: &Release) -> Option<Row> {
+    let valid = condition(release, "AnnotationsValid")?;
+    if valid.status != "False" {
+        return None;
+    }
+
+    let explanation = explain::<AnnotationsValidReason>(&valid.reason);
+    Some(Row::of("Release", Icon::Warn, valid, explanation).about(name(release)))
+}
+
+/// Returns the newest Rollback that had not ended when the active Release started.
+fn recent_rollback<'s>(snapshot: &'s Snapshot, active: Option<&Release>) -> Option<&'s Rollback> {
+    let started = active.and_then(last_activation).map(|activation| &activation.start_time);
+    snapshot.rollbacks.values().find(|rollback| {
+        let ended = rollback.status.as_ref().and_then(|status| status.completion_time.as_ref());
+        ended.is_none() || ended >= started
+    })
+}
+
+fn unfinished_deployment_row(
+    snapshot: &Snapshot,
+    prefix: Option<&AnnotationPrefix>,
+) -> Option<Row> {
     let settings = Settings { prefix: snapshot.prefix(prefix), ..Settings::default() };
-    let (target, facts) = (snapshot.name.parse().ok()?, facts(snapshot));
+    let target = snapshot.name.parse().ok()?;
+    let facts = facts(snapshot);
     let (release, start) = facts.unfinished_deployment(&target, &settings)?;
+
     let text = format!(
-        "{} ({}) began at {start:.0} and has not ended; if it failed: kubectl release rollback {target} -n {}",
+        "{} ({}) began at {start:.0} and has not ended; if it failed: \
+         kubectl release rollback {target} -n {}",
         tag(release),
         name(release),
         snapshot.namespace
@@ -84,11 +98,15 @@ fn facts(snapshot: &Snapshot) -> PipelineFacts {
     }
 }
 
-fn rollback(rollback: &Rollback) -> Row {
+fn rollback_row(rollback: &Rollback) -> Row {
     let status = rollback.status.clone().unwrap_or_default();
-    let end = find(&status.conditions, "Succeeded").filter(|_| status.is_terminal());
-    let icon =
-        end.map_or(Icon::Busy, |end| if end.status == "True" { Icon::Good } else { Icon::Bad });
+    let end = if status.is_terminal() { find(&status.conditions, "Succeeded") } else { None };
+    let icon = match end {
+        None => Icon::Busy,
+        Some(end) if end.status == "True" => Icon::Good,
+        Some(_) => Icon::Bad,
+    };
+
     let message = status.message.as_deref().unwrap_or("it has not started");
     let url = status.deployment_url.as_deref().unwrap_or_default();
     let text = format!("{} by {}: {message} {url}", rollback.name_any(), rollback.spec.driver);
@@ -109,8 +127,9 @@ pub fn plan(
         .map_err(|error| PlanError::Unknown(error.to_string()))?;
     let facts = facts(snapshot);
     let settings = Settings { prefix, ..Settings::default() };
-    let ask = |named: Option<&str>| {
+
+    let foresee = |named: Option<&str>| {
         Ok(foresee_pipeline_rollback(&target, &facts, &settings, named, request.force))
     };
-    Ok(route(snapshot, request, ask)?.0)
+    Ok(route(snapshot, request, foresee)?.plan)
 }

@@ -1,10 +1,14 @@
 //! Previews a rollback, so that the user can confirm it.
+//!
+//! The preview must not promise something other than what the operator will do. So this module
+//! converts a snapshot into the engine's input, and lets the engine choose the Release.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use belay_api::{
     AnnotationPrefix, NamedValue as _, Release, Rollback, ShortHash, TargetName,
-    names::rollback_name, reasons::Rejection, rollback::InitiatorType, target::Gate,
+    annotations::AnnotationKey, gates::Verdict, names::rollback_name, reasons::Rejection,
+    rollback::InitiatorType, target::Gate,
 };
 use belay_engine::{
     annotations::is_gitops,
@@ -24,9 +28,9 @@ use kube::ResourceExt as _;
 use super::{
     helm::{Forecast, Source},
     history::find_digest,
-    live::{Live, short_digest, tag},
+    live::{Live, LiveContainer, short_digest, tag, workload},
 };
-use crate::read::{Fact, Snapshot, Why};
+use crate::read::{Fact, Snapshot};
 
 /// The value of `--to`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -113,14 +117,17 @@ pub struct RollbackRequest<'a> {
 /// The maximum number of names to try.
 const MAX_NAMES: u16 = 100;
 
-/// How a target goes back.
+/// How a target is rolled back.
 pub enum Way<'s> {
+    /// The target gets a Rollback of its own.
     Own(Box<Plan>),
-    /// It joined its group later and lacks the Release, so it follows the rollback of this member.
+    /// The target joined its group later and lacks the earlier Release, so it follows the rollback
+    /// of the member with this name.
     Behind(&'s str),
 }
 
-/// The one answer to whether and how `rollback` works, for the verb and for every advice that names it.
+/// Decides whether and how a target can be rolled back. Both `rollback` and every hint that
+/// suggests it call this function, so that no hint suggests a command that would fail.
 pub fn way_back<'s>(
     snapshot: &'s Snapshot,
     live: &Live,
@@ -131,7 +138,9 @@ pub fn way_back<'s>(
     // A group that cannot be read must not stop a rollback. The operator checks it again.
     let members = snapshot.members().unwrap_or_default();
     let plan_for = |member| plan(member, members, live, prefix, request, now);
-    let can_lead = |one: &&'s Snapshot| one.name != snapshot.name && plan_for(*one).is_ok();
+    let can_lead =
+        |member: &&'s Snapshot| member.name != snapshot.name && plan_for(*member).is_ok();
+
     match plan_for(snapshot) {
         Err(PlanError::Rejected(Rejection::NoReleaseToGoTo | Rejection::ReleaseNotFound, _))
             if let Some(older) = in_step(snapshot).find(can_lead) =>
@@ -142,14 +151,15 @@ pub fn way_back<'s>(
     }
 }
 
-/// The members of its group that run the same version as the target, and so go back with it.
+/// Returns the members of the target's group that run the same version, and so roll back with it.
 pub fn in_step(snapshot: &Snapshot) -> impl Iterator<Item = &Snapshot> {
     let members = snapshot.members().unwrap_or_default();
-    members.iter().filter(|one| running(one) == running(snapshot))
+    members.iter().filter(|member| running(member) == running(snapshot))
 }
 
+/// Returns the Release that has been activated and not yet replaced.
 pub fn active(member: &Snapshot) -> Option<&Release> {
-    member.releases.values().find(|one| history::open_activation(one).is_some())
+    member.releases.values().find(|release| history::open_activation(release).is_some())
 }
 
 /// The version that a member runs.
@@ -167,102 +177,128 @@ fn plan(
     now: Timestamp,
 ) -> Result<Plan, PlanError> {
     let settings = settings(live, prefix);
-    let observed = observe(snapshot, members, prefix, now).map_err(PlanError::Unknown)?;
-    let ask = |named: Option<&str>| {
+    let observed = observe(snapshot, members, prefix, now)?;
+    let foresee = |named: Option<&str>| {
         foresee_rollback(&observed, &settings, now, named, request.force)
             .map_err(PlanError::Unknown)
     };
-    let (plan, from, to) = route(snapshot, request, ask)?;
+
+    let Route { plan, from, to } = route(snapshot, request, foresee)?;
+
+    let mut about: Vec<_> = history::label(to).into_iter().collect();
+    about.push(describe_last_run(to, now));
     Ok(Plan {
-        about: history::label(to)
-            .into_iter()
-            .chain([about(to, now)])
-            .collect::<Vec<_>>()
-            .join(", "),
+        about: about.join(", "),
         changes: changes(snapshot, live, prefix, to),
-        digest: digest(from)
-            .zip(digest(to))
-            .filter(|_| !history::version(to).is_digest())
-            .map(|(from, to)| (short_digest(&from), short_digest(&to))),
-        next: next(live, prefix, from, to, request.hold),
-        ownership: ownership(snapshot, live, prefix),
-        helm: helm(snapshot, live, prefix, to),
+        digest: digest_change(from, to),
+        next: describe_next_update(live, prefix, from, to, request.hold),
+        ownership: describe_ownership(snapshot, live, prefix),
+        helm: helm_forecast(snapshot, live, prefix, to),
         ..plan
     })
 }
 
-/// Builds the part of a plan that needs no workload. Also returns the Releases to roll back from
-/// and to.
+/// The two Releases of a rollback, and the part of its plan that needs no workload.
+pub(super) struct Route<'s> {
+    pub(super) plan: Plan,
+    from: &'s Release,
+    to: &'s Release,
+}
+
+/// Chooses the Releases to roll back from and to. `foresee` asks the engine what it would do with a
+/// Rollback that names this Release, or none.
 pub(super) fn route<'s>(
     snapshot: &'s Snapshot,
     request: &RollbackRequest<'_>,
-    ask: impl Fn(Option<&str>) -> Result<Foreseen, PlanError>,
-) -> Result<(Plan, &'s Release, &'s Release), PlanError> {
+    foresee: impl Fn(Option<&str>) -> Result<Foreseen, PlanError>,
+) -> Result<Route<'s>, PlanError> {
     let releases: Vec<&Release> = snapshot.releases.values().collect();
     // A user who may not list Rollbacks still finds an existing one, through the name conflict.
     let rollbacks: Vec<&Rollback> = snapshot.rollbacks.values().collect();
-    let foreseen = match request.to {
-        Destination::Latest => ask(None)?,
-        Destination::Named(text) => {
-            let found = releases.iter().find(|one| name(one) == text);
-            let found = found.or_else(|| releases.iter().find(|one| is_called(one, text)));
-            let found = match found {
-                Some(found) => Some(*found),
-                None => find_digest(releases.iter().copied(), text).map_err(PlanError::Unknown)?,
-            };
-            if let Some(found) =
-                found.filter(|one| last_activation(one).is_none() && !images(one).is_empty())
-            {
-                let why = format!("{} has never run here", history::tag(found));
-                return Err(PlanError::Rejected(Rejection::NoReleaseToGoTo, why));
-            }
-            ask(Some(found.map_or(text.as_str(), |one| name(one))))?
-        }
-        Destination::Back(count) => {
-            let all = ask(None)?;
-            match all.ways.get(count - 1) {
-                Some(way) => ask(Some(way.clone().as_str()))?,
-                None if all.ways.is_empty() => all,
-                None => {
-                    return Err(PlanError::Rejected(
-                        Rejection::NoReleaseToGoTo,
-                        format!("only {} to roll back to", all.ways.len()),
-                    ));
-                }
-            }
-        }
-    };
-    let find = |wanted: &str| releases.iter().copied().find(|one| name(one) == wanted);
+    let foreseen = foresee_destination(request.to, &releases, foresee)?;
+
+    let find = |wanted: &str| releases.iter().copied().find(|release| name(release) == wanted);
     let from = foreseen.from.as_deref().and_then(find);
     let to = match foreseen.to {
         Ok(to) => to,
         Err(Rejection::AlreadyActive) => {
-            let runs = from.map_or_else(String::new, image_tag);
+            let runs = from.map(image_tag).unwrap_or_default();
             return Err(PlanError::Unchanged(runs));
         }
         Err(why) => return Err(PlanError::Rejected(why, why.describe().to_owned())),
     };
+
     let missing = || PlanError::Unknown("the Releases changed meanwhile".to_owned());
-    let (from, to) = (from.ok_or_else(missing)?, find(&to).ok_or_else(missing)?);
-    let names = names(&snapshot.name, from, to, &rollbacks).map_err(PlanError::Unknown)?;
-    let pending: Vec<&Rollback> = rollbacks.iter().copied().filter(|one| !has_ended(one)).collect();
-    let joins = pending.iter().find(|one| goes_to(one, name(to)));
-    let is_users = |one: &&&Rollback| one.spec.initiated_by.type_ == InitiatorType::User;
-    let waits_for = pending.iter().find(is_users).filter(|_| joins.is_none());
+    let from = from.ok_or_else(missing)?;
+    let to = find(&to).ok_or_else(missing)?;
+    let names = rollback_names(&snapshot.name, from, to, &rollbacks)?;
+
+    let pending = || rollbacks.iter().copied().filter(|rollback| !has_ended(rollback));
+    let joins = pending().find(|rollback| goes_to(rollback, name(to)));
+    let waits_for = match joins {
+        Some(_) => None,
+        None => pending().find(|rollback| rollback.spec.initiated_by.type_ == InitiatorType::User),
+    };
+
     let plan = Plan {
         from: name(from).to_owned(),
         from_tag: image_tag(from),
         to: name(to).to_owned(),
         to_tag: image_tag(to),
         names,
-        joins: joins.map(|one| one.name_any()),
-        waits_for: waits_for.map(|one| (one.name_any(), one.spec.initiated_by.principal.clone())),
+        joins: joins.map(Rollback::name_any),
+        waits_for: waits_for
+            .map(|rollback| (rollback.name_any(), rollback.spec.initiated_by.principal.clone())),
         ..Plan::default()
     };
-    Ok((plan, from, to))
+    Ok(Route { plan, from, to })
 }
 
-/// The gate at which the operator would keep a member's approved version waiting, and why.
+/// Asks the engine about a rollback to the value of `--to`.
+fn foresee_destination(
+    destination: &Destination,
+    releases: &[&Release],
+    foresee: impl Fn(Option<&str>) -> Result<Foreseen, PlanError>,
+) -> Result<Foreseen, PlanError> {
+    match destination {
+        Destination::Latest => foresee(None),
+        Destination::Named(text) => {
+            let Some(release) = find_release(releases, text)? else { return foresee(Some(text)) };
+            if last_activation(release).is_none() && !images(release).is_empty() {
+                let why = format!("{} has never run here", history::tag(release));
+                return Err(PlanError::Rejected(Rejection::NoReleaseToGoTo, why));
+            }
+            foresee(Some(name(release)))
+        }
+        Destination::Back(count) => {
+            let latest = foresee(None)?;
+            match latest.ways.get(count - 1) {
+                Some(release) => foresee(Some(release.as_str())),
+                None if latest.ways.is_empty() => Ok(latest),
+                None => {
+                    let why = format!("only {} to roll back to", latest.ways.len());
+                    Err(PlanError::Rejected(Rejection::NoReleaseToGoTo, why))
+                }
+            }
+        }
+    }
+}
+
+/// Finds a Release by its name, or else by its tag, or else by its digest.
+fn find_release<'r>(
+    releases: &[&'r Release],
+    text: &str,
+) -> Result<Option<&'r Release>, PlanError> {
+    if let Some(release) = releases.iter().find(|release| name(release) == text) {
+        return Ok(Some(release));
+    }
+    if let Some(release) = releases.iter().find(|release| has_tag(release, text)) {
+        return Ok(Some(release));
+    }
+    find_digest(releases.iter().copied(), text).map_err(PlanError::Unknown)
+}
+
+/// Returns the gate at which a member's version would still wait after its approval, and why.
 pub fn gate_after_approval(
     member: &Snapshot,
     members: &[Snapshot],
@@ -295,34 +331,38 @@ fn observe(
     members: &[Snapshot],
     prefix: &AnnotationPrefix,
     now: Timestamp,
-) -> Result<Observed, String> {
-    let workload = match &snapshot.workload {
-        Fact::Known(Some(workload)) => workload,
-        Fact::Known(None) => return Err("the workload is gone".to_owned()),
-        Fact::Unknown(why) => return Err(why.describe().to_owned()),
+) -> Result<Observed, PlanError> {
+    let object = match &snapshot.workload {
+        Fact::Known(Some(object)) => object,
+        Fact::Known(None) => return Err(PlanError::Unknown("the workload is gone".to_owned())),
+        Fact::Unknown(why) => return Err(PlanError::Unknown(why.describe().to_owned())),
     };
-    let key = prefix.key(belay_api::annotations::AnnotationKey::Release);
-    let facts = WorkloadFacts::of(&super::live::workload(workload), &key);
+
+    let key = prefix.key(AnnotationKey::Release);
+    let facts = WorkloadFacts::of(&workload(object), &key);
+
     let record = snapshot.target().map(|target| TargetRecord {
         uid: target.metadata.uid.clone().unwrap_or_default(),
         status: target.status.clone().unwrap_or_default(),
         sightings: None,
     });
-    let values = |why: &Why| why.describe().to_owned();
-    let releases = snapshot.releases.get().map_err(values)?;
+    let releases =
+        snapshot.releases.get().map_err(|why| PlanError::Unknown(why.describe().to_owned()))?;
+
     let peer = |member: &Snapshot| {
-        let facts = WorkloadFacts::of(&super::live::workload(member.workload()?), &key);
+        let facts = WorkloadFacts::of(&workload(member.workload()?), &key);
         let releases = member.releases.values().cloned().map(Into::into).collect();
         Some(Peer::new(facts, member.status().cloned(), releases, std::iter::empty()).into())
     };
     let group = Group::new(members.iter().filter_map(peer).collect()).into();
+
     let unasked = || "it was not asked for".to_owned();
     Ok(Observed {
         namespace: snapshot.namespace.clone(),
         workload: EngineFact::known(Some(facts), now),
         target: EngineFact::known(record, now),
         releases: EngineFact::known(
-            releases.iter().map(|one| one.value.clone().into()).collect(),
+            releases.iter().map(|release| release.value.clone().into()).collect(),
             now,
         ),
         rollbacks: EngineFact::known(Vec::new(), now),
@@ -343,18 +383,25 @@ fn observe(
 
 /// Returns the tag of a Release's image, or its version if that is a digest or it has no image.
 pub fn image_tag(release: &Release) -> String {
-    match images(release).first().filter(|_| !history::version(release).is_digest()) {
-        Some(image) => tag(image.stored.as_deref().unwrap_or(&image.asked)),
-        None => history::tag(release).to_owned(),
+    match images(release).first() {
+        Some(image) if !history::version(release).is_digest() => {
+            tag(image.stored.as_deref().unwrap_or(&image.asked))
+        }
+        _ => history::tag(release).to_owned(),
     }
 }
 
-fn is_called(release: &Release, text: &str) -> bool {
+fn has_tag(release: &Release, text: &str) -> bool {
     history::tag(release) == text || image_tag(release) == text
 }
 
-fn digest(release: &Release) -> Option<String> {
-    images(release).first()?.digest.clone()
+/// Returns the shortened digests of both Releases, unless the version already is a digest.
+fn digest_change(from: &Release, to: &Release) -> Option<(String, String)> {
+    if history::version(to).is_digest() {
+        return None;
+    }
+    let digest = |release| images(release).first()?.digest.as_deref().map(short_digest);
+    digest(from).zip(digest(to))
 }
 
 fn goes_to(rollback: &Rollback, release: &str) -> bool {
@@ -362,29 +409,36 @@ fn goes_to(rollback: &Rollback, release: &str) -> bool {
 }
 
 /// Returns the possible names of the Rollback, from the first that no finished Rollback has.
-fn names(
+fn rollback_names(
     target: &str,
     from: &Release,
     to: &Release,
     rollbacks: &[&Rollback],
-) -> Result<Vec<String>, String> {
-    let target: TargetName = target.parse().map_err(|error| format!("{error}"))?;
+) -> Result<Vec<String>, PlanError> {
+    let target =
+        target.parse::<TargetName>().map_err(|error| PlanError::Unknown(error.to_string()))?;
     let hash = |release: &Release| {
-        ShortHash::of_release(&target, name(release)).map_err(|error| error.to_string())
+        ShortHash::of_release(&target, name(release))
+            .map_err(|error| PlanError::Unknown(error.to_string()))
     };
-    let (from, to) = (hash(from)?, hash(to)?);
+    let from = hash(from)?;
+    let to = hash(to)?;
+
     let is_taken = |wanted: &String| {
-        rollbacks.iter().any(|one| one.metadata.name.as_ref() == Some(wanted) && has_ended(one))
+        rollbacks
+            .iter()
+            .any(|rollback| rollback.metadata.name.as_ref() == Some(wanted) && has_ended(rollback))
     };
-    let again = std::iter::once(None).chain((2..MAX_NAMES).map(Some));
-    let all = again.map(|again| rollback_name(&target, &from, &to, again));
-    Ok(all.skip_while(is_taken).collect())
+    let suffixes = std::iter::once(None).chain((2..MAX_NAMES).map(Some));
+    let names = suffixes.map(|suffix| rollback_name(&target, &from, &to, suffix));
+    Ok(names.skip_while(is_taken).collect())
 }
 
-fn about(to: &Release, now: Timestamp) -> String {
+/// Describes a Release's last run, such as `last healthy, ran 3d`.
+fn describe_last_run(to: &Release, now: Timestamp) -> String {
     let Some(last) = last_activation(to) else { return "it never ran".to_owned() };
     let verdict = match last.verdict.as_ref().map(|verdict| (verdict.known(), verdict.as_str())) {
-        Some((Some(belay_api::gates::Verdict::Healthy), _)) => "last healthy".to_owned(),
+        Some((Some(Verdict::Healthy), _)) => "last healthy".to_owned(),
         Some((_, word)) => format!("last {}", word.to_ascii_lowercase()),
         None => "never judged".to_owned(),
     };
@@ -393,6 +447,7 @@ fn about(to: &Release, now: Timestamp) -> String {
     } else {
         verdict
     };
+
     let end = last.end_time.as_ref().map_or(now, |time| time.0);
     format!("{verdict}, ran {}", super::age::between(last.start_time.0, end))
 }
@@ -404,9 +459,9 @@ fn changes(
     to: &Release,
 ) -> Vec<Change> {
     let images = to.status.as_ref().map(|status| status.images.clone()).unwrap_or_default();
-    let change = |container: &&super::live::LiveContainer| {
+    let change = |container: &&LiveContainer| {
         let name = container.name.to_string();
-        let image = images.iter().find(|one| one.container == name).or(images.first())?;
+        let image = images.iter().find(|image| image.container == name).or(images.first())?;
         Some(Change { container: name, from: container.image.clone(), to: image.asked.clone() })
     };
     followed(snapshot, live, prefix).iter().filter_map(change).collect()
@@ -417,30 +472,32 @@ pub fn followed<'l>(
     snapshot: &Snapshot,
     live: &'l Live,
     prefix: &AnnotationPrefix,
-) -> Vec<&'l super::live::LiveContainer> {
-    let target_status = snapshot.status();
-    let names = target_status.map(|status| status.containers.clone()).unwrap_or_default();
+) -> Vec<&'l LiveContainer> {
+    let names = snapshot.status().map(|status| status.containers.clone()).unwrap_or_default();
     live.followed(&names, prefix)
 }
 
-fn next(
+fn describe_next_update(
     live: &Live,
     prefix: &AnnotationPrefix,
     from: &Release,
     to: &Release,
     hold: bool,
 ) -> String {
-    let (from_tag, to_tag) = (history::tag(from), history::tag(to));
+    let from_tag = history::tag(from);
+    let to_tag = history::tag(to);
     if hold {
         let held = image_tag(to);
         return format!("held at {held}: nothing moves until `kubectl release resume`");
     }
-    if let Some(held) = live.annotation(prefix, belay_api::annotations::AnnotationKey::Hold) {
+    if let Some(held) = live.annotation(prefix, AnnotationKey::Hold) {
         return format!("held ({held}): nothing moves until `kubectl release resume`");
     }
-    let reading = live.annotation(prefix, belay_api::annotations::AnnotationKey::TagPattern);
-    let pattern: TagPattern = reading.and_then(|text| text.parse().ok()).unwrap_or_default();
+
+    let pattern = live.annotation(prefix, AnnotationKey::TagPattern);
+    let pattern: TagPattern = pattern.and_then(|text| text.parse().ok()).unwrap_or_default();
     let rank = |tag: &str| Rank::of(tag, &pattern, None);
+
     if history::version(from).is_digest() {
         format!("{from_tag} is blocked; the next push will be applied; --hold to stay")
     } else if rank(to_tag).is_back_from(&rank(from_tag)) {
@@ -453,20 +510,20 @@ fn next(
     }
 }
 
-fn ownership(snapshot: &Snapshot, live: &Live, prefix: &AnnotationPrefix) -> String {
+fn describe_ownership(snapshot: &Snapshot, live: &Live, prefix: &AnnotationPrefix) -> String {
     if !live.has_owners {
         return "the workload has no managedFields: the operator takes the image over".to_owned();
     }
 
     let operator = &live.operator;
     let containers = followed(snapshot, live, prefix);
-    let is_ours = containers.iter().all(|container| container.is_owned_by(operator));
+    let is_owned_by_operator = containers.iter().all(|container| container.is_owned_by(operator));
     let managers = containers.iter().flat_map(|container| container.managers());
     let others: BTreeSet<_> = managers.filter(|manager| manager != operator).collect();
     let has_gitops = others.iter().any(|manager| is_gitops(manager));
     let others = Vec::from_iter(others).join(", ");
 
-    match (others.is_empty(), is_ours) {
+    match (others.is_empty(), is_owned_by_operator) {
         (true, true) => format!("image owned by {operator}: no conflict expected"),
         (true, false) => "nobody owns the image: no conflict expected".to_owned(),
         _ if has_gitops => {
@@ -479,14 +536,21 @@ fn ownership(snapshot: &Snapshot, live: &Live, prefix: &AnnotationPrefix) -> Str
     }
 }
 
-fn helm(snapshot: &Snapshot, live: &Live, prefix: &AnnotationPrefix, to: &Release) -> Vec<String> {
+/// Describes what the next `helm upgrade` will do after the rollback.
+fn helm_forecast(
+    snapshot: &Snapshot,
+    live: &Live,
+    prefix: &AnnotationPrefix,
+    to: &Release,
+) -> Vec<String> {
     let source = Source::of(live, &snapshot.helm);
     let owners = [belay_ownership::Identity::applier(&live.operator)];
     let changes = changes(snapshot, live, prefix, to);
+
     let mut lines: Vec<String> = Vec::new();
     for container in followed(snapshot, live, prefix) {
         let name = container.name.to_string();
-        let Some(change) = changes.iter().find(|one| one.container == name) else { continue };
+        let Some(change) = changes.iter().find(|change| change.container == name) else { continue };
         let after = Forecast::after(&source, live, container, &change.to, &owners, prefix);
         for line in after.map(|forecast| forecast.lines()).unwrap_or_default() {
             if !lines.contains(&line) {
@@ -494,6 +558,7 @@ fn helm(snapshot: &Snapshot, live: &Live, prefix: &AnnotationPrefix, to: &Releas
             }
         }
     }
+
     if lines.is_empty() {
         lines.push("Helm did not install this workload".to_owned());
     }
@@ -512,12 +577,12 @@ mod tests {
     #[case(Some("web-4f1c0a9"), Destination::Named("web-4f1c0a9".to_owned()))]
     #[case(Some("-1"), Destination::Back(1))]
     #[case(Some("-2"), Destination::Back(2))]
-    fn a_place_to_go_to_is_read(#[case] text: Option<&str>, #[case] expected: Destination) {
+    fn destination_is_parsed(#[case] text: Option<&str>, #[case] expected: Destination) {
         assert_eq!(Destination::read(text), Ok(expected));
     }
 
     #[rstest]
-    fn what_is_no_place_is_refused(#[values("-0", "-", "--2", "-x")] text: &str) {
+    fn invalid_step_count_is_refused(#[values("-0", "-", "--2", "-x")] text: &str) {
         Destination::read(Some(text)).unwrap_err();
     }
 }

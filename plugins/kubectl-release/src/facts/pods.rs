@@ -1,4 +1,5 @@
-//! Summarizes a pod's status and problems. A problem shows at once, not only after a deadline.
+//! Summarizes a pod's status and problems. A problem is shown at once, so that users need not wait
+//! for the rollout's deadline to learn of it.
 
 use belay_engine::{judge::PodFacts, slim::Pod};
 use jiff::Timestamp;
@@ -27,7 +28,7 @@ impl PodLine {
         let facts = PodFacts::of(pod, true);
         let (icon, word, info) = describe(pod, &facts);
         let created = pod.metadata.creation_timestamp.as_ref().map(|time| time.0);
-        let container = trouble(&facts).map(|(name, ..)| name);
+        let container = first_problem(&facts).map(|problem| problem.container);
         Self { name: facts.name, icon, word, created, info, container }
     }
 
@@ -38,13 +39,13 @@ impl PodLine {
 
     /// Formats it for a log: `pod web-1 app ImagePullBackOff: manifest unknown`.
     pub fn brief(&self) -> String {
-        let details = |name| self.info.strip_prefix(name)?.strip_prefix(": ");
-        match self.container.as_deref().and_then(|name| Some((name, details(name)?))) {
-            Some((container, info)) => {
-                format!("pod {} {container} {}: {info}", self.name, self.word)
-            }
-            None => format!("pod {} {} {}", self.name, self.word, self.info),
+        if let Some(container) = &self.container
+            && let Some(rest) = self.info.strip_prefix(container)
+            && let Some(details) = rest.strip_prefix(": ")
+        {
+            return format!("pod {} {container} {}: {details}", self.name, self.word);
         }
+        format!("pod {} {} {}", self.name, self.word, self.info)
     }
 
     /// Formats it for a sentence: `pod web-1 ImagePullBackOff: app: manifest unknown`.
@@ -53,20 +54,34 @@ impl PodLine {
     }
 }
 
-/// The first container with a problem, kubectl's word for it, and the details.
-fn trouble(facts: &PodFacts) -> Option<(String, &str, String)> {
-    facts.containers.iter().filter(|_| !facts.disrupted).find_map(|container| {
-        let (word, details) = container.summary().or_else(|| {
-            let word = container
-                .waiting
-                .as_deref()
-                .filter(|word| !NORMAL_WAITING_REASONS.contains(word))?;
-            Some((word, container.message.clone().unwrap_or_default()))
-        })?;
-        Some((container.name.to_string(), word, details))
-    })
+struct ContainerProblem<'a> {
+    container: String,
+    /// The status that kubectl shows for it, such as `ImagePullBackOff`.
+    reason: &'a str,
+    details: String,
 }
 
+/// Returns the problem of the first container that has one. The containers of a disrupted pod are
+/// ignored, because the pod is replaced anyway.
+fn first_problem(facts: &PodFacts) -> Option<ContainerProblem<'_>> {
+    if facts.disrupted {
+        return None;
+    }
+
+    for container in &facts.containers {
+        let (reason, details) = match (container.summary(), container.waiting.as_deref()) {
+            (Some(summary), _) => summary,
+            (None, Some(reason)) if !NORMAL_WAITING_REASONS.contains(&reason) => {
+                (reason, container.message.clone().unwrap_or_default())
+            }
+            (None, _) => continue,
+        };
+        return Some(ContainerProblem { container: container.name.to_string(), reason, details });
+    }
+    None
+}
+
+/// Returns the `icon`, `word` and `info` of a [`PodLine`].
 fn describe(pod: &Pod, facts: &PodFacts) -> (Icon, String, String) {
     let ready = ready(pod);
     if facts.deleting {
@@ -75,14 +90,16 @@ fn describe(pod: &Pod, facts: &PodFacts) -> (Icon, String, String) {
     if let Some(message) = &facts.unschedulable {
         return (Icon::Bad, "Unschedulable".to_owned(), message.clone());
     }
-    if let Some((name, word, details)) = trouble(facts) {
-        let info = if details.is_empty() { name } else { format!("{name}: {details}") };
-        return (Icon::Bad, word.to_owned(), info);
+    if let Some(ContainerProblem { container, reason, details }) = first_problem(facts) {
+        let info = if details.is_empty() { container } else { format!("{container}: {details}") };
+        return (Icon::Bad, reason.to_owned(), info);
     }
+
     let status = pod.status.as_ref();
     let phase = status.and_then(|status| status.phase.as_deref()).unwrap_or("Unknown");
     let word = status.and_then(|status| status.reason.as_deref()).unwrap_or(phase).to_owned();
-    let again = restarts(facts.containers.iter().map(|one| one.restarts).max().unwrap_or_default());
+    let most_restarts = facts.containers.iter().map(|container| container.restarts).max();
+    let restarts = restarts_suffix(most_restarts.unwrap_or_default());
     match phase {
         "Failed" => {
             let message = status.and_then(|status| status.message.clone()).unwrap_or_default();
@@ -91,16 +108,16 @@ fn describe(pod: &Pod, facts: &PodFacts) -> (Icon, String, String) {
             (icon, word, message)
         }
         "Succeeded" => (Icon::Idle, word, ready),
-        "Running" if facts.ready => (Icon::Good, word, format!("{ready}{again}")),
-        "Running" => (Icon::Busy, word, format!("{ready}{again}")),
+        "Running" if facts.ready => (Icon::Good, word, format!("{ready}{restarts}")),
+        "Running" => (Icon::Busy, word, format!("{ready}{restarts}")),
         _ => {
-            let waiting = facts.containers.iter().find_map(|one| one.waiting.clone());
+            let waiting = facts.containers.iter().find_map(|container| container.waiting.clone());
             (Icon::Busy, waiting.filter(|word| !word.is_empty()).unwrap_or(word), ready)
         }
     }
 }
 
-fn restarts(count: i32) -> String {
+fn restarts_suffix(count: i32) -> String {
     match count {
         ..=0 => String::new(),
         1 => ", 1 restart".to_owned(),
@@ -110,9 +127,9 @@ fn restarts(count: i32) -> String {
 
 fn ready(pod: &Pod) -> String {
     let status = pod.status.as_ref().and_then(|status| status.container_statuses.as_deref());
-    let ready = status.unwrap_or_default().iter().filter(|one| one.ready).count();
-    let all = pod.spec.as_ref().map_or(0, |spec| spec.containers.len());
-    format!("ready {ready}/{all}")
+    let ready = status.unwrap_or_default().iter().filter(|container| container.ready).count();
+    let total = pod.spec.as_ref().map_or(0, |spec| spec.containers.len());
+    format!("ready {ready}/{total}")
 }
 
 #[cfg(test)]
@@ -193,7 +210,7 @@ mod tests {
         Icon::Warn, "Evicted", "low on memory"
     )]
     #[case::nothing(json!({}), Icon::Busy, "Unknown", "ready 0/1")]
-    fn a_pod_is_one_word_and_what_is_wrong(
+    fn pod_line_shows_status_and_problem(
         #[case] status: Value,
         #[case] icon: Icon,
         #[case] word: &str,

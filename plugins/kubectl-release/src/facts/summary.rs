@@ -45,6 +45,7 @@ impl Summary {
         let Some(ready) = condition(TargetCondition::Ready) else {
             return Self::unknown("the operator has not written a status yet");
         };
+
         let reason = parse::<TargetReadyReason>(&ready.reason).ok();
         // The transition time of `Ready` does not change when only its reason does, so prefer the
         // condition that matches the reason.
@@ -54,8 +55,9 @@ impl Summary {
             Some(TargetReadyReason::Held) => condition(TargetCondition::Held),
             _ => None,
         };
-        let is_true = |one: &&Condition| one.status == "True";
+        let is_true = |condition: &&Condition| condition.status == "True";
         let matching = matching.filter(is_true);
+
         Self {
             word: ready.reason.clone(),
             reason,
@@ -172,10 +174,10 @@ mod tests {
     use super::*;
 
     fn summary(conditions: &Value) -> Summary {
-        let conditions = conditions.as_array().unwrap().iter().map(|one| {
+        let conditions = conditions.as_array().unwrap().iter().map(|row| {
             json!({
-                "type": one[0], "status": one[1], "reason": one[2], "message": "",
-                "lastTransitionTime": one[3].as_str().unwrap_or("2026-01-01T00:00:00Z"),
+                "type": row[0], "status": row[1], "reason": row[2], "message": "",
+                "lastTransitionTime": row[3].as_str().unwrap_or("2026-01-01T00:00:00Z"),
             })
         });
         let status = json!({"conditions": conditions.collect::<Vec<_>>()});
@@ -198,7 +200,7 @@ mod tests {
     )]
     #[case::newer(json!([["Ready", "Unknown", "Levitating"]]), "Levitating", false, false)]
     #[case::nothing(json!([]), "Unknown", false, false)]
-    fn the_word_decides(
+    fn reason_of_ready_decides_whether_a_state_is_bad_or_final(
         #[case] conditions: Value,
         #[case] word: &str,
         #[case] bad: bool,
@@ -219,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn the_condition_that_stands_for_the_word_says_since_when() {
+    fn since_comes_from_the_condition_that_matches_the_reason() {
         let stalled = summary(&json!([
             ["Ready", "False", "Stalled", "2026-01-01T00:00:00Z"],
             ["Stalled", "True", "TugOfWar", "2026-01-02T00:00:00Z"],

@@ -41,8 +41,8 @@ pub struct Build {
 }
 
 impl Build {
-    /// `announced` is what the operator's Lease says: `VERSION+COMMIT`. It counts only for the
-    /// Deployment's version, because an older operator leaves it in place.
+    /// `announced` is the `VERSION+COMMIT` on the operator's Lease. The commit counts only if that
+    /// version is the Deployment's, because an older operator does not remove the annotation.
     pub fn of_operator(version: String, announced: Option<&str>) -> Self {
         let commit = announced.and_then(|build| build.strip_prefix(&version)?.strip_prefix('+'));
         let commit = commit.filter(|hash| hash.bytes().all(|byte| byte.is_ascii_hexdigit()));
@@ -52,7 +52,7 @@ impl Build {
     /// Whether the two are known to be different builds.
     pub fn differs_from(&self, other: &Self) -> bool {
         let commits = self.commit.as_ref().zip(other.commit.as_ref());
-        let are_versions = minor(&self.version).and(minor(&other.version)).is_some();
+        let are_versions = minor(&self.version).is_some() && minor(&other.version).is_some();
         (are_versions && self.version != other.version)
             || commits.is_some_and(|(ours, theirs)| ours != theirs)
     }
@@ -61,10 +61,14 @@ impl Build {
 impl fmt::Display for Build {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "v{}", self.version)?;
-        self.commit.iter().try_for_each(|commit| write!(f, ", commit {commit}"))
+        if let Some(commit) = &self.commit {
+            write!(f, ", commit {commit}")?;
+        }
+        Ok(())
     }
 }
 
+/// Parses the major and minor numbers of a version.
 fn minor(version: &str) -> Option<(u64, u64)> {
     let mut parts = version.trim_start_matches('v').split('.');
     let number = |part: Option<&str>| part?.parse().ok();
@@ -75,10 +79,12 @@ fn minor(version: &str) -> Option<(u64, u64)> {
 /// label, because it is what runs.
 pub fn of_operator(deployment: &Deployment) -> Option<String> {
     let containers = &deployment.spec.template.spec.containers;
-    let container = containers.iter().find(|one| one.name == CONTAINER).or(containers.first());
+    let container =
+        containers.iter().find(|container| container.name == CONTAINER).or(containers.first());
     let tag = container
         .and_then(|container| container.image.as_deref()?.parse::<ImageRef>().ok())
         .and_then(|image| image.tag().map(ToOwned::to_owned));
+
     let is_version = |text: &String| minor(text).is_some();
     let label = || deployment.labels().get(VERSION).cloned();
     let version = tag.filter(is_version).or_else(label)?;
@@ -128,7 +134,7 @@ mod tests {
     #[case("registry.example/belay-operator:v0.3.1", Some("0.3.0"), Some("0.3.1"))]
     #[case("registry.example/belay-operator:main", Some("0.3.0"), Some("0.3.0"))]
     #[case("registry.example/belay-operator@sha256:00", None, None)]
-    fn the_image_says_the_version(
+    fn image_tag_is_preferred_to_the_version_label(
         #[case] image: &str,
         #[case] label: Option<&str>,
         #[case] expected: Option<&str>,

@@ -1,5 +1,5 @@
-//! Reads what is around a target and only adds advice: its migration's Job, its autoscaler, and its
-//! namespace's hold and other workloads. What the user may not read is left out.
+//! Reads the objects around a target: its migration's Job, its autoscaler, its namespace, and the
+//! other workloads there. They only add advice, so what the user may not read is left out.
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey};
 use belay_engine::{migration::JOB_LABEL, stored::job_in, workload::WorkloadKind};
@@ -19,7 +19,7 @@ use crate::{
     Cluster,
     facts::{
         autoscaler::AtMaximum,
-        left_behind::{LeftBehind, Neighbour, differ, find},
+        left_behind::{LeftBehind, Neighbour, find, versions_differ},
     },
 };
 
@@ -32,53 +32,65 @@ pub struct MigrationJob {
 }
 
 impl Cluster {
+    /// Returns the migration's Job that the status names, unless it is known to be gone.
     pub(super) async fn job_of(&self, snapshot: &Snapshot) -> Option<MigrationJob> {
-        let (status, namespace) = (snapshot.status()?, &snapshot.namespace);
-        let conditions = status.conditions.iter().map(|one| &one.message);
-        let candidates = status.candidates.iter().filter_map(|one| one.message.as_ref());
+        let status = snapshot.status()?;
+        let conditions = status.conditions.iter().map(|condition| &condition.message);
+        let candidates =
+            status.candidates.iter().filter_map(|candidate| candidate.message.as_ref());
         let name = conditions.chain(candidates).find_map(|message| job_in(message))?;
-        let own = ListParams::default().labels(&format!("{JOB_LABEL}={name}")).limit(1);
-        let (jobs, pods) = (kind_of::<Job>(), kind_of::<Pod>());
-        let (job, pods) =
-            join!(self.get(&jobs, Some(namespace), name), self.list(&pods, Some(namespace), &own));
+
+        let namespace = &snapshot.namespace;
+        let job_kind = kind_of::<Job>();
+        let pod_kind = kind_of::<Pod>();
+        let pods_of_job = ListParams::default().labels(&format!("{JOB_LABEL}={name}")).limit(1);
+        let (job, pods) = join!(
+            self.get(&job_kind, Some(namespace), name),
+            self.list(&pod_kind, Some(namespace), &pods_of_job)
+        );
+        if matches!(job, Ok(None)) {
+            return None;
+        }
+
         let has_pod = pods.is_ok_and(|pods| !pods.is_empty());
-        let is_gone = matches!(job, Ok(None));
-        (!is_gone).then(|| MigrationJob {
-            namespace: namespace.clone(),
-            name: name.to_owned(),
-            has_pod,
-        })
+        Some(MigrationJob { namespace: namespace.clone(), name: name.to_owned(), has_pod })
     }
 
     pub(super) async fn autoscaler_at_maximum(&self, snapshot: &Snapshot) -> Option<AtMaximum> {
         let workload = snapshot.status()?.workload.as_ref()?;
         let kind = kind_of::<HorizontalPodAutoscaler>();
-        let all = self.list(&kind, Some(&snapshot.namespace), &ListParams::default()).await.ok()?;
-        all.iter().find_map(|autoscaler| AtMaximum::of(autoscaler, &workload.kind, &workload.name))
+        let autoscalers =
+            self.list(&kind, Some(&snapshot.namespace), &ListParams::default()).await.ok()?;
+        autoscalers
+            .iter()
+            .find_map(|autoscaler| AtMaximum::of(autoscaler, &workload.kind, &workload.name))
     }
 
-    /// Whether the namespace has the annotation `hold`. `None` if it cannot be read.
+    /// Whether the namespace has the annotation `hold`. Returns `None` if it cannot be read.
     pub async fn is_frozen(&self, namespace: &str, prefix: &AnnotationPrefix) -> Option<bool> {
-        let found = self.get(&kind_of::<Namespace>(), None, namespace).await.ok()?;
-        let hold = found
-            .and_then(|one| one.metadata.annotations?.remove(&prefix.key(AnnotationKey::Hold)));
+        let object = self.get(&kind_of::<Namespace>(), None, namespace).await.ok()?;
+        let hold = object.and_then(|object| {
+            object.metadata.annotations?.remove(&prefix.key(AnnotationKey::Hold))
+        });
         Some(hold.is_some_and(|hold| hold != "false"))
     }
 
-    /// The workloads of a namespace that ran a target's image, and now run another version than it does.
+    /// Finds the workloads of a namespace that ran a target's image, and now run another version.
     pub async fn left_behind(&self, namespace: &str, prefix: &AnnotationPrefix) -> Vec<LeftBehind> {
         let all = ListParams::default();
         let lists = WorkloadKind::FOLLOWABLE.map(async |kind| {
             let listed = self.list(&workload_resource(kind), Some(namespace), &all).await;
             let listed = listed.into_iter().flatten();
-            listed.filter_map(|one| Neighbour::of(kind, one, prefix)).collect::<Vec<_>>()
+            listed.filter_map(|object| Neighbour::of(kind, object, prefix)).collect::<Vec<_>>()
         });
         let workloads: Vec<_> = join_all(lists).await.into_iter().flatten().collect();
-        if !differ(&workloads) {
+        if !versions_differ(&workloads) {
             return Vec::new();
         }
+
         let releases = self.list(&kind_of::<Release>(), Some(namespace), &all).await;
-        let releases = releases.into_iter().flatten().filter_map(|one| Object::read(one).ok());
-        find(&workloads, &releases.map(|one| one.value).collect::<Vec<Release>>(), prefix)
+        let releases =
+            releases.into_iter().flatten().filter_map(|release| Object::read(release).ok());
+        find(&workloads, &releases.map(|release| release.value).collect::<Vec<Release>>(), prefix)
     }
 }

@@ -1,4 +1,7 @@
-//! Whether the chart's `helmGuard` protects an image from Helm.
+//! Works out whether the chart's `helmGuard` protects an image from Helm.
+//!
+//! Without the post-renderer, `helm upgrade` resets an image that Belay has updated. If an
+//! admission policy prevents that, `doctor` must not warn of a reset that cannot happen.
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use kube::{ResourceExt as _, api::DynamicObject};
@@ -77,33 +80,39 @@ impl Guards {
         if live.annotation(prefix, AnnotationKey::Repo).is_none() {
             return Guard::Off;
         }
+
         let (policies, bindings) = match (self.policies.get(), self.bindings.get()) {
             (Ok(policies), Ok(bindings)) => (policies, bindings),
             (Err(Why::NotServed(_)), _) => return Guard::Off,
             _ => return Guard::Unknown,
         };
-        let key = format!("'{}'", prefix.key(AnnotationKey::Repo));
+
+        let repo_key = format!("'{}'", prefix.key(AnnotationKey::Repo));
         let resource = format!("\"{}s\"", live.kind.to_lowercase());
         let is_guard = |policy: &&DynamicObject| {
             policy.name_any().ends_with(".helm-guard")
-                && policy.data["spec"]["matchConditions"].to_string().contains(&key)
+                && policy.data["spec"]["matchConditions"].to_string().contains(&repo_key)
                 && policy.data["spec"]["matchConstraints"].to_string().contains(&resource)
         };
         let names: Vec<_> = policies.iter().filter(is_guard).map(DynamicObject::name_any).collect();
+
         let applies = |spec: &&Value| {
             let labels = &spec["matchResources"]["namespaceSelector"]["matchLabels"];
             names.iter().any(|name| spec["policyName"] == **name)
                 && labels.get("kubernetes.io/metadata.name").is_none_or(|only| only == namespace)
         };
         let specs = bindings.iter().map(|binding| &binding.data["spec"]).filter(applies);
-        let kept = prefix.key(AnnotationKey::Kept);
+
+        let kept_key = prefix.key(AnnotationKey::Kept);
         let keeps = policies.iter().any(|policy| {
             specs.clone().any(|spec| spec["policyName"] == policy.name_any())
-                && policy.data["spec"]["validations"].to_string().contains(&kept)
+                && policy.data["spec"]["validations"].to_string().contains(&kept_key)
         });
+
         let actions: Vec<_> =
             specs.filter_map(|spec| spec["validationActions"].as_array()).flatten().collect();
-        let has = |action: &str| actions.iter().any(|one| *one == action);
+        let has = |action: &str| actions.iter().any(|listed| *listed == action);
+
         let is_updated = live.annotations.contains_key(&prefix.key(AnnotationKey::Release))
             || container.is_owned_by(&live.operator);
         match (keeps || has("Deny"), has("Warn")) {
@@ -126,17 +135,21 @@ impl Guards {
         if live.annotation(prefix, AnnotationKey::Repo).is_none() {
             return;
         }
+
         for container in live.followed(&[], prefix) {
             let path = live.layout().image_path(&container.name).to_string();
-            let is_about_it = |field: &Value| {
+            let is_this_image = |field: &Value| {
                 field["kind"] == live.kind && field["name"] == live.name && field["path"] == path
             };
-            for finding in findings.iter_mut().filter(|one| one.field.iter().any(is_about_it)) {
+            for finding in
+                findings.iter_mut().filter(|finding| finding.field.iter().any(is_this_image))
+            {
                 let guard =
                     self.of(&workload.namespace().unwrap_or_default(), &live, container, prefix);
                 if guard.protects() {
                     finding.message = format!("{} {} {path}", live.kind, live.name);
-                    (finding.level, finding.fix) = (Level::Ok, None);
+                    finding.level = Level::Ok;
+                    finding.fix = None;
                 }
                 finding.message = format!("{}; {}", finding.message, guard.describe());
                 finding.guard = Some(guard);
@@ -158,7 +171,7 @@ mod tests {
     #[case::another_namespace("belay.dev", Some("other"), true, Guard::Off)]
     #[case::another_prefix("a.belay.dev", None, true, Guard::Off)]
     #[case::not_updated_yet("belay.dev", None, false, Guard::Pending)]
-    fn a_guard_counts_where_it_applies(
+    fn guard_applies_only_to_its_namespace_prefix_and_kind(
         #[case] guarded_prefix: &str,
         #[case] only: Option<&str>,
         #[case] is_updated: bool,
@@ -181,18 +194,22 @@ mod tests {
                 "matchResources": { "namespaceSelector": { "matchLabels": labels } },
             })),
         };
+
         let other = if is_updated { "belay.dev/release" } else { "a" };
         let workload = object(json!({
             "apiVersion": "apps/v1", "kind": "Deployment",
             "metadata": { "name": "web", "annotations": { "belay.dev/repo": "a/b", other: "r" } },
             "spec": { "template": { "spec": { "containers": [{ "name": "app", "image": "a:1" }] } } },
         }));
+
         let prefix = AnnotationPrefix::default();
         let live = Live::of(&workload, &prefix);
         let of = |guards: &Guards| guards.of("shop", &live, &live.containers[0], &prefix);
         assert_eq!(of(&guards), expected);
+
         let unguarded = Live { kind: "StatefulSet".to_owned(), ..live.clone() };
         assert_eq!(guards.of("shop", &unguarded, &live.containers[0], &prefix), Guard::Off);
+
         let bindings = Fact::Unknown(Why::Forbidden(String::new()));
         assert_eq!(of(&Guards { bindings, ..guards }), Guard::Unknown);
     }

@@ -14,16 +14,25 @@ const VERSION_LABELS: [&str; 4] = [
     "version",
 ];
 
-/// Returns each as `KEY=VALUE`. A value such as Istio's `v1` names no release, and does not count.
+/// Returns the labels that name another version than `image`, each as `KEY=VALUE`.
 pub(super) fn outdated(labels: &Value, image: &str) -> Vec<String> {
-    let numbers =
-        |text: &str| Version::find(text).map(|version| [0, 1, 2].map(|at| version.number(at)));
-    let Some(running) = numbers(&tag(image)) else { return Vec::new() };
-    let outdated = |key: &str| {
-        let value = labels[key].as_str().filter(|value| value.contains('.'))?;
-        (numbers(value)? != running).then(|| format!("{key}={value}"))
-    };
-    VERSION_LABELS.into_iter().filter_map(outdated).collect()
+    let Some(running) = version_numbers(&tag(image)) else { return Vec::new() };
+
+    let mut outdated = Vec::new();
+    for key in VERSION_LABELS {
+        let Some(value) = labels[key].as_str() else { continue };
+        // A value without a dot, such as Istio's `v1`, names no release.
+        if value.contains('.') && version_numbers(value).is_some_and(|numbers| numbers != running) {
+            outdated.push(format!("{key}={value}"));
+        }
+    }
+    outdated
+}
+
+/// Returns the major, minor and patch numbers of the version in `text`.
+fn version_numbers(text: &str) -> Option<[u64; 3]> {
+    let version = Version::find(text)?;
+    Some([0, 1, 2].map(|index| version.number(index)))
 }
 
 #[cfg(test)]
@@ -40,7 +49,7 @@ mod tests {
     #[case("version", "v1", "till:4.1.0", false)]
     #[case("helm.sh/chart", "till-0.3.0", "till:4.1.0", false)]
     #[case("app.kubernetes.io/version", "4.0.0", "till:main", false)]
-    fn only_another_release_counts(
+    fn label_is_outdated_only_if_it_names_another_release(
         #[case] key: &str,
         #[case] value: &str,
         #[case] image: &str,

@@ -14,7 +14,10 @@ pub use self::{
     target::{TargetInputs, check_target},
     upgrade::Upgrade,
 };
-use super::{helm::Forecast, setup::Problem};
+use super::{
+    helm::{Forecast, Outcome},
+    setup::Problem,
+};
 use crate::print::Icon;
 
 /// The severity of a finding.
@@ -30,7 +33,8 @@ pub enum Level {
 }
 
 impl Level {
-    /// The value in JSON and YAML output. Scripts take any other value than `ok` for a problem.
+    /// The value in JSON and YAML output. A note is reported as `ok`, because scripts treat every
+    /// other value as a problem.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Ok | Self::Note => "ok",
@@ -129,8 +133,8 @@ impl FromStr for Check {
     type Err = UnknownCheck;
 
     fn from_str(id: &str) -> Result<Self, UnknownCheck> {
-        let found = Self::ALL.iter().find(|check| check.id().eq_ignore_ascii_case(id.trim()));
-        found.copied().ok_or(UnknownCheck)
+        let check = Self::ALL.iter().find(|check| check.id().eq_ignore_ascii_case(id.trim()));
+        check.copied().ok_or(UnknownCheck)
     }
 }
 
@@ -183,12 +187,12 @@ impl Finding {
         Self { shared: Some(message), ..self }
     }
 
-    /// What the finding says of any object that has it.
+    /// Returns the message without the details of this particular object.
     pub fn gist(&self) -> &str {
         self.shared.unwrap_or(&self.message)
     }
 
-    /// Whether one line can stand for both findings.
+    /// Whether both findings say the same about their objects, and so can be printed as one line.
     pub fn is_like(&self, other: &Self) -> bool {
         (self.check, self.level, &self.fix) == (other.check, other.level, &other.fix)
             && self.gist() == other.gist()
@@ -217,19 +221,12 @@ impl Finding {
             "message": self.message,
             "fix": self.fix,
         });
+
         if self.level == Level::Note {
             value["note"] = true.into();
         }
         if let Some(forecast) = &self.forecast {
-            let one = |outcome: &super::helm::Outcome| json!({ "outcome": outcome.as_str(), "message": outcome.describe(&forecast.live) });
-            value["forecast"] = json!({
-                "container": forecast.container,
-                "image": forecast.live,
-                "helm3": one(&forecast.three),
-                "helm4": one(&forecast.four),
-                "helm3PostRenderer": one(&forecast.three_rendered),
-                "helm4PostRenderer": one(&forecast.four_rendered),
-            });
+            value["forecast"] = forecast_report(forecast);
         }
         if let Some(field) = &self.field {
             value["field"] = field.clone();
@@ -241,6 +238,23 @@ impl Finding {
     }
 }
 
+fn forecast_report(forecast: &Forecast) -> Value {
+    let report = |outcome: &Outcome| {
+        json!({
+            "outcome": outcome.as_str(),
+            "message": outcome.describe(&forecast.live),
+        })
+    };
+    json!({
+        "container": forecast.container,
+        "image": forecast.live,
+        "helm3": report(&forecast.three),
+        "helm4": report(&forecast.four),
+        "helm3PostRenderer": report(&forecast.three_rendered),
+        "helm4PostRenderer": report(&forecast.four_rendered),
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -248,7 +262,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_are_stable_and_differ() {
+    fn check_ids_are_stable_and_unique() {
         let ids: Vec<_> = Check::ALL.iter().map(|check| check.id()).collect();
         assert_eq!(ids.iter().collect::<BTreeSet<_>>().len(), ids.len());
         assert_eq!(

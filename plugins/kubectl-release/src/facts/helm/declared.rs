@@ -1,4 +1,7 @@
-//! The image that a chart and its values declare, which a rebuilt cluster would start.
+//! Finds the image that a chart and its values declare.
+//!
+//! Belay updates the live image, but not the chart. A cluster that is rebuilt from the chart would
+//! start the declared image, so users need to see how far behind it is.
 
 use belay_api::AnnotationPrefix;
 use belay_render_rules::{chart::Workload, history::Change};
@@ -16,7 +19,7 @@ pub struct Declared {
 }
 
 impl Declared {
-    /// `None` if Helm did not install the workload.
+    /// Returns `None` if Helm did not install the workload.
     pub fn of(
         source: &Source,
         live: &Live,
@@ -30,7 +33,9 @@ impl Declared {
             }
             Source::Release(record) => Some(Self {
                 release: record.name.clone(),
-                image: image(record, live, container, prefix),
+                image: recorded_image(record, live, container, prefix).ok_or_else(|| {
+                    format!("the release {} does not record the chart's image", record.name)
+                }),
             }),
         }
     }
@@ -44,25 +49,26 @@ impl Declared {
     }
 }
 
-fn image(
+/// Returns the container's image in the chart, if Helm's record shows it for certain.
+fn recorded_image(
     record: &Record,
     live: &Live,
     container: &LiveContainer,
     prefix: &AnnotationPrefix,
-) -> Result<String, String> {
-    let unrecorded = || format!("the release {} does not record the chart's image", record.name);
+) -> Option<String> {
     let history = history(&record.namespace, Some(record));
     let stored = history.current().find(|stored| {
         let object = stored.object();
         object["kind"] == *live.kind && object["metadata"]["name"] == *live.name
-    });
-    let stored = stored.ok_or_else(unrecorded)?;
-    let workload = Workload::of_revision(stored, None, prefix).ok_or_else(unrecorded)?;
-    let found = workload.containers.into_iter().find(|found| found.name == container.name);
-    let image = found.ok_or_else(unrecorded)?.image;
-    // Without a readable comment, this may be the live image that the post-renderer kept.
+    })?;
+    let workload = Workload::of_revision(stored, None, prefix)?;
+    let image =
+        workload.containers.into_iter().find(|declared| declared.name == container.name)?.image;
+
+    // The record may hold the live image instead of the chart's, because the post-renderer kept it
+    // or because the chart reads it with `lookup`.
     match stored.change_of(&live.layout().image_path(&container.name), &image) {
-        Change::No if !record.looks_up() || record.mentions(&tag(&image)) => Ok(image),
-        _ => Err(unrecorded()),
+        Change::No if !record.looks_up() || record.mentions(&tag(&image)) => Some(image),
+        _ => None,
     }
 }

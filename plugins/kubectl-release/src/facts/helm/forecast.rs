@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::Secret;
 use super::{
     RELEASE_NAME,
     chart::{ChartImage, Container, annotation, objects},
-    predict::{Major, Outcome, Question, Renderer, predict},
+    predict::{Major, Outcome, Renderer, UpgradeInputs, predict},
     record::{self, Record},
 };
 use crate::{
@@ -49,6 +49,7 @@ impl Source {
     pub fn of(live: &Live, secrets: &Fact<Vec<Secret>>) -> Self {
         let Some(name) = live.annotations.get(RELEASE_NAME) else { return Self::NotHelm };
         let unread = |why: String| Self::Unread { name: name.clone(), why };
+
         let secrets = match secrets {
             Fact::Known(secrets) => secrets,
             Fact::Unknown(why) => return unread(why.describe().to_owned()),
@@ -56,6 +57,7 @@ impl Source {
         let Some(newest) = secrets.first() else {
             return unread(format!("the release {name} has no record"));
         };
+
         match record::read(newest) {
             Ok(record) => Self::Release(Box::new(record)),
             Err(why) => unread(format!("the newest record of the release {name}: {why}")),
@@ -96,13 +98,14 @@ impl Forecast {
                 )
             }
         };
-        let release = prefix.key(AnnotationKey::Release);
-        let mut hooks = match source {
-            Source::Release(record) => record.upgrade_hooks.iter(),
-            _ => [].iter(),
+
+        let release_key = prefix.key(AnnotationKey::Release);
+        let has_hook = match source {
+            Source::Release(record) => has_hook_before_upgrade(record),
+            Source::NotHelm | Source::Unread { .. } => false,
         };
-        let question = Question {
-            has_hook: hooks.any(|hook| objects(hook).0.iter().any(|it| runs_first(it, Some(true)))),
+        let inputs = UpgradeInputs {
+            has_hook,
             chart,
             method,
             live: image,
@@ -110,36 +113,44 @@ impl Forecast {
             operator: &live.operator,
             has_repo: live.annotation(prefix, AnnotationKey::Repo).is_some()
                 || live.annotation(prefix, AnnotationKey::Copies) == Some(COPIES_LOST),
-            has_release: live.annotations.contains_key(&release),
+            has_release: live.annotations.contains_key(&release_key),
             chart_annotation: annotation.as_deref(),
             image_annotation: live.annotation(prefix, AnnotationKey::Image),
         };
-        let ask = |major, renderer| predict(&question, major, renderer);
+
+        let outcome = |major, renderer| predict(&inputs, major, renderer);
         Some(Self {
             container: container.name.to_string(),
             live: image.to_owned(),
-            three: ask(Major::Three, Renderer::None),
-            four: ask(Major::Four, Renderer::None),
-            three_rendered: ask(Major::Three, Renderer::Belay),
-            four_rendered: ask(Major::Four, Renderer::Belay),
+            three: outcome(Major::Three, Renderer::None),
+            four: outcome(Major::Four, Renderer::None),
+            three_rendered: outcome(Major::Three, Renderer::Belay),
+            four_rendered: outcome(Major::Four, Renderer::Belay),
         })
     }
 
     /// Formats the forecast, merging equal outcomes into one line.
     pub fn lines(&self) -> Vec<String> {
         let shown = crate::facts::live::tag(&self.live);
-        let plain = [&self.three, &self.four].map(|one| one.describe(&shown));
-        let rendered = [&self.three_rendered, &self.four_rendered].map(|one| one.describe(&shown));
-        let mut lines = pair("", &plain);
+        let plain = [&self.three, &self.four].map(|outcome| outcome.describe(&shown));
+        let rendered =
+            [&self.three_rendered, &self.four_rendered].map(|outcome| outcome.describe(&shown));
+
+        let mut lines = command_lines("", &plain);
         if lines.len() > 1 || plain != rendered {
-            lines.extend(pair(" --post-renderer belay", &rendered));
+            lines.extend(command_lines(" --post-renderer belay", &rendered));
         }
         lines
     }
 }
 
+fn has_hook_before_upgrade(record: &Record) -> bool {
+    let mut hooks = record.upgrade_hooks.iter().flat_map(|hook| objects(hook).0);
+    hooks.any(|hook| runs_first(&hook, Some(true)))
+}
+
 /// Formats one command's outcomes: one line if Helm 3 and 4 agree, otherwise two.
-fn pair(flag: &str, [three, four]: &[String; 2]) -> Vec<String> {
+fn command_lines(flag: &str, [three, four]: &[String; 2]) -> Vec<String> {
     let command = format!("next `helm upgrade{flag}`");
     if three == four {
         return vec![format!("{command} {three}")];
@@ -179,7 +190,7 @@ mod tests {
           "next `helm upgrade` of Helm 4 fails: conflict with belay-operator",
           "next `helm upgrade --post-renderer belay` keeps 1.9.2"]
     )]
-    fn the_same_outcomes_are_said_once(#[case] outcomes: [Outcome; 4], #[case] lines: &[&str]) {
+    fn equal_outcomes_share_one_line(#[case] outcomes: [Outcome; 4], #[case] lines: &[&str]) {
         assert_eq!(forecast(outcomes).lines(), lines);
     }
 }

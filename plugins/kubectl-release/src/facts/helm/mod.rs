@@ -11,7 +11,7 @@ pub use self::{
     chart::ChartImage,
     declared::Declared,
     forecast::{Forecast, Source},
-    predict::{Major, Outcome, Question, Renderer, predict},
+    predict::{Major, Outcome, Renderer, UpgradeInputs, predict},
     record::{ApplyMethod, Record},
 };
 

@@ -27,7 +27,7 @@ pub enum Renderer {
 
 /// The inputs of a prediction for one container.
 #[derive(Debug, Clone)]
-pub struct Question<'a> {
+pub struct UpgradeInputs<'a> {
     /// The chart's image, or the reason why it is unknown.
     pub chart: Result<ChartImage, String>,
     /// How the newest revision was applied, or `None` if the records cannot be read.
@@ -85,49 +85,50 @@ enum Incoming<'a> {
     Nothing,
 }
 
-pub fn predict(question: &Question<'_>, major: Major, renderer: Renderer) -> Outcome {
+pub fn predict(inputs: &UpgradeInputs<'_>, major: Major, renderer: Renderer) -> Outcome {
     match renderer {
-        Renderer::Belay => rendered(question, major),
-        Renderer::None => plain(question, major),
+        Renderer::Belay => with_post_renderer(inputs, major),
+        Renderer::None => without_post_renderer(inputs, major),
     }
 }
 
-fn plain(question: &Question<'_>, major: Major) -> Outcome {
-    let incoming = match &question.chart {
+fn without_post_renderer(inputs: &UpgradeInputs<'_>, major: Major) -> Outcome {
+    let incoming = match &inputs.chart {
         Err(why) => return Outcome::Unknown(why.clone()),
         Ok(ChartImage::Absent) => Incoming::Nothing,
         Ok(ChartImage::FollowsLive) => Incoming::Live,
-        Ok(ChartImage::Sets(image)) if image == question.live => Incoming::Live,
+        Ok(ChartImage::Sets(image)) if image == inputs.live => Incoming::Live,
         Ok(ChartImage::Sets(image)) => Incoming::Image(Some(image)),
         Ok(ChartImage::Hidden | ChartImage::Stripped) => Incoming::Image(None),
     };
-    apply(question, major, &incoming)
+    apply(inputs, major, &incoming)
 }
 
 /// Whether Helm uses server-side apply. Helm 4 continues with the method in the newest record, and
 /// assumes client-side if the record names none.
-fn is_server_side(question: &Question<'_>, major: Major) -> Result<bool, String> {
-    match (major, question.method) {
+fn is_server_side(inputs: &UpgradeInputs<'_>, major: Major) -> Result<bool, String> {
+    match (major, inputs.method) {
         (Major::Three, _) => Ok(false),
         (Major::Four, Some(method)) => Ok(method == ApplyMethod::ServerSide),
         (Major::Four, None) => Err("Helm 4's apply method cannot be read".to_owned()),
     }
 }
 
-fn apply(question: &Question<'_>, major: Major, incoming: &Incoming<'_>) -> Outcome {
-    let server_side = match is_server_side(question, major) {
+fn apply(inputs: &UpgradeInputs<'_>, major: Major, incoming: &Incoming<'_>) -> Outcome {
+    let server_side = match is_server_side(inputs, major) {
         Ok(server_side) => server_side,
-        // Both methods keep it.
+        // If the manifest sets no image, the apply method makes no difference.
         Err(_) if matches!(incoming, Incoming::Nothing) => return Outcome::Keeps,
         Err(why) => return Outcome::Unknown(why),
     };
-    let others = others(question);
+    let others = owners_besides_helm(inputs);
+
     match (incoming, server_side) {
         // With client-side apply, an unchanged value is a no-op.
         (Incoming::Nothing, _) | (Incoming::Live, false) => Outcome::Keeps,
         // With server-side apply, an unchanged value makes Helm a co-owner.
         (Incoming::Live, true) => {
-            let helm_applies = question
+            let helm_applies = inputs
                 .owners
                 .iter()
                 .any(|owner| is_helm(owner.manager()) && owner.operation() == Operation::Apply);
@@ -141,54 +142,56 @@ fn apply(question: &Question<'_>, major: Major, incoming: &Incoming<'_>) -> Outc
 
 /// Returns the owners other than Helm. Helm 4 converts its own Update entry to Apply first, so it
 /// never conflicts with itself.
-fn others(question: &Question<'_>) -> Vec<String> {
-    let names: BTreeSet<_> = question.owners.iter().map(Identity::manager).collect();
+fn owners_besides_helm(inputs: &UpgradeInputs<'_>) -> Vec<String> {
+    let names: BTreeSet<_> = inputs.owners.iter().map(Identity::manager).collect();
     names.into_iter().filter(|name| !is_helm(name)).map(str::to_owned).collect()
 }
 
 /// Runs the post-renderer's own decision, then predicts how Helm applies the result.
-fn rendered(question: &Question<'_>, major: Major) -> Outcome {
-    let container = LiveContainer {
-        image: question.live.to_owned(),
-        owners: question.owners.iter().map(Owner::from).collect(),
+fn with_post_renderer(inputs: &UpgradeInputs<'_>, major: Major) -> Outcome {
+    let chart_image = match &inputs.chart {
+        Ok(ChartImage::Sets(image)) => Some(image.as_str()),
+        _ => None,
     };
-    let asked = belay_render_rules::Question {
+    let container = LiveContainer {
+        image: inputs.live.to_owned(),
+        owners: inputs.owners.iter().map(Owner::from).collect(),
+    };
+    let question = belay_render_rules::Question {
         kind: "",
         namespace: "",
         name: "",
         container: "",
         role: Role::Workload,
-        chart_image: if let Ok(ChartImage::Sets(image)) = &question.chart {
-            Some(image)
-        } else {
-            None
-        },
-        has_image: question.chart != Ok(ChartImage::Absent),
-        chart_annotation: question.chart_annotation,
+        chart_image,
+        has_image: inputs.chart != Ok(ChartImage::Absent),
+        chart_annotation: inputs.chart_annotation,
         live: Live::Found(LiveObject {
-            followed: Followed::of(question.has_release, question.has_repo),
+            followed: Followed::of(inputs.has_release, inputs.has_repo),
             release_name: None,
             release_namespace: None,
-            image_annotation: question.image_annotation.map(str::to_owned),
+            image_annotation: inputs.image_annotation.map(str::to_owned),
             container: Some(container),
         }),
     };
-    let method = match is_server_side(question, major) {
+
+    let method = match is_server_side(inputs, major) {
         Ok(true) => Apply::ServerSide,
         Ok(false) => Apply::ClientSide,
         Err(_) => Apply::Unknown,
     };
     let settings = Settings {
         apply: method,
-        may_vanish: question.has_hook,
-        owners: vec![question.operator.to_owned()],
+        may_vanish: inputs.has_hook,
+        owners: vec![inputs.operator.to_owned()],
         ..Settings::default()
     };
-    match belay_render_rules::decide(&asked, &settings).decision {
+
+    match belay_render_rules::decide(&question, &settings).decision {
         Decision::Fail { why } => Outcome::Refuses(why),
-        Decision::Pass { .. } => plain(question, major),
+        Decision::Pass { .. } => without_post_renderer(inputs, major),
         Decision::Preserve { .. } if method != Apply::Unknown => {
-            apply(question, major, &Incoming::Live)
+            apply(inputs, major, &Incoming::Live)
         }
         Decision::Preserve { .. } | Decision::Strip { .. } => Outcome::Keeps,
     }
@@ -281,7 +284,7 @@ mod tests {
     #[case::a_person(sets("1.0.0"), ServerSide, &["kubectl-edit"], Four, Plain, conflict("kubectl-edit"))]
     #[case::looked_up(ChartImage::FollowsLive, Unspecified, &["OP"], Three, Plain, Keeps)]
     #[case::not_in_the_chart(ChartImage::Absent, ServerSide, &["OP"], Four, Plain, Keeps)]
-    fn the_next_upgrade_is_as_measured(
+    fn prediction_matches_what_helm_was_seen_to_do(
         #[case] chart: ChartImage,
         #[case] method: ApplyMethod,
         #[case] owners: &[&str],
@@ -290,23 +293,12 @@ mod tests {
         #[case] expected: Outcome,
     ) {
         let owners: Vec<Identity> = owners.iter().map(|name| owner(name)).collect();
-        let question = Question {
-            chart: Ok(chart),
-            method: Some(method),
-            has_hook: false,
-            live: LIVE,
-            owners: &owners,
-            operator: OPERATOR,
-            has_repo: true,
-            has_release: true,
-            image_annotation: None,
-            chart_annotation: None,
-        };
-        assert_eq!(predict(&question, major, renderer), expected);
+        let inputs = UpgradeInputs { chart: Ok(chart), method: Some(method), ..inputs(&owners) };
+        assert_eq!(predict(&inputs, major, renderer), expected);
     }
 
-    fn question(owners: &[Identity]) -> Question<'_> {
-        Question {
+    fn inputs(owners: &[Identity]) -> UpgradeInputs<'_> {
+        UpgradeInputs {
             chart: Ok(sets("1.0.0")),
             method: Some(ServerSide),
             has_hook: false,
@@ -323,18 +315,21 @@ mod tests {
     #[test]
     fn a_hook_makes_helm_a_second_owner() {
         let owners = [owner("OP")];
-        assert_eq!(predict(&Question { has_hook: true, ..question(&owners) }, Four, Belay), Shares);
+        assert_eq!(
+            predict(&UpgradeInputs { has_hook: true, ..inputs(&owners) }, Four, Belay),
+            Shares
+        );
     }
 
     #[test]
-    fn what_belay_has_left_is_helms_to_conflict_with() {
+    fn helm_conflicts_on_an_image_that_belay_no_longer_follows() {
         let owners = [owner("OP")];
-        let left = Question { has_repo: false, ..question(&owners) };
+        let left = UpgradeInputs { has_repo: false, ..inputs(&owners) };
         assert_eq!(predict(&left, Four, Belay), conflict(OPERATOR));
-        let never = Question { has_release: false, ..left };
+        let never = UpgradeInputs { has_release: false, ..left };
         assert_eq!(predict(&never, Four, Belay), Keeps, "a listed owner");
         let stranger = [owner("kubectl-edit")];
-        let stranger = Question { owners: &stranger, ..never };
+        let stranger = UpgradeInputs { owners: &stranger, ..never };
         assert_eq!(predict(&stranger, Four, Belay), conflict("kubectl-edit"));
     }
 
@@ -342,21 +337,21 @@ mod tests {
     fn a_chart_that_changes_the_repository_is_refused_unless_annotated() {
         let owners = [owner("OP")];
         let moved = ChartImage::Sets("acme/other:1.0.0".to_owned());
-        let moved = Question { chart: Ok(moved), ..question(&owners) };
+        let moved = UpgradeInputs { chart: Ok(moved), ..inputs(&owners) };
         assert!(matches!(predict(&moved, Four, Belay), Outcome::Refuses(_)));
-        let by_the_chart = Question { chart_annotation: Some("acme/other"), ..moved.clone() };
+        let by_the_chart = UpgradeInputs { chart_annotation: Some("acme/other"), ..moved.clone() };
         assert_eq!(predict(&by_the_chart, Four, Belay), Keeps);
-        let spelled_out = Question { live: "docker.io/acme/other:2", ..moved.clone() };
+        let spelled_out = UpgradeInputs { live: "docker.io/acme/other:2", ..moved.clone() };
         assert_eq!(predict(&spelled_out, Four, Belay), Keeps);
-        let annotated = Question { image_annotation: Some("acme/other"), ..moved };
+        let annotated = UpgradeInputs { image_annotation: Some("acme/other"), ..moved };
         assert_eq!(predict(&annotated, Four, Belay), Keeps);
     }
 
     #[test]
-    fn what_cannot_be_read_is_not_guessed() {
+    fn unreadable_record_gives_an_unknown_outcome() {
         let owners = [owner("OP")];
         let blind =
-            Question { chart: Err("forbidden".to_owned()), method: None, ..question(&owners) };
+            UpgradeInputs { chart: Err("forbidden".to_owned()), method: None, ..inputs(&owners) };
         assert_eq!(predict(&blind, Three, Plain), Outcome::Unknown("forbidden".to_owned()));
         assert_eq!(predict(&blind, Four, Plain), Outcome::Unknown("forbidden".to_owned()));
         assert_eq!(predict(&blind, Four, Belay), Keeps);
