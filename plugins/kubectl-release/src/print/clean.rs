@@ -9,9 +9,10 @@ pub fn line(text: &str) -> Cow<'_, str> {
     if !text.chars().any(is_harmful) {
         return Cow::Borrowed(text);
     }
+
     let mut clean = String::with_capacity(text.len() + 8);
     for char in text.chars() {
-        spell(char, &mut clean);
+        push_escaped(char, &mut clean);
     }
     Cow::Owned(clean)
 }
@@ -38,7 +39,7 @@ fn is_harmful(char: char) -> bool {
         )
 }
 
-fn spell(char: char, clean: &mut String) {
+fn push_escaped(char: char, clean: &mut String) {
     match char {
         '\n' | '\t' => clean.push(' '),
         '\r' => clean.push_str("\\r"),
@@ -68,7 +69,7 @@ mod tests {
     #[case("c1 \u{9b}31m", "c1 \\u{9b}31m")]
     #[case("bidi \u{202e}gnp", "bidi \\u{202e}gnp")]
     #[case("grüße ✔", "grüße ✔")]
-    fn controls_are_spelled_out(#[case] text: &str, #[case] expected: &str) {
+    fn control_characters_are_escaped(#[case] text: &str, #[case] expected: &str) {
         assert_eq!(line(text), expected);
     }
 
@@ -83,7 +84,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn nothing_harmful_is_left(text in any::<String>()) {
+        fn sanitized_text_has_no_harmful_character(text in any::<String>()) {
             prop_assert!(!line(&text).chars().any(is_harmful));
             prop_assert!(!cell(&text).chars().any(is_harmful));
         }

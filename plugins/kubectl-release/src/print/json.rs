@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 /// Serializes to one line, with sorted keys and Go's escapes.
-pub(super) fn go(value: &Value) -> String {
+pub(super) fn compact(value: &Value) -> String {
     escaped(&sorted(value).to_string())
 }
 

@@ -1,9 +1,11 @@
 //! Machine-readable output: JSON, YAML, JSONPath and names.
 
+use std::fmt::Display;
+
 use serde_json::{Value, json};
 
 use super::{
-    json::{escaped, go, sorted},
+    json::{self, escaped, sorted},
     jsonpath::Template,
     width,
 };
@@ -16,9 +18,10 @@ pub fn print(value: &Value, names: &[String], format: &Format, out: &mut Out) ->
         Format::Yaml => yaml(value)?,
         Format::Name => names.iter().flat_map(|name| [name.as_str(), "\n"]).collect(),
         Format::JsonPath(template) => {
-            let read = Template::parse(template)
+            let parsed = Template::parse(template)
                 .map_err(|why| Error::usage(format!("-o jsonpath: {why}")))?;
-            read.fill(value)
+            parsed
+                .fill(value)
                 .map_err(|why| Error::other(format!("-o jsonpath={template}: {why}")))?
         }
         Format::Columns { columns, has_headers } => custom_columns(value, columns, *has_headers)?,
@@ -30,25 +33,35 @@ pub fn print(value: &Value, names: &[String], format: &Format, out: &mut Out) ->
 fn custom_columns(value: &Value, columns: &str, has_headers: bool) -> Result<String, Error> {
     const GAP: usize = 3;
     const MIN_WIDTH: usize = 6;
-    let items = value["items"].as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+
+    let items = match value["items"].as_array() {
+        Some(items) => items.as_slice(),
+        None => std::slice::from_ref(value),
+    };
     let mut rows = vec![String::new(); items.len() + usize::from(has_headers)];
     for (header, path) in columns.split(',').filter_map(|column| column.split_once(':')) {
-        let failed = |why| Error::usage(format!("-o custom-columns: {path}: {why}"));
+        let failed = |why: &dyn Display| Error::usage(format!("-o custom-columns: {path}: {why}"));
         let bare = path.trim_start_matches(['{', '.']).trim_end_matches('}');
         let template = format!(r#"{{range .{bare}}}{{@}}{{"\n"}}{{end}}"#);
-        let template = Template::parse(&template).map_err(failed)?;
-        let mut cells: Vec<_> = has_headers.then(|| header.to_owned()).into_iter().collect();
+        let template = Template::parse(&template).map_err(|error| failed(&error))?;
+
+        let mut cells = Vec::new();
+        if has_headers {
+            cells.push(header.to_owned());
+        }
         for item in items {
-            let values = template.fill(item).map_err(failed)?;
+            let values = template.fill(item).map_err(|error| failed(&error))?;
             let cell = values.trim_end().replace('\n', ",").replace(char::is_control, " ");
             cells.push(if cell.is_empty() { "<none>".to_owned() } else { cell });
         }
+
         let longest = cells.iter().map(|cell| width(cell)).max().unwrap_or_default();
         for (row, cell) in rows.iter_mut().zip(cells) {
             row.push_str(&cell);
             row.push_str(&" ".repeat((longest + GAP).max(MIN_WIDTH) - width(&cell)));
         }
     }
+
     Ok(rows.iter().flat_map(|row| [row.trim_end(), "\n"]).collect())
 }
 
@@ -58,6 +71,7 @@ pub fn json(value: &Value) -> String {
     let mut text = Vec::new();
     let formatter = serde_json::ser::PrettyFormatter::with_indent(b"    ");
     let mut serializer = serde_json::Serializer::with_formatter(&mut text, formatter);
+
     // This cannot fail: all keys are strings, and the writer is a `Vec`.
     if sorted(value).serialize(&mut serializer).is_err() {
         return String::new();
@@ -68,7 +82,7 @@ pub fn json(value: &Value) -> String {
 
 /// Formats JSON as one line.
 pub fn compact(value: &Value) -> String {
-    format!("{}\n", go(value))
+    format!("{}\n", json::compact(value))
 }
 
 /// Formats YAML with sorted keys, as kubectl does.
@@ -97,7 +111,7 @@ pub fn without_managed_fields(mut object: Value) -> Value {
 
 /// The [`name`] of an object.
 pub fn name_of(object: &Value) -> String {
-    let text = |at| object.pointer(at).and_then(Value::as_str).unwrap_or_default();
+    let text = |pointer| object.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
     name(text("/apiVersion"), text("/kind"), text("/metadata/name"))
 }
 

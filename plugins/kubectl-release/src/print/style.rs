@@ -40,6 +40,7 @@ impl Paint {
             AnsiColor::BrightBlue,
             AnsiColor::BrightMagenta,
         ];
+
         match self {
             Self::Plain => Ansi::new(),
             Self::Good => AnsiColor::Green.on_default(),
@@ -116,6 +117,7 @@ impl Style {
         if !self.ascii || text.is_ascii() {
             return Cow::Borrowed(text);
         }
+
         let mut ascii = String::with_capacity(text.len());
         for char in text.chars() {
             match char {
@@ -212,7 +214,7 @@ mod tests {
     #[case(&[("LANG", "de_DE.UTF-8")], true)]
     #[case(&[("LANG", "de_DE.UTF-8"), ("LC_ALL", "POSIX")], false)]
     #[case(&[("LANG", "C"), ("LC_CTYPE", "C.utf8")], true)]
-    fn the_locale_says_whether_it_is_utf8(
+    fn utf8_is_detected_from_the_locale(
         #[case] environment: &[(&str, &str)],
         #[case] expected: bool,
     ) {
@@ -223,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn ascii_has_a_sign_for_each_of_ours() {
+    fn every_symbol_has_an_ascii_form() {
         let style = Style { colour: false, ascii: true };
         assert_eq!(style.characters("✔⚠✖◌•–→…├─└│≤é"), "+!xo*-->...|-`|<=\\u{e9}");
     }

@@ -13,11 +13,11 @@ use crate::out::Out;
 pub struct Table {
     columns: Vec<&'static str>,
     rows: Vec<Vec<Line>>,
-    /// The width to fit, and how to get there.
+    /// The width that the table must fit into, and the steps that make it narrower.
     fit: Option<(usize, &'static [Shrink])>,
 }
 
-/// A column, and the least width that it may be cut to. At 0 it is left out.
+/// A column's name, and the smallest width that it may be cut to. A width of 0 removes the column.
 pub type Shrink = (&'static str, usize);
 
 const GAP: usize = 2;
@@ -27,7 +27,7 @@ impl Table {
         Self { columns: names.to_vec(), ..Self::default() }
     }
 
-    /// Takes these steps in turn, for as long as the table is wider than `columns`.
+    /// Makes the table shrink by these steps, in order, until it is no wider than `columns`.
     pub fn fit(&mut self, columns: usize, steps: &'static [Shrink]) {
         self.fit = Some((columns, steps));
     }
@@ -52,22 +52,29 @@ impl Table {
     pub fn widths(&self, style: Style) -> Vec<usize> {
         let mut widths: Vec<usize> = self.columns.iter().map(|column| width(column)).collect();
         for row in &self.rows {
-            for (known, cell) in widths.iter_mut().zip(row) {
-                *known = (*known).max(width(&cell.plain_text(style)));
+            for (widest, cell) in widths.iter_mut().zip(row) {
+                *widest = (*widest).max(width(&cell.plain_text(style)));
             }
         }
+
         let (limit, steps) = self.fit.unwrap_or_default();
-        for (name, least) in steps {
-            let total: usize = widths.iter().filter(|it| **it > 0).map(|it| it + GAP).sum();
+        for &(name, min_width) in steps {
+            let total: usize =
+                widths.iter().filter(|width| **width > 0).map(|width| width + GAP).sum();
             let excess = total.saturating_sub(limit + GAP);
-            let column = self.columns.iter().zip(&mut widths).find(|(column, _)| *column == name);
-            if let Some((_, width)) = column.filter(|_| excess > 0) {
-                *width = if *least == 0 {
-                    0
-                } else {
-                    width.saturating_sub(excess).max(*least).min(*width)
-                };
+            if excess == 0 {
+                break;
             }
+
+            let Some(index) = self.columns.iter().position(|column| *column == name) else {
+                continue;
+            };
+            let width = &mut widths[index];
+            *width = if min_width == 0 {
+                0
+            } else {
+                width.saturating_sub(excess).max(min_width).min(*width)
+            };
         }
         widths
     }
@@ -75,18 +82,27 @@ impl Table {
     /// Formats the table with these column widths.
     pub fn lines(&self, style: Style, widths: &[usize], headers: bool) -> Vec<Line> {
         let header = self.columns.iter().map(|column| Line::from(*column)).collect::<Vec<_>>();
-        let rows = headers.then_some(&header).into_iter().chain(&self.rows);
-        rows.map(|row| self.aligned(row, style, widths)).collect()
+
+        let mut lines = Vec::new();
+        if headers {
+            lines.push(self.aligned(&header, style, widths));
+        }
+        lines.extend(self.rows.iter().map(|row| self.aligned(row, style, widths)));
+        lines
     }
 
     fn aligned(&self, cells: &[Line], style: Style, widths: &[usize]) -> Line {
         let (_, steps) = self.fit.unwrap_or_default();
         let shown = cells.iter().zip(&self.columns).zip(widths).filter(|(_, width)| **width > 0);
-        let (mut line, mut padding) = (Line::new(), 0);
+
+        let mut line = Line::new();
+        let mut padding = 0;
         for ((cell, column), &wanted) in shown {
-            // A watch keeps its first widths, and a later cell may exceed them by as much as a step allows.
-            let cell = match steps.iter().find(|(name, least)| name == column && *least > 0) {
-                Some((_, least)) => cell.elided(style, wanted.max(*least)),
+            // A watch keeps the widths of its first table. A later cell may be wider than that, so
+            // it is never cut below the column's minimum.
+            let cell = match steps.iter().find(|(name, min_width)| name == column && *min_width > 0)
+            {
+                Some((_, min_width)) => cell.elided(style, wanted.max(*min_width)),
                 None => cell.clone(),
             };
             line = line.plain(" ".repeat(padding));
@@ -98,9 +114,10 @@ impl Table {
 
     pub fn print(&self, out: &mut Out, headers: bool) -> io::Result<()> {
         let style = out.style;
-        self.lines(style, &self.widths(style), headers)
-            .into_iter()
-            .try_for_each(|line| out.line(line))
+        for line in self.lines(style, &self.widths(style), headers) {
+            out.line(line)?;
+        }
+        Ok(())
     }
 }
 

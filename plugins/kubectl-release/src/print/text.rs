@@ -13,19 +13,28 @@ pub fn width(text: &str) -> usize {
     text.width()
 }
 
-/// Splits text before the spaces at which it may break.
+/// Splits text before each space at which a line may break. A command counts as one word.
 fn words(mut text: &str) -> impl Iterator<Item = &str> {
     std::iter::from_fn(move || {
-        let bare = text.trim_start_matches(' ');
-        let command = bare.trim_start_matches('`');
-        let is_command = ["kubectl ", "helm "].iter().any(|name| command.starts_with(name));
-        let ends: &[&str] = if is_command { &["; ", "  ", "`", " ("] } else { &[" "] };
-        let end = ends.iter().filter_map(|end| command.find(end)).min().unwrap_or(command.len());
-        let end = command[end..].find(' ').map_or(command.len(), |space| end + space);
-        let (word, rest) = text.split_at(text.len() - command.len() + end);
+        let (word, rest) = text.split_at(first_word_length(text));
         text = rest;
-        (!word.is_empty()).then_some(word)
+        if word.is_empty() { None } else { Some(word) }
     })
+}
+
+/// Returns the length of the first word or command in bytes, with the spaces before it.
+fn first_word_length(text: &str) -> usize {
+    let word = text.trim_start_matches(' ').trim_start_matches('`');
+    let is_command = ["kubectl ", "helm "].iter().any(|program| word.starts_with(program));
+    let terminators: &[&str] = if is_command { &["; ", "  ", "`", " ("] } else { &[" "] };
+    let end = terminators.iter().filter_map(|end| word.find(end)).min().unwrap_or(word.len());
+
+    // Punctuation after a command stays on its line.
+    let end = match word[end..].find(' ') {
+        Some(space) => end + space,
+        None => word.len(),
+    };
+    text.len() - word.len() + end
 }
 
 /// A piece of text with one style.
@@ -39,7 +48,8 @@ pub struct Span {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Line {
     spans: Vec<Span>,
-    /// Where it continues if a terminal is too narrow. `None` for what must not wrap, such as a table's row.
+    /// The column at which the line continues after a break. It is `None` for a line that must not
+    /// wrap, such as a table's row.
     indent: Option<usize>,
 }
 
@@ -48,7 +58,7 @@ impl Line {
         Self { spans: Vec::new(), indent: None }
     }
 
-    /// Lets the line wrap, and continue at this column, unless it has one already.
+    /// Lets the line wrap and continue at column `indent`. An indent that is already set is kept.
     #[must_use]
     pub fn hanging(self, indent: usize) -> Self {
         Self { indent: self.indent.or(Some(indent)), ..self }
@@ -61,21 +71,29 @@ impl Line {
             span.shown(style).chars().map(|char| (span.paint, char)).collect::<Vec<_>>()
         };
         let mut chars = self.spans.iter().flat_map(painted);
-        let (text, mut lines, mut line, mut at) =
-            (self.plain_text(style), Vec::new(), Self::new(), 0);
+        let text = self.plain_text(style);
+
+        let mut lines = Vec::new();
+        let mut line = Self::new();
+        let mut column = 0;
         for mut word in words(&text) {
-            let bare = word.trim_start_matches(' ');
-            let is_worth_it = indent + width(bare) <= columns || at > columns / 2;
-            if at > indent && at + width(word) > columns && !bare.is_empty() && is_worth_it {
+            let trimmed = word.trim_start_matches(' ');
+            let overflows = column > indent && column + width(word) > columns;
+            // A word that is too long for any line stays here, unless this line is half full.
+            let break_helps = indent + width(trimmed) <= columns || column > columns / 2;
+            if overflows && !trimmed.is_empty() && break_helps {
                 lines.push(std::mem::replace(&mut line, " ".repeat(indent).into()));
-                chars.by_ref().take(word.len() - bare.len()).for_each(drop);
-                (at, word) = (indent, bare);
+                // Skip the spaces at the break.
+                chars.by_ref().take(word.len() - trimmed.len()).for_each(drop);
+                column = indent;
+                word = trimmed;
             }
-            at += width(word);
+
+            column += width(word);
             for (paint, char) in chars.by_ref().take(word.chars().count()) {
-                match line.spans.last_mut().filter(|span| span.paint == paint) {
-                    Some(span) => span.text.push(char),
-                    None => line = line.with(paint, char),
+                match line.spans.last_mut() {
+                    Some(span) if span.paint == paint => span.text.push(char),
+                    _ => line = line.with(paint, char),
                 }
             }
         }
@@ -83,15 +101,19 @@ impl Line {
         lines
     }
 
-    /// Replaces the middle with `…` to fit `columns`. Names and versions differ most at their ends.
+    /// Shortens the line to `columns` by replacing its middle with `…`. The ends are kept, because
+    /// that is where names and versions differ most.
     #[must_use]
     pub fn elided(&self, style: Style, columns: usize) -> Self {
         let text: Vec<char> = self.plain_text(style).chars().collect();
-        let Some(first) = self.spans.first().filter(|_| text.len() > columns) else {
+        let Some(first) = self.spans.first() else { return self.clone() };
+        if text.len() <= columns {
             return self.clone();
-        };
+        }
+
         let kept = columns.saturating_sub(width(&style.characters("…")));
-        let (start, end) = (&text[..kept / 2], &text[text.len() - kept.div_ceil(2)..]);
+        let start = &text[..kept / 2];
+        let end = &text[text.len() - kept.div_ceil(2)..];
         Self::new().with(first.paint, start.iter().chain(&['…']).chain(end).collect::<String>())
     }
 
@@ -143,22 +165,23 @@ impl Line {
 
     /// Like `render`, but truncated to `columns`.
     pub fn clipped(&self, style: Style, columns: usize) -> String {
-        let mut left = columns;
+        let mut remaining = columns;
         let mut shown = String::new();
         for span in &self.spans {
             let text = span.shown(style);
-            if width(&text) <= left {
-                left -= width(&text);
+            if width(&text) <= remaining {
+                remaining -= width(&text);
                 shown.push_str(&style.paint(span.paint, &text));
                 continue;
             }
+
             let mut part = String::new();
             for char in text.chars() {
                 let size = width(char.encode_utf8(&mut [0; 4]));
-                if size > left {
+                if size > remaining {
                     break;
                 }
-                left -= size;
+                remaining -= size;
                 part.push(char);
             }
             shown.push_str(&style.paint(span.paint, &part));

@@ -7,16 +7,36 @@ use serde_json::Value;
 use super::{End, Node, Part};
 use crate::print::json;
 
-type Found<'v> = Vec<&'v Value>;
+/// Why a template cannot be evaluated against a value.
+#[derive(Debug, thiserror::Error)]
+pub enum FillError {
+    #[error("{0:?} means nothing; a field has a dot")]
+    UnknownWord(String),
+    #[error("{0} is not a list")]
+    NotAList(String),
+    #[error("there is no index {index} in a list of {length}")]
+    NoIndex { index: i64, length: i64 },
+    #[error("a list of {length} has no slice from {start} to {end}")]
+    NoSlice { start: i64, end: i64, length: i64 },
+    #[error("the step {0} of a slice is less than 1")]
+    InvalidStep(i64),
+    #[error("a filter compares one value with another, not {0}")]
+    SeveralOperands(usize),
+    #[error("{left} and {right} cannot be compared")]
+    Incomparable { left: String, right: String },
+}
+
+/// The values that the steps so far have selected.
+type Selection<'v> = Vec<&'v Value>;
 
 /// Appends the output of `parts` for `value` to `text`.
-pub(super) fn parts(parts: &[Part], value: &Value, text: &mut String) -> Result<(), String> {
+pub(super) fn parts(parts: &[Part], value: &Value, text: &mut String) -> Result<(), FillError> {
     for part in parts {
         match part {
             Part::Text(literal) => text.push_str(literal),
             Part::Action(nodes) => {
-                let found = walk(nodes, vec![value])?;
-                let words: Vec<String> = found.iter().map(|value| shown(value)).collect();
+                let selection = walk(nodes, vec![value])?;
+                let words: Vec<String> = selection.iter().map(|value| shown(value)).collect();
                 text.push_str(&words.join(" "));
             }
             Part::Range(nodes, inner) => {
@@ -29,49 +49,49 @@ pub(super) fn parts(parts: &[Part], value: &Value, text: &mut String) -> Result<
     Ok(())
 }
 
-fn walk<'v>(nodes: &'v [Node], start: Found<'v>) -> Result<Found<'v>, String> {
-    nodes.iter().try_fold(start, |found, node| step(node, found))
+fn walk<'v>(nodes: &'v [Node], start: Selection<'v>) -> Result<Selection<'v>, FillError> {
+    nodes.iter().try_fold(start, |selection, node| step(node, selection))
 }
 
-fn step<'v>(node: &'v Node, input: Found<'v>) -> Result<Found<'v>, String> {
+fn step<'v>(node: &'v Node, input: Selection<'v>) -> Result<Selection<'v>, FillError> {
     Ok(match node {
         Node::Text(text) => vec![text],
         Node::Literal(value) => vec![value; input.len()],
-        Node::Unknown(word) => return Err(format!("{word:?} means nothing; a field has a dot")),
+        Node::Unknown(word) => return Err(FillError::UnknownWord(word.clone())),
         Node::Field(name) => input.into_iter().filter_map(|value| value.get(name)).collect(),
-        Node::Wildcard => input.into_iter().flat_map(inside).collect(),
-        Node::Descend => input.into_iter().flat_map(below).collect(),
-        Node::Union(ways) => {
-            let mut all = Vec::new();
-            for way in ways {
-                all.append(&mut walk(way, input.clone())?);
+        Node::Wildcard => input.into_iter().flat_map(children).collect(),
+        Node::Descend => input.into_iter().flat_map(descendants).collect(),
+        Node::Union(branches) => {
+            let mut selected = Vec::new();
+            for branch in branches {
+                selected.append(&mut walk(branch, input.clone())?);
             }
-            all
+            selected
         }
         Node::Slice { from, to, step } => {
-            let mut all = Vec::new();
+            let mut selected = Vec::new();
             for value in lists(input)? {
                 let range = bounds(length(value), *from, *to, *step)?;
-                all.extend(range.into_iter().filter_map(|at| value.get(at)));
+                selected.extend(range.into_iter().filter_map(|index| value.get(index)));
             }
-            all
+            selected
         }
         Node::Filter { left, test } => {
-            let mut all = Vec::new();
+            let mut selected = Vec::new();
             for value in lists(input)? {
-                for item in inside(value) {
+                for item in children(value) {
                     if passes(item, left, test.as_ref())? {
-                        all.push(item);
+                        selected.push(item);
                     }
                 }
             }
-            all
+            selected
         }
     })
 }
 
 /// Returns the values of an object, sorted by key, or the items of a list.
-fn inside(value: &Value) -> Vec<&Value> {
+fn children(value: &Value) -> Vec<&Value> {
     match value {
         Value::Object(members) => {
             let mut members: Vec<_> = members.iter().collect();
@@ -84,20 +104,20 @@ fn inside(value: &Value) -> Vec<&Value> {
 }
 
 /// Returns the value and all its descendants, except those without children.
-fn below(value: &Value) -> Vec<&Value> {
-    let inner = inside(value);
+fn descendants(value: &Value) -> Vec<&Value> {
+    let inner = children(value);
     if inner.is_empty() {
         return Vec::new();
     }
-    std::iter::once(value).chain(inner.into_iter().flat_map(below)).collect()
+    std::iter::once(value).chain(inner.into_iter().flat_map(descendants)).collect()
 }
 
 /// Skips nulls, and fails on any other value that is not a list.
-fn lists(input: Found<'_>) -> Result<Found<'_>, String> {
-    let there: Found<'_> = input.into_iter().filter(|value| !value.is_null()).collect();
-    match there.iter().find(|value| !value.is_array()) {
-        Some(other) => Err(format!("{} is not a list", clipped(other))),
-        None => Ok(there),
+fn lists(input: Selection<'_>) -> Result<Selection<'_>, FillError> {
+    let values: Selection<'_> = input.into_iter().filter(|value| !value.is_null()).collect();
+    match values.iter().find(|value| !value.is_array()) {
+        Some(other) => Err(FillError::NotAList(clipped(other))),
+        None => Ok(values),
     }
 }
 
@@ -117,47 +137,53 @@ fn bounds(
     from: Option<i64>,
     to: End,
     step: Option<i64>,
-) -> Result<Vec<usize>, String> {
+) -> Result<Vec<usize>, FillError> {
     let start = from.unwrap_or(0);
     let end = match to {
         End::Index => start.saturating_add(1),
         End::Open => length,
         End::At(end) => end,
     };
-    let is_from_behind = end < 0 || (end == 0 && to == End::Index);
-    let end = if is_from_behind { end.saturating_add(length) } else { end };
+
+    let counts_from_end = end < 0 || (end == 0 && to == End::Index);
+    let end = if counts_from_end { end.saturating_add(length) } else { end };
     let start = if start < 0 { start.saturating_add(length) } else { start };
+
     if start == end {
         return Ok(Vec::new());
     }
     if !(0..length).contains(&start) || !(0..=length).contains(&end) || start > end {
         return Err(match to {
-            End::Index => format!("there is no index {} in a list of {length}", from.unwrap_or(0)),
-            _ => format!("a list of {length} has no slice from {start} to {end}"),
+            End::Index => FillError::NoIndex { index: from.unwrap_or(0), length },
+            End::Open | End::At(_) => FillError::NoSlice { start, end, length },
         });
     }
+
     let step = step.unwrap_or(1);
     if step < 1 {
-        return Err(format!("the step {step} of a slice is less than 1"));
+        return Err(FillError::InvalidStep(step));
     }
     let indices = (start..end).step_by(usize::try_from(step).unwrap_or(usize::MAX));
     Ok(indices.filter_map(|index| usize::try_from(index).ok()).collect())
 }
 
-fn passes(item: &Value, left: &[Node], test: Option<&(String, Vec<Node>)>) -> Result<bool, String> {
-    let side = |nodes| walk(nodes, vec![item]);
+/// Whether a list's item passes a filter.
+fn passes(
+    item: &Value,
+    left: &[Node],
+    test: Option<&(String, Vec<Node>)>,
+) -> Result<bool, FillError> {
     let Some((operator, right)) = test else {
-        return Ok(side(left).is_ok_and(|found| !found.is_empty()));
+        return Ok(walk(left, vec![item]).is_ok_and(|selection| !selection.is_empty()));
     };
-    let one = |mut found: Found<'_>| match found.len() {
-        0 | 1 => Ok(found.pop().cloned()),
-        more => Err(format!("a filter compares one value with another, not {more}")),
-    };
-    let Some(left) = one(side(left)?)? else { return Ok(false) };
-    let Some(right) = one(side(right)?)? else { return Ok(false) };
+    let Some(left) = operand(left, item)? else { return Ok(false) };
+    let Some(right) = operand(right, item)? else { return Ok(false) };
+
     let is_equality = matches!(operator.as_str(), "==" | "!=");
-    let order = compare(&left, &right, is_equality)
-        .ok_or_else(|| format!("{} and {} cannot be compared", clipped(&left), clipped(&right)))?;
+    let Some(order) = compare(left, right, is_equality) else {
+        return Err(FillError::Incomparable { left: clipped(left), right: clipped(right) });
+    };
+
     Ok(match operator.as_str() {
         "<" => order.is_lt(),
         ">" => order.is_gt(),
@@ -168,11 +194,20 @@ fn passes(item: &Value, left: &[Node], test: Option<&(String, Vec<Node>)>) -> Re
     })
 }
 
+/// Evaluates one side of a comparison, which may select at most one value.
+fn operand<'v>(nodes: &'v [Node], item: &'v Value) -> Result<Option<&'v Value>, FillError> {
+    let mut selection = walk(nodes, vec![item])?;
+    if selection.len() > 1 {
+        return Err(FillError::SeveralOperands(selection.len()));
+    }
+    Ok(selection.pop())
+}
+
 /// As in Go, values of different types cannot be compared, not even an integer with a float.
 fn compare(left: &Value, right: &Value, is_equality: bool) -> Option<Ordering> {
     match (left, right) {
         (Value::String(left), Value::String(right)) => Some(left.cmp(right)),
-        (Value::Bool(left), Value::Bool(right)) => is_equality.then(|| left.cmp(right)),
+        (Value::Bool(left), Value::Bool(right)) if is_equality => Some(left.cmp(right)),
         (Value::Number(left), Value::Number(right)) => match (left.is_f64(), right.is_f64()) {
             (true, true) => left.as_f64()?.partial_cmp(&right.as_f64()?),
             (false, false) => Some(left.as_i128()?.cmp(&right.as_i128()?)),
@@ -185,6 +220,6 @@ fn compare(left: &Value, right: &Value, is_equality: bool) -> Option<Ordering> {
 fn shown(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
-        other => json::go(other),
+        other => json::compact(other),
     }
 }

@@ -1,14 +1,16 @@
 //! kubectl's `-o jsonpath`: text with actions in braces. A test compares it with the real kubectl.
 //!
-//! It supports fields (`.a.b`, `['a']`, and `\.` for a dot in a name), `[0]`, `[-1]`, slices with a
-//! step, unions, `*`, `..`, the filters `?(@.a=="b")` and `?(@.a)`, `{range …}…{end}`, quoted text,
-//! `@` and `$`. A missing field prints nothing, and an index out of range is an error. An object's
-//! members are sorted by key, where kubectl's order is random.
+//! It supports fields (`.a.b`, `['a']`, and `\.` for a dot in a name), `[0]`, `[-1]`, slices with
+//! a step, unions, `*`, `..`, the filters `?(@.a=="b")` and `?(@.a)`, `{range …}…{end}`, quoted
+//! text, `@` and `$`. A missing field prints nothing, and an index out of range is an error. An
+//! object's members are sorted by key, where kubectl's order is random.
 
 mod fill;
 mod read;
 
 use serde_json::Value;
+
+pub use self::{fill::FillError, read::ParseError};
 
 /// A parsed template.
 #[derive(Debug, Clone, PartialEq)]
@@ -59,12 +61,12 @@ enum End {
 }
 
 impl Template {
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, ParseError> {
         read::template(text).map(Self)
     }
 
     /// Evaluates the template against `value`.
-    pub fn fill(&self, value: &Value) -> Result<String, String> {
+    pub fn fill(&self, value: &Value) -> Result<String, FillError> {
         let mut text = String::new();
         fill::parts(&self.0, value, &mut text)?;
         Ok(text)
@@ -136,7 +138,7 @@ mod tests {
     #[case("{....a}")]
     #[case("{\"\\q\"}")]
     #[case("{?}")]
-    fn what_is_no_template_is_refused(#[case] template: &str) {
+    fn malformed_template_is_refused(#[case] template: &str) {
         Template::parse(template).unwrap_err();
     }
 
@@ -147,13 +149,13 @@ mod tests {
     #[case("{.items[?(@.status.n==\"4\")]}")]
     #[case("{.kind[?(@.a)]}")]
     #[case("{kind}")]
-    fn what_cannot_be_evaluated_is_an_error(#[case] template: &str) {
+    fn template_that_does_not_fit_the_value_is_an_error(#[case] template: &str) {
         Template::parse(template).unwrap().fill(&value()).unwrap_err();
     }
 
     proptest::proptest! {
         #[test]
-        fn nothing_makes_it_panic(template in "[{}.\\[\\]@$?()*'\"a-c0-9 :,<!\\\\=+-]{0,24}") {
+        fn no_template_causes_a_panic(template in "[{}.\\[\\]@$?()*'\"a-c0-9 :,<!\\\\=+-]{0,24}") {
             if let Ok(template) = Template::parse(&template) {
                 let _ = template.fill(&value());
             }

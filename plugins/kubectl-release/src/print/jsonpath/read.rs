@@ -4,9 +4,40 @@ use serde_json::Value;
 
 use super::{End, Node, Part};
 
-type Nodes = Result<Vec<Node>, String>;
+/// Why a template cannot be parsed.
+#[derive(Debug, thiserror::Error)]
+pub enum ParseError {
+    #[error("there are too many ranges within each other")]
+    TooDeep,
+    #[error("{{end}} without {{range}}")]
+    EndWithoutRange,
+    #[error("{{range}} without {{end}}")]
+    RangeWithoutEnd,
+    #[error("..: it cannot descend twice")]
+    DoubleDescent,
+    #[error("an action is not closed by {0}")]
+    UnclosedAction(char),
+    #[error("unexpected {0:?} in an action")]
+    UnexpectedCharacter(char),
+    #[error("{0:?} is not a number")]
+    InvalidNumber(String),
+    #[error("a text is not closed by {0}")]
+    UnclosedText(char),
+    #[error("an escape in a text is not known")]
+    UnknownEscape,
+    #[error("[{0} is not closed by ]")]
+    UnclosedBracket(String),
+    #[error("[{0}] is not an index")]
+    InvalidIndex(String),
+    #[error("[?({0} is not closed by )]")]
+    UnclosedFilter(String),
+    #[error("{0:?} is not a comparison")]
+    InvalidOperator(String),
+    #[error("[?({0})] compares with nothing")]
+    MissingOperand(String),
+}
 
-pub(super) fn template(text: &str) -> Result<Vec<Part>, String> {
+pub(super) fn template(text: &str) -> Result<Vec<Part>, ParseError> {
     Ok(parts(&mut &*text, 0)?.0)
 }
 
@@ -17,50 +48,52 @@ const MAX_DEPTH: usize = 64;
 const MAX_OPEN_DEPTH: usize = 4;
 
 /// Parses up to the `{end}` of the current range, and returns whether it was found.
-fn parts(rest: &mut &str, depth: usize) -> Result<(Vec<Part>, bool), String> {
-    let mut all = Vec::new();
+fn parts(rest: &mut &str, depth: usize) -> Result<(Vec<Part>, bool), ParseError> {
+    let mut parsed = Vec::new();
     if depth > MAX_DEPTH {
-        return Err("there are too many ranges within each other".to_owned());
+        return Err(ParseError::TooDeep);
     }
+
     while !rest.is_empty() {
         let Some((text, tail)) = rest.split_once('{') else {
-            all.push(Part::Text((*rest).to_owned()));
+            parsed.push(Part::Text((*rest).to_owned()));
             *rest = "";
             break;
         };
         if !text.is_empty() {
-            all.push(Part::Text(text.to_owned()));
+            parsed.push(Part::Text(text.to_owned()));
         }
+
         *rest = tail;
         let mut nodes = action(rest, Some('}'))?;
         match nodes.first() {
             Some(Node::Unknown(word)) if word == "end" => {
                 return if depth > 0 {
-                    Ok((all, true))
+                    Ok((parsed, true))
                 } else {
-                    Err("{end} without {range}".to_owned())
+                    Err(ParseError::EndWithoutRange)
                 };
             }
             Some(Node::Unknown(word)) if word == "range" => {
                 nodes.remove(0);
                 let (inner, is_closed) = parts(rest, depth + 1)?;
-                all.push(Part::Range(nodes, inner.clone()));
+                parsed.push(Part::Range(nodes, inner.clone()));
                 if !is_closed {
                     // Without `{end}`, kubectl evaluates the parts once more after the range.
                     if depth > MAX_OPEN_DEPTH {
-                        return Err("{range} without {end}".to_owned());
+                        return Err(ParseError::RangeWithoutEnd);
                     }
-                    all.extend(inner);
+                    parsed.extend(inner);
                 }
             }
-            _ => all.push(Part::Action(nodes)),
+            _ => parsed.push(Part::Action(nodes)),
         }
     }
-    Ok((all, false))
+    Ok((parsed, false))
 }
 
 /// Parses an action up to `close`, or to the end of the text.
-fn action(rest: &mut &str, close: Option<char>) -> Nodes {
+fn action(rest: &mut &str, close: Option<char>) -> Result<Vec<Node>, ParseError> {
     let mut nodes = Vec::new();
     loop {
         if let Some(tail) = rest.strip_prefix("[?(") {
@@ -70,7 +103,7 @@ fn action(rest: &mut &str, close: Option<char>) -> Nodes {
         }
         if let Some(tail) = rest.strip_prefix("..") {
             if nodes.last() == Some(&Node::Descend) {
-                return Err("..: it cannot descend twice".to_owned());
+                return Err(ParseError::DoubleDescent);
             }
             *rest = tail;
             nodes.push(Node::Descend);
@@ -79,10 +112,11 @@ fn action(rest: &mut &str, close: Option<char>) -> Nodes {
             }
             continue;
         }
+
         let Some(first) = rest.chars().next() else {
             return match close {
                 None => Ok(nodes),
-                Some(close) => Err(format!("an action is not closed by {close}")),
+                Some(close) => Err(ParseError::UnclosedAction(close)),
             };
         };
         match first {
@@ -96,13 +130,14 @@ fn action(rest: &mut &str, close: Option<char>) -> Nodes {
             }
             _ => *rest = rest.get(first.len_utf8()..).unwrap_or_default(),
         }
+
         match first {
             first if Some(first) == close => return Ok(nodes),
             ' ' | '@' | '$' => {}
             '[' => nodes.append(&mut bracket(rest)?),
             '"' | '\'' => nodes.push(quoted(rest, first)?),
             '.' => nodes.push(field(rest)),
-            other => return Err(format!("unexpected {other:?} in an action")),
+            other => return Err(ParseError::UnexpectedCharacter(other)),
         }
     }
 }
@@ -111,13 +146,13 @@ fn is_word(char: char) -> bool {
     char == '_' || char.is_alphanumeric()
 }
 
-fn is_end(char: char) -> bool {
+fn ends_word(char: char) -> bool {
     matches!(char, ' ' | '\t' | '\r' | '\n' | '.' | ',' | '[' | ']' | '$' | '@' | '{' | '}')
 }
 
-/// Removes and returns the text before `at`.
-fn take<'t>(rest: &mut &'t str, at: usize) -> &'t str {
-    let (text, tail) = rest.split_at_checked(at).unwrap_or((rest, ""));
+/// Removes and returns the text before `end`.
+fn take<'t>(rest: &mut &'t str, end: usize) -> &'t str {
+    let (text, tail) = rest.split_at_checked(end).unwrap_or((rest, ""));
     *rest = tail;
     text
 }
@@ -129,7 +164,7 @@ fn field(rest: &mut &str) -> Node {
     while let Some((index, char)) = chars.next() {
         if char == '\\' {
             chars.next();
-        } else if is_end(char) {
+        } else if ends_word(char) {
             end = index;
             break;
         }
@@ -141,7 +176,7 @@ fn field(rest: &mut &str) -> Node {
 }
 
 fn word(rest: &mut &str) -> Node {
-    let end = rest.find(is_end).unwrap_or(rest.len());
+    let end = rest.find(ends_word).unwrap_or(rest.len());
     match take(rest, end) {
         "true" => Node::Literal(Value::Bool(true)),
         "false" => Node::Literal(Value::Bool(false)),
@@ -149,23 +184,26 @@ fn word(rest: &mut &str) -> Node {
     }
 }
 
-fn number(rest: &mut &str) -> Result<Node, String> {
+fn number(rest: &mut &str) -> Result<Node, ParseError> {
     let sign = usize::from(rest.starts_with(['+', '-']));
     let is_other = |char: char| char != '.' && !char.is_ascii_digit();
     let digits = rest.get(sign..).unwrap_or_default();
     let text = take(rest, digits.find(is_other).map_or(rest.len(), |end| sign + end));
-    let whole = text.parse::<i64>().ok().map(Value::from);
-    let value = whole.or_else(|| text.parse::<f64>().ok().map(Value::from));
-    value.map(Node::Literal).ok_or_else(|| format!("{text:?} is not a number"))
+
+    if let Ok(integer) = text.parse::<i64>() {
+        return Ok(Node::Literal(integer.into()));
+    }
+    let float = text.parse::<f64>().map_err(|_| ParseError::InvalidNumber(text.to_owned()))?;
+    Ok(Node::Literal(float.into()))
 }
 
 /// Parses a string up to its closing quote, with Go's escapes.
-fn quoted(rest: &mut &str, quote: char) -> Result<Node, String> {
+fn quoted(rest: &mut &str, quote: char) -> Result<Node, ParseError> {
     let mut text = String::new();
     let mut chars = rest.chars();
     loop {
         match chars.next() {
-            None | Some('\n') => return Err(format!("a text is not closed by {quote}")),
+            None | Some('\n') => return Err(ParseError::UnclosedText(quote)),
             Some(char) if char == quote => break,
             Some('\\') => text.push(escaped(&mut chars, quote)?),
             Some(char) => text.push(char),
@@ -175,7 +213,7 @@ fn quoted(rest: &mut &str, quote: char) -> Result<Node, String> {
     Ok(Node::Text(text.into()))
 }
 
-fn escaped(chars: &mut std::str::Chars<'_>, quote: char) -> Result<char, String> {
+fn escaped(chars: &mut std::str::Chars<'_>, quote: char) -> Result<char, ParseError> {
     let digits = match chars.next() {
         Some('a') => return Ok('\u{7}'),
         Some('b') => return Ok('\u{8}'),
@@ -192,23 +230,25 @@ fn escaped(chars: &mut std::str::Chars<'_>, quote: char) -> Result<char, String>
     };
     let digits: String = chars.by_ref().take(digits).collect();
     let char = u32::from_str_radix(&digits, 16).ok().and_then(char::from_u32);
-    char.ok_or_else(|| "an escape in a text is not known".to_owned())
+    char.ok_or(ParseError::UnknownEscape)
 }
 
 /// Parses a bracket expression that is not a filter.
-fn bracket(rest: &mut &str) -> Nodes {
+fn bracket(rest: &mut &str) -> Result<Vec<Node>, ParseError> {
     let end = rest.find(['\n', ']']).filter(|end| rest[*end..].starts_with(']'));
-    let end = end.ok_or_else(|| format!("[{rest} is not closed by ]"))?;
+    let end = end.ok_or_else(|| ParseError::UnclosedBracket((*rest).to_owned()))?;
     let text = take(rest, end);
     take(rest, 1);
-    one_bracket(text)
+    bracket_content(text)
 }
 
-fn one_bracket(text: &str) -> Nodes {
+/// Parses the text between brackets: a union, a quoted field name, an index or a slice.
+fn bracket_content(text: &str) -> Result<Vec<Node>, ParseError> {
     if text.contains(',') {
-        let ways = text.split(',').map(|way| one_bracket(way.trim_matches(' ')));
-        return Ok(vec![Node::Union(ways.collect::<Result<_, _>>()?)]);
+        let branches = text.split(',').map(|branch| bracket_content(branch.trim_matches(' ')));
+        return Ok(vec![Node::Union(branches.collect::<Result<_, _>>()?)]);
     }
+
     let name = text.strip_prefix('\'').and_then(|text| text.strip_suffix('\''));
     if let Some(name) = name.filter(|name| !name.contains('\'')) {
         return action(&mut format!(".{name}").as_str(), None);
@@ -217,11 +257,14 @@ fn one_bracket(text: &str) -> Nodes {
 }
 
 /// Parses `[index]` or `[from:to:step]`, in which each number is optional.
-fn slice(text: &str) -> Result<Node, String> {
+fn slice(text: &str) -> Result<Node, ParseError> {
     let number = |text: &str| match text {
         "" => Ok(None),
-        text => text.parse::<i64>().map(Some).map_err(|_| format!("[{text}] is not an index")),
+        text => {
+            text.parse::<i64>().map(Some).map_err(|_| ParseError::InvalidIndex(text.to_owned()))
+        }
     };
+
     let mut numbers = text.split(':').map(number);
     let from = numbers.next().transpose()?.flatten();
     let to = match numbers.next().transpose()? {
@@ -231,28 +274,29 @@ fn slice(text: &str) -> Result<Node, String> {
     };
     let step = numbers.next().transpose()?.flatten();
     if numbers.next().is_some() {
-        return Err(format!("[{text}] is not an index"));
+        return Err(ParseError::InvalidIndex(text.to_owned()));
     }
     Ok(Node::Slice { from, to, step })
 }
 
 /// Parses a filter after its `[?(`.
-fn filter(rest: &mut &str) -> Result<Node, String> {
-    let unclosed = || format!("[?({rest} is not closed by )]");
-    let end = filters_end(rest).ok_or_else(unclosed)?;
+fn filter(rest: &mut &str) -> Result<Node, ParseError> {
+    let unclosed = || ParseError::UnclosedFilter((*rest).to_owned());
+    let end = end_of_filter(rest).ok_or_else(unclosed)?;
     let text = rest.get(..end).unwrap_or_default();
     let tail = rest.get(end..).and_then(|tail| tail.strip_prefix(")]")).ok_or_else(unclosed)?;
+
     let is_operator = |char| matches!(char, '!' | '<' | '>' | '=');
     let node = match text.find(is_operator) {
-        Some(at) if at > 0 => {
-            let (left, right) = text.split_at(at);
+        Some(start) if start > 0 => {
+            let (left, right) = text.split_at(start);
             let length = right.find(|char| !is_operator(char)).unwrap_or(right.len());
             let (operator, right) = right.split_at(length);
             if !matches!(operator, "<" | ">" | "==" | "!=" | "<=" | ">=") {
-                return Err(format!("{operator:?} is not a comparison"));
+                return Err(ParseError::InvalidOperator(operator.to_owned()));
             }
             if right.is_empty() {
-                return Err(format!("[?({text})] compares with nothing"));
+                return Err(ParseError::MissingOperand(text.to_owned()));
             }
             let right = action(&mut &*right, None)?;
             Node::Filter {
@@ -267,7 +311,7 @@ fn filter(rest: &mut &str) -> Result<Node, String> {
 }
 
 /// Finds the parenthesis that closes a filter, skipping quoted text.
-fn filters_end(text: &str) -> Option<usize> {
+fn end_of_filter(text: &str) -> Option<usize> {
     let mut quote = None;
     let mut is_escaped = false;
     for (index, char) in text.char_indices() {
