@@ -30,6 +30,7 @@ impl Cluster {
                 .await
                 .map_err(|_| self.no_answer(attempt, limit))?,
         };
+
         result.map_err(|error| {
             let error = Error::of_kube(attempt, &error);
             if error.class == Class::Unreachable && error.hints.is_empty() {
@@ -42,13 +43,13 @@ impl Cluster {
     fn no_answer(&self, attempt: &str, limit: Duration) -> Error {
         let seconds = limit.as_secs_f64();
         let server = &self.server;
-        let proxy = self.proxy.as_ref();
-        let way = proxy.map_or_else(String::new, |proxy| format!(" through the proxy {proxy}"));
-        Error::new(
-            Class::Unreachable,
-            format!("{attempt}: no answer from {server}{way} within {seconds}s"),
-        )
-        .hint("give it longer with --request-timeout")
+        let route = match &self.proxy {
+            Some(proxy) => format!(" through the proxy {proxy}"),
+            None => String::new(),
+        };
+
+        let message = format!("{attempt}: no answer from {server}{route} within {seconds}s");
+        Error::new(Class::Unreachable, message).hint("give it longer with --request-timeout")
     }
 
     /// Gets an untyped object, or `None` if it does not exist. If the kind is not served, the error
@@ -101,8 +102,8 @@ impl Cluster {
         Api::namespaced(self.client.clone(), namespace)
     }
 
-    /// Returns the API of a kind, in one namespace or in all. Every watch uses it, because kube
-    /// compiles its watcher and two parsers anew for each type.
+    /// Returns the untyped API of a kind, in one namespace or in all. Every watch uses it, because
+    /// each typed watch would make the compiler build kube's watcher and two parsers again.
     pub fn api(&self, kind: &ApiResource, namespace: Option<&str>) -> Api<DynamicObject> {
         let client = self.client.clone();
         match namespace {
@@ -130,7 +131,7 @@ pub fn resource(kind: &ApiResource) -> String {
     }
 }
 
-/// A 404 for a missing object names it. A 404 for a path that is not served does not.
+/// Whether a 404 means that the kind is not served. A 404 for a missing object names that object.
 fn is_unserved(error: &Error) -> bool {
     error.class == Class::NotFound && !error.names_object
 }

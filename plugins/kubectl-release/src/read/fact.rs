@@ -35,10 +35,10 @@ impl Why {
     pub fn describe(&self) -> &str {
         match self {
             Self::NotAsked => "it was not asked for",
-            Self::Forbidden(words)
-            | Self::NotServed(words)
-            | Self::Depends(words)
-            | Self::Failed(words) => words,
+            Self::Forbidden(message)
+            | Self::NotServed(message)
+            | Self::Depends(message)
+            | Self::Failed(message) => message,
             Self::Unreachable(error) => &error.message,
         }
     }
@@ -83,20 +83,23 @@ impl<T> Default for Fact<T> {
 
 impl<T> From<Result<T, Error>> for Fact<T> {
     fn from(result: Result<T, Error>) -> Self {
-        result.map_or_else(|error| Self::Unknown(error.into()), Self::Known)
+        match result {
+            Ok(value) => Self::Known(value),
+            Err(error) => Self::Unknown(error.into()),
+        }
     }
 }
 
 impl From<Error> for Why {
     fn from(error: Error) -> Self {
-        let words = error.message.clone();
+        let message = error.message.clone();
         match error.class {
-            Class::Forbidden => Self::Forbidden(words),
+            Class::Forbidden => Self::Forbidden(message),
             Class::Unreachable | Class::Timeout => Self::Unreachable(error),
             Class::NotFound if error.reason.as_deref() == Some("NotServed") => {
-                Self::NotServed(words)
+                Self::NotServed(message)
             }
-            _ => Self::Failed(words),
+            _ => Self::Failed(message),
         }
     }
 }

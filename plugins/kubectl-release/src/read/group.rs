@@ -18,30 +18,33 @@ pub struct Group {
 }
 
 impl Cluster {
-    /// `None` if the snapshot's workload is in no group.
+    /// Returns `None` if the snapshot's workload is in no group.
     pub(super) async fn group_of(&self, snapshot: &Snapshot) -> Option<Group> {
         let prefix = snapshot.prefix(None);
         let key = prefix.key(AnnotationKey::Group);
         let name = snapshot.workload()?.annotations().get(&key)?.clone();
+
         let fleet = self.fleet(Some(&snapshot.namespace), None, Depth::Workload, None).await;
         let mut members = Fact::from(fleet).map(|fleet| fleet.members);
-        // A target whose workload cannot be read may be a member.
+
+        // A target whose workload cannot be read may be a member, so the members are then unknown.
         let mut unread = members.items().iter().filter_map(|member| member.live.why());
         if let Some(why) = unread.find(|why| why.should_report()).cloned() {
             members = Fact::Unknown(why);
         }
+
         let is_member = |member: &Member| {
             let live = member.live.value().and_then(Option::as_ref);
             live.is_some_and(|live| live.annotations.get(&key) == Some(&name))
         };
-        let members = members.map(|all| all.into_iter().filter(is_member).collect());
+        let members = members.map(|targets| targets.into_iter().filter(is_member).collect());
         Some(Group { name, members })
     }
 }
 
 impl Snapshot {
-    /// The target itself, and then the other members of its group. It fails if one of them, or its Releases,
-    /// could not be read.
+    /// Returns the target itself, and then the other members of its group. It fails if a member or
+    /// its Releases could not be read.
     pub fn members(&self) -> Result<&[Self], Error> {
         if let Some(group) = &self.group {
             group.members.get().map_err(|why| {
@@ -58,7 +61,7 @@ impl Snapshot {
 }
 
 impl Group {
-    /// Names the members other than `target`, for a sentence. `None` if there are none.
+    /// Names the members other than `target`, for a sentence. Returns `None` if there are none.
     pub fn others(&self, target: &str) -> Option<String> {
         let group = &self.name;
         let members = match self.members.get() {
@@ -70,8 +73,12 @@ impl Group {
                 ));
             }
         };
+
         let names = members.iter().map(|member| member.target.value.name_any());
         let others: Vec<_> = names.filter(|name| name != target).collect();
-        (!others.is_empty()).then(|| format!("{} (group {group})", others.join(", ")))
+        if others.is_empty() {
+            return None;
+        }
+        Some(format!("{} (group {group})", others.join(", ")))
     }
 }

@@ -63,7 +63,7 @@ impl Cluster {
         let records = self.within(&format!("list {resource}"), api.list_metadata(&params)).await?;
         Ok(records
             .iter()
-            .filter_map(|one| Some((one.namespace()?, one.labels().get("name")?.clone())))
+            .filter_map(|record| Some((record.namespace()?, record.labels().get("name")?.clone())))
             .collect())
     }
 
@@ -73,8 +73,11 @@ impl Cluster {
         let params = ListParams::default().labels(&format!("owner=helm,name={release}"));
         let (api, resource) = self.helm_storage(Some(namespace))?;
         let listed = self.within(&format!("list {resource}"), api.list_metadata(&params)).await?;
+
         let mut records = Vec::new();
-        for name in newest_and_deployed(listed.iter().map(|one| (one.name_any(), one.labels()))) {
+        for name in
+            newest_and_deployed(listed.iter().map(|record| (record.name_any(), record.labels())))
+        {
             let record = self.within(&format!("get {resource} \"{name}\""), api.get(&name)).await?;
             let release = &record.data["data"]["release"];
             let release = match self.helm_driver {
@@ -108,6 +111,7 @@ impl Cluster {
         let versions: BTreeSet<_> = objects.iter().map(version).collect();
         let groups = join_all(versions.iter().map(|version| self.group(version))).await;
         let groups: BTreeMap<_, _> = versions.into_iter().zip(groups).collect();
+
         let reads: Vec<_> = objects
             .iter()
             .map(|object| {
@@ -125,12 +129,13 @@ impl Cluster {
 
     async fn group(&self, api_version: &str) -> Result<ApiGroup, String> {
         let version = api_version.parse::<GroupVersion>().map_err(|error| error.to_string())?;
-        let found = pinned_group(&self.client, &version);
-        self.within(&format!("discover {api_version}"), found)
+        let discovery = pinned_group(&self.client, &version);
+        self.within(&format!("discover {api_version}"), discovery)
             .await
             .map_err(|error| error.message.clone())
     }
 
+    /// Compares an object of the manifest with its live state. Returns `None` if it does not exist.
     async fn compare(
         &self,
         object: &Value,
@@ -139,16 +144,20 @@ impl Cluster {
         (history, settings): (&History, &Settings),
         autoscalers: &Autoscalers,
     ) -> Result<Option<Installed>, String> {
-        let text = |at| object.pointer(at).and_then(Value::as_str).filter(|text| !text.is_empty());
+        let text = |pointer| {
+            object.pointer(pointer).and_then(Value::as_str).filter(|text| !text.is_empty())
+        };
         let (Some(kind), Some(name)) = (text("/kind"), text("/metadata/name")) else {
             return Ok(None);
         };
+
         let served = group.as_ref()?.recommended_kind(kind);
         let (resource, capabilities) = served.ok_or("the server does not serve this kind")?;
         let namespace = text("/metadata/namespace").unwrap_or(namespace);
-        let scope = (capabilities.scope == Scope::Namespaced).then_some(namespace);
+        let scope = if capabilities.scope == Scope::Namespaced { Some(namespace) } else { None };
         let live = self.get(&resource, scope, name).await.map_err(|error| error.message.clone())?;
         let Some(live) = live else { return Ok(None) };
+
         let mut comparison = Comparison::new(object, json!(live))?;
         let restored = history.of(object).map(|previous| comparison.restore(previous, settings));
         let mut drift = Ok(Vec::new());
@@ -162,11 +171,13 @@ impl Cluster {
                 Err(why) => Err(format!("its dry run failed: {}", why.describe())),
             };
         }
+
         if let (Ok(drift), Ok(hidden)) = (&mut drift, restored) {
-            drift.retain(|found| hidden.iter().all(|one| one.path != found.path));
+            drift.retain(|change| hidden.iter().all(|restored| restored.path != change.path));
             drift.extend(hidden);
         }
-        let is_scaled = drift.iter().flatten().any(|one| one.path == replicas::path());
+
+        let is_scaled = drift.iter().flatten().any(|change| change.path == replicas::path());
         let autoscaler = if is_scaled && resource.group == "apps" {
             self.autoscaler(namespace, kind, name, autoscalers).await
         } else {
@@ -199,7 +210,7 @@ impl Cluster {
             let resource = ApiResource::from_gvk_with_plural(&kind, plural);
             let listed = self.list(&resource, Some(namespace), &ListParams::default()).await;
             lists.push(match listed.map_err(Why::from) {
-                Ok(all) => Ok(all.iter().map(|one| json!(one)).collect()),
+                Ok(objects) => Ok(objects.iter().map(|object| json!(object)).collect()),
                 Err(Why::NotServed(_)) => Ok(Vec::new()),
                 Err(Why::Forbidden(why)) => Err(FetchError::Forbidden(why)),
                 Err(why) => Err(FetchError::Failed(why.describe().to_owned())),
@@ -221,12 +232,13 @@ async fn forecast(
     let mut refused = Vec::new();
     if let Err(kube::Error::Api(status)) = &runs {
         let causes = status.details.iter().flat_map(|details| &details.causes);
-        refused = comparison
-            .exclude_rejected(&causes.map(|one| one.field.as_str()).collect::<Vec<_>>(), settings);
+        let fields: Vec<_> = causes.map(|cause| cause.field.as_str()).collect();
+        refused = comparison.exclude_rejected(&fields, settings);
     }
     if !refused.is_empty() {
         runs = dry_runs(api, name, &comparison.body, &settings.helm).await;
     }
+
     let (conflicts, applied) = runs?;
     Ok(comparison
         .drift(&conflicts, &json!(applied), settings)
@@ -240,7 +252,8 @@ async fn dry_runs(
     body: &Value,
     manager: &str,
 ) -> kube::Result<(Vec<ReportedConflict>, DynamicObject)> {
-    let (params, patch) = (PatchParams::apply(manager).dry_run(), Patch::Apply(body));
+    let params = PatchParams::apply(manager).dry_run();
+    let patch = Patch::Apply(body);
     match api.patch(name, &params, &patch).await {
         Err(kube::Error::Api(status)) if status.code == 409 => {
             let conflicts = ReportedConflict::of_status(&json!(status));

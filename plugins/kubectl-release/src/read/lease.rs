@@ -1,4 +1,7 @@
-//! Reads the Leases of operators. A status that no operator keeps says nothing about the present.
+//! Reads the operators' Leases to find out whether they run.
+//!
+//! When an operator stops, its targets keep their last status, which may well be Ready. The plugin
+//! must not report such a status as if it were current.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,7 +29,7 @@ pub struct Operators(BTreeMap<String, Fact<Operator>>);
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Operator {
     pub outage: Option<Outage>,
-    /// `None` for an operator that is too old to say.
+    /// It is `None` if the operator is too old to write its interval to the Lease.
     pub poll_interval: Option<Duration>,
 }
 
@@ -35,22 +38,23 @@ pub struct Operator {
 pub struct Outage {
     /// What its Lease shows, and since when.
     pub fact: String,
+    /// The command that shows the operator's pods.
     pub command: String,
 }
 
 impl Operators {
-    /// `None` if the status names no operator.
+    /// Returns the operator that writes this status, or `None` if the status names none.
     pub fn of(&self, status: Option<&TargetStatus>) -> Option<&Fact<Operator>> {
         self.0.get(status?.instance.as_ref()?)
     }
 
-    /// Set if it is known that nobody keeps this status.
+    /// Returns the outage, if it is known that the operator of this status does not run.
     pub fn outage(&self, status: Option<&TargetStatus>) -> Option<&Outage> {
         self.of(status)?.value()?.outage.as_ref()
     }
 
     pub fn outages(&self) -> impl Iterator<Item = &Outage> {
-        self.0.values().filter_map(|one| one.value()?.outage.as_ref())
+        self.0.values().filter_map(|operator| operator.value()?.outage.as_ref())
     }
 
     /// The notes about the Leases that could not be read.
@@ -64,24 +68,25 @@ impl Operators {
         })
     }
 
-    /// Takes a later read, and returns the notes about what has changed. After a failed read, the last
-    /// answer stands.
+    /// Stores a later read, and returns notes about what has changed. If the read of a Lease has
+    /// failed, the previous result is kept.
     pub fn update(&mut self, later: Self) -> Vec<String> {
-        let mut news = Vec::new();
-        for (instance, now) in later.0 {
+        let mut notes = Vec::new();
+        for (instance, current) in later.0 {
             let before = self.0.get(&instance);
-            let was_down = before.and_then(Fact::value).is_some_and(|one| one.outage.is_some());
-            match now.value().map(|one| &one.outage) {
+            let was_down =
+                before.and_then(Fact::value).is_some_and(|operator| operator.outage.is_some());
+            match current.value().map(|operator| &operator.outage) {
                 None if before.is_some() => continue,
-                Some(Some(outage)) if !was_down => news.extend(outage.notes()),
+                Some(Some(outage)) if !was_down => notes.extend(outage.notes()),
                 Some(None) if was_down => {
-                    news.push(format!("note: the operator's Lease {instance} is renewed again"));
+                    notes.push(format!("note: the operator's Lease {instance} is renewed again"));
                 }
                 _ => {}
             }
-            self.0.insert(instance, now);
+            self.0.insert(instance, current);
         }
-        news
+        notes
     }
 }
 
@@ -99,7 +104,7 @@ impl Outage {
 }
 
 impl Operator {
-    /// `now` is the API server's time, which the operator writes too.
+    /// `now` is the API server's time, because this machine's clock may differ from the cluster's.
     fn of(instance: &str, lease: Option<&Lease>, now: Timestamp) -> Self {
         let namespace = instance.split('/').next().unwrap_or_default();
         let outage = |fact| Some(Outage::new(namespace, fact));
@@ -107,24 +112,30 @@ impl Operator {
         let Some(lease) = lease else {
             return Self { outage: outage(format!("{name} does not exist")), poll_interval: None };
         };
+
         let spec = lease.spec.clone().unwrap_or_default();
-        // An operator that shuts down removes its time, but the API server notes that write.
+        // An operator that shuts down clears `renewTime`, but `managedFields` dates that write.
         let written =
             lease.managed_fields().iter().filter_map(|entry| Some(entry.time.as_ref()?.0));
         let renewed = spec.renew_time.map(|time| time.0).or(written.max());
         let since = renewed.map(|time| format!(" since {time:.0}")).unwrap_or_default();
-        let lasts = SignedDuration::from_secs(spec.lease_duration_seconds.unwrap_or(0).into());
+
+        let duration = SignedDuration::from_secs(spec.lease_duration_seconds.unwrap_or(0).into());
         let outage = if spec.holder_identity.is_none_or(|holder| holder.is_empty()) {
             outage(format!("nobody has held {name}{since}"))
-        } else if renewed.is_none_or(|renewed| now.duration_since(renewed) > lasts) {
+        } else if renewed.is_none_or(|renewed| now.duration_since(renewed) > duration) {
             outage(format!("{name} was not renewed{since}"))
         } else {
             None
         };
+
         let key = format!("/{}", AnnotationKey::PollInterval.as_str());
         let interval = lease.annotations().iter().find(|(name, _)| name.ends_with(&key));
         let interval = interval.and_then(|(_, text)| text.parse::<belay_api::Duration>().ok());
-        Self { outage, poll_interval: interval.map(|it| Duration::from_secs(it.as_secs())) }
+        Self {
+            outage,
+            poll_interval: interval.map(|interval| Duration::from_secs(interval.as_secs())),
+        }
     }
 }
 
@@ -135,7 +146,8 @@ impl Cluster {
         statuses: impl IntoIterator<Item = &'s TargetStatus>,
     ) -> Operators {
         let instances: BTreeSet<_> =
-            statuses.into_iter().filter_map(|it| it.instance.clone()).collect();
+            statuses.into_iter().filter_map(|status| status.instance.clone()).collect();
+
         let reads = instances.into_iter().map(async |instance| {
             let attempt = format!("get the Lease {instance}");
             let operator = self.within(&attempt, self.lease(&instance)).await;
@@ -144,8 +156,8 @@ impl Cluster {
         Operators(join_all(reads).await.into_iter().collect())
     }
 
-    /// For a pipeline's target, which names no Lease. Set if operators are known to be installed,
-    /// and none has a ready pod.
+    /// Returns an outage if operators are known to be installed, and none has a ready pod. This
+    /// serves a target that a pipeline deploys, which has no status that names a Lease.
     pub async fn outage_of_all(&self) -> Option<Outage> {
         let operators = self.operators().await;
         if operators.items().iter().any(|operator| operator.status.ready_replicas > 0) {
@@ -155,13 +167,14 @@ impl Cluster {
         Some(Outage::new(&namespace, "no pod of the operator is ready".to_owned()))
     }
 
-    /// Sends the request itself to get the header `Date`, because this machine's clock may be wrong.
+    /// Reads a Lease with a raw request, because the header `Date` gives the API server's time.
     async fn lease(&self, instance: &str) -> kube::Result<Operator> {
         let (namespace, name) = instance.split_once('/').unwrap_or_default();
         let path = Request::new(Lease::url_path(&(), Some(namespace)));
         let request = path.get(name, &GetParams::default()).map_err(kube::Error::BuildRequest)?;
         let (head, body) = self.client.send(request.map(Body::from)).await?.into_parts();
         let body = body.collect_bytes().await?;
+
         let lease = match head.status.as_u16() {
             200 => Some(serde_json::from_slice(&body).map_err(kube::Error::SerdeError)?),
             404 => None,
@@ -170,6 +183,7 @@ impl Cluster {
                 return Err(kube::Error::Api(status.into()));
             }
         };
+
         let date = head.headers.get(http::header::DATE);
         let now = date.and_then(|date| DateTimeParser::new().parse_timestamp(date.as_bytes()).ok());
         Ok(Operator::of(instance, lease.as_ref(), now.unwrap_or_else(Timestamp::now)))
@@ -217,10 +231,11 @@ mod tests {
     }
 
     #[test]
-    fn an_outage_and_its_end_are_told_once_and_a_failed_read_is_neither() {
-        let (up, down) = (operator(&renewed("11:59:59")), operator(&renewed("11:00:00")));
+    fn outage_and_recovery_are_each_reported_once_despite_failed_reads() {
+        let up = Fact::Known(operator(&renewed("11:59:59")));
+        let down = Fact::Known(operator(&renewed("11:00:00")));
         let failed = Fact::Unknown(Why::Failed("no answer".to_owned()));
-        let [up, down] = [up, down].map(Fact::Known);
+
         let mut known = Operators::default();
         let counts = [&failed, &up, &down, &failed, &down, &up, &up].map(|read| {
             known.update(Operators([("ops/belay".to_owned(), read.clone())].into())).len()

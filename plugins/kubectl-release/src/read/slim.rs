@@ -1,4 +1,5 @@
-//! The fields that only the plugin reads of built-in kinds. [`belay_engine::slim`] has the reason.
+//! Reduced forms of built-in kinds, with only the fields that the plugin reads.
+//! [`belay_engine::slim`] explains why the full types are avoided.
 
 use belay_engine::slim::without_managed_fields;
 use k8s_openapi::api::apps::v1 as apps;
@@ -6,7 +7,7 @@ use kube::{Resource, api::ObjectMeta};
 use serde::Deserialize;
 use serde_json::Value;
 
-/// Its template stays JSON, because `history` compares all of it.
+/// A ReplicaSet. Its template stays JSON, because `history --diff` compares all of it.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize, Resource)]
 #[resource(inherit = apps::ReplicaSet)]
 #[serde(rename_all = "camelCase", default)]
@@ -24,7 +25,7 @@ pub struct ReplicaSet {
 pub struct Deployment {
     #[serde(deserialize_with = "without_managed_fields")]
     pub metadata: ObjectMeta,
-    pub spec: Spec<Template>,
+    pub spec: Spec<PodTemplate>,
     pub status: Status,
 }
 
@@ -44,7 +45,7 @@ pub struct Status {
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Template {
+pub struct PodTemplate {
     pub spec: PodSpec,
 }
 

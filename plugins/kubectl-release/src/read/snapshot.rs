@@ -32,7 +32,7 @@ pub struct Object<T> {
 impl<T> Fact<Vec<Object<T>>> {
     /// Iterates over the objects, or over none if they are unknown.
     pub fn values(&self) -> impl DoubleEndedIterator<Item = &T> {
-        self.value().into_iter().flatten().map(|one| &one.value)
+        self.value().into_iter().flatten().map(|object| &object.value)
     }
 }
 
@@ -50,7 +50,7 @@ pub struct Parts {
     pub operator: bool,
     /// The members of its group.
     pub group: bool,
-    /// The same, each with its Releases. A plan for a rollback needs them.
+    /// A snapshot of each member of its group, with its Releases. Planning a rollback needs them.
     pub members: bool,
     /// The migration's Job, the autoscaler, the workloads left behind, and the namespace's hold.
     pub surroundings: bool,
@@ -94,7 +94,7 @@ pub struct Snapshot {
     pub job: Option<MigrationJob>,
     /// Its autoscaler, if that is known to want more replicas than it may have.
     pub at_maximum: Option<AtMaximum>,
-    /// The pairs of workloads that its own is one of.
+    /// The notes about workloads that ran the same image as this one, and now run another version.
     pub left_behind: Vec<LeftBehind>,
     /// An error for each listed object that this version cannot parse.
     pub unread: Vec<String>,
@@ -117,7 +117,7 @@ impl Snapshot {
         self.releases.values().find(|release| release.metadata.name.as_deref() == Some(name))
     }
 
-    /// Set if it is known that nobody keeps the status.
+    /// Returns the outage, if it is known that the target's operator does not run.
     pub fn outage(&self) -> Option<&Outage> {
         self.lease.outage(self.status())
     }
@@ -128,14 +128,12 @@ impl Snapshot {
         match &self.target {
             Fact::Known(Some(target)) => Ok(&target.value),
             Fact::Known(None) => Err(self.no_target()),
-            Fact::Unknown(Why::NotServed(words)) => Err(not_installed(words)),
-            Fact::Unknown(why) => Err(match why {
-                Why::Forbidden(words) => {
-                    Error::new(Class::Forbidden, words.as_str()).reason("Forbidden")
-                }
-                Why::Unreachable(error) => error.clone(),
-                _ => Error::other(why.describe()),
-            }),
+            Fact::Unknown(Why::NotServed(message)) => Err(not_installed(message)),
+            Fact::Unknown(Why::Forbidden(message)) => {
+                Err(Error::new(Class::Forbidden, message.as_str()).reason("Forbidden"))
+            }
+            Fact::Unknown(Why::Unreachable(error)) => Err(error.clone()),
+            Fact::Unknown(why) => Err(Error::other(why.describe())),
         }
     }
 
@@ -144,27 +142,32 @@ impl Snapshot {
     pub fn is_from_pipeline(&self, prefix: Option<&AnnotationPrefix>) -> bool {
         let prefix = self.prefix(prefix);
         matches!(self.target, Fact::Known(None))
-            && self.releases.values().any(|one| is_from_pipeline(one, &prefix))
+            && self.releases.values().any(|release| is_from_pipeline(release, &prefix))
     }
 
     fn no_target(&self) -> Error {
-        let (name, namespace) = (&self.name, &self.namespace);
-        let error = Error::new(
-            Class::NotFound,
-            format!("releasetargets.belay.dev \"{name}\" not found in namespace {namespace}"),
-        )
-        .reason("NotFound");
-        match &self.workload {
-            _ if self.is_from_pipeline(None) => error
-                .cause(format!("a pipeline deploys {name}, and this command needs a workload that Belay follows"))
-                .hint(format!("kubectl release status {name} -n {namespace}")),
-            Fact::Known(Some(_)) => error
-                .cause(format!("Belay does not follow the Deployment {name} yet"))
-                .hint(format!(
-                    "give it the annotation {DEFAULT_PREFIX}/repo, with OWNER/NAME on GitHub or oci://HOST/PATH"
-                )),
-            Fact::Known(None) | Fact::Unknown(_) => error.hint("kubectl release status -A"),
+        let Self { name, namespace, .. } = self;
+        let message =
+            format!("releasetargets.belay.dev \"{name}\" not found in namespace {namespace}");
+        let error = Error::new(Class::NotFound, message).reason("NotFound");
+
+        if self.is_from_pipeline(None) {
+            let cause = format!(
+                "a pipeline deploys {name}, and this command needs a workload that Belay follows"
+            );
+            return error
+                .cause(cause)
+                .hint(format!("kubectl release status {name} -n {namespace}"));
         }
+        if self.workload().is_none() {
+            return error.hint("kubectl release status -A");
+        }
+
+        let hint = format!(
+            "give it the annotation {DEFAULT_PREFIX}/repo, with OWNER/NAME on GitHub or \
+             oci://HOST/PATH"
+        );
+        error.cause(format!("Belay does not follow the Deployment {name} yet")).hint(hint)
     }
 
     /// Returns the workload, if it was read and exists.
@@ -174,8 +177,11 @@ impl Snapshot {
 
     /// Returns the annotation prefix: from the flag, then from the ReleaseTarget, then the default.
     pub fn prefix(&self, asked: Option<&AnnotationPrefix>) -> AnnotationPrefix {
-        let recorded = self.status().and_then(|status| status.annotation_prefix.clone());
-        asked.cloned().or_else(|| recorded?.parse().ok()).unwrap_or_default()
+        if let Some(asked) = asked {
+            return asked.clone();
+        }
+        let recorded = self.status().and_then(|status| status.annotation_prefix.as_ref());
+        recorded.and_then(|prefix| prefix.parse().ok()).unwrap_or_default()
     }
 }
 
@@ -187,8 +193,8 @@ pub fn installed(error: Error) -> Error {
     }
 }
 
-fn not_installed(words: &str) -> Error {
+fn not_installed(cause: &str) -> Error {
     Error::new(Class::NotFound, "Belay is not installed in this cluster")
-        .cause(words)
+        .cause(cause)
         .hint(crate::facts::setup::INSTALL)
 }
