@@ -2,6 +2,7 @@
 
 use belay_api::{ReleaseTarget, annotations::AnnotationKey};
 use belay_engine::annotations::{is_gitops, is_helm};
+use belay_ownership::Identity;
 use clap::Args;
 use kube::{api::DynamicObject, runtime::wait::await_condition};
 
@@ -12,6 +13,7 @@ use crate::{
     error::Class,
     facts::{
         helm::{Forecast, Source},
+        live::LiveContainer,
         plan::followed,
         summary::Summary,
     },
@@ -37,21 +39,26 @@ pub async fn run(args: &AdoptArgs, session: &mut Session<'_>) -> Result<Exit, Er
     let parts = Parts { helm: true, lease: true, ..Parts::default() };
     let target = Target::read(&args.name, None, parts, session).await?;
     target.warn_of_outage(session)?;
+
     let Some(adoption) = adoption(&target)? else {
         let operator = &target.live.operator;
         session.out.note(format!("unchanged: {operator} owns the image of {} alone", args.name))?;
         return print_result(&target.workload, "unchanged", &args.change, session);
     };
+
     let refusal = "refusing to adopt without confirmation; pass --yes";
     if !confirm_plan(plan(&target, &adoption), !args.yes, refusal, &args.change, session)? {
         return Ok(Exit::Done);
     }
+
+    let value = adoption.value();
     let object = target
-        .annotate(&[(AnnotationKey::Adopt, Some(adoption.value().as_str()))], args.change.dry_run)
+        .annotate(&[(AnnotationKey::Adopt, Some(value.as_str()))], args.change.dry_run)
         .await?;
     if args.change.dry_run == DryRun::None {
         await_operator(&target).await?;
     }
+
     let exit = print_result(&object, "adopted", &args.change, session)?;
     session
         .out
@@ -62,7 +69,7 @@ pub async fn run(args: &AdoptArgs, session: &mut Session<'_>) -> Result<Exit, Er
 /// The field manager to take an image from.
 pub(super) struct Adoption {
     pub(super) manager: String,
-    /// All other owners with their operations, for display.
+    /// The names of all owners other than the operator, for display.
     pub(super) owners: String,
     /// The live image.
     pub(super) image: String,
@@ -83,54 +90,69 @@ pub(super) fn adoption(target: &Target) -> Result<Option<Adoption>, Error> {
         return Err(Error::other(format!("{} has no followed container", target.snapshot.name))
             .hint(format!("kubectl release why {}", target.subject().command_args())));
     }
-    let operator = target.live.operator.as_str();
-    let others = || {
-        containers.iter().flat_map(|container| {
-            container
-                .owners
-                .iter()
-                .filter(|one| one.manager() != operator)
-                .map(move |one| (*container, one))
-        })
-    };
-    if let Some((container, gitops)) = others().find(|(_, one)| is_gitops(one.manager())) {
-        return Err(Error::other(format!(
+
+    let other_owners = other_owners(&containers, &target.live.operator);
+    if let Some(owner) = other_owners.iter().find(|owner| is_gitops(owner.manager)) {
+        let message = format!(
             "{} owns the image of {}, and puts its own back",
-            gitops.manager(),
-            container.name
-        ))
-        .cause("Belay does not fight a GitOps controller")
-        .hint("take the workload out of the GitOps controller"));
+            owner.manager, owner.container.name
+        );
+        return Err(Error::other(message)
+            .cause("Belay does not fight a GitOps controller")
+            .hint("take the workload out of the GitOps controller"));
     }
+
     // Prefer another owner to Helm, from which the operator takes the image anyway.
-    let first = others().min_by_key(|(_, one)| is_helm(one.manager()));
-    let first = first.map(|(container, one)| (container, one.manager()));
-    let unowned =
-        || containers.iter().find(|one| one.owners.is_empty()).map(|one| (*one, NO_OWNER));
-    Ok(first.or_else(unowned).map(|(container, manager)| {
-        let owners: Vec<_> = others()
-            .filter(|(of, _)| of.name == container.name)
-            .map(|(_, owner)| owner.manager().to_owned())
-            .collect();
-        Adoption {
-            manager: manager.to_owned(),
-            owners: if owners.is_empty() { "nobody".to_owned() } else { owners.join(", ") },
-            image: container.image.clone(),
-            container: container.name.to_string(),
-        }
+    let preferred = other_owners.iter().min_by_key(|owner| is_helm(owner.manager));
+    let unowned = containers.iter().find(|container| container.owners.is_empty());
+    let (container, manager) = match (preferred, unowned) {
+        (Some(owner), _) => (owner.container, owner.manager),
+        (None, Some(container)) => (*container, NO_OWNER),
+        (None, None) => return Ok(None),
+    };
+
+    let of_container = other_owners.iter().filter(|owner| owner.container.name == container.name);
+    let managers: Vec<_> = of_container.map(|owner| owner.manager).collect();
+    Ok(Some(Adoption {
+        manager: manager.to_owned(),
+        owners: if managers.is_empty() { "nobody".to_owned() } else { managers.join(", ") },
+        image: container.image.clone(),
+        container: container.name.to_string(),
     }))
+}
+
+/// A field manager that owns the image of a container.
+struct ImageOwner<'a> {
+    container: &'a LiveContainer,
+    manager: &'a str,
+}
+
+/// Returns the owners of the containers' images, except the operator.
+fn other_owners<'a>(containers: &[&'a LiveContainer], operator: &str) -> Vec<ImageOwner<'a>> {
+    let mut owners = Vec::new();
+    for &container in containers {
+        for manager in container.owners.iter().map(Identity::manager) {
+            if manager != operator {
+                owners.push(ImageOwner { container, manager });
+            }
+        }
+    }
+    owners
 }
 
 /// Waits until the operator no longer reports a stall.
 async fn await_operator(target: &Target) -> Result<(), Error> {
     let stall = |record: Option<&ReleaseTarget>| Summary::of(record?.status.as_ref()).stalled;
     let Some(before) = stall(target.snapshot.target()) else { return Ok(()) };
+
     let api = target.cluster.api(&kind_of::<ReleaseTarget>(), Some(&target.snapshot.namespace));
-    let goes_on = await_condition(api, &target.snapshot.name, |record: Option<&DynamicObject>| {
-        let Some(record) = record else { return true };
-        Object::read(record.clone()).is_ok_and(|record| stall(Some(&record.value)).is_none())
-    });
-    let error = match tokio::time::timeout(OPERATOR_TIMEOUT, goes_on).await {
+    let stall_ends =
+        await_condition(api, &target.snapshot.name, |record: Option<&DynamicObject>| {
+            let Some(record) = record else { return true };
+            Object::read(record.clone()).is_ok_and(|record| stall(Some(&record.value)).is_none())
+        });
+
+    let error = match tokio::time::timeout(OPERATOR_TIMEOUT, stall_ends).await {
         Ok(Ok(_)) => return Ok(()),
         Ok(Err(error)) => Error::other(format!(
             "the annotation is written, but the result cannot be watched: {error}"
@@ -154,8 +176,9 @@ fn plan(target: &Target, adoption: &Adoption) -> Vec<Line> {
         row("held by", adoption.owners.clone()),
         row("once", "Belay's next update takes the image over, unless it changes before then"),
     ];
+
     let source = Source::of(&target.live, &target.snapshot.helm);
-    let owners = [belay_ownership::Identity::applier(&target.live.operator)];
+    let owners = [Identity::applier(&target.live.operator)];
     for container in followed(&target.snapshot, &target.live, &target.prefix) {
         let image = &container.image;
         let after =

@@ -16,7 +16,7 @@ use crate::{
     read::{Parts, Snapshot},
 };
 
-/// The operator or another person may write a Release between its read and its patch.
+/// How often a patch is tried. Somebody else may write a Release between its read and its patch.
 const ATTEMPTS: usize = 5;
 
 pub(super) fn parts() -> Parts {
@@ -24,49 +24,54 @@ pub(super) fn parts() -> Parts {
 }
 
 impl Target {
-    /// The candidate that a person's `text` names.
+    /// Returns the candidate that the user means by `text`. An exact match of the tag is preferred.
     pub(super) fn candidate_called(&self, text: &str) -> Result<&CandidateStatus, Error> {
         let version = self.version_called(text)?;
-        let find = |is: fn(&str, &str) -> bool| {
-            candidates(&self.snapshot).find(|one| is(&one.tag, &version))
-        };
-        find(str::eq).or_else(|| find(is_same)).ok_or_else(|| {
-            let all: Vec<_> = candidates(&self.snapshot).map(|one| one.tag.as_str()).collect();
-            Error::usage(format!("{text} is no candidate of {}", self.snapshot.name))
-                .cause(format!(
-                    "Belay sees: {}",
-                    if all.is_empty() { "none".to_owned() } else { all.join(", ") }
-                ))
-                .hint(format!("kubectl release why {}", self.subject().command_args()))
-        })
+        let exact = candidates(&self.snapshot).find(|candidate| candidate.tag == version);
+        let similar =
+            || candidates(&self.snapshot).find(|candidate| is_same(&candidate.tag, &version));
+        if let Some(candidate) = exact.or_else(similar) {
+            return Ok(candidate);
+        }
+
+        let tags: Vec<_> =
+            candidates(&self.snapshot).map(|candidate| candidate.tag.as_str()).collect();
+        let tags = if tags.is_empty() { "none".to_owned() } else { tags.join(", ") };
+        Err(Error::usage(format!("{text} is no candidate of {}", self.snapshot.name))
+            .cause(format!("Belay sees: {tags}"))
+            .hint(format!("kubectl release why {}", self.subject().command_args())))
     }
 
-    /// Who has rejected a version of this member.
+    /// Returns who has rejected `version` on this member of the group.
     pub(super) fn rejected_by<'s>(&self, member: &'s Snapshot, version: &str) -> Option<&'s str> {
-        let mut all = member.releases.values().flat_map(|one| Rejected::all(one, &self.prefix));
-        all.find(|one| is_same(one.tag, version)).map(|one| one.by)
+        let mut rejections =
+            member.releases.values().flat_map(|release| Rejected::all(release, &self.prefix));
+        rejections.find(|rejection| is_same(rejection.tag, version)).map(|rejection| rejection.by)
     }
 
-    /// Lets each member take a rejected version again.
+    /// Removes the rejection of `version` from every member of the group.
     pub(super) async fn undo_rejection(&self, version: &str, dry_run: DryRun) -> Result<(), Error> {
-        // The target's own goes last, so that running it again finishes a group.
+        let is_of_version = |rejection: &Rejected<'_>| is_same(rejection.tag, version);
+        let remaining = |stored: &Release| {
+            let rejections = Rejected::all(stored, &self.prefix);
+            Rejected::to_annotation(rejections.filter(|rejection| !is_of_version(rejection)))
+        };
+
+        // The target itself comes last. If a write fails, the target still has its rejection, so
+        // running the command again finishes the group.
         for member in self.snapshot.members()?.iter().rev() {
-            let is_it = |one: &Rejected<'_>| is_same(one.tag, version);
-            let holds_it = |one: &&Release| Rejected::all(one, &self.prefix).any(|one| is_it(&one));
-            for release in member.releases.values().filter(holds_it) {
-                let rest = |now: &Release| {
-                    Rejected::to_annotation(
-                        Rejected::all(now, &self.prefix).filter(|one| !is_it(one)),
-                    )
-                };
-                self.annotate_release(release, AnnotationKey::Rejected, dry_run, rest).await?;
+            for release in member.releases.values() {
+                if Rejected::all(release, &self.prefix).any(|rejection| is_of_version(&rejection)) {
+                    self.annotate_release(release, AnnotationKey::Rejected, dry_run, remaining)
+                        .await?;
+                }
             }
         }
         Ok(())
     }
 
-    /// Sets or removes an annotation of a Release. `value` gets the Release as it is stored now, so that
-    /// nobody overwrites what they have not seen.
+    /// Sets or removes an annotation of a Release. `value` computes it from the Release as it is
+    /// stored now, so that a concurrent change is not overwritten.
     pub(super) async fn annotate_release(
         &self,
         release: &Release,
@@ -77,8 +82,9 @@ impl Target {
         if dry_run == DryRun::Client {
             return Ok(release.clone());
         }
-        let (api, name) =
-            (self.cluster.namespaced::<Release>(&self.snapshot.namespace), name(release));
+
+        let api = self.cluster.namespaced::<Release>(&self.snapshot.namespace);
+        let name = name(release);
         let params = PatchParams {
             field_manager: Some(FIELD_MANAGER.to_owned()),
             dry_run: dry_run == DryRun::Server,
@@ -86,13 +92,14 @@ impl Target {
         };
         let attempt = format!("annotate releases.belay.dev \"{name}\"");
         let write = async || {
-            let now = self.cluster.within(&attempt, api.get(name)).await?;
-            let annotations = json!({ self.prefix.key(key): value(&now) });
+            let stored = self.cluster.within(&attempt, api.get(name)).await?;
+            let annotations = json!({ self.prefix.key(key): value(&stored) });
             let metadata =
-                json!({ "resourceVersion": now.resource_version(), "annotations": annotations });
+                json!({ "resourceVersion": stored.resource_version(), "annotations": annotations });
             let patch = Patch::Merge(json!({ "metadata": metadata }));
             self.cluster.within(&attempt, api.patch(name, &params, &patch)).await
         };
+
         for _ in 1..ATTEMPTS {
             match write().await {
                 Err(error) if error.reason.as_deref() == Some("Conflict") => {}

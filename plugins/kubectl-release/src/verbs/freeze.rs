@@ -19,7 +19,7 @@ use crate::{
     cli::change::{ChangeArgs, DryRun},
     read::{
         api::kind_of,
-        fleet::{Depth, Member, prefix_of},
+        fleet::{Depth, Fleet, Member, prefix_of},
         snapshot::installed,
     },
 };
@@ -33,47 +33,31 @@ pub(super) enum Action<'a> {
     Thaw,
 }
 
-/// Freezes or thaws the session's namespace, or all that have a target. A failure does not stop the rest.
+/// Freezes or thaws the session's namespace, or all namespaces that have a target. A failure in one
+/// namespace does not stop the rest.
 pub(super) async fn run(
     action: Action<'_>,
     all_namespaces: bool,
     change: &ChangeArgs,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
-    let (cluster, asked) = (session.cluster()?, session.global.annotation_prefix.clone());
+    let cluster = session.cluster()?;
+    let asked = session.global.annotation_prefix.clone();
     let freezes = action != Action::Thaw;
     let depth = if freezes { Depth::Target } else { Depth::Workload };
     let scope = cluster.scope(all_namespaces);
     let fleet = cluster.fleet(scope, None, depth, asked.as_ref()).await.map_err(installed)?;
-    let mut namespaces = BTreeSet::new();
-    let mut still_held = Vec::new();
-    // Two operators may read different prefixes.
-    let mut prefixes = Vec::new();
-    for member in &fleet.members {
-        let target = &member.target.value;
-        let (namespace, prefix) =
-            (target.namespace().unwrap_or_default(), prefix_of(target, asked.as_ref()));
-        if member.live().is_some_and(|live| live.is_held(&prefix)) {
-            still_held.push(format!("{namespace}/{}", target.name_any()));
-        }
-        namespaces.insert(namespace);
-        if !prefixes.contains(&prefix) {
-            prefixes.push(prefix);
-        }
-    }
-    if prefixes.is_empty() {
-        prefixes.push(asked.unwrap_or_default());
-    }
+    let prefixes = prefixes(&fleet, asked.as_ref());
+
+    let targets = fleet.members.iter().map(|member| &member.target.value);
+    let mut namespaces: BTreeSet<_> =
+        targets.map(|target| target.namespace().unwrap_or_default()).collect();
     namespaces.extend(scope.map(str::to_owned));
     if all_namespaces && !freezes {
         // A namespace may have lost its last target during the freeze.
-        let all = cluster.list(&kind_of::<Namespace>(), None, &ListParams::default()).await;
-        let is_frozen = |namespace: &DynamicObject| {
-            let mut keys = prefixes.iter().map(|prefix| prefix.key(AnnotationKey::Hold));
-            keys.any(|key| namespace.annotations().contains_key(&key))
-        };
-        namespaces.extend(all.into_iter().flatten().filter(is_frozen).map(|one| one.name_any()));
+        namespaces.extend(frozen_namespaces(&cluster, &prefixes).await);
     }
+
     let record = match action {
         Action::Freeze { reason } => {
             Some(who::hold_record(FROZEN, reason, &cluster, session).await)
@@ -85,42 +69,86 @@ pub(super) async fn run(
             None
         }
     };
-    let (mut exit, mut is_done) = (Exit::Done, false);
+
+    let verb = if freezes { "held" } else { "resumed" };
+    let mut exit = Exit::Done;
+    let mut any_succeeded = false;
     for namespace in &namespaces {
-        match annotate(&cluster, namespace, &prefixes, action, record.as_deref(), change.dry_run)
-            .await
-        {
+        let result =
+            annotate(&cluster, namespace, &prefixes, action, record.as_deref(), change.dry_run)
+                .await;
+        match result {
             Ok((object, is_changed)) => {
-                let verb = if freezes { "held" } else { "resumed" };
-                print_result(
-                    &object,
-                    if is_changed { verb } else { "unchanged" },
-                    change,
-                    session,
-                )?;
-                is_done = true;
+                let outcome = if is_changed { verb } else { "unchanged" };
+                print_result(&object, outcome, change, session)?;
+                any_succeeded = true;
             }
             Err(error) => {
-                error.lines(false).into_iter().try_for_each(|line| session.out.note(line))?;
+                for line in error.lines(false) {
+                    session.out.note(line)?;
+                }
                 exit = error.exit();
             }
         }
     }
+
     if fleet.members.is_empty() {
         session.out.note("No targets found.")?;
     }
+    let still_held = held_targets(&fleet, asked.as_ref());
     if !still_held.is_empty() {
         session.out.note(format!("note: these keep their own hold: {}", still_held.join(", ")))?;
     }
-    if freezes && is_done {
-        let place = scope.map_or("-A".to_owned(), |namespace| format!("-n {namespace}"));
+    if freezes && any_succeeded {
+        let place = match scope {
+            Some(namespace) => format!("-n {namespace}"),
+            None => "-A".to_owned(),
+        };
         session.out.note(format!("hint: kubectl release resume --all {place}"))?;
     }
     Ok(exit)
 }
 
-/// Also returns whether that changes anything. An existing freeze keeps its record, unless there is
-/// a new reason.
+/// Returns each annotation prefix that the targets use, because two operators may read different
+/// ones. There is always at least one.
+fn prefixes(fleet: &Fleet, asked: Option<&AnnotationPrefix>) -> Vec<AnnotationPrefix> {
+    let mut prefixes = Vec::new();
+    for member in &fleet.members {
+        let prefix = prefix_of(&member.target.value, asked);
+        if !prefixes.contains(&prefix) {
+            prefixes.push(prefix);
+        }
+    }
+    if prefixes.is_empty() {
+        prefixes.push(asked.cloned().unwrap_or_default());
+    }
+    prefixes
+}
+
+/// Returns the targets that have a hold of their own, as `NAMESPACE/NAME`.
+fn held_targets(fleet: &Fleet, asked: Option<&AnnotationPrefix>) -> Vec<String> {
+    let mut held = Vec::new();
+    for member in &fleet.members {
+        let target = &member.target.value;
+        if member.live().is_some_and(|live| live.is_held(&prefix_of(target, asked))) {
+            held.push(format!("{}/{}", target.namespace().unwrap_or_default(), target.name_any()));
+        }
+    }
+    held
+}
+
+/// Returns the namespaces that have the annotation `hold`, or none if they cannot be listed.
+async fn frozen_namespaces(cluster: &Cluster, prefixes: &[AnnotationPrefix]) -> Vec<String> {
+    let listed = cluster.list(&kind_of::<Namespace>(), None, &ListParams::default()).await;
+    let is_frozen = |namespace: &DynamicObject| {
+        let mut keys = prefixes.iter().map(|prefix| prefix.key(AnnotationKey::Hold));
+        keys.any(|key| namespace.annotations().contains_key(&key))
+    };
+    listed.into_iter().flatten().filter(is_frozen).map(|namespace| namespace.name_any()).collect()
+}
+
+/// Sets or removes a namespace's hold. Returns the namespace, and whether it has changed. An
+/// existing freeze keeps its record of who set it, unless there is a new reason.
 async fn annotate(
     cluster: &Cluster,
     name: &str,
@@ -129,16 +157,18 @@ async fn annotate(
     record: Option<&str>,
     dry_run: DryRun,
 ) -> Result<(DynamicObject, bool), Error> {
-    let (api, attempt) =
-        (cluster.api(&kind_of::<Namespace>(), None), format!("annotate namespace {name}"));
+    let api = cluster.api(&kind_of::<Namespace>(), None);
+    let attempt = format!("annotate namespace {name}");
     let before = cluster.within(&attempt, api.get(name)).await?;
-    let value = (action != Action::Thaw).then_some(FROZEN);
+
+    let value = if action == Action::Thaw { None } else { Some(FROZEN) };
     let mut keys = prefixes.iter().map(|prefix| prefix.key(AnnotationKey::Hold));
     let differs = matches!(action, Action::Freeze { reason: Some(_) })
         || keys.any(|key| before.annotations().get(&key).map(String::as_str) != value);
     if !differs || dry_run == DryRun::Client {
         return Ok((before, differs));
     }
+
     let params = PatchParams {
         field_manager: Some(FIELD_MANAGER.to_owned()),
         dry_run: dry_run == DryRun::Server,

@@ -16,6 +16,7 @@ use clap::Args;
 use json_patch::{
     AddOperation, PatchOperation, RemoveOperation, TestOperation, jsonptr::PointerBuf,
 };
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use kube::{
     ResourceExt as _,
     api::{DynamicObject, Patch},
@@ -66,15 +67,18 @@ pub async fn run(args: &LeaveArgs, session: &mut Session<'_>) -> Result<Exit, Er
         session.out.note("No targets found.")?;
         return Ok(Exit::Done);
     }
+
     let mut targets = Vec::new();
     for (namespace, name) in &names {
         targets.push(read(name, namespace, session).await?);
     }
+
     let refusal = "refusing to leave without confirmation; pass --yes";
     let plans = targets.iter().flat_map(plan);
     if !confirm_plan(plans, !args.yes, refusal, &args.change, session)? {
         return Ok(Exit::Done);
     }
+
     let mut exit = Exit::Done;
     for target in targets {
         match Box::pin(leave(target, args.change.dry_run, session)).await {
@@ -103,8 +107,11 @@ async fn names(
         return Ok(vec![(cluster.namespace.clone(), name.clone())]);
     }
     let namespace = cluster.scope(args.all_namespaces);
-    let all = cluster.targets(namespace, None).await?;
-    Ok(all.iter().map(|one| (one.namespace().unwrap_or_default(), one.name_any())).collect())
+    let targets = cluster.targets(namespace, None).await?;
+    Ok(targets
+        .iter()
+        .map(|target| (target.namespace().unwrap_or_default(), target.name_any()))
+        .collect())
 }
 
 async fn read(name: &str, namespace: &str, session: &mut Session<'_>) -> Result<Target, Error> {
@@ -115,8 +122,8 @@ async fn read(name: &str, namespace: &str, session: &mut Session<'_>) -> Result<
 /// Returns the keys of Belay's annotations on a workload.
 fn keys(live: &Live, prefix: &AnnotationPrefix) -> Vec<String> {
     let written = AnnotationKey::of_workloads().map(|key| prefix.key(key));
-    let all = written.chain(OWN_ANNOTATIONS.map(|key| prefix.key(key)));
-    all.filter(|key| live.annotations.contains_key(key)).collect()
+    let keys = written.chain(OWN_ANNOTATIONS.map(|key| prefix.key(key)));
+    keys.filter(|key| live.annotations.contains_key(key)).collect()
 }
 
 /// Describes what `leave` will do.
@@ -125,34 +132,39 @@ fn plan(target: &Target) -> Vec<Line> {
     let mut lines = vec![target.subject().heading("Leave"), Line::new()];
     let containers = followed(&target.snapshot, &target.live, &target.prefix);
     for container in &containers {
-        let words = format!("{}  stays {}", container.name, container.image);
-        lines.push(row("container", words));
+        let text = format!("{}  stays {}", container.name, container.image);
+        lines.push(row("container", text));
     }
     lines.push(row("pods", "no rollout: the pod template is not touched"));
     lines.push(row("removes", format!("{}; the ReleaseTarget is deleted", keys.join(", "))));
     lines.push(row("", format!("the entry of {} in managedFields", target.live.operator)));
+
     let ownership = Ownership::decode(target.workload.managed_fields());
     let repo = target.prefix.key(AnnotationKey::Repo);
     let owners = ownership.at(&FieldPath::of_fields(["metadata", "annotations", &repo])).owners;
     if owners.iter().any(|owner| is_helm(owner.entry.manager())) {
-        let words = format!(
+        let text = format!(
             "the chart sets {repo}: take it out there too, or the next `helm upgrade` brings it \
                  back"
         );
-        lines.push(row("warning", words));
+        lines.push(row("warning", text));
     }
     if !target.snapshot.rollbacks.values().all(has_ended) {
         lines.push(row("warning", "a Rollback is under way and will not be finished"));
     }
+
     let forecasts = forecasts(target);
     let mut helm: Vec<String> = forecasts.iter().flat_map(Forecast::lines).collect();
     helm.dedup();
     for line in helm {
         lines.push(row("helm, then", line));
     }
-    if let Some(bad) = forecasts.iter().find(|one| !one.three.is_good() || !one.four.is_good()) {
-        let words = format!("set the chart's image to {} first, so that Helm keeps it", bad.live);
-        lines.push(row("hint", words));
+    if let Some(forecast) =
+        forecasts.iter().find(|forecast| !forecast.three.is_good() || !forecast.four.is_good())
+    {
+        let text =
+            format!("set the chart's image to {} first, so that Helm keeps it", forecast.live);
+        lines.push(row("hint", text));
     }
     lines.push(Line::new());
     lines
@@ -165,6 +177,7 @@ fn forecasts(target: &Target) -> Vec<Forecast> {
         live.annotations.remove(&key);
     }
     let source = Source::of(&live, &target.snapshot.helm);
+
     let mut forecasts = Vec::new();
     for container in followed(&target.snapshot, &target.live, &target.prefix) {
         let mut owners = container.owners.clone();
@@ -181,13 +194,16 @@ async fn leave(
     dry_run: DryRun,
     session: &mut Session<'_>,
 ) -> Result<DynamicObject, Error> {
-    let (name, namespace) = (target.snapshot.name.clone(), target.snapshot.namespace.clone());
+    let name = target.snapshot.name.clone();
+    let namespace = target.snapshot.namespace.clone();
     for _ in 0..MAX_ATTEMPTS {
         let patch = patch(&target.workload, &target.live, &target.prefix)?;
         let error = match target.patch(&patch, dry_run).await {
             Err(error) if may_be_stale(&error) => error,
             answer => return answer,
         };
+
+        // Try again only if the workload has really changed.
         let version = target.workload.metadata.resource_version.take();
         target = read(&name, &namespace, session).await?;
         if target.workload.metadata.resource_version == version {
@@ -199,7 +215,8 @@ async fn leave(
         .hint(format!("try again: kubectl release leave {}", target.subject().command_args())))
 }
 
-/// A stale resourceVersion gives 409. A failed `test` gives 422, as a denial by admission does.
+/// Whether a patch may have failed because the workload has changed. A stale resourceVersion gives
+/// 409. A failed `test` gives 422, but so does a denial by an admission policy.
 fn may_be_stale(error: &Error) -> bool {
     error.class == Class::Conflict || error.reason.as_deref() == Some("Invalid")
 }
@@ -214,17 +231,14 @@ fn patch(
         |tokens: &[&str]| PointerBuf::from_tokens(["metadata"].iter().chain(tokens).copied());
     let test = |path, value| PatchOperation::Test(TestOperation { path, value });
     let remove = |path| PatchOperation::Remove(RemoveOperation { path });
+
     let mut steps =
         vec![test(path(&["resourceVersion"]), json!(workload.metadata.resource_version))];
-    let is_ours = |entry: &k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry| {
-        entry.manager.as_deref() == Some(&live.operator)
-            && entry.subresource.as_deref().unwrap_or_default().is_empty()
-    };
+
     let entries = workload.managed_fields();
-    let ours: Vec<usize> =
-        (0..entries.len()).filter(|index| entries.get(*index).is_some_and(is_ours)).collect();
+    let operator_indices = indices_of_manager(entries, &live.operator);
     // The API server would treat an empty list as a request to reset all ownership.
-    if !ours.is_empty() && ours.len() == entries.len() {
+    if !operator_indices.is_empty() && operator_indices.len() == entries.len() {
         return Err(Error::other(format!(
             "{} is the only owner of anything in {}",
             live.operator, live.resource
@@ -232,8 +246,9 @@ fn patch(
         .cause("to remove its entry would reset the ownership of the whole object")
         .hint("let Helm or kubectl apply the workload once, then leave"));
     }
-    // An operator that has not seen an earlier `rollout undo` yet would blame it for the missing
-    // settings, and put them back. It ignores an undo without a time.
+
+    // If the operator has not yet seen an earlier `kubectl rollout undo`, it would think that the
+    // undo removed the annotations, and put them back. It ignores an undo that has no time.
     for (index, entry) in entries.iter().enumerate() {
         if entry.time.is_some()
             && entry.operation.as_deref() == Some("Update")
@@ -242,18 +257,37 @@ fn patch(
             steps.push(remove(path(&["managedFields", &index.to_string(), "time"])));
         }
     }
-    for index in ours.iter().rev().map(ToString::to_string) {
+
+    for index in operator_indices.iter().rev().map(ToString::to_string) {
         steps.push(test(path(&["managedFields", &index, "manager"]), json!(live.operator)));
         steps.push(remove(path(&["managedFields", &index])));
     }
     steps.extend(keys(live, prefix).iter().map(|key| remove(path(&["annotations", key]))));
-    // The operator would otherwise take this for a Helm upgrade without the post-renderer.
+
+    // Without this mark, the operator would think that a Helm upgrade without the post-renderer
+    // had removed the annotations that `belay` copies from the pod template.
     let repo = prefix.key(AnnotationKey::Repo);
-    if live::workload(workload).spec.pod_annotations().is_some_and(|all| all.contains_key(&repo)) {
+    if live::workload(workload)
+        .spec
+        .pod_annotations()
+        .is_some_and(|annotations| annotations.contains_key(&repo))
+    {
         let path = path(&["annotations", &prefix.key(AnnotationKey::Copies)]);
         steps.push(PatchOperation::Add(AddOperation { path, value: COPIES_LEFT.into() }));
     }
     Ok(Patch::Json(json_patch::Patch(steps)))
+}
+
+/// Returns the positions of a manager's entries in `managedFields`, without those of subresources.
+fn indices_of_manager(entries: &[ManagedFieldsEntry], manager: &str) -> Vec<usize> {
+    let mut indices = Vec::new();
+    for (index, entry) in entries.iter().enumerate() {
+        let subresource = entry.subresource.as_deref().unwrap_or_default();
+        if entry.manager.as_deref() == Some(manager) && subresource.is_empty() {
+            indices.push(index);
+        }
+    }
+    indices
 }
 
 #[cfg(test)]
@@ -290,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn only_our_entry_and_known_annotations_go_under_guard() {
+    fn patch_removes_only_the_operators_entry_and_known_annotations() {
         let expected = json!([
             { "op": "test", "path": "/metadata/resourceVersion", "value": "7" },
             { "op": "test", "path": "/metadata/managedFields/1/manager", "value": "belay-operator" },
@@ -302,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn a_workload_that_nobody_else_wrote_is_not_left() {
+    fn leave_fails_if_the_operator_is_the_only_manager() {
         steps(&["belay-operator"]).unwrap_err();
         assert_eq!(steps(&["helm"]).unwrap().as_array().unwrap().len(), 3);
     }

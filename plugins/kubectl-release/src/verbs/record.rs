@@ -16,9 +16,9 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use super::change::print_result;
+use super::change::{print_result, warn_of_outages};
 use crate::{
-    Error, Exit, FIELD_MANAGER, Session,
+    Cluster, Error, Exit, FIELD_MANAGER, Session,
     cli::change::{ChangeArgs, DryRun, pair},
     read::{api::kind_of, snapshot::installed},
 };
@@ -76,66 +76,95 @@ pub async fn run(args: &RecordArgs, session: &mut Session<'_>) -> Result<Exit, E
     if args.change.dry_run == DryRun::Client {
         return print_result(&release, "recorded", &args.change, session);
     }
+
     let cluster = session.cluster()?;
-    let (namespace, target) = (Some(&*cluster.namespace), args.name.as_str());
-    if cluster
-        .get(&kind_of::<ReleaseTarget>(), namespace, target)
-        .await
-        .map_err(installed)?
-        .is_some()
-    {
-        return Err(Error::other(format!(
-            "record {target}: Belay follows its workload, and records its Releases itself"
-        ))
-        .hint(format!("kubectl release leave {target}")));
-    }
-    let (api, name) = (cluster.api(&kind_of::<Release>(), namespace), release.name_any());
-    let (dry_run, field_manager) =
-        (args.change.dry_run == DryRun::Server, Some(FIELD_MANAGER.to_owned()));
-    let attempt = format!("record releases.belay.dev \"{name}\"");
-    let create = PostParams { dry_run, field_manager: field_manager.clone() };
-    let written = match cluster.within(&attempt, api.create(&create, &release)).await {
-        Err(error) if error.reason.as_deref() == Some("AlreadyExists") => {
-            let params = PatchParams { dry_run, field_manager, ..PatchParams::default() };
-            cluster.within(&attempt, api.patch(&name, &params, &Patch::Merge(patch))).await
-        }
-        created => created,
-    };
-    let written = written?;
+    refuse_followed_target(&cluster, args.name.as_str()).await?;
+    let written = create_or_patch(&cluster, &release, patch, args.change.dry_run).await?;
     let exit = print_result(&written, "recorded", &args.change, session)?;
-    super::change::warn_of_outages(&cluster.outage_of_all().await, session)?;
+    warn_of_outages(&cluster.outage_of_all().await, session)?;
+
+    let name = release.name_any();
     let stored: Release = written
         .try_parse()
         .map_err(|error| Error::other(format!("read releases.belay.dev \"{name}\": {error}")))?;
     let chooses_templates =
         !args.label.is_empty() || args.analysis_selector.is_some() || args.no_global_analysis;
-    let is = |kind| stored.status.as_ref().is_some_and(|it| status(&it.conditions, kind) == True);
-    if chooses_templates && is("Active") && is(ANALYSIS_STARTED) {
+    if chooses_templates && has_begun_analysis(&stored) {
         session.out.note(format!(
-            "note: the analysis of {name} has begun; labels and analysis options apply to its next activation"
+            "note: the analysis of {name} has begun; labels and analysis options apply to its next \
+             activation"
         ))?;
     }
+
     // Check only after the write, so that the active Release is the running one even on an error.
-    let asked = revisions(args)?;
-    let differs = |asked: &&Revision| {
-        let mut kept = stored.config().revisions.iter().filter(|one| one.name == asked.name);
-        asked.source.is_some()
-            && kept.any(|one| {
-                one.source != asked.source || asked.type_.is_some() && one.type_ != asked.type_
-            })
-    };
-    match asked.iter().find(differs) {
-        None => Ok(exit),
-        Some(revision) => Err(Error::other(format!(
-            "record the source {} of the revision {}: {name} exists with another source or none, which cannot change",
+    if let Some(revision) = revisions(args)?.iter().find(|asked| has_other_source(&stored, asked)) {
+        let message = format!(
+            "record the source {} of the revision {}: {name} exists with another source or none, \
+             which cannot change",
             revision.source.as_deref().unwrap_or_default(),
             revision.name
-        ))
-        .hint(format!(
-            "kubectl delete releases.belay.dev {name} -n {}, then record it again",
-            cluster.namespace
-        ))),
+        );
+        let namespace = &cluster.namespace;
+        let hint = format!(
+            "kubectl delete releases.belay.dev {name} -n {namespace}, then record it again"
+        );
+        return Err(Error::other(message).hint(hint));
     }
+    Ok(exit)
+}
+
+async fn refuse_followed_target(cluster: &Cluster, target: &str) -> Result<(), Error> {
+    let kind = kind_of::<ReleaseTarget>();
+    let existing = cluster.get(&kind, Some(&cluster.namespace), target).await.map_err(installed)?;
+    if existing.is_none() {
+        return Ok(());
+    }
+
+    let message =
+        format!("record {target}: Belay follows its workload, and records its Releases itself");
+    Err(Error::other(message).hint(format!("kubectl release leave {target}")))
+}
+
+/// Creates the Release, or applies the merge patch if it already exists.
+async fn create_or_patch(
+    cluster: &Cluster,
+    release: &DynamicObject,
+    patch: Value,
+    dry_run: DryRun,
+) -> Result<DynamicObject, Error> {
+    let api = cluster.api(&kind_of::<Release>(), Some(&cluster.namespace));
+    let name = release.name_any();
+    let attempt = format!("record releases.belay.dev \"{name}\"");
+    let dry_run = dry_run == DryRun::Server;
+    let field_manager = Some(FIELD_MANAGER.to_owned());
+
+    let params = PostParams { dry_run, field_manager: field_manager.clone() };
+    match cluster.within(&attempt, api.create(&params, release)).await {
+        Err(error) if error.reason.as_deref() == Some("AlreadyExists") => {
+            let params = PatchParams { dry_run, field_manager, ..PatchParams::default() };
+            cluster.within(&attempt, api.patch(&name, &params, &Patch::Merge(patch))).await
+        }
+        created => created,
+    }
+}
+
+fn has_begun_analysis(release: &Release) -> bool {
+    let Some(release_status) = &release.status else { return false };
+    let conditions = &release_status.conditions;
+    status(conditions, "Active") == True && status(conditions, ANALYSIS_STARTED) == True
+}
+
+/// Whether the user has given a revision a source that differs from the one in the stored Release.
+fn has_other_source(stored: &Release, asked: &Revision) -> bool {
+    if asked.source.is_none() {
+        return false;
+    }
+
+    let mut revisions =
+        stored.config().revisions.iter().filter(|revision| revision.name == asked.name);
+    revisions.any(|revision| {
+        revision.source != asked.source || (asked.type_.is_some() && revision.type_ != asked.type_)
+    })
 }
 
 fn revisions(args: &RecordArgs) -> Result<Vec<Revision>, Error> {
@@ -146,16 +175,20 @@ fn revisions(args: &RecordArgs) -> Result<Vec<Revision>, Error> {
         type_: args.repo.as_ref().map(|_| "github".to_owned()),
         metadata: None,
     }];
+
     for (name, id) in &args.revision {
-        if revisions.iter().any(|one| one.name == *name) {
+        if revisions.iter().any(|revision| revision.name == *name) {
             return Err(Error::usage(format!(
                 "--revision {name}: that revision has an id already"
             )));
         }
         revisions.push(Revision { name: name.clone(), id: id.clone(), ..Revision::default() });
     }
+
     for (name, source) in &args.revision_source {
-        let revision = revisions.iter_mut().find(|one| one.name == *name && one.source.is_none());
+        let revision = revisions
+            .iter_mut()
+            .find(|revision| revision.name == *name && revision.source.is_none());
         let revision = revision.ok_or_else(|| {
             Error::usage(format!(
                 "--revision-source {name}: no --revision of that name lacks a source"
@@ -171,12 +204,14 @@ fn release(args: &RecordArgs, session: &Session<'_>) -> Result<(DynamicObject, V
     use AnnotationKey::{
         Active, AnalysisSelector, DeploymentEndTime, DeploymentStartTime, NoGlobalAnalysis,
     };
+
     let revisions = revisions(args)?;
     let config =
         ReleaseConfig { target_name: args.name.to_string(), revisions, workload_ref: None };
     let name = release_name(&args.name, &config.signature());
     let mut release =
         DynamicObject::new(&name, &kind_of::<Release>()).data(json!({ "config": config }));
+
     let prefix = session.global.annotation_prefix.clone().unwrap_or_default();
     release.labels_mut().insert(prefix.key(AnnotationKey::Target), target_label(&args.name));
     release.labels_mut().insert(pipeline_label(&prefix), "true".to_owned());
@@ -188,16 +223,20 @@ fn release(args: &RecordArgs, session: &Session<'_>) -> Result<(DynamicObject, V
             )));
         }
     }
+
     let time = if args.starting { DeploymentStartTime } else { DeploymentEndTime };
-    let annotations = [
-        (time, Some(format!("{:.0}", session.out.now()))),
-        (Active, (!args.starting).then(|| "true".to_owned())),
-        (AnalysisSelector, args.analysis_selector.clone()),
-        (NoGlobalAnalysis, args.no_global_analysis.then(|| "true".to_owned())),
-    ];
-    release
-        .annotations_mut()
-        .extend(annotations.into_iter().filter_map(|(key, value)| Some((prefix.key(key), value?))));
+    let annotations = release.annotations_mut();
+    annotations.insert(prefix.key(time), format!("{:.0}", session.out.now()));
+    if !args.starting {
+        annotations.insert(prefix.key(Active), "true".to_owned());
+    }
+    if let Some(selector) = &args.analysis_selector {
+        annotations.insert(prefix.key(AnalysisSelector), selector.clone());
+    }
+    if args.no_global_analysis {
+        annotations.insert(prefix.key(NoGlobalAnalysis), "true".to_owned());
+    }
+
     let patch = json!({ "metadata": release.metadata });
     Ok((release, patch))
 }

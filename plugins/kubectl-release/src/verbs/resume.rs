@@ -18,7 +18,7 @@ use kube::{
 };
 
 use super::{
-    adopt::{adoption, row},
+    adopt::{Adoption, adoption, row},
     change::{OPERATOR_TIMEOUT, Target, confirm_plan, go_on, print_result, selected},
     freeze::{self, Action},
 };
@@ -59,6 +59,7 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
     if args.all {
         return freeze::run(Action::Thaw, args.all_namespaces, &args.change, session).await;
     }
+
     let mut exit = Exit::Done;
     for name in selected(args.name.as_deref(), args.selector.as_deref(), session).await? {
         let result = Box::pin(resume(&name, args, session)).await;
@@ -77,80 +78,104 @@ async fn resume(name: &str, args: &ResumeArgs, session: &mut Session<'_>) -> Res
     };
     let target = Target::read(name, None, parts, session).await?;
     target.warn_of_outage(session)?;
+
     let allow = args.allow.as_deref().map(|text| target.version_called(text)).transpose()?;
-    let args = &ResumeArgs { allow, ..args.clone() };
-    let status = target.snapshot.status();
-    let summary = Summary::of(status);
-    let stalled = summary.stalled.as_ref().and_then(|cause| cause.reason);
-    let taken = match stalled {
+    let allow = allow.as_deref();
+    let summary = Summary::of(target.snapshot.status());
+    let adoption = match summary.stalled.as_ref().and_then(|cause| cause.reason) {
         Some(StalledReason::ChangedByPerson) => adoption(&target)?,
         _ => None,
     };
     let is_held = target.annotation(AnnotationKey::Hold).is_some();
-    if !is_held && args.allow.is_none() && taken.is_none() {
-        if target.snapshot.is_frozen {
-            let message =
-                format!("resume {name}: it has no hold of its own, but its namespace is frozen");
-            return Err(Error::other(message).hint(thaw(&target)));
-        }
-        session.out.note(format!("unchanged: {name} is not held"))?;
-        if let Some(cause) = &summary.stalled {
-            session.out.note(format!("note: it is Stalled ({}): {}", cause.word, cause.message))?;
-            session
-                .out
-                .note(format!("hint: kubectl release why {}", target.subject().command_args()))?;
-        }
-        return print_result(&target.workload, "unchanged", &args.change, session);
+    if !is_held && allow.is_none() && adoption.is_none() {
+        return report_unchanged(name, &target, &summary, &args.change, session);
     }
+
+    let lines = plan(&target, adoption.as_ref(), allow);
+    let needs_confirmation = adoption.is_some() && !args.yes;
+    let refusal = "refusing to take the image over without confirmation; pass --yes";
+    if !confirm_plan(lines, needs_confirmation, refusal, &args.change, session)? {
+        return Ok(Exit::Done);
+    }
+
+    let dry_run = args.change.dry_run;
+    let adopt = adoption.as_ref().map(Adoption::value);
+    let mut changes = vec![(AnnotationKey::Hold, None), (AnnotationKey::HeldBy, None)];
+    if let Some(tag) = allow {
+        if rejected_in_group_by(&target, tag).is_some() {
+            target.undo_rejection(tag, dry_run).await?;
+        }
+        reset_allow(&target, tag, dry_run, session).await?;
+        changes.push((AnnotationKey::Allow, Some(tag)));
+    }
+    if let Some(adopt) = &adopt {
+        changes.push((AnnotationKey::Adopt, Some(adopt.as_str())));
+    }
+    let object = target.annotate(&changes, dry_run).await?;
+
+    let exit = print_result(&object, "resumed", &args.change, session)?;
+    let hint = if target.snapshot.is_frozen {
+        thaw_hint(&target)
+    } else {
+        format!("kubectl release status {} -w", target.subject().command_args())
+    };
+    session.out.note(format!("hint: {hint}"))?;
+    Ok(exit)
+}
+
+/// Says that there is nothing to resume. That is an error if a freeze still stops the target.
+fn report_unchanged(
+    name: &str,
+    target: &Target,
+    summary: &Summary,
+    change: &ChangeArgs,
+    session: &mut Session<'_>,
+) -> Result<Exit, Error> {
+    if target.snapshot.is_frozen {
+        let message =
+            format!("resume {name}: it has no hold of its own, but its namespace is frozen");
+        return Err(Error::other(message).hint(thaw_hint(target)));
+    }
+
+    session.out.note(format!("unchanged: {name} is not held"))?;
+    if let Some(cause) = &summary.stalled {
+        session.out.note(format!("note: it is Stalled ({}): {}", cause.word, cause.message))?;
+        session
+            .out
+            .note(format!("hint: kubectl release why {}", target.subject().command_args()))?;
+    }
+    print_result(&target.workload, "unchanged", change, session)
+}
+
+/// Describes what `resume` will do.
+fn plan(target: &Target, adoption: Option<&Adoption>, allow: Option<&str>) -> Vec<Line> {
     let mut lines = vec![target.subject().heading("Resume"), Line::new()];
     if let Some(held) = target.annotation(AnnotationKey::Hold) {
         lines.push(row("hold", format!("{held} is removed")));
         let record = target.live.hold_record(&target.prefix);
         lines.extend(record.map(|record| row("was held", record.to_string())));
     }
-    if let Some(taken) = &taken {
-        let words =
-            format!("{} from {} (container {})", taken.image, taken.owners, taken.container);
-        lines.push(row("takes over", words));
+    if let Some(Adoption { image, owners, container, .. }) = adoption {
+        lines.push(row("takes over", format!("{image} from {owners} (container {container})")));
     }
-    // A member that joined later has no copy of its group's rejection.
-    let members = target.snapshot.members().unwrap_or(std::slice::from_ref(&target.snapshot));
-    let rejected_by = |tag| members.iter().find_map(|member| target.rejected_by(member, tag));
-    if let Some(tag) = &args.allow {
-        let by = rejected_by(tag).map(|by| format!(", although {by} rejected it"));
-        lines.push(row("allows", format!("{tag} once more{}", by.unwrap_or_default())));
+    if let Some(tag) = allow {
+        let rejection =
+            rejected_in_group_by(target, tag).map(|by| format!(", although {by} rejected it"));
+        lines.push(row("allows", format!("{tag} once more{}", rejection.unwrap_or_default())));
     }
-    lines.push(row("next", next(&target, args.allow.as_deref())));
+    lines.push(row("next", next_update(target, allow)));
     lines.push(Line::new());
-    let asks = taken.is_some() && !args.yes;
-    let refusal = "refusing to take the image over without confirmation; pass --yes";
-    if !confirm_plan(lines, asks, refusal, &args.change, session)? {
-        return Ok(Exit::Done);
-    }
-    if let Some(tag) = &args.allow {
-        if rejected_by(tag).is_some() {
-            target.undo_rejection(tag, args.change.dry_run).await?;
-        }
-        reset_allow(&target, tag, args.change.dry_run, session).await?;
-    }
-    let adopt = taken.as_ref().map(super::adopt::Adoption::value);
-    let mut changes = vec![(AnnotationKey::Hold, None), (AnnotationKey::HeldBy, None)];
-    if let Some(tag) = &args.allow {
-        changes.push((AnnotationKey::Allow, Some(tag.as_str())));
-    }
-    if let Some(adopt) = &adopt {
-        changes.push((AnnotationKey::Adopt, Some(adopt.as_str())));
-    }
-    let object = target.annotate(&changes, args.change.dry_run).await?;
-    let exit = print_result(&object, "resumed", &args.change, session)?;
-    let watch = format!("kubectl release status {} -w", target.subject().command_args());
-    session
-        .out
-        .note(format!("hint: {}", if target.snapshot.is_frozen { thaw(&target) } else { watch }))?;
-    Ok(exit)
+    lines
 }
 
-fn thaw(target: &Target) -> String {
+/// Returns who has rejected `tag`. It asks the whole group, because a member that joined later has
+/// no copy of the rejection.
+fn rejected_in_group_by<'t>(target: &'t Target, tag: &str) -> Option<&'t str> {
+    let members = target.snapshot.members().unwrap_or(std::slice::from_ref(&target.snapshot));
+    members.iter().find_map(|member| target.rejected_by(member, tag))
+}
+
+fn thaw_hint(target: &Target) -> String {
     format!(
         "to end the freeze for all its targets: kubectl release resume --all -n {}",
         target.snapshot.namespace
@@ -158,44 +183,53 @@ fn thaw(target: &Target) -> String {
 }
 
 /// Describes the update that follows the resume.
-fn next(target: &Target, allow: Option<&str>) -> String {
+fn next_update(target: &Target, allow: Option<&str>) -> String {
     if target.snapshot.is_frozen {
         return format!("nothing, while the namespace {} is frozen", target.snapshot.namespace);
     }
+
     let status = target.snapshot.status();
     let candidates = status.map(|status| status.candidates.as_slice()).unwrap_or_default();
-    let runs = status.and_then(|status| status.current.as_ref()?.tag.clone());
-    let is_allowed = |tag| allow.is_some_and(|allow| is_same(allow, tag));
-    let free = candidates.iter().find(|one| match one.gate().map(|gate| gate.known()) {
-        None | Some(Some(Gate::Hold)) => true,
-        Some(Some(Gate::Blocked | Gate::FailedElsewhere)) => is_allowed(&one.tag),
-        // The operator offers `--allow` for the tags that only it doubts.
-        Some(Some(Gate::Pattern)) => {
-            is_allowed(&one.tag) && one.message.as_ref().is_some_and(|it| it.contains("--allow"))
+    if let Some(next) = candidates.iter().find(|candidate| is_released_by_resume(candidate, allow))
+    {
+        let may_wait = target.annotation(AnnotationKey::Approval).is_some()
+            || target.annotation(AnnotationKey::Window).is_some();
+        if may_wait {
+            return format!("{}, unless it must wait for an approval or a window", next.tag);
         }
-        Some(_) => false,
-    });
-    let is_passed =
-        |one: &&CandidateStatus| one.known_gate().is_some_and(|gate| gate.step().is_none());
-    match (free, candidates.iter().find(|one| !is_passed(one))) {
-        (Some(free), _)
-            if [AnnotationKey::Approval, AnnotationKey::Window]
-                .into_iter()
-                .any(|key| target.annotation(key).is_some()) =>
-        {
-            format!("{}, unless it must wait for an approval or a window", free.tag)
+        return format!("{} will be applied", next.tag);
+    }
+
+    let is_passed_over = |candidate: &CandidateStatus| {
+        candidate.known_gate().is_some_and(|gate| gate.step().is_none())
+    };
+    if let Some(waiting) = candidates.iter().find(|candidate| !is_passed_over(candidate)) {
+        let gate = waiting.gate.as_ref().map_or("", belay_api::Open::as_str);
+        return match waiting.message.as_deref() {
+            None | Some("") => format!("{} waits: {gate}", waiting.tag),
+            Some(message) => format!("{} waits: {gate}: {message}", waiting.tag),
+        };
+    }
+
+    match status.and_then(|status| status.current.as_ref()?.tag.as_deref()) {
+        Some(running) => format!("nothing newer than {running} is known"),
+        None => "no newer release is known".to_owned(),
+    }
+}
+
+/// Whether a candidate has no gate, or one that this `resume` lifts.
+fn is_released_by_resume(candidate: &CandidateStatus, allow: Option<&str>) -> bool {
+    let Some(gate) = candidate.gate() else { return true };
+    let is_allowed = allow.is_some_and(|allow| is_same(allow, &candidate.tag));
+    match gate.known() {
+        Some(Gate::Hold) => true,
+        Some(Gate::Blocked | Gate::FailedElsewhere) => is_allowed,
+        // `--allow` lifts this gate only for the tags whose message suggests it.
+        Some(Gate::Pattern) => {
+            is_allowed
+                && candidate.message.as_ref().is_some_and(|message| message.contains("--allow"))
         }
-        (Some(free), _) => format!("{} will be applied", free.tag),
-        (None, Some(best)) => {
-            let gate = best.gate.as_ref().map_or("", belay_api::Open::as_str);
-            let message = best.message.clone().unwrap_or_default();
-            let message = if message.is_empty() { message } else { format!(": {message}") };
-            format!("{} waits: {gate}{message}", best.tag)
-        }
-        (None, None) => match runs {
-            Some(runs) => format!("nothing newer than {runs} is known"),
-            None => "no newer release is known".to_owned(),
-        },
+        _ => false,
     }
 }
 
@@ -208,16 +242,20 @@ async fn reset_allow(
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
     let key = target.prefix.key(AnnotationKey::Blocked);
-    let uses = |release: &ObjectMeta| {
-        let text = release.annotations.as_ref().and_then(|all| all.get(&key));
+    let has_used_allow = |release: &ObjectMeta| {
+        let text = release.annotations.as_ref().and_then(|annotations| annotations.get(&key));
         text.and_then(|text| Block::parse(text).ok()?.allowed).is_some_and(|used| used.value == tag)
     };
+
     let releases = target.snapshot.releases.values();
-    let used: Vec<_> =
-        releases.filter(|release| uses(&release.metadata)).map(ResourceExt::name_any).collect();
+    let used: Vec<_> = releases
+        .filter(|release| has_used_allow(&release.metadata))
+        .map(ResourceExt::name_any)
+        .collect();
     if used.is_empty() || dry_run != DryRun::None {
         return Ok(());
     }
+
     session.out.note(format!(
         "{tag} was allowed and used up before; asking the operator to forget that"
     ))?;
@@ -228,13 +266,14 @@ async fn reset_allow(
             let config = watcher::Config::default().fields(&format!("metadata.name={name}"));
             let mut changes = pin!(watcher(api.clone(), config).applied_objects());
             while let Some(release) = changes.try_next().await? {
-                if !uses(&release.metadata) {
+                if !has_used_allow(&release.metadata) {
                     break;
                 }
             }
         }
         Ok::<_, watcher::Error>(())
     };
+
     match tokio::time::timeout(OPERATOR_TIMEOUT, forgotten).await {
         Ok(Ok(())) => Ok(()),
         Ok(Err(error)) => Err(Error::other(format!("watch the blocked Releases: {error}"))),

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use kube::ResourceExt as _;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::{
     Cluster, Error, Exit, Session,
@@ -35,30 +35,23 @@ pub async fn run(args: &VersionArgs, session: &mut Session<'_>) -> Result<Exit, 
     for operator in operators.items() {
         builds.push((operator, operator_build(&session.cluster()?, operator).await));
     }
+
     if let Some(format) = args.output.machine_format() {
-        let report = json!({
-            "apiVersion": "cli.belay.dev/v1",
-            "kind": "Version",
-            "plugin": PLUGIN,
-            "pluginCommit": plugin_build().commit,
-            "operators": operators.value().map(|_| builds.iter().map(|(operator, build)| json!({
-                "namespace": operator.namespace(),
-                "name": operator.name_any(),
-                "version": build.as_ref().map(|build| &build.version),
-                "commit": build.as_ref().and_then(|build| build.commit.as_ref()),
-            })).collect::<Vec<_>>()),
-            "kubernetes": server.value(),
-        });
+        let report = report(operators.value().is_some(), &builds, &server);
         object::print(&report, &[format!("version/{PLUGIN}")], format, session.out)?;
         return Ok(Exit::Done);
     }
+
     session.out.line(format!("Plugin:      v{PLUGIN}"))?;
     print_commit(&plugin_build(), session)?;
     if args.client {
         return Ok(Exit::Done);
     }
+
     match &operators {
-        Fact::Known(all) if all.is_empty() => session.out.line("Operator:    not found")?,
+        Fact::Known(deployments) if deployments.is_empty() => {
+            session.out.line("Operator:    not found")?;
+        }
         Fact::Known(_) => {
             for (operator, build) in &builds {
                 print(operator, build.as_ref(), session)?;
@@ -76,6 +69,33 @@ pub async fn run(args: &VersionArgs, session: &mut Session<'_>) -> Result<Exit, 
     Ok(Exit::Done)
 }
 
+/// Builds the JSON and YAML output. `operators` is null if they could not be listed.
+fn report(
+    are_operators_known: bool,
+    builds: &[(&Deployment, Option<Build>)],
+    server: &Fact<String>,
+) -> Value {
+    let mut operators = Vec::new();
+    for (operator, build) in builds {
+        operators.push(json!({
+            "namespace": operator.namespace(),
+            "name": operator.name_any(),
+            "version": build.as_ref().map(|build| &build.version),
+            "commit": build.as_ref().and_then(|build| build.commit.as_ref()),
+        }));
+    }
+    let operators = if are_operators_known { Some(operators) } else { None };
+
+    json!({
+        "apiVersion": "cli.belay.dev/v1",
+        "kind": "Version",
+        "plugin": PLUGIN,
+        "pluginCommit": plugin_build().commit,
+        "operators": operators,
+        "kubernetes": server.value(),
+    })
+}
+
 pub(crate) fn plugin_build() -> Build {
     Build { version: PLUGIN.to_owned(), commit: belay_connect::build::commit().map(str::to_owned) }
 }
@@ -85,7 +105,7 @@ pub(crate) async fn operator_build(cluster: &Cluster, operator: &Deployment) -> 
     Some(Build::of_operator(version, cluster.build_of(operator).await.as_deref()))
 }
 
-/// On a line of its own, because scripts read the one above.
+/// Prints the commit on a line of its own, because scripts parse the line with the version.
 fn print_commit(build: &Build, session: &mut Session<'_>) -> Result<(), Error> {
     if let Some(commit) = &build.commit {
         session.out.line(format!("  commit:    {commit}"))?;
@@ -104,6 +124,7 @@ fn print(
     };
     session.out.line(format!("Operator:    v{} ({place})", build.version))?;
     print_commit(build, session)?;
+
     let plugin = plugin_build();
     if skew(PLUGIN, &build.version) == Skew::None && plugin.differs_from(build) {
         session.out.note(format!(
@@ -117,14 +138,14 @@ fn print(
 /// Warns on standard error if the plugin and the operator have different minor versions.
 pub fn warn(operator: Option<&str>, session: &mut Session<'_>) -> Result<(), Error> {
     let Some(operator) = operator else { return Ok(()) };
-    let words = match skew(PLUGIN, operator) {
+    let comparison = match skew(PLUGIN, operator) {
         Skew::None => return Ok(()),
         Skew::PluginIsOlder => "older: it may not understand all that the operator writes",
         Skew::PluginIsNewer => "newer: it may ask for what the operator does not know yet",
     };
     session.out.note(format!(
         "warning: the plugin (v{PLUGIN}) has a different minor version than the operator \
-         (v{operator}), and {words}"
+         (v{operator}), and {comparison}"
     ))?;
     Ok(())
 }

@@ -13,13 +13,20 @@ pub(super) async fn principal(cluster: &Cluster, session: &Session<'_>) -> Strin
     let api: Api<SelfSubjectReview> = Api::all(cluster.client.clone());
     let review = SelfSubjectReview::default();
     let params = PostParams::default();
-    let asked = cluster.within("create selfsubjectreviews", api.create(&params, &review)).await;
-    let user = asked.ok().and_then(|review| review.status?.user_info?.username);
-    let user = user.filter(|name| !name.is_empty()).unwrap_or_else(|| {
-        let login = session.out.variable("USER").or_else(|| session.out.variable("USERNAME"));
-        login.map_or_else(|| "unknown".to_owned(), |login| format!("{login} (not verified)"))
-    });
+    let answer = cluster.within("create selfsubjectreviews", api.create(&params, &review)).await;
+
+    let user = match answer.ok().and_then(|review| review.status?.user_info?.username) {
+        Some(name) if !name.is_empty() => name,
+        _ => local_login(session),
+    };
     limits::clip(&user, limits::PRINCIPAL)
+}
+
+fn local_login(session: &Session<'_>) -> String {
+    match session.out.variable("USER").or_else(|| session.out.variable("USERNAME")) {
+        Some(login) => format!("{login} (not verified)"),
+        None => "unknown".to_owned(),
+    }
 }
 
 /// Returns the annotation `held-by` for a hold that the user sets now.

@@ -122,7 +122,7 @@ impl Answer {
         self.links.push(NamedLink { name: name.to_owned(), icon, text });
     }
 
-    fn has_said(&self, text: &str) -> bool {
+    fn mentions(&self, text: &str) -> bool {
         self.links.iter().any(|link| link.text.contains(text))
     }
 
@@ -159,7 +159,7 @@ impl Answer {
         for remark in diagnosis.remarks.iter().filter(|remark| remark.is_warning) {
             if remark.note == Some(Note::NewerSchema) {
                 self.add("schema", Icon::Warn, remark.message.clone());
-            } else if !self.has_said(&remark.message) {
+            } else if !self.mentions(&remark.message) {
                 self.add("note", Icon::Warn, remark.sentence());
             }
         }
@@ -177,7 +177,7 @@ impl Answer {
             out.line(start.with(paint, text.as_str()).hanging(12))?;
         }
 
-        if let Some(cause) = self.cause.as_ref().filter(|cause| !self.has_said(cause)) {
+        if let Some(cause) = self.cause.as_ref().filter(|cause| !self.mentions(cause)) {
             out.line(Line::from(format!("Cause:  {cause}")).hanging(8))?;
         }
         if let Some(wait) = &self.wait {

@@ -46,6 +46,7 @@ pub fn run(args: &CompletionArgs, session: &mut Session<'_>) -> Result<Exit, Err
         Shell::Fish => clap_complete::Shell::Fish,
         Shell::PowerShell => clap_complete::Shell::PowerShell,
     };
+
     let mut script = Vec::new();
     let mut command = Cli::command();
     clap_complete::generate(shell, &mut command, "kubectl-release", &mut script);
@@ -56,8 +57,8 @@ pub fn run(args: &CompletionArgs, session: &mut Session<'_>) -> Result<Exit, Err
 
 /// Prints the candidates for kubectl.
 pub async fn complete(args: &CompleteArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let answer = tokio::time::timeout(TIMEOUT, candidates(&args.words, session)).await;
-    for (value, description) in answer.unwrap_or_default() {
+    let candidates = tokio::time::timeout(TIMEOUT, candidates(&args.words, session)).await;
+    for Candidate { value, description } in candidates.unwrap_or_default() {
         // Skip a candidate that would not fit on one line.
         if value.chars().any(char::is_control) {
             continue;
@@ -76,18 +77,31 @@ fn one_line(text: &str) -> String {
     first.chars().map(|char| if char.is_control() { ' ' } else { char }).collect()
 }
 
-type Candidate = (String, Option<String>);
+/// A word that could complete the command line.
+struct Candidate {
+    value: String,
+    description: Option<String>,
+}
+
+impl Candidate {
+    fn bare(value: String) -> Self {
+        Self { value, description: None }
+    }
+}
 
 async fn candidates(words: &[OsString], session: &mut Session<'_>) -> Vec<Candidate> {
     let current = words.last().and_then(|word| word.to_str()).unwrap_or_default().to_owned();
     let mut before: Vec<_> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
     before.pop();
+
     if let Some(wanted) = names::wanted(&before, &current)
-        && let Some(found) = dynamic(&wanted, &before, session).await
+        && let Some(mut candidates) = dynamic_candidates(&wanted, &before, session).await
     {
-        let is_possible = |(value, _): &Candidate| value.starts_with(&wanted.typed);
-        let all = found.into_iter().filter(is_possible);
-        return all.map(|(value, text)| (format!("{}{value}", wanted.keep), text)).collect();
+        candidates.retain(|candidate| candidate.value.starts_with(&wanted.typed));
+        for candidate in &mut candidates {
+            candidate.value.insert_str(0, &wanted.flag_prefix);
+        }
+        return candidates;
     }
     static_candidates(words)
 }
@@ -95,25 +109,26 @@ async fn candidates(words: &[OsString], session: &mut Session<'_>) -> Vec<Candid
 /// Returns the static candidates: verbs, flags and their fixed values.
 fn static_candidates(words: &[OsString]) -> Vec<Candidate> {
     let mut command = Cli::command();
-    let mut all: Vec<OsString> = vec!["kubectl-release".into()];
-    all.extend(words.iter().cloned());
+    let mut command_line: Vec<OsString> = vec!["kubectl-release".into()];
+    command_line.extend(words.iter().cloned());
     if words.is_empty() {
-        all.push("".into());
+        command_line.push("".into());
     }
-    let last = all.len() - 1;
-    let found = engine::complete(&mut command, all, last, None).unwrap_or_default();
-    found
+
+    let last = command_line.len() - 1;
+    let completions = engine::complete(&mut command, command_line, last, None).unwrap_or_default();
+    completions
         .into_iter()
         .filter(|candidate| !candidate.is_hide_set())
-        .map(|candidate| {
-            let help = candidate.get_help().map(ToString::to_string);
-            (candidate.get_value().to_string_lossy().into_owned(), help)
+        .map(|candidate| Candidate {
+            value: candidate.get_value().to_string_lossy().into_owned(),
+            description: candidate.get_help().map(ToString::to_string),
         })
         .collect()
 }
 
 /// Returns candidates from the cluster or the kubeconfig.
-async fn dynamic(
+async fn dynamic_candidates(
     wanted: &names::Wanted,
     before: &[String],
     session: &mut Session<'_>,
@@ -123,11 +138,13 @@ async fn dynamic(
     let words =
         ["kubectl-release".to_owned()].into_iter().chain(flags).chain(["version".to_owned()]);
     session.global = Cli::try_parse_from(words).ok()?.global;
+
     let environment = session.out.environment.clone();
     if let names::NameKind::Config(entry) = wanted.kind {
-        let all = connect::names(&session.global.cluster, &environment, entry).ok()?;
-        return Some(all.into_iter().map(|name| (name, None)).collect());
+        let names = connect::names(&session.global.cluster, &environment, entry).ok()?;
+        return Some(names.into_iter().map(Candidate::bare).collect());
     }
+
     // This may run a credential plugin, which can block for longer than the timeout.
     let args = session.global.cluster.clone();
     let connecting = tokio::task::spawn_blocking(move || connect(&args, &environment));

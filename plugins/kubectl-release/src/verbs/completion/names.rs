@@ -6,11 +6,12 @@ use clap::{Arg, CommandFactory as _};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{ResourceExt, api::ListParams};
 
+use super::Candidate;
 use crate::{
     Cluster,
     cli::{Cli, cluster},
     connect::Entry,
-    facts::history::entries,
+    facts::history,
     read::{Parts, api::kind_of, fleet::Depth},
 };
 
@@ -35,8 +36,8 @@ pub(super) struct Wanted {
     pub(super) kind: NameKind,
     /// The part typed so far.
     pub(super) typed: String,
-    /// The start of the same word, such as `--context=`.
-    pub(super) keep: String,
+    /// What precedes the name in the same word, such as `--context=`.
+    pub(super) flag_prefix: String,
 }
 
 /// All flags, by their long and short spellings.
@@ -58,8 +59,9 @@ impl Flags {
     /// Whether the flag consumes the next word, which would otherwise look like a positional
     /// argument.
     fn takes_value(&self, flag: &str) -> bool {
-        let is_next = |arg: &Arg| arg.get_action().takes_values() && !arg.is_require_equals_set();
-        self.0.get(flag).is_some_and(is_next)
+        let takes_next_word =
+            |arg: &Arg| arg.get_action().takes_values() && !arg.is_require_equals_set();
+        self.0.get(flag).is_some_and(takes_next_word)
     }
 
     /// Whether the flag selects the cluster, the user or the namespace.
@@ -74,16 +76,22 @@ pub(super) fn wanted(before: &[String], current: &str) -> Option<Wanted> {
     let positional = positional(before, &flags);
     let target = positional.get(1).cloned();
     let verb = positional.first().map(String::as_str);
-    let of = |kind: Option<NameKind>, typed: &str, keep: &str| {
-        kind.map(|kind| Wanted { kind, typed: typed.to_owned(), keep: keep.to_owned() })
+    let wanted = |kind: Option<NameKind>, typed: &str, flag_prefix: &str| {
+        kind.map(|kind| Wanted {
+            kind,
+            typed: typed.to_owned(),
+            flag_prefix: flag_prefix.to_owned(),
+        })
     };
+
     if let Some(flag) = before.last().filter(|flag| flags.takes_value(flag)) {
-        return of(of_flag(flag, target), current, "");
+        return wanted(kind_after_flag(flag, target), current, "");
     }
     if current.starts_with('-') {
         let (flag, typed) = current.split_once('=')?;
-        return of(of_flag(flag, target), typed, &format!("{flag}="));
+        return wanted(kind_after_flag(flag, target), typed, &format!("{flag}="));
     }
+
     let kind = match (verb?, positional.len()) {
         ("rollback" | "undo", _)
         | (
@@ -94,10 +102,10 @@ pub(super) fn wanted(before: &[String], current: &str) -> Option<Wanted> {
         ("hold", 2) => target.map(NameKind::Tag),
         _ => None,
     };
-    of(kind, current, "")
+    wanted(kind, current, "")
 }
 
-fn of_flag(flag: &str, target: Option<String>) -> Option<NameKind> {
+fn kind_after_flag(flag: &str, target: Option<String>) -> Option<NameKind> {
     match flag {
         "--context" => Some(NameKind::Config(Entry::Context)),
         "--cluster" => Some(NameKind::Config(Entry::Cluster)),
@@ -112,7 +120,7 @@ fn of_flag(flag: &str, target: Option<String>) -> Option<NameKind> {
 
 /// Returns the words that are neither flags nor their values.
 fn positional(words: &[String], flags: &Flags) -> Vec<String> {
-    let mut all = Vec::new();
+    let mut positional = Vec::new();
     let mut is_value = false;
     for word in words {
         if std::mem::take(&mut is_value) {
@@ -121,16 +129,16 @@ fn positional(words: &[String], flags: &Flags) -> Vec<String> {
         if word.starts_with('-') && word.len() > 1 {
             is_value = flags.takes_value(word);
         } else {
-            all.push(word.clone());
+            positional.push(word.clone());
         }
     }
-    all
+    positional
 }
 
 /// Returns the connection flags with their values.
 pub(super) fn cluster_flags(words: &[String]) -> Vec<String> {
     let flags = Flags::read();
-    let mut all = Vec::new();
+    let mut selected = Vec::new();
     let mut words = words.iter();
     while let Some(word) = words.next() {
         let flag = word.split_once('=').map_or(word.as_str(), |(flag, _)| flag);
@@ -140,57 +148,67 @@ pub(super) fn cluster_flags(words: &[String]) -> Vec<String> {
         if flag == word && flags.takes_value(flag) {
             // The last flag may have no value yet.
             let Some(value) = words.next() else { continue };
-            all.extend([word.clone(), value.clone()]);
+            selected.extend([word.clone(), value.clone()]);
         } else {
-            all.push(word.clone());
+            selected.push(word.clone());
         }
     }
-    all
+    selected
 }
 
 /// Lists the existing names, or none if they cannot be read.
-pub(super) async fn find(wanted: &Wanted, cluster: Cluster) -> Vec<(String, Option<String>)> {
-    let namespace = cluster.namespace.clone();
+pub(super) async fn find(wanted: &Wanted, cluster: Cluster) -> Vec<Candidate> {
     match &wanted.kind {
         NameKind::Config(_) => Vec::new(),
-        NameKind::Namespace => {
-            let listed = cluster.list(&kind_of::<Namespace>(), None, &ListParams::default()).await;
-            let names = listed.unwrap_or_default().into_iter().map(|one| (one.name_any(), None));
-            names.collect()
-        }
-        NameKind::Target => {
-            let listed = cluster.fleet(Some(&namespace), None, Depth::Target, None).await;
-            let members = listed.map(|fleet| fleet.members).unwrap_or_default();
-            members
-                .into_iter()
-                .map(|member| {
-                    let status = member.target.value.status.as_ref();
-                    let image = status.and_then(|status| status.current.as_ref()?.image.clone());
-                    (member.target.value.name_any(), image)
-                })
-                .collect()
-        }
-        NameKind::Release(target) | NameKind::Tag(target) => {
-            let parts = Parts { releases: true, ..Parts::default() };
-            let snapshot = cluster.snapshot(&namespace, target, parts).await;
-            let releases: Vec<_> = snapshot.releases.values().collect();
-            let is_tag = matches!(wanted.kind, NameKind::Tag(_));
-            entries(&releases, &[])
-                .into_iter()
-                .map(|entry| {
-                    let word = format!("{}, {}", entry.image, entry.word);
-                    if is_tag { (entry.tag, Some(word)) } else { (entry.name, Some(word)) }
-                })
-                .collect()
-        }
-        NameKind::Manager(target) => {
-            let snapshot = cluster.snapshot(&namespace, target, Parts::default()).await;
-            let workload = snapshot.workload();
-            let entries = workload.map(ResourceExt::managed_fields).unwrap_or_default();
-            let names: BTreeSet<_> = entries.iter().filter_map(|one| one.manager.clone()).collect();
-            names.into_iter().map(|name| (name, None)).collect()
-        }
+        NameKind::Namespace => namespaces(&cluster).await,
+        NameKind::Target => targets(&cluster).await,
+        NameKind::Release(target) => releases(&cluster, target, |entry| entry.name).await,
+        NameKind::Tag(target) => releases(&cluster, target, |entry| entry.tag).await,
+        NameKind::Manager(target) => managers(&cluster, target).await,
     }
+}
+
+async fn namespaces(cluster: &Cluster) -> Vec<Candidate> {
+    let listed = cluster.list(&kind_of::<Namespace>(), None, &ListParams::default()).await;
+    listed.unwrap_or_default().iter().map(ResourceExt::name_any).map(Candidate::bare).collect()
+}
+
+async fn targets(cluster: &Cluster) -> Vec<Candidate> {
+    let listed = cluster.fleet(Some(&cluster.namespace), None, Depth::Target, None).await;
+
+    let mut candidates = Vec::new();
+    for member in listed.map(|fleet| fleet.members).unwrap_or_default() {
+        let target = &member.target.value;
+        let image =
+            target.status.as_ref().and_then(|status| status.current.as_ref()?.image.clone());
+        candidates.push(Candidate { value: target.name_any(), description: image });
+    }
+    candidates
+}
+
+/// Lists a target's Releases. `value` chooses the word that stands for each.
+async fn releases(
+    cluster: &Cluster,
+    target: &str,
+    value: fn(history::Entry) -> String,
+) -> Vec<Candidate> {
+    let parts = Parts { releases: true, ..Parts::default() };
+    let snapshot = cluster.snapshot(&cluster.namespace, target, parts).await;
+    let releases: Vec<_> = snapshot.releases.values().collect();
+
+    let mut candidates = Vec::new();
+    for entry in history::entries(&releases, &[]) {
+        let description = Some(format!("{}, {}", entry.image, entry.word));
+        candidates.push(Candidate { value: value(entry), description });
+    }
+    candidates
+}
+
+async fn managers(cluster: &Cluster, target: &str) -> Vec<Candidate> {
+    let snapshot = cluster.snapshot(&cluster.namespace, target, Parts::default()).await;
+    let entries = snapshot.workload().map(ResourceExt::managed_fields).unwrap_or_default();
+    let names: BTreeSet<_> = entries.iter().filter_map(|entry| entry.manager.clone()).collect();
+    names.into_iter().map(Candidate::bare).collect()
 }
 
 #[cfg(test)]
@@ -221,15 +239,15 @@ mod tests {
     #[case("status -o", "", None)]
     #[case("", "st", None)]
     #[case("version", "", None)]
-    fn the_words_before_say_which_name_it_is(
+    fn preceding_words_decide_the_kind_of_name(
         #[case] before: &str,
         #[case] current: &str,
         #[case] expected: Option<(NameKind, &str, &str)>,
     ) {
-        let expected = expected.map(|(kind, typed, keep)| Wanted {
+        let expected = expected.map(|(kind, typed, flag_prefix)| Wanted {
             kind,
             typed: typed.to_owned(),
-            keep: keep.to_owned(),
+            flag_prefix: flag_prefix.to_owned(),
         });
         assert_eq!(wanted(&words(before), current), expected);
     }

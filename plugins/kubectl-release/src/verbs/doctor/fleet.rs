@@ -8,7 +8,10 @@ use belay_api::{
 use belay_engine::annotations::target_name;
 use futures::{StreamExt as _, stream};
 use jiff::Timestamp;
-use kube::{ResourceExt as _, api::ListParams};
+use kube::{
+    ResourceExt as _,
+    api::{DynamicObject, ListParams},
+};
 
 use super::args::DoctorArgs;
 use crate::{
@@ -19,7 +22,7 @@ use crate::{
         summary::Summary,
     },
     read::{
-        Fact, Parts,
+        Fact, Parts, Snapshot,
         api::{kind_of, typed},
         slim::Deployment,
         unsupported::Unsupported,
@@ -31,7 +34,7 @@ const CONCURRENCY: usize = 8;
 
 /// The findings, and the objects that they cover.
 #[derive(Default)]
-pub(super) struct Fleet {
+pub(super) struct CheckedTargets {
     pub(super) findings: Vec<Finding>,
     /// The UIDs of the targets' workloads.
     pub(super) workloads: BTreeSet<String>,
@@ -39,6 +42,15 @@ pub(super) struct Fleet {
     pub(super) releases: BTreeSet<(String, String)>,
 }
 
+impl CheckedTargets {
+    fn add(&mut self, other: Self) {
+        self.findings.extend(other.findings);
+        self.workloads.extend(other.workloads);
+        self.releases.extend(other.releases);
+    }
+}
+
+/// Checks the targets that `args` select.
 pub(super) async fn findings(
     cluster: &Cluster,
     args: &DoctorArgs,
@@ -46,90 +58,140 @@ pub(super) async fn findings(
     guards: &Guards,
     operators: &Fact<Vec<Deployment>>,
     now: Timestamp,
-) -> Result<Fleet, Error> {
-    let own = cluster.namespace.as_str();
-    let namespace = cluster.scope(args.all_namespaces);
-    let kind = kind_of::<ReleaseTarget>();
+) -> Result<CheckedTargets, Error> {
+    let default_namespace = cluster.namespace.as_str();
+    let scope = cluster.scope(args.all_namespaces);
     let prefix = asked.cloned().unwrap_or_default();
-    let targets = if let Some(name) = &args.name {
-        let found = cluster.get(&kind, Some(own), name).await?;
-        if found.is_none() {
-            let (mut found, _) = cluster.unsupported(Some(own), Some(name), &prefix).await;
-            found.extend(cluster.misplaced(Some(own), Some(name), &prefix).await);
-            if !found.is_empty() {
-                let findings = found.into_iter().map(unsupported).collect();
-                return Ok(Fleet { findings, ..Fleet::default() });
-            }
+    let targets = match &args.name {
+        Some(name) => {
+            let kind = kind_of::<ReleaseTarget>();
+            let Some(target) = cluster.get(&kind, Some(default_namespace), name).await? else {
+                return missing_target(cluster, name, &prefix).await;
+            };
+            vec![target]
         }
-        let found = found.ok_or_else(|| {
-            let message =
-                format!("releasetargets.belay.dev \"{name}\" not found in namespace {own}");
-            Error::new(Class::NotFound, message).reason("NotFound")
-        })?;
-        vec![found]
-    } else {
-        cluster.targets(namespace, args.selector.as_deref()).await?
+        None => cluster.targets(scope, args.selector.as_deref()).await?,
     };
-    let parts = Parts { helm: true, ..Parts::default() };
     let names: Vec<(String, String)> = targets
         .iter()
-        .map(|one| (one.namespace().unwrap_or_else(|| own.to_owned()), one.name_any()))
+        .map(|target| {
+            (target.namespace().unwrap_or_else(|| default_namespace.to_owned()), target.name_any())
+        })
         .collect();
-    let reads = names.iter().map(|(space, name)| async move {
-        let mut snapshot = cluster.snapshot(space, name, parts).await;
-        // Only a target that is not Ready needs its pods and its history for the diagnosis.
-        if !Summary::of(snapshot.status()).is_ready() {
-            let parts = Parts {
-                replica_sets: true,
-                pods: true,
-                releases: true,
-                rollbacks: true,
-                members: true,
-                surroundings: true,
-                ..parts
-            };
-            snapshot = cluster.snapshot(space, name, parts).await;
-        }
-        snapshot.operator = operators.clone();
 
-        let prefix = snapshot.prefix(asked);
-        let said = Some(space.as_str()).filter(|space| cluster.has_namespace_flag || *space != own);
-        let findings = check_target(
-            &TargetInputs { snapshot: &snapshot, prefix: &prefix, namespace: said, guards },
-            now,
-        );
-        let record = snapshot.helm.value().and_then(|records| records.first());
-        let release = record.and_then(|one| one.namespace().zip(one.labels().get("name").cloned()));
-        (findings, snapshot.workload().and_then(|one| one.metadata.uid.clone()), release)
+    let mut checked =
+        CheckedTargets { findings: outages(cluster, &targets).await, ..CheckedTargets::default() };
+    let checks = names.iter().map(|(namespace, name)| async move {
+        let mut snapshot = read_target(cluster, namespace, name).await;
+        snapshot.operator = operators.clone();
+        check_snapshot(cluster, &snapshot, asked, guards, now)
     });
-    let mut fleet = Fleet::default();
-    let statuses: Vec<TargetStatus> =
-        targets.iter().filter_map(|one| typed(&one.data["status"]).ok()).collect();
-    for outage in cluster.operators_of(&statuses).await.outages() {
-        let finding = Finding::new(Check::Operator, Level::Error, "", &outage.fact);
-        fleet.findings.push(finding.fix(&outage.command));
+    for target in stream::iter(checks).buffered(CONCURRENCY).collect::<Vec<_>>().await {
+        checked.add(target);
     }
-    for (findings, uid, release) in
-        stream::iter(reads).buffered(CONCURRENCY).collect::<Vec<_>>().await
-    {
-        fleet.findings.extend(findings);
-        fleet.workloads.extend(uid);
-        fleet.releases.extend(release);
-    }
+
     if args.name.is_none() && args.selector.is_none() {
-        fleet.findings.extend(unfollowed(cluster, namespace, &names, &prefix).await);
-        let (mut found, errors) = cluster.unsupported(namespace, None, &prefix).await;
-        found.extend(cluster.misplaced(namespace, None, &prefix).await);
-        fleet.findings.extend(found.into_iter().map(unsupported));
-        fleet.findings.extend(errors.first().map(|error| {
-            let message = format!("annotated workloads of other kinds: unknown: {}", error.message);
-            Finding::new(Check::Unfollowed, Level::Warning, "", message)
-        }));
+        checked.findings.extend(unfollowed(cluster, scope, &names, &prefix).await);
+        checked.findings.extend(unsupported(cluster, scope, &prefix).await);
     }
-    Ok(fleet)
+    Ok(checked)
 }
 
-fn unsupported(workload: Unsupported) -> Finding {
+/// Explains why the workload with this name has no ReleaseTarget, or fails with `NotFound`.
+async fn missing_target(
+    cluster: &Cluster,
+    name: &str,
+    prefix: &AnnotationPrefix,
+) -> Result<CheckedTargets, Error> {
+    let namespace = cluster.namespace.as_str();
+    let (mut workloads, _) = cluster.unsupported(Some(namespace), Some(name), prefix).await;
+    workloads.extend(cluster.misplaced(Some(namespace), Some(name), prefix).await);
+    if workloads.is_empty() {
+        let message =
+            format!("releasetargets.belay.dev \"{name}\" not found in namespace {namespace}");
+        return Err(Error::new(Class::NotFound, message).reason("NotFound"));
+    }
+
+    let findings = workloads.into_iter().map(unsupported_finding).collect();
+    Ok(CheckedTargets { findings, ..CheckedTargets::default() })
+}
+
+/// Returns a finding for each operator of these targets that does not run.
+async fn outages(cluster: &Cluster, targets: &[DynamicObject]) -> Vec<Finding> {
+    let statuses: Vec<TargetStatus> =
+        targets.iter().filter_map(|target| typed(&target.data["status"]).ok()).collect();
+
+    let mut findings = Vec::new();
+    for outage in cluster.operators_of(&statuses).await.outages() {
+        let finding = Finding::new(Check::Operator, Level::Error, "", &outage.fact);
+        findings.push(finding.fix(&outage.command));
+    }
+    findings
+}
+
+async fn read_target(cluster: &Cluster, namespace: &str, name: &str) -> Snapshot {
+    let parts = Parts { helm: true, ..Parts::default() };
+    let snapshot = cluster.snapshot(namespace, name, parts).await;
+    if Summary::of(snapshot.status()).is_ready() {
+        return snapshot;
+    }
+
+    // Only a target that is not Ready needs its pods and its history for the diagnosis.
+    let parts = Parts {
+        replica_sets: true,
+        pods: true,
+        releases: true,
+        rollbacks: true,
+        members: true,
+        surroundings: true,
+        ..parts
+    };
+    cluster.snapshot(namespace, name, parts).await
+}
+
+fn check_snapshot(
+    cluster: &Cluster,
+    snapshot: &Snapshot,
+    asked: Option<&AnnotationPrefix>,
+    guards: &Guards,
+    now: Timestamp,
+) -> CheckedTargets {
+    let prefix = snapshot.prefix(asked);
+    // Suggested commands need `-n` unless the context already selects the target's namespace.
+    let needs_namespace = cluster.has_namespace_flag || snapshot.namespace != cluster.namespace;
+    let namespace = if needs_namespace { Some(snapshot.namespace.as_str()) } else { None };
+    let findings =
+        check_target(&TargetInputs { snapshot, prefix: &prefix, namespace, guards }, now);
+
+    let uid = snapshot.workload().and_then(|workload| workload.metadata.uid.clone());
+    let record = snapshot.helm.items().first();
+    let release =
+        record.and_then(|record| record.namespace().zip(record.labels().get("name").cloned()));
+    CheckedTargets {
+        findings,
+        workloads: uid.into_iter().collect(),
+        releases: release.into_iter().collect(),
+    }
+}
+
+/// Finds annotated workloads of an unsupported kind, and those with misplaced annotations.
+async fn unsupported(
+    cluster: &Cluster,
+    namespace: Option<&str>,
+    prefix: &AnnotationPrefix,
+) -> Vec<Finding> {
+    let (mut workloads, errors) = cluster.unsupported(namespace, None, prefix).await;
+    workloads.extend(cluster.misplaced(namespace, None, prefix).await);
+
+    let mut findings: Vec<_> = workloads.into_iter().map(unsupported_finding).collect();
+    if let Some(error) = errors.first() {
+        let message = format!("annotated workloads of other kinds: unknown: {}", error.message);
+        findings.push(Finding::new(Check::Unfollowed, Level::Warning, "", message));
+    }
+    findings
+}
+
+fn unsupported_finding(workload: Unsupported) -> Finding {
     let Unsupported { namespace, name, message, fix } = workload;
     Finding::new(Check::Unfollowed, Level::Error, format!("{namespace}/{name}"), message).fix(fix)
 }
@@ -142,31 +204,37 @@ async fn unfollowed(
     prefix: &AnnotationPrefix,
 ) -> Vec<Finding> {
     let known: BTreeSet<(&str, &str)> =
-        targets.iter().map(|(space, name)| (space.as_str(), name.as_str())).collect();
+        targets.iter().map(|(namespace, name)| (namespace.as_str(), name.as_str())).collect();
     let kind = kind_of::<Deployment>();
-    let all = match cluster.list(&kind, namespace, &ListParams::default()).await {
-        Ok(all) => all,
+    let deployments = match cluster.list(&kind, namespace, &ListParams::default()).await {
+        Ok(deployments) => deployments,
         Err(error) => {
             let message =
                 format!("Deployments without a ReleaseTarget: unknown: {}", error.message);
             return vec![Finding::new(Check::Unfollowed, Level::Warning, "", message)];
         }
     };
+
     let mut findings = Vec::new();
-    for one in &all {
-        let space = one.namespace().unwrap_or_default();
-        let name = one.name_any();
-        let target = target_name(prefix, "Deployment", &name, one.annotations());
-        let has_repo = one.annotations().contains_key(&prefix.key(AnnotationKey::Repo));
+    for deployment in &deployments {
+        let namespace = deployment.namespace().unwrap_or_default();
+        let name = deployment.name_any();
+        let target = target_name(prefix, "Deployment", &name, deployment.annotations());
+        let has_repo = deployment.annotations().contains_key(&prefix.key(AnnotationKey::Repo));
         let is_known = target
             .as_ref()
-            .is_some_and(|target| known.contains(&(space.as_str(), target.as_str())));
+            .is_some_and(|target| known.contains(&(namespace.as_str(), target.as_str())));
         if has_repo && !is_known {
             let key = prefix.key(AnnotationKey::Repo);
             let message = format!("has {key}, but no ReleaseTarget");
             findings.push(
-                Finding::new(Check::Unfollowed, Level::Error, format!("{space}/{name}"), message)
-                    .fix("see whether the operator runs and watches this namespace"),
+                Finding::new(
+                    Check::Unfollowed,
+                    Level::Error,
+                    format!("{namespace}/{name}"),
+                    message,
+                )
+                .fix("see whether the operator runs and watches this namespace"),
             );
         }
     }

@@ -17,7 +17,7 @@ use kube::{
 };
 
 use crate::{
-    Cluster,
+    Cluster, Error,
     facts::{
         doctor::{Check, Finding, Level},
         setup::INSTALL,
@@ -64,6 +64,7 @@ pub(super) async fn findings(
         cluster.server_version(),
         permissions(cluster, namespace),
     );
+
     let mut findings = vec![served];
     findings.extend(schema);
     findings.extend(operator(&operators));
@@ -84,6 +85,7 @@ async fn served(cluster: &Cluster) -> Finding {
         (resource(&kind), cluster.list(&kind, namespace, &params).await)
     });
     let answers = join_all(lists).await;
+
     let mut missing = Vec::new();
     let mut unknown = Vec::new();
     for (name, answer) in answers {
@@ -94,6 +96,7 @@ async fn served(cluster: &Cluster) -> Finding {
             Err(why) => unknown.push(format!("{name}: {}", why.describe())),
         }
     }
+
     if !missing.is_empty() {
         let message = format!("not served in {VERSION}: {}", missing.join(", "));
         return Finding::new(Check::Served, Level::Error, "", message).fix(INSTALL);
@@ -110,31 +113,30 @@ async fn schema(cluster: &Cluster, prefix: &AnnotationPrefix) -> Option<Finding>
     let reads = kinds().map(|kind| async move {
         let name = resource(&kind);
         let attempt = format!("get customresourcedefinitions.apiextensions.k8s.io \"{name}\"");
-        let found = cluster.within(&attempt, api.get_metadata(&name)).await;
-        (name, found)
+        let metadata = cluster.within(&attempt, api.get_metadata(&name)).await;
+        (name, metadata)
     });
+
     let mut older = Vec::new();
     let mut unread = None;
-    for (name, found) in join_all(reads).await {
-        match found {
+    for (name, metadata) in join_all(reads).await {
+        match metadata {
             Ok(crd) => {
-                if schema_version_in(&crd.metadata, prefix)
-                    .is_none_or(|found| found < SCHEMA_VERSION)
-                {
+                let version = schema_version_in(&crd.metadata, prefix);
+                if version.is_none_or(|version| version < SCHEMA_VERSION) {
                     older.push(name);
                 }
             }
             Err(error) => unread = Some(Why::from(error)),
         }
     }
+
+    if !older.is_empty() {
+        let message = format!("older than this version of Belay: {}", older.join(", "));
+        let finding = warning(Check::Schema, message);
+        return Some(finding.fix("upgrade Belay's chart, with crds.install: true"));
+    }
     match unread {
-        _ if !older.is_empty() => {
-            let message = format!("older than this version of Belay: {}", older.join(", "));
-            Some(
-                warning(Check::Schema, message)
-                    .fix("upgrade Belay's chart, with crds.install: true"),
-            )
-        }
         // The check for served kinds has already reported these.
         Some(Why::Failed(_) | Why::NotServed(_)) => None,
         Some(why) => {
@@ -149,37 +151,40 @@ async fn schema(cluster: &Cluster, prefix: &AnnotationPrefix) -> Option<Finding>
 }
 
 fn operator(operators: &Fact<Vec<Deployment>>) -> Vec<Finding> {
-    let all = match operators {
-        Fact::Known(all) if all.is_empty() => {
+    let deployments = match operators {
+        Fact::Known(deployments) if deployments.is_empty() => {
             let message = "no Deployment of the operator was found";
             return vec![
                 warning(Check::Operator, message)
                     .fix("look for it: kubectl get deploy -A -l app.kubernetes.io/name=belay"),
             ];
         }
-        Fact::Known(all) => all,
+        Fact::Known(deployments) => deployments,
         Fact::Unknown(why) => {
             let message = format!("operator: unknown: {}", why.describe());
             return vec![warning(Check::Operator, message)];
         }
     };
-    let mut findings = Vec::new();
-    for one in all {
-        let (space, name) = (one.namespace().unwrap_or_default(), one.name_any());
-        let wanted = one.spec.replicas.unwrap_or(1);
-        let ready = one.status.ready_replicas;
-        let level = if ready > 0 { Level::Ok } else { Level::Error };
-        let message = format!("operator {space}/{name} {ready}/{wanted} ready");
-        let finding = Finding::new(Check::Operator, level, "", message);
-        findings.push(if level == Level::Ok {
-            finding
-        } else if wanted == 0 {
-            finding.fix(format!("kubectl scale deploy/{name} -n {space} --replicas=1"))
-        } else {
-            finding.fix(format!("kubectl logs deploy/{name} -n {space}"))
-        });
+
+    deployments.iter().map(readiness).collect()
+}
+
+fn readiness(operator: &Deployment) -> Finding {
+    let namespace = operator.namespace().unwrap_or_default();
+    let name = operator.name_any();
+    let wanted = operator.spec.replicas.unwrap_or(1);
+    let ready = operator.status.ready_replicas;
+    let message = format!("operator {namespace}/{name} {ready}/{wanted} ready");
+    if ready > 0 {
+        return Finding::new(Check::Operator, Level::Ok, "", message);
     }
-    findings
+
+    let fix = if wanted == 0 {
+        format!("kubectl scale deploy/{name} -n {namespace} --replicas=1")
+    } else {
+        format!("kubectl logs deploy/{name} -n {namespace}")
+    };
+    Finding::new(Check::Operator, Level::Error, "", message).fix(fix)
 }
 
 fn other_build(operator: &Build) -> Option<Finding> {
@@ -194,68 +199,86 @@ fn other_build(operator: &Build) -> Option<Finding> {
     Some(warning(Check::Skew, message).fix(fix))
 }
 
-/// The permissions that the plugin needs: verb, group, resource, and whether it is optional.
-const PERMISSIONS: [(&str, &str, &str, bool); 9] = [
-    ("list", GROUP, "releasetargets", false),
-    ("list", GROUP, "releases", false),
-    ("list", GROUP, "rollbacks", false),
-    ("create", GROUP, "rollbacks", false),
-    ("get", "apps", "deployments", false),
-    ("patch", "apps", "deployments", false),
-    ("list", "apps", "replicasets", true),
-    ("list", "", "pods", true),
-    ("list", "", "secrets", true),
+/// A permission that the plugin uses.
+struct Permission {
+    verb: &'static str,
+    group: &'static str,
+    resource: &'static str,
+    /// Without an optional permission, commands work, but parts of their answers are unknown.
+    is_optional: bool,
+}
+
+const PERMISSIONS: [Permission; 9] = [
+    Permission { verb: "list", group: GROUP, resource: "releasetargets", is_optional: false },
+    Permission { verb: "list", group: GROUP, resource: "releases", is_optional: false },
+    Permission { verb: "list", group: GROUP, resource: "rollbacks", is_optional: false },
+    Permission { verb: "create", group: GROUP, resource: "rollbacks", is_optional: false },
+    Permission { verb: "get", group: "apps", resource: "deployments", is_optional: false },
+    Permission { verb: "patch", group: "apps", resource: "deployments", is_optional: false },
+    Permission { verb: "list", group: "apps", resource: "replicasets", is_optional: true },
+    Permission { verb: "list", group: "", resource: "pods", is_optional: true },
+    Permission { verb: "list", group: "", resource: "secrets", is_optional: true },
 ];
 
 /// Checks the user's permissions in one namespace, or in all.
 async fn permissions(cluster: &Cluster, namespace: Option<&str>) -> Finding {
-    let api: Api<SelfSubjectAccessReview> = Api::all(cluster.client.clone());
-    let api = &api;
-    let asks = PERMISSIONS.map(|(verb, group, resource, optional)| async move {
-        let review = SelfSubjectAccessReview {
-            spec: SelfSubjectAccessReviewSpec {
-                resource_attributes: Some(ResourceAttributes {
-                    verb: Some(verb.to_owned()),
-                    group: Some(group.to_owned()),
-                    resource: Some(resource.to_owned()),
-                    namespace: namespace.map(ToOwned::to_owned),
-                    ..ResourceAttributes::default()
-                }),
-                ..SelfSubjectAccessReviewSpec::default()
-            },
-            ..SelfSubjectAccessReview::default()
-        };
-        let attempt = format!("create {}", SelfSubjectAccessReview::plural(&()));
-        let asked = cluster.within(&attempt, api.create(&PostParams::default(), &review)).await;
-        let allowed = asked.map(|review| review.status.is_some_and(|status| status.allowed));
-        (format!("{verb} {resource}"), optional, allowed)
-    });
+    let reviews = PERMISSIONS.iter().map(|permission| is_allowed(cluster, permission, namespace));
+    let answers = join_all(reviews).await;
+
     let mut denied = Vec::new();
-    let mut partly = Vec::new();
-    for (what, optional, allowed) in join_all(asks).await {
-        match allowed {
+    let mut denied_optional = Vec::new();
+    for (permission, answer) in PERMISSIONS.iter().zip(answers) {
+        let action = format!("{} {}", permission.verb, permission.resource);
+        match answer {
             Ok(true) => {}
-            Ok(false) if optional => partly.push(what),
-            Ok(false) => denied.push(what),
+            Ok(false) if permission.is_optional => denied_optional.push(action),
+            Ok(false) => denied.push(action),
             Err(error) => {
                 let message = format!("your rights: unknown: {}", error.message);
                 return warning(Check::Permissions, message);
             }
         }
     }
-    let place = namespace
-        .map_or_else(|| "in all namespaces".to_owned(), |name| format!("in namespace {name}"));
+
+    let place = match namespace {
+        Some(name) => format!("in namespace {name}"),
+        None => "in all namespaces".to_owned(),
+    };
     if !denied.is_empty() {
-        denied.extend(partly);
+        denied.extend(denied_optional);
         let message = format!("you may not: {} ({place})", denied.join(", "));
-        return warning(Check::Permissions, message).fix("ask for a RoleBinding to the role edit; to roll back, it also needs the chart's rbac.editCanRollback");
+        let fix = "ask for a RoleBinding to the role edit; to roll back, it also needs the chart's \
+                   rbac.editCanRollback";
+        return warning(Check::Permissions, message).fix(fix);
     }
-    if !partly.is_empty() {
-        let message = format!(
-            "you may not: {} ({place}): parts of answers will be unknown",
-            partly.join(", ")
-        );
+    if !denied_optional.is_empty() {
+        let actions = denied_optional.join(", ");
+        let message = format!("you may not: {actions} ({place}): parts of answers will be unknown");
         return warning(Check::Permissions, message);
     }
     Finding::new(Check::Permissions, Level::Ok, "", format!("you may run every command ({place})"))
+}
+
+async fn is_allowed(
+    cluster: &Cluster,
+    permission: &Permission,
+    namespace: Option<&str>,
+) -> Result<bool, Error> {
+    let attributes = ResourceAttributes {
+        verb: Some(permission.verb.to_owned()),
+        group: Some(permission.group.to_owned()),
+        resource: Some(permission.resource.to_owned()),
+        namespace: namespace.map(ToOwned::to_owned),
+        ..ResourceAttributes::default()
+    };
+    let spec = SelfSubjectAccessReviewSpec {
+        resource_attributes: Some(attributes),
+        ..SelfSubjectAccessReviewSpec::default()
+    };
+    let review = SelfSubjectAccessReview { spec, ..SelfSubjectAccessReview::default() };
+
+    let api: Api<SelfSubjectAccessReview> = Api::all(cluster.client.clone());
+    let attempt = format!("create {}", SelfSubjectAccessReview::plural(&()));
+    let review = cluster.within(&attempt, api.create(&PostParams::default(), &review)).await?;
+    Ok(review.status.is_some_and(|status| status.allowed))
 }

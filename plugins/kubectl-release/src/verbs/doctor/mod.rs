@@ -15,7 +15,7 @@ use k8s_openapi::api::admissionregistration::v1::{
 use kube::api::ListParams;
 use serde_json::Value;
 
-use self::{args::DoctorArgs, text::Detail};
+use self::{args::DoctorArgs, fleet::CheckedTargets, install::Installation, text::Detail};
 use super::version::PLUGIN;
 use crate::{
     Cluster, Error, Exit, Session,
@@ -29,39 +29,45 @@ use crate::{
 
 pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
-    let prefix = session.global.annotation_prefix.clone();
-    let or_default = prefix.clone().unwrap_or_default();
+    let asked = session.global.annotation_prefix.clone();
+    let prefix = asked.clone().unwrap_or_default();
     let guards = guards(&cluster).await;
+
     if let Some(name) = &args.release {
-        let (namespace, none) = (&cluster.namespace, BTreeSet::new());
+        let namespace = &cluster.namespace;
+        let reported = BTreeSet::new();
         let autoscalers = Autoscalers::default();
         let findings = releases::of_release(
             &cluster,
             namespace,
             name,
-            &none,
-            &or_default,
+            &reported,
+            &prefix,
             &guards,
             &autoscalers,
         )
         .await?;
         return conclude(findings, &format!("Helm release {namespace}/{name}"), args, session);
     }
+
     let now = session.out.now();
     let namespace = cluster.scope(args.all_namespaces);
-    let installation = install::findings(&cluster, or_default.clone(), namespace).await;
-    let operators = &installation.operators;
-    let fleet = fleet::findings(&cluster, args, prefix.as_ref(), &guards, operators, now).await;
-    let mut findings = installation.findings;
-    let is_served =
-        !findings.iter().any(|one| one.check == Check::Served && one.level == Level::Error);
-    let mut seen = fleet::Fleet::default();
-    match fleet {
-        Ok(fleet) => seen = fleet,
+    let installation = install::findings(&cluster, prefix.clone(), namespace).await;
+    let heading = heading(&cluster, &installation);
+    let Installation { mut findings, operators, .. } = installation;
+    let lacks_crds = findings
+        .iter()
+        .any(|finding| finding.check == Check::Served && finding.level == Level::Error);
+
+    let mut checked = CheckedTargets::default();
+    match fleet::findings(&cluster, args, asked.as_ref(), &guards, &operators, now).await {
+        Ok(targets) => checked = targets,
         // Without the CRDs there are no targets, which a finding has reported. A name can then only
         // be a Helm release.
-        Err(_) if !is_served => {
-            seen.releases.extend(args.name.clone().map(|name| (cluster.namespace.clone(), name)));
+        Err(_) if lacks_crds => {
+            checked
+                .releases
+                .extend(args.name.clone().map(|name| (cluster.namespace.clone(), name)));
         }
         Err(error) if args.name.is_some() || error.exit() == Exit::Usage => return Err(error),
         Err(error) => {
@@ -69,21 +75,25 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
             findings.push(Finding::new(Check::Summary, Level::Error, "", message));
         }
     }
-    findings.append(&mut seen.findings);
-    findings.extend(releases::findings(&cluster, args, &seen, &or_default, &guards).await);
-    let operator = operators.value().and_then(|all| all.first());
-    let operator = operator
-        .and_then(of_operator)
-        .map_or_else(|| "operator not found".to_owned(), |version| format!("operator v{version}"));
-    let place = cluster.place();
-    let server = installation.server.value().map_or("version unknown", String::as_str);
-    let heading = format!("{place}, {operator} (plugin v{PLUGIN}), Kubernetes {server}");
+    findings.append(&mut checked.findings);
+
+    findings.extend(releases::findings(&cluster, args, &checked, &prefix, &guards).await);
     conclude(findings, &heading, args, session)
 }
 
+/// Names the cluster, and the versions of the operator, the plugin and Kubernetes.
+fn heading(cluster: &Cluster, installation: &Installation) -> String {
+    let operator = match installation.operators.items().first().and_then(of_operator) {
+        Some(version) => format!("operator v{version}"),
+        None => "operator not found".to_owned(),
+    };
+    let server = installation.server.value().map_or("version unknown", String::as_str);
+    format!("{}, {operator} (plugin v{PLUGIN}), Kubernetes {server}", cluster.place())
+}
+
 async fn guards(cluster: &Cluster) -> Guards {
-    let ours = ListParams::default().labels("app.kubernetes.io/name=belay");
-    let list = async |kind| cluster.list(&kind, None, &ours).await.into();
+    let params = ListParams::default().labels("app.kubernetes.io/name=belay");
+    let list = async |kind| cluster.list(&kind, None, &params).await.into();
     let (policies, bindings) = futures::join!(
         list(kind_of::<ValidatingAdmissionPolicy>()),
         list(kind_of::<ValidatingAdmissionPolicyBinding>()),
@@ -91,6 +101,7 @@ async fn guards(cluster: &Cluster) -> Guards {
     Guards { policies, bindings }
 }
 
+/// Prints the findings, and returns the exit code that they call for.
 fn conclude(
     mut findings: Vec<Finding>,
     heading: &str,
@@ -104,8 +115,10 @@ fn conclude(
 
     if let Some(format) = args.output.machine_format() {
         let value = findings.iter().map(Finding::report).collect::<Value>();
-        let names: Vec<String> =
-            findings.iter().map(|one| format!("{} {}", one.check.id(), one.object)).collect();
+        let names: Vec<String> = findings
+            .iter()
+            .map(|finding| format!("{} {}", finding.check.id(), finding.object))
+            .collect();
         object::print(&value, &names, format, session.out)?;
     } else {
         session.out.line(Line::from(heading).hanging(0))?;
@@ -118,12 +131,15 @@ fn conclude(
         };
         text::print(&findings, detail, session)?;
 
-        let plural = |count: usize, word: &str| match count {
-            1 => format!("1 {word}"),
-            _ => format!("{count} {word}s"),
-        };
-        let (errors, warnings) = (plural(errors, "error"), plural(warnings, "warning"));
-        session.out.line(format!("{errors}, {warnings}."))?;
+        session.out.line(format!(
+            "{}, {}.",
+            counted(errors, "error"),
+            counted(warnings, "warning")
+        ))?;
     }
     Ok(if errors > 0 { Exit::Bad } else { Exit::Done })
+}
+
+fn counted(count: usize, noun: &str) -> String {
+    if count == 1 { format!("1 {noun}") } else { format!("{count} {noun}s") }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use belay_api::{AnnotationPrefix, shell::quote};
 use futures::{StreamExt as _, stream};
 
-use super::{args::DoctorArgs, fleet::Fleet};
+use super::{args::DoctorArgs, fleet::CheckedTargets};
 use crate::{
     Cluster, Error,
     error::Class,
@@ -23,7 +23,7 @@ const CONCURRENCY: usize = 4;
 pub(super) async fn findings(
     cluster: &Cluster,
     args: &DoctorArgs,
-    fleet: &Fleet,
+    checked: &CheckedTargets,
     prefix: &AnnotationPrefix,
     guards: &Guards,
 ) -> Vec<Finding> {
@@ -31,20 +31,22 @@ pub(super) async fn findings(
         let message = format!("forecast for Helm: unknown: {}", error.message);
         vec![Finding::new(Check::Fields, Level::Warning, object, message)]
     };
-    let mut releases = fleet.releases.clone();
+
+    let mut releases = checked.releases.clone();
     if args.name.is_none() && args.selector.is_none() {
         let namespace = cluster.scope(args.all_namespaces);
         match cluster.helm_releases(namespace).await {
-            Ok(all) => releases.extend(all),
+            Ok(listed) => releases.extend(listed),
             Err(error) => return unknown(String::new(), error),
         }
     }
+
     let autoscalers = &Autoscalers::default();
     let reads = releases.into_iter().map(|(namespace, name)| async move {
-        let found =
-            of_release(cluster, &namespace, &name, &fleet.workloads, prefix, guards, autoscalers)
+        let findings =
+            of_release(cluster, &namespace, &name, &checked.workloads, prefix, guards, autoscalers)
                 .await;
-        found.unwrap_or_else(|error| unknown(format!("{namespace}/{name}"), error))
+        findings.unwrap_or_else(|error| unknown(format!("{namespace}/{name}"), error))
     });
     stream::iter(reads).buffered(CONCURRENCY).concat().await
 }
@@ -64,15 +66,17 @@ pub(super) async fn of_release(
     let records = secrets.iter().map(record::read).collect::<Result<Vec<_>, _>>();
     let records = records
         .map_err(|why| Error::other(format!("read a record of the Helm release {name}: {why}")))?;
-    let newest =
-        records.first().filter(|record| record.status != "uninstalled").ok_or_else(|| {
-            let message = format!("Helm release \"{name}\" not found in namespace {namespace}");
-            Error::new(Class::NotFound, message).hint(format!("helm list -n {}", quote(namespace)))
-        })?;
+    let Some(newest) = records.first().filter(|record| record.status != "uninstalled") else {
+        let message = format!("Helm release \"{name}\" not found in namespace {namespace}");
+        let hint = format!("helm list -n {}", quote(namespace));
+        return Err(Error::new(Class::NotFound, message).hint(hint));
+    };
+
     let (objects, unreadable) = chart::objects(&newest.manifest);
     let upgrade = Upgrade::of(newest, records.get(1), prefix, reported);
     let known = (&upgrade.newest, &upgrade.settings);
     let installed = cluster.installed(&objects, namespace, known, autoscalers).await;
+
     let mut findings = upgrade.findings(&objects, &installed, &unreadable);
     for object in installed.iter().flatten().flatten() {
         guards.amend(&mut findings, &object.live, prefix);

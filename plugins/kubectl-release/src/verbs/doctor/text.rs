@@ -10,23 +10,23 @@ use crate::{
 const MAX_LINE_WIDTH: usize = 160;
 /// Where a finding continues on the next line.
 const FIX_COLUMN: usize = 9;
-/// From this many objects on, the same finding is printed once.
-const MANY: usize = 3;
+/// A finding that at least this many objects have is printed only once.
+const MIN_GROUP_SIZE: usize = 3;
 
 /// Which findings are printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Detail {
-    /// Of the checks that pass, only those of the installation.
+    /// All problems, and the installation's checks that pass.
     Brief,
     /// Also the forecast for `helm upgrade`.
     Forecast,
-    /// All of them, and each for itself.
+    /// Every finding, each on a line of its own.
     Full,
 }
 
 /// A finding, and every object that has it.
 #[derive(Debug)]
-struct Entry<'a> {
+struct FindingGroup<'a> {
     finding: &'a Finding,
     objects: Vec<&'a str>,
 }
@@ -36,21 +36,21 @@ pub(super) fn print(
     detail: Detail,
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
-    let entries = entries(findings, detail);
-    let single = entries.iter().filter(|entry| entry.objects.len() == 1);
-    let column = single.map(|entry| width(&entry.finding.object)).max().unwrap_or_default();
+    let groups = groups(findings, detail);
+    let single = groups.iter().filter(|group| group.objects.len() == 1);
+    let column = single.map(|group| width(&group.finding.object)).max().unwrap_or_default();
     let terminal = session.out.terminal;
     let limit = match terminal.width {
         Some(columns) if terminal.stdout => usize::from(columns),
         _ => MAX_LINE_WIDTH,
     };
 
-    for (index, entry) in entries.iter().enumerate() {
-        let finding = entry.finding;
-        let line = first_line(entry, column);
+    for (index, group) in groups.iter().enumerate() {
+        let finding = group.finding;
+        let line = first_line(group, column);
 
-        // All fields of a release share one command.
-        let next = entries.get(index + 1).map(|next| next.finding);
+        // The findings about one Helm release's fields share a fix, which follows the last of them.
+        let next = groups.get(index + 1).map(|next| next.finding);
         let is_fix_shared =
             next.is_some_and(|next| next.field.is_some() && next.fix == finding.fix);
         let fix = match &finding.fix {
@@ -59,7 +59,7 @@ pub(super) fn print(
         };
 
         if let Some(fix) = &fix
-            && entry.objects.len() == 1
+            && group.objects.len() == 1
             && finding.field.is_none()
             && width(&line.plain_text(session.out.style)) + width(fix) + 4 <= limit
         {
@@ -68,7 +68,7 @@ pub(super) fn print(
         }
 
         session.out.line(line)?;
-        let names = (entry.objects.len() > 1).then(|| entry.objects.join(", "));
+        let names = if group.objects.len() > 1 { Some(group.objects.join(", ")) } else { None };
         for text in names.into_iter().chain(fix) {
             session.out.line(Line::from(" ".repeat(FIX_COLUMN) + &text).hanging(FIX_COLUMN))?;
         }
@@ -77,13 +77,13 @@ pub(super) fn print(
 }
 
 /// `column` is the width of the objects' names.
-fn first_line(entry: &Entry<'_>, column: usize) -> Line {
-    let finding = entry.finding;
+fn first_line(group: &FindingGroup<'_>, column: usize) -> Line {
+    let finding = group.finding;
     let line = Line::new().hanging(FIX_COLUMN).plain(" ").icon(finding.level.icon(), "");
     let line = line.dim(format!(" {} ", finding.check.id()));
 
-    if entry.objects.len() > 1 {
-        let count = format!("{} targets", entry.objects.len());
+    if group.objects.len() > 1 {
+        let count = format!("{} targets", group.objects.len());
         return line.with(Paint::Bold, count).plain(format!("  {}", finding.gist()));
     }
     if finding.object.is_empty() {
@@ -93,7 +93,7 @@ fn first_line(entry: &Entry<'_>, column: usize) -> Line {
     line.with(Paint::Bold, finding.object.clone()).plain(format!("{pad}  {}", finding.message))
 }
 
-fn entries(findings: &[Finding], detail: Detail) -> Vec<Entry<'_>> {
+fn groups(findings: &[Finding], detail: Detail) -> Vec<FindingGroup<'_>> {
     let is_shown = |finding: &&Finding| match detail {
         _ if finding.level != Level::Ok || finding.object.is_empty() => true,
         Detail::Brief => false,
@@ -102,21 +102,21 @@ fn entries(findings: &[Finding], detail: Detail) -> Vec<Entry<'_>> {
     };
     let shown: Vec<_> = findings.iter().filter(is_shown).collect();
 
-    let mut entries: Vec<Entry<'_>> = Vec::new();
+    let mut groups: Vec<FindingGroup<'_>> = Vec::new();
     for finding in shown.iter().copied() {
-        if entries.iter().any(|entry| entry.objects.len() > 1 && entry.finding.is_like(finding)) {
+        if groups.iter().any(|group| group.objects.len() > 1 && group.finding.is_like(finding)) {
             continue;
         }
         let alike = shown.iter().filter(|other| other.is_like(finding));
         let mut objects: Vec<_> = alike.map(|other| other.object.as_str()).collect();
         // A target has some findings once for each container.
         objects.dedup();
-        if detail == Detail::Full || objects.len() < MANY {
+        if detail == Detail::Full || objects.len() < MIN_GROUP_SIZE {
             objects = vec![&finding.object];
         }
-        entries.push(Entry { finding, objects });
+        groups.push(FindingGroup { finding, objects });
     }
-    entries
+    groups
 }
 
 #[cfg(test)]
@@ -129,7 +129,7 @@ mod tests {
     #[rstest]
     #[case(Detail::Brief, &["a b d", "c", "e", "f"])]
     #[case(Detail::Full, &["a", "b", "c", "d", "e", "f", "g"])]
-    fn a_finding_of_many_targets_is_one_entry(#[case] detail: Detail, #[case] expected: &[&str]) {
+    fn finding_of_many_targets_is_printed_once(#[case] detail: Detail, #[case] expected: &[&str]) {
         let label = |name| Finding::new(Check::VersionLabel, Level::Note, name, name).shared("old");
         let stall = |name| Finding::new(Check::Summary, Level::Error, name, "Stalled");
         let findings = [
@@ -141,8 +141,8 @@ mod tests {
             stall("f"),
             Finding::new(Check::Summary, Level::Ok, "g", "Ready"),
         ];
-        let entries = entries(&findings, detail);
-        let objects: Vec<_> = entries.iter().map(|entry| entry.objects.join(" ")).collect();
+        let groups = groups(&findings, detail);
+        let objects: Vec<_> = groups.iter().map(|group| group.objects.join(" ")).collect();
         assert_eq!(objects, expected);
     }
 }

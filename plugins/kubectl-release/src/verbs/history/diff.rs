@@ -4,6 +4,7 @@
 use std::{ffi::OsString, fs, process::Command};
 
 use belay_api::Release;
+use belay_engine::version::VersionId;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 use similar::{ChangeTag, TextDiff};
@@ -20,73 +21,94 @@ use crate::{
 /// The label that the Deployment controller adds to each template.
 const HASH: &str = "pod-template-hash";
 
+/// One side of the diff.
+struct Side<'a> {
+    release: &'a str,
+    yaml: String,
+}
+
+struct Sides<'a> {
+    old: Side<'a>,
+    new: Side<'a>,
+    /// Whether they hold whole pod templates. Otherwise they hold only the images.
+    has_templates: bool,
+}
+
 pub(super) fn run(
     pair: &str,
     args: &HistoryArgs,
     snapshot: &Snapshot,
-    all: &[Entry],
+    entries: &[Entry],
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
-    let wrong = || Error::usage(format!("--diff {pair:?}: expected two Releases, as in -1,-2"));
-    let (one, other) = pair.split_once(',').ok_or_else(wrong)?;
-    let (one, other) = (chosen(one.trim(), all)?, chosen(other.trim(), all)?);
+    let malformed = || Error::usage(format!("--diff {pair:?}: expected two Releases, as in -1,-2"));
+    let (first, second) = pair.split_once(',').ok_or_else(malformed)?;
+    let first = index_of(first.trim(), entries)?;
+    let second = index_of(second.trim(), entries)?;
+
     // A diff reads from old to new, whatever the order of the arguments.
-    let (new, old) = if one <= other { (one, other) } else { (other, one) };
-    let entry = |index: usize| all.get(index).ok_or_else(wrong);
-    let (old, new) = (entry(old)?, entry(new)?);
-    let (old_text, new_text, is_whole) = texts(snapshot, old, new)?;
-    if !is_whole {
+    let old = entries.get(first.max(second)).ok_or_else(malformed)?;
+    let new = entries.get(first.min(second)).ok_or_else(malformed)?;
+    let Sides { old, new, has_templates } = sides(snapshot, old, new)?;
+    if !has_templates {
         session
             .out
             .note("note: a Release has no ReplicaSet any more, so only the images are compared")?;
     }
-    let differs = old_text != new_text;
+
+    let differs = old.yaml != new.yaml;
     if let Some(program) = session.out.variable("KUBECTL_EXTERNAL_DIFF").map(str::to_owned) {
         session.out.flush()?;
-        external(&program, (&old.name, &old_text), (&new.name, &new_text))?;
+        run_external(&program, &old, &new)?;
     } else if differs {
-        print(session, (&old.name, &old_text), (&new.name, &new_text))?;
+        print(session, &old, &new)?;
     } else {
-        session.out.note(format!("{} and {} do not differ", old.name, new.name))?;
+        session.out.note(format!("{} and {} do not differ", old.release, new.release))?;
     }
     Ok(if differs && args.exit_code { Exit::Error } else { Exit::Done })
 }
 
 /// Returns the index of the Release that an argument names. `-1` is the newest.
-fn chosen(word: &str, all: &[Entry]) -> Result<usize, Error> {
+fn index_of(word: &str, entries: &[Entry]) -> Result<usize, Error> {
     if let Some(back) = word.strip_prefix('-').and_then(|back| back.parse::<usize>().ok()) {
-        let index = back.checked_sub(1).filter(|index| *index < all.len());
+        let index = back.checked_sub(1).filter(|index| *index < entries.len());
         return index.ok_or_else(|| {
-            Error::usage(format!("--diff {word}: there are {} Releases", all.len()))
+            Error::usage(format!("--diff {word}: there are {} Releases", entries.len()))
         });
     }
-    let is_it = |entry: &Entry| {
+
+    let is_named = |entry: &Entry| {
         entry.name == word
             || entry.tag == word
-            || belay_engine::version::VersionId::from(entry.tag.as_str()).is_called(word)
+            || VersionId::from(entry.tag.as_str()).is_called(word)
     };
-    all.iter().position(is_it).ok_or_else(|| {
-        Error::new(Class::NotFound, format!("no Release {word:?}")).hint(format!(
-            "known: {}",
-            all.iter().map(|one| one.name.as_str()).collect::<Vec<_>>().join(", ")
-        ))
+    entries.iter().position(is_named).ok_or_else(|| {
+        let names: Vec<_> = entries.iter().map(|entry| entry.name.as_str()).collect();
+        Error::new(Class::NotFound, format!("no Release {word:?}"))
+            .hint(format!("known: {}", names.join(", ")))
     })
 }
 
-fn texts(snapshot: &Snapshot, old: &Entry, new: &Entry) -> Result<(String, String, bool), Error> {
+fn sides<'e>(snapshot: &Snapshot, old: &'e Entry, new: &'e Entry) -> Result<Sides<'e>, Error> {
     let release =
-        |entry: &Entry| snapshot.releases.values().find(|one| one.name_any() == entry.name);
-    let sets = snapshot.replica_sets.items();
-    let template = |entry: &Entry| template(release(entry)?, sets);
-    if let (Some(old), Some(new)) = (template(old), template(new)) {
-        return Ok((object::yaml(&old)?, object::yaml(&new)?, true));
-    }
-    let images = |entry: &Entry| {
-        let status = release(entry).and_then(|release| release.status.as_ref());
-        let images = status.map(|status| status.images.as_slice()).unwrap_or_default();
-        object::yaml(&json!({ "images": images }))
+        |entry: &Entry| snapshot.releases.values().find(|release| release.name_any() == entry.name);
+    let template = |entry: &Entry| template(release(entry)?, snapshot.replica_sets.items());
+    let (old_value, new_value, has_templates) = match (template(old), template(new)) {
+        (Some(old), Some(new)) => (old, new, true),
+        _ => (images(release(old)), images(release(new)), false),
     };
-    Ok((images(old)?, images(new)?, false))
+
+    Ok(Sides {
+        old: Side { release: &old.name, yaml: object::yaml(&old_value)? },
+        new: Side { release: &new.name, yaml: object::yaml(&new_value)? },
+        has_templates,
+    })
+}
+
+fn images(release: Option<&Release>) -> Value {
+    let status = release.and_then(|release| release.status.as_ref());
+    let images = status.map(|status| status.images.as_slice()).unwrap_or_default();
+    json!({ "images": images })
 }
 
 /// Returns the pod template of the newest ReplicaSet that has all of the Release's images.
@@ -95,6 +117,7 @@ fn template(release: &Release, sets: &[ReplicaSet]) -> Option<Value> {
     if images.is_empty() {
         return None;
     }
+
     let has_images = |set: &&ReplicaSet| {
         let pod = &set.spec.template["spec"];
         images.iter().all(|image| {
@@ -108,7 +131,8 @@ fn template(release: &Release, sets: &[ReplicaSet]) -> Option<Value> {
         })
     };
     let mut template = sets.iter().find(has_images)?.spec.template.clone();
-    // The order of `kubectl get -o yaml`.
+
+    // Sort the keys as `kubectl get -o yaml` does.
     template.sort_all_objects();
     if let Some(metadata) = template.get_mut("metadata").and_then(Value::as_object_mut) {
         // Older API servers send `creationTimestamp: null`.
@@ -120,14 +144,11 @@ fn template(release: &Release, sets: &[ReplicaSet]) -> Option<Value> {
     Some(json!({ "template": template }))
 }
 
-fn print(
-    session: &mut Session<'_>,
-    (old_name, old): (&str, &str),
-    (new_name, new): (&str, &str),
-) -> Result<(), Error> {
-    session.out.line(Line::new().with(Paint::Bold, format!("--- {old_name}")))?;
-    session.out.line(Line::new().with(Paint::Bold, format!("+++ {new_name}")))?;
-    let diff = TextDiff::from_lines(old, new);
+fn print(session: &mut Session<'_>, old: &Side<'_>, new: &Side<'_>) -> Result<(), Error> {
+    session.out.line(Line::new().with(Paint::Bold, format!("--- {}", old.release)))?;
+    session.out.line(Line::new().with(Paint::Bold, format!("+++ {}", new.release)))?;
+
+    let diff = TextDiff::from_lines(old.yaml.as_str(), new.yaml.as_str());
     for hunk in diff.unified_diff().context_radius(3).iter_hunks() {
         session.out.line(Line::new().dim(hunk.header().to_string()))?;
         for change in hunk.iter_changes() {
@@ -145,22 +166,19 @@ fn print(
 
 /// Runs `KUBECTL_EXTERNAL_DIFF` on two files. As in kubectl, the command is split at white space.
 /// Exit code 1 means that the files differ, and is not an error.
-fn external(
-    program: &str,
-    (old_name, old): (&str, &str),
-    (new_name, new): (&str, &str),
-) -> Result<(), Error> {
+fn run_external(program: &str, old: &Side<'_>, new: &Side<'_>) -> Result<(), Error> {
     let failed =
         |why: String| Error::other(format!("run KUBECTL_EXTERNAL_DIFF {program:?}: {why}"));
     let folder = tempfile::tempdir().map_err(|error| failed(error.to_string()))?;
-    let write = |name: &str, text: &str| -> Result<OsString, Error> {
-        let path = folder.path().join(format!("{name}.yaml"));
-        fs::write(&path, text).map_err(|error| failed(error.to_string()))?;
+    let write = |side: &Side<'_>| -> Result<OsString, Error> {
+        let path = folder.path().join(format!("{}.yaml", side.release));
+        fs::write(&path, &side.yaml).map_err(|error| failed(error.to_string()))?;
         Ok(path.into_os_string())
     };
+
     let mut words = program.split_whitespace();
     let command = words.next().ok_or_else(|| failed("it is empty".to_owned()))?;
-    let files = [write(old_name, old)?, write(new_name, new)?];
+    let files = [write(old)?, write(new)?];
     let status = Command::new(command)
         .args(words)
         .args(files)

@@ -22,9 +22,11 @@ const COLUMNS: &[&str] = &["RELEASE", "IMAGE", "STATUS", "WHEN", "TOOK", "BY", "
 const WIDE_COLUMNS: &[&str] = &["DIGEST"];
 
 pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let Some(name) = args.name.as_ref().filter(|_| !args.all_namespaces) else {
-        return timeline::run(args, session).await;
+    let name = match &args.name {
+        Some(name) if !args.all_namespaces => name,
+        _ => return timeline::run(args, session).await,
     };
+
     let cluster = session.cluster()?;
     let namespace = cluster.namespace.clone();
     let parts = Parts {
@@ -34,6 +36,7 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
         ..Parts::default()
     };
     let snapshot = cluster.snapshot(&namespace, name, parts).await;
+
     let releases = match snapshot.releases.get() {
         Ok(releases) => releases,
         Err(why) => {
@@ -47,33 +50,38 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
         session.out.note(format!("No Releases of {name} found in {namespace} namespace."))?;
         return Ok(Exit::Done);
     }
-    let values: Vec<_> = snapshot.releases.values().collect();
+
+    let parsed: Vec<_> = snapshot.releases.values().collect();
     // Reverse to oldest first, because an entry's note uses the last Rollback that matches.
     let rollbacks: Vec<_> = snapshot.rollbacks.values().rev().collect();
-    let mut all = entries(&values, &rollbacks);
+    let mut rows = entries(&parsed, &rollbacks);
     if let Some(status) = snapshot.status() {
-        add_migrations(&mut all, &values, status);
+        add_migrations(&mut rows, &parsed, status);
         let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
-        add_reviews(&mut all, &values, status, &prefix);
+        add_reviews(&mut rows, &parsed, status, &prefix);
     }
+
     if let Some(pair) = &args.diff {
-        return diff::run(pair, args, &snapshot, &all, session);
+        return diff::run(pair, args, &snapshot, &rows, session);
     }
     if let Some(schema) = snapshot.status().and_then(newer_schema) {
-        for active in all.iter_mut().filter(|entry| entry.is_active) {
+        for active in rows.iter_mut().filter(|entry| entry.is_active) {
             let before = active.note.as_ref().map(|note| format!("{note}; ")).unwrap_or_default();
             active.note = Some(before + schema);
         }
     }
-    let shown = all.len().min(args.limit.unwrap_or(usize::MAX));
-    let all = all.get(..shown).unwrap_or_default();
+
+    let shown = rows.len().min(args.limit.unwrap_or(usize::MAX));
+    let rows = rows.get(..shown).unwrap_or_default();
     if let Some(format) = args.output.machine_format() {
-        let find = |entry: &Entry| releases.iter().find(|one| one.value.name_any() == entry.name);
-        let items: Vec<_> = all.iter().filter_map(find).map(|one| &one.raw).collect();
+        let find =
+            |entry: &Entry| releases.iter().find(|release| release.value.name_any() == entry.name);
+        let items: Vec<_> = rows.iter().filter_map(find).map(|release| &release.raw).collect();
         object::print_list(&items, format, session.out)?;
     } else {
-        print_table(args, all, session)?;
+        print_table(args, rows, session)?;
     }
+
     if let Some(why) = snapshot.rollbacks.why().filter(|why| why.should_report()) {
         session.out.note(format!("note: Rollbacks are unknown: {}", why.describe()))?;
     }
@@ -83,19 +91,20 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
     let count = releases.len();
     if shown < count {
         session.out.note(format!("note: {shown} of {count} Releases (--limit)"))?;
-    } else if let Some(name) = removed(&values) {
+    } else if let Some(name) = removed(&parsed) {
         session.out.note(format!("note: older releases were removed: {name} is gone"))?;
     }
     Ok(Exit::Done)
 }
 
-fn print_table(args: &HistoryArgs, all: &[Entry], session: &mut Session<'_>) -> Result<(), Error> {
+fn print_table(args: &HistoryArgs, rows: &[Entry], session: &mut Session<'_>) -> Result<(), Error> {
     let now = session.out.now();
     let is_absolute = session.global.style.absolute_time;
     let when = |time| if is_absolute { seconds(time) } else { age::between(time, now) };
     let wide = if args.output.is_wide() { WIDE_COLUMNS } else { &[] };
     let mut table = Table::of(&[COLUMNS, wide].concat());
-    for entry in all {
+
+    for entry in rows {
         table.row([
             entry.name.clone().into(),
             entry.labelled(&entry.image).into(),

@@ -18,7 +18,7 @@ use crate::{
 const MAX_NAME: usize = 30;
 
 /// A line of YAML and who owns it.
-struct Row {
+struct BlameLine {
     owner: Gutter,
     text: String,
     /// A trailing comment.
@@ -32,45 +32,57 @@ struct Gutter {
     /// `A` for Apply, `U` for Update.
     operation: &'static str,
     time: Option<Timestamp>,
+    /// How many other managers own the line too.
     others: usize,
+}
+
+impl Gutter {
+    fn name(&self) -> String {
+        match self.others {
+            0 => self.manager.clone(),
+            others => format!("{} +{others}", self.manager),
+        }
+    }
+
+    fn age(&self, now: Timestamp) -> String {
+        self.time.map(|time| age::between(time, now)).unwrap_or_default()
+    }
 }
 
 /// Prints the pod template, or the whole object.
 pub(super) fn print(subject: &Subject, all: bool, session: &mut Session<'_>) -> Result<(), Error> {
-    let mut rows = Vec::new();
+    let mut lines = Vec::new();
+    let mut walk = Walk { subject, lines: &mut lines };
     let template = FieldPath::of_fields(["spec", "template"]);
-    if let Some(value) = template.value_in(&subject.value).filter(|_| !all) {
-        let mut walk = Walk { subject, rows: &mut rows };
-        walk.entry(&template, "template", value, 2);
-    } else {
-        let mut walk = Walk { subject, rows: &mut rows };
-        walk.children(&FieldPath::root(), &subject.value, 0);
+    match template.value_in(&subject.value) {
+        Some(value) if !all => walk.entry(&template, "template", value, 2),
+        _ => walk.children(&FieldPath::root(), &subject.value, 0),
     }
-    let name = |row: &Row| match row.owner.others {
-        0 => row.owner.manager.clone(),
-        others => format!("{} +{others}", row.owner.manager),
-    };
+
     let now = session.out.now();
-    let age = |row: &Row| row.owner.time.map(|time| age::between(time, now)).unwrap_or_default();
-    let names = rows.iter().map(|row| width(&name(row))).max().unwrap_or_default().min(MAX_NAME);
-    let ages = rows.iter().map(|row| width(&age(row))).max().unwrap_or_default();
-    for row in &rows {
-        let name = name(row);
-        let pad = " ".repeat(names.saturating_sub(width(&name)));
-        let line = Line::new().with(Paint::manager(&row.owner.manager), name);
-        let line =
-            line.plain(pad).dim(format!("  {:1}  {:>ages$} | ", row.owner.operation, age(row)));
-        let line = line.plain(row.text.clone());
-        let line =
-            if row.comment.is_empty() { line } else { line.dim(format!("  # {}", row.comment)) };
+    let name_width =
+        lines.iter().map(|line| width(&line.owner.name())).max().unwrap_or_default().min(MAX_NAME);
+    let age_width = lines.iter().map(|line| width(&line.owner.age(now))).max().unwrap_or_default();
+    for BlameLine { owner, text, comment } in lines {
+        let name = owner.name();
+        let padding = " ".repeat(name_width.saturating_sub(width(&name)));
+        let mut line = Line::new()
+            .with(Paint::manager(&owner.manager), name)
+            .plain(padding)
+            .dim(format!("  {:1}  {:>age_width$} | ", owner.operation, owner.age(now)))
+            .plain(text);
+        if !comment.is_empty() {
+            line = line.dim(format!("  # {comment}"));
+        }
         session.out.line(line)?;
     }
     Ok(())
 }
 
+/// Walks through an object, and adds a line for each field.
 struct Walk<'w> {
     subject: &'w Subject,
-    rows: &'w mut Vec<Row>,
+    lines: &'w mut Vec<BlameLine>,
 }
 
 impl Walk<'_> {
@@ -80,33 +92,33 @@ impl Walk<'_> {
         }
     }
 
-    /// Adds the rows for `name: value`.
+    /// Adds the lines for `name: value`.
     fn entry(&mut self, path: &FieldPath, name: &str, value: &Value, indent: usize) {
         let key = format!("{}{}:", " ".repeat(indent), scalar(&Value::from(name)));
-        self.valued(path, &key, value, indent);
+        self.keyed_value(path, &key, value, indent);
     }
 
-    fn valued(&mut self, path: &FieldPath, key: &str, value: &Value, indent: usize) {
-        let is_whole = Schema::default().structure_at(path.elements()) == Some(Structure::Atomic);
+    fn keyed_value(&mut self, path: &FieldPath, key: &str, value: &Value, indent: usize) {
+        let is_atomic = Schema::default().structure_at(path.elements()) == Some(Structure::Atomic);
         match value {
             Value::Object(fields) if !fields.is_empty() => {
-                self.row(path, key.to_owned(), true);
+                self.add_line(path, key.to_owned(), true);
                 self.children(path, value, indent + 2);
             }
             Value::Array(items) if !items.is_empty() => {
                 if items.iter().all(|item| !item.is_object() && !item.is_array()) {
                     let flow: Vec<String> = items.iter().map(ToString::to_string).collect();
-                    self.row(path, format!("{key} [{}]", flow.join(", ")), false);
-                    if is_whole && let Some(row) = self.rows.last_mut() {
-                        row.comment = "atomic: one owner for the whole list";
+                    self.add_line(path, format!("{key} [{}]", flow.join(", ")), false);
+                    if is_atomic && let Some(line) = self.lines.last_mut() {
+                        line.comment = "atomic: one owner for the whole list";
                     }
                     return;
                 }
-                self.row(path, key.to_owned(), true);
+                self.add_line(path, key.to_owned(), true);
                 self.items(path, items, indent);
             }
             value => {
-                self.row(path, format!("{key} {}", scalar(value)), false);
+                self.add_line(path, format!("{key} {}", scalar(value)), false);
             }
         }
     }
@@ -116,56 +128,59 @@ impl Walk<'_> {
         for (item, path) in items.iter().zip(paths) {
             let dash = format!("{}-", " ".repeat(indent));
             let Some(fields) = item.as_object().filter(|fields| !fields.is_empty()) else {
-                self.row(&path, format!("{dash} {item}"), false);
+                self.add_line(&path, format!("{dash} {item}"), false);
                 continue;
             };
             for (index, (name, value)) in fields.iter().enumerate() {
                 let path = path.clone().join(Element::field(name));
                 let lead = if index == 0 { format!("{dash} ") } else { " ".repeat(indent + 2) };
                 let key = format!("{lead}{}:", scalar(&Value::from(name.as_str())));
-                self.valued(&path, &key, value, indent + 2);
+                self.keyed_value(&path, &key, value, indent + 2);
             }
         }
     }
 
     /// Returns the paths of a list's items: by key if they have one, otherwise by index.
     fn item_paths(&self, path: &FieldPath, count: usize) -> Vec<FieldPath> {
-        let star = format!("{path}[*]").parse::<Query>().ok();
-        let found = star
+        let wildcard = format!("{path}[*]").parse::<Query>().ok();
+        let answers = wildcard
             .map(|query| self.subject.ownership.lookup(&query, Some(&self.subject.value)).answers);
-        let found = found.unwrap_or_default();
-        if found.len() == count {
-            return found.into_iter().map(|answer| answer.path).collect();
+        let answers = answers.unwrap_or_default();
+        if answers.len() == count {
+            return answers.into_iter().map(|answer| answer.path).collect();
         }
-        let at =
+
+        let by_index =
             |index| path.clone().join(Element::Index(i64::try_from(index).unwrap_or_default()));
-        (0..count).map(at).collect()
+        (0..count).map(by_index).collect()
     }
 
-    fn row(&mut self, path: &FieldPath, text: String, is_inner: bool) {
+    fn add_line(&mut self, path: &FieldPath, text: String, has_children: bool) {
         let answer = self.subject.ownership.at(path);
-        let owner = gutter(&answer, is_inner);
+        let owner = gutter(&answer, has_children);
         let comment = if is_unowned_replicas(&answer) {
             "no owner is recorded: an autoscaler or `kubectl scale` may have set it"
-        } else if !is_inner && answer.state == State::Unowned {
+        } else if !has_children && answer.state == State::Unowned {
             "no owner: an API default, or released"
         } else {
             ""
         };
-        self.rows.push(Row { owner, text, comment });
+        self.lines.push(BlameLine { owner, text, comment });
     }
 }
 
-fn gutter(answer: &Answer<'_>, is_inner: bool) -> Gutter {
+fn gutter(answer: &Answer<'_>, has_children: bool) -> Gutter {
     let operation = |operation| match operation {
         Operation::Apply => "A",
         Operation::Update => "U",
     };
+
     let mut entries: Vec<_> = answer.owners.iter().map(|owner| owner.entry).collect();
-    if entries.is_empty() && is_inner {
+    if entries.is_empty() && has_children {
         // A parent field often has no owner, so show the owners of its children.
         entries.clone_from(&answer.below);
     }
+
     // Show appliers first: they own the field on purpose, whereas an updater may not.
     entries
         .sort_by_key(|entry| (entry.operation() != Operation::Apply, entry.manager().to_owned()));
@@ -180,12 +195,13 @@ fn gutter(answer: &Answer<'_>, is_inner: bool) -> Gutter {
     }
 }
 
-/// A scalar as YAML in one line.
+/// Formats a scalar as one line of YAML. A string is quoted if YAML would read it as anything else.
 fn scalar(value: &Value) -> String {
     let Value::String(text) = value else { return shown(value) };
-    let is_safe =
-        |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '/' | '-' | ':' | '@' | '+');
-    let is_plain = text.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '/')
+    let is_safe = |char: char| {
+        char.is_ascii_alphanumeric() || matches!(char, '.' | '_' | '/' | '-' | ':' | '@' | '+')
+    };
+    let is_plain = text.starts_with(|char: char| char.is_ascii_alphanumeric() || char == '/')
         && !text.ends_with(':')
         && text.chars().all(is_safe)
         && serde_yaml::from_str::<Value>(text).is_ok_and(|read| read == *value);
@@ -233,11 +249,11 @@ mod tests {
         });
         let subject = Subject::new(value.clone(), true, belay_api::AnnotationPrefix::default());
         let subject = subject.unwrap();
-        let mut rows = Vec::new();
-        let mut walk = Walk { subject: &subject, rows: &mut rows };
+        let mut lines = Vec::new();
+        let mut walk = Walk { subject: &subject, lines: &mut lines };
         walk.children(&FieldPath::root(), &value, 0);
-        let lines: Vec<&str> = rows.iter().map(|row| row.text.as_str()).collect();
-        let text = lines.join("\n");
+        let texts: Vec<&str> = lines.iter().map(|line| line.text.as_str()).collect();
+        let text = texts.join("\n");
         assert_eq!(serde_yaml::from_str::<Value>(&text).unwrap(), value, "{text}");
     }
 }

@@ -23,9 +23,10 @@ pub struct Kind {
 /// # Errors
 /// Discovery failed, or the server has no such kind.
 pub async fn discover(cluster: &Cluster, word: &str) -> Result<Kind, Error> {
-    if let Some(kind) = common(word) {
+    if let Some(kind) = workload_kind(word) {
         return Ok(kind);
     }
+
     let client = &cluster.client;
     let core = cluster.within("list core resources", client.list_core_api_versions_aggregated());
     let groups = cluster.within("list resources", client.list_api_groups_aggregated());
@@ -39,7 +40,7 @@ pub async fn discover(cluster: &Cluster, word: &str) -> Result<Kind, Error> {
 }
 
 /// Resolves the built-in workload kinds without a request.
-fn common(word: &str) -> Option<Kind> {
+fn workload_kind(word: &str) -> Option<Kind> {
     let (kind, plural) = match word.to_ascii_lowercase().as_str() {
         "deploy" | "deployment" | "deployments" | "deployment.apps" | "deployments.apps" => {
             ("Deployment", "deployments")
@@ -59,20 +60,26 @@ fn common(word: &str) -> Option<Kind> {
 /// Returns the first match in the API server's order of preference, with the core group first.
 fn find(word: &str, lists: &[&APIGroupDiscoveryList]) -> Option<Kind> {
     let word = word.to_ascii_lowercase();
-    let (name, rest) = word.split_once('.').map_or((word.as_str(), None), |(a, b)| (a, Some(b)));
+    let (name, qualifier) = match word.split_once('.') {
+        Some((name, qualifier)) => (name, Some(qualifier)),
+        None => (word.as_str(), None),
+    };
+
+    // A short name counts only if no kind has the word as its full name.
     let mut fallback = None;
     for list in lists {
         for group in &list.items {
-            let group_name = group.metadata.as_ref().and_then(|it| it.name.clone());
+            let group_name = group.metadata.as_ref().and_then(|metadata| metadata.name.clone());
             let group_name = group_name.unwrap_or_default();
             for version in &group.versions {
                 let version_name = version.version.clone().unwrap_or_default();
-                let is_here = rest.is_none_or(|rest| {
-                    rest == group_name || rest == format!("{version_name}.{group_name}")
+                let is_wanted = qualifier.is_none_or(|qualifier| {
+                    qualifier == group_name || qualifier == format!("{version_name}.{group_name}")
                 });
-                if !is_here {
+                if !is_wanted {
                     continue;
                 }
+
                 for resource in &version.resources {
                     let Some(kind) = kind_of(resource, &group_name, &version_name) else {
                         continue;
@@ -80,8 +87,8 @@ fn find(word: &str, lists: &[&APIGroupDiscoveryList]) -> Option<Kind> {
                     if is_called(resource, &kind.resource.kind, name) {
                         return Some(kind);
                     }
-                    let short = resource.short_names.iter().any(|one| one == name);
-                    if short && fallback.is_none() {
+                    let is_short_name = resource.short_names.iter().any(|short| short == name);
+                    if is_short_name && fallback.is_none() {
                         fallback = Some(kind);
                     }
                 }
@@ -152,7 +159,7 @@ mod tests {
     #[case("widget", "example.com/v2", "widgets", true)]
     #[case("widgets.v1.example.com", "example.com/v1", "widgets", true)]
     #[case("wd.example.com", "example.com/v2", "widgets", true)]
-    fn a_word_means_a_kind(
+    fn names_and_short_names_resolve_to_a_kind(
         #[case] word: &str,
         #[case] version: &str,
         #[case] plural: &str,
@@ -165,7 +172,9 @@ mod tests {
     }
 
     #[rstest]
-    fn an_unknown_word_means_none(#[values("", "x", "widget.v3.example.com", ".v1")] word: &str) {
+    fn unknown_name_resolves_to_no_kind(
+        #[values("", "x", "widget.v3.example.com", ".v1")] word: &str,
+    ) {
         let (core, others) = lists();
         assert_eq!(find(word, &[&core, &others]), None);
     }

@@ -53,6 +53,7 @@ fn expand(subject: &Subject, path: &str) -> Result<Vec<String>, Error> {
     if path != "image" {
         return Ok(vec![path.to_owned()]);
     }
+
     let Some(spec) = pod_spec(subject.text("/kind")) else {
         return Err(Error::usage(format!("{} has no containers", subject.name()))
             .hint("name the field with its whole path"));
@@ -60,11 +61,11 @@ fn expand(subject: &Subject, path: &str) -> Result<Vec<String>, Error> {
     let Some(named) = subject.annotation(AnnotationKey::Container) else {
         return Ok(vec![format!("{spec}.containers[*].image")]);
     };
-    let one = |name: &str| match name.split_once(':') {
+    let image_path = |name: &str| match name.split_once(':') {
         Some(("init", name)) => format!("{spec}.initContainers[name={name:?}].image"),
         _ => format!("{spec}.containers[name={name:?}].image"),
     };
-    Ok(named.split(',').map(str::trim).map(one).collect())
+    Ok(named.split(',').map(str::trim).map(image_path).collect())
 }
 
 /// Prints the owners as tables.
@@ -75,12 +76,11 @@ pub(super) fn print(
     headers: bool,
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
-    let now = session.out.now();
-    let absolute = session.global.style.absolute_time;
     for (index, answer) in answers.iter().enumerate() {
         if index > 0 {
             session.out.line("")?;
         }
+
         let path = answer.path.to_string();
         let path = path.strip_prefix('.').unwrap_or(&path).to_owned();
         let value = answer.value.map(|value| format!(" = {}", shown(value)));
@@ -90,22 +90,9 @@ pub(super) fn print(
             session.out.note(format!("hint: {hint}"))?;
         }
         session.out.line("")?;
+
         match answer.state {
-            State::Owned => {
-                let mut table =
-                    Table::of(&["OWNER", "OPERATION", "SUBRESOURCE", "ENTRY WRITTEN", "NOTE"]);
-                for owner in &answer.owners {
-                    table.row([
-                        Line::new()
-                            .with(Paint::manager(owner.entry.manager()), owner.entry.manager()),
-                        owner.entry.operation().as_str().into(),
-                        owner.entry.subresource().into(),
-                        written(owner.entry.time(), now, absolute).into(),
-                        note(subject, answer, owner).into(),
-                    ]);
-                }
-                table.print(session.out, headers)?;
-            }
+            State::Owned => owners_table(subject, answer, session).print(session.out, headers)?,
             State::Unowned if answer.value.is_none() => {
                 session
                     .out
@@ -117,16 +104,35 @@ pub(super) fn print(
                 session.out.line("Nobody is known to own it: the object has no managedFields.")?;
             }
         }
-        claims("Owners of a parent field only", &answer.parents, session)?;
-        claims("Owners of nested fields only", &answer.below, session)?;
+        print_partial_owners("Owners of a parent field only", &answer.parents, session)?;
+        print_partial_owners("Owners of nested fields only", &answer.below, session)?;
     }
     Ok(())
+}
+
+fn owners_table(subject: &Subject, answer: &Answer<'_>, session: &Session<'_>) -> Table {
+    let now = session.out.now();
+    let absolute = session.global.style.absolute_time;
+
+    let mut table = Table::of(&["OWNER", "OPERATION", "SUBRESOURCE", "ENTRY WRITTEN", "NOTE"]);
+    for owner in &answer.owners {
+        let entry = owner.entry;
+        table.row([
+            Line::new().with(Paint::manager(entry.manager()), entry.manager()),
+            entry.operation().as_str().into(),
+            entry.subresource().into(),
+            written(entry.time(), now, absolute).into(),
+            note(subject, answer, owner).into(),
+        ]);
+    }
+    table
 }
 
 pub(super) fn is_unowned_replicas(answer: &Answer<'_>) -> bool {
     answer.state == State::Unowned && answer.path == replicas::path()
 }
 
+/// Explains why a field has no owner.
 fn unowned(subject: &Subject, answer: &Answer<'_>, autoscaler: Option<&Autoscaler>) -> String {
     if !subject.ownership.undecodable().is_empty() {
         return "Nobody is known to own it; entries that cannot be decoded may.".to_owned();
@@ -144,7 +150,11 @@ fn unowned(subject: &Subject, answer: &Answer<'_>, autoscaler: Option<&Autoscale
     )
 }
 
-fn claims(what: &str, entries: &[Entry<'_>], session: &mut Session<'_>) -> Result<(), Error> {
+fn print_partial_owners(
+    what: &str,
+    entries: &[Entry<'_>],
+    session: &mut Session<'_>,
+) -> Result<(), Error> {
     if entries.is_empty() {
         return Ok(());
     }
@@ -181,24 +191,26 @@ fn note(subject: &Subject, answer: &Answer<'_>, owner: &Owner<'_>) -> String {
     if let Via::Atomic(whole) = &owner.via {
         return format!("owns {whole} as a whole");
     }
+
     let entry = owner.entry;
-    let co = if answer.owners.len() > 1 { "co-owner: " } else { "" };
+    let co_owner = if answer.owners.len() > 1 { "co-owner: " } else { "" };
     let is_image = answer.path.elements().last() == Some(&Element::field("image"));
     let is_followed = subject.annotation(AnnotationKey::Repo).is_some();
     let has_release = subject.annotation(AnnotationKey::Release).is_some();
+
     match (entry.manager(), entry.operation()) {
         (IMAGE_FIELD_MANAGER, Operation::Apply) if is_followed => "expected".to_owned(),
         (IMAGE_FIELD_MANAGER, _) if has_release && !is_followed => {
             "Belay does not follow the object any more".to_owned()
         }
         (manager, Operation::Update) if is_helm(manager) && is_image => {
-            format!("{co}next Helm 3 upgrade that changes the image takes it")
+            format!("{co_owner}next Helm 3 upgrade that changes the image takes it")
         }
-        (manager, Operation::Apply) if is_helm(manager) && !co.is_empty() => {
-            format!("{co}Helm 4 conflicts once the others change it")
+        (manager, Operation::Apply) if is_helm(manager) && !co_owner.is_empty() => {
+            format!("{co_owner}Helm 4 conflicts once the others change it")
         }
         (manager, _) if is_gitops(manager) => "GitOps: puts its own value back".to_owned(),
-        _ => co.trim_end_matches(": ").to_owned(),
+        _ => co_owner.trim_end_matches(": ").to_owned(),
     }
 }
 
@@ -218,7 +230,12 @@ pub(super) fn report(subject: &Subject, answers: &[Answer<'_>]) -> Value {
             "via": via,
         })
     };
-    let claim = |entry: &Entry<'_>| json!({ "manager": entry.manager(), "operation": entry.operation().as_str() });
+    let claim = |entry: &Entry<'_>| {
+        json!({
+            "manager": entry.manager(),
+            "operation": entry.operation().as_str(),
+        })
+    };
     let field = |answer: &Answer<'_>| {
         json!({
             "path": answer.path.to_string(),

@@ -29,6 +29,7 @@ pub(super) async fn subjects(
         let prefix = prefix.or(recorded_prefix).unwrap_or_default();
         return Ok(vec![Subject::new(value, true, prefix)?]);
     }
+
     let mut subjects = Vec::new();
     for file in &args.filename {
         let unreadable = |error| Error::other(format!("read {}: {error}", file.display()));
@@ -39,6 +40,8 @@ pub(super) async fn subjects(
     Ok(subjects)
 }
 
+/// Finds the autoscaler that sets replicas which have no owner.
+///
 /// The API server records a write to `/scale` only if the replicas already had an owner. So the
 /// autoscaler of a chart that leaves them out never appears in `managedFields`.
 pub(super) async fn unrecorded_autoscaler(
@@ -50,9 +53,10 @@ pub(super) async fn unrecorded_autoscaler(
     if !is_workload || !answers.iter().any(is_unowned_replicas) {
         return None;
     }
+
     let cluster = session.cluster().ok()?;
     let [namespace, kind, name] =
-        ["/metadata/namespace", "/kind", "/metadata/name"].map(|at| subject.text(at));
+        ["/metadata/namespace", "/kind", "/metadata/name"].map(|pointer| subject.text(pointer));
     cluster.autoscaler(namespace, kind, name, &Autoscalers::default()).await?.ok()?
 }
 
@@ -62,7 +66,11 @@ fn objects(path: &Path, session: &mut Session<'_>) -> Result<Vec<Value>, FileErr
     } else {
         file::read(path)?
     };
-    Some(file::objects(&bytes)?).filter(|found| !found.is_empty()).ok_or(FileError::Empty)
+    let objects = file::objects(&bytes)?;
+    if objects.is_empty() {
+        return Err(FileError::Empty);
+    }
+    Ok(objects)
 }
 
 /// Gets a live object, and the annotation prefix from its ReleaseTarget.
@@ -70,35 +78,38 @@ async fn live(
     words: &[String],
     session: &mut Session<'_>,
 ) -> Result<(Value, Option<belay_api::AnnotationPrefix>), Error> {
-    let (word, name) = match words {
+    let (given_kind, name) = match words {
         [] => {
             return Err(Error::usage("name an object: NAME, KIND/NAME, or a file with -f")
                 .hint("kubectl release owners web --path image"));
         }
-        [one] => match one.split_once('/') {
+        [argument] => match argument.split_once('/') {
             Some((kind, name)) => (Some(kind), name),
-            None => (None, one.as_str()),
+            None => (None, argument.as_str()),
         },
         [kind, name, ..] => (Some(kind.as_str()), name.as_str()),
     };
+
     let cluster = session.cluster()?;
     let namespace = cluster.namespace.as_str();
     // If there is no readable ReleaseTarget, a bare name means a Deployment.
-    let target = match word {
+    let target = match given_kind {
         Some(_) => None,
         None => {
             cluster.get(&kind_of::<ReleaseTarget>(), Some(namespace), name).await.ok().flatten()
         }
     };
-    let status = |at: &str| target.as_ref()?.data.pointer(at)?.as_str();
+    let status = |pointer: &str| target.as_ref()?.data.pointer(pointer)?.as_str();
     let workload = status("/status/workload/kind").zip(status("/status/workload/name"));
     let (kind, name) = workload.unwrap_or(("Deployment", name));
-    let kind = discover(&cluster, word.unwrap_or(&kind.to_ascii_lowercase())).await?;
-    let object = cluster.get(&kind.resource, kind.namespaced.then_some(namespace), name).await?;
+    let kind = discover(&cluster, given_kind.unwrap_or(&kind.to_ascii_lowercase())).await?;
+
+    let scope = if kind.namespaced { Some(namespace) } else { None };
+    let object = cluster.get(&kind.resource, scope, name).await?;
     let object = object.ok_or_else(|| {
         let message = format!("{} \"{name}\" not found", resource(&kind.resource));
         let error = Error::new(Class::NotFound, message).reason("NotFound");
-        match word {
+        match given_kind {
             Some(_) => error,
             None => error.hint("for another kind: kubectl release owners KIND/NAME"),
         }

@@ -35,12 +35,14 @@ pub(super) async fn create(
     {
         return Ok(started);
     }
+
     let principal = who::principal(target.cluster, session).await;
     for name in &plan.names {
         let body = body(target, plan, args, name, &principal);
         if args.change.dry_run == DryRun::Client {
             return Ok(Started { name: name.clone(), object: body, joined: None });
         }
+
         let sent = DynamicObject::deserialize(&body)
             .map_err(|error| Error::other(format!("make the Rollback: {error}")))?;
         let params = PostParams {
@@ -71,20 +73,23 @@ pub(super) async fn create(
 async fn join(target: Subject<'_>, plan: &Plan, name: &str) -> Result<Option<Started>, Error> {
     let kind = kind_of::<Rollback>();
     let namespace = Some(target.snapshot.namespace.as_str());
-    let Some(found) = target.cluster.get(&kind, namespace, name).await? else { return Ok(None) };
-    let object = json!(found);
+    let Some(rollback) = target.cluster.get(&kind, namespace, name).await? else { return Ok(None) };
+    let object = json!(rollback);
+
     let status = object.get("status").and_then(|status| RollbackStatus::deserialize(status).ok());
     if status.as_ref().is_some_and(RollbackStatus::is_terminal) {
         return Ok(None);
     }
+
     let named = object.pointer("/spec/toReleaseRef/name").and_then(Value::as_str);
     let resolved = status.and_then(|status| status.to_release_ref.map(|to| to.name));
     if resolved.as_deref().or(named) != Some(plan.to.as_str()) {
         return Ok(None);
     }
-    let by = object.pointer("/spec/initiatedBy/principal").and_then(Value::as_str);
-    let by = by.unwrap_or("somebody").to_owned();
-    Ok(Some(Started { name: name.to_owned(), object, joined: Some(by) }))
+
+    let principal = object.pointer("/spec/initiatedBy/principal").and_then(Value::as_str);
+    let principal = principal.unwrap_or("somebody").to_owned();
+    Ok(Some(Started { name: name.to_owned(), object, joined: Some(principal) }))
 }
 
 fn body(
@@ -107,6 +112,7 @@ fn body(
         spec["driver"] = json!(driver);
         spec["deploymentOptions"] = args.option.iter().cloned().collect();
     }
+
     json!({
         "apiVersion": format!("{GROUP}/{VERSION}"),
         "kind": "Rollback",

@@ -17,21 +17,21 @@ use crate::{
     Error, Exit, Session,
     error::Class,
     facts::explanation::explain,
-    read::{Object, api::kind_of},
+    read::{Object, Snapshot, api::kind_of},
 };
 
 /// Watches the Rollback until it finishes or the timeout expires.
 pub(super) async fn follow(
     target: Subject<'_>,
     name: &str,
-    within: Duration,
+    timeout: Duration,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
-    match tokio::time::timeout(within, watch(target, name, session)).await {
+    match tokio::time::timeout(timeout, watch(target, name, session)).await {
         Ok(end) => end,
         Err(_) => Err(Error::new(
             Class::Timeout,
-            format!("rollback.belay.dev/{name} has not ended within {}s", within.as_secs()),
+            format!("rollback.belay.dev/{name} has not ended within {}s", timeout.as_secs()),
         )
         .hint(format!("it goes on: kubectl release status {} -w", target.command_args()))),
     }
@@ -40,11 +40,11 @@ pub(super) async fn follow(
 async fn watch(target: Subject<'_>, name: &str, session: &mut Session<'_>) -> Result<Exit, Error> {
     let api = target.cluster.api(&kind_of::<Rollback>(), Some(&target.snapshot.namespace));
     let mut changes = pin!(watcher::watch_object(api, name).default_backoff());
-    let mut last = String::new();
-    let mut was_there = false;
+    let mut last_line = String::new();
+    let mut has_existed = false;
     loop {
-        let found = match changes.try_next().await {
-            Ok(Some(found)) => found,
+        let rollback = match changes.try_next().await {
+            Ok(Some(rollback)) => rollback,
             Ok(None) => return Err(Error::other(format!("the watch of {name} ended"))),
             Err(
                 watcher::Error::InitialListFailed(error) | watcher::Error::WatchStartFailed(error),
@@ -54,8 +54,9 @@ async fn watch(target: Subject<'_>, name: &str, session: &mut Session<'_>) -> Re
             // The watcher reopens an interrupted watch.
             Err(_) => continue,
         };
-        let Some(rollback) = found else {
-            if was_there {
+
+        let Some(rollback) = rollback else {
+            if has_existed {
                 return Err(Error::new(
                     Class::NotFound,
                     format!("the Rollback {name} was deleted"),
@@ -63,18 +64,19 @@ async fn watch(target: Subject<'_>, name: &str, session: &mut Session<'_>) -> Re
             }
             continue;
         };
-        was_there = true;
+        has_existed = true;
+
         let status = Object::<Rollback>::read(rollback)?.value.status.unwrap_or_default();
         let line = line(&status);
-        if line != last {
+        if line != last_line {
             let time = session.out.now();
-            let (space, target) = (&target.snapshot.namespace, &target.snapshot.name);
-            session.out.line(format!("{time:.0} {space}/{target} {line}"))?;
+            let Snapshot { namespace, name, .. } = target.snapshot;
+            session.out.line(format!("{time:.0} {namespace}/{name} {line}"))?;
             session.out.flush()?;
-            last = line;
+            last_line = line;
         }
         if status.is_terminal() {
-            return end(target, &status, session);
+            return conclude(target, &status, session);
         }
     }
 }
@@ -82,7 +84,7 @@ async fn watch(target: Subject<'_>, name: &str, session: &mut Session<'_>) -> Re
 /// Formats a status as one line.
 fn line(status: &RollbackStatus) -> String {
     let reason = |kind: RollbackCondition| {
-        find(&status.conditions, kind.as_str()).map(|one| one.reason.clone())
+        find(&status.conditions, kind.as_str()).map(|condition| condition.reason.clone())
     };
     let word = if status.is_terminal() {
         reason(RollbackCondition::Succeeded)
@@ -96,17 +98,22 @@ fn line(status: &RollbackStatus) -> String {
     }
 }
 
-fn end(
+/// Returns the exit code for a finished Rollback, and prints hints if it has failed.
+fn conclude(
     target: Subject<'_>,
     status: &RollbackStatus,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
     let succeeded = find(&status.conditions, RollbackCondition::Succeeded.as_str());
-    if succeeded.is_some_and(|one| one.status == "True") {
+    if succeeded.is_some_and(|condition| condition.status == "True") {
         return Ok(Exit::Done);
     }
-    let explanation = succeeded.and_then(|one| explain::<SucceededReason>(&one.reason));
-    for command in explanation.iter().flat_map(|one| one.commands(&target.command_args(), None)) {
+
+    let explanation = succeeded.and_then(|condition| explain::<SucceededReason>(&condition.reason));
+    for command in explanation
+        .iter()
+        .flat_map(|explanation| explanation.commands(&target.command_args(), None))
+    {
         session.out.note(format!("hint: {command}"))?;
     }
     Ok(Exit::Bad)

@@ -34,17 +34,17 @@ pub async fn run(args: &RollbackArgs, session: &mut Session<'_>) -> Result<Exit,
     let to = Destination::read(args.to.as_deref()).map_err(Error::usage)?;
     let names = names(args, session).await?;
     let [name] = names.as_slice() else {
-        return Box::pin(several(args, &to, &names, session)).await;
+        return Box::pin(roll_back_several(args, &to, &names, session)).await;
     };
-    Box::pin(one(args, &to, name, &mut Vec::new(), session)).await
+    Box::pin(roll_back(args, &to, name, &mut Vec::new(), session)).await
 }
 
 /// Returns the selected targets. More than one needs `--yes`.
 async fn names(args: &RollbackArgs, session: &mut Session<'_>) -> Result<Vec<String>, Error> {
-    let picks = usize::from(!args.names.is_empty())
+    let ways_to_select = usize::from(!args.names.is_empty())
         + usize::from(args.all)
         + usize::from(args.selector.is_some());
-    match picks {
+    match ways_to_select {
         0 => {
             return Err(Error::usage("name a target")
                 .hint("kubectl release status lists them; --all or -l with --yes for several"));
@@ -55,16 +55,17 @@ async fn names(args: &RollbackArgs, session: &mut Session<'_>) -> Result<Vec<Str
     if args.names.len() > 1 && !args.yes {
         return Err(Error::usage("several targets are rolled back only with --yes"));
     }
+
     if !args.names.is_empty() {
         return Ok(args.names.clone());
     }
     let cluster = session.cluster()?;
-    let all = cluster.targets(Some(&cluster.namespace), args.selector.as_deref()).await?;
-    Ok(all.iter().map(kube::ResourceExt::name_any).collect())
+    let targets = cluster.targets(Some(&cluster.namespace), args.selector.as_deref()).await?;
+    Ok(targets.iter().map(kube::ResourceExt::name_any).collect())
 }
 
 /// Rolls back several targets in turn. A failure does not stop the rest.
-async fn several(
+async fn roll_back_several(
     args: &RollbackArgs,
     to: &Destination,
     names: &[String],
@@ -73,21 +74,24 @@ async fn several(
     if names.is_empty() {
         session.out.note("No targets found.")?;
     }
-    let (mut exit, mut followers) = (Exit::Done, Vec::new());
+
+    let mut exit = Exit::Done;
+    let mut followers = Vec::new();
     for name in names {
-        // A Rollback of its own could take it, and so the group, two steps back.
+        // This target already follows another member's Rollback. A Rollback of its own could take
+        // the whole group back by a second version.
         if followers.contains(name) {
             print_line(format!("{name} goes back with its group"), args, session)?;
             continue;
         }
-        let result = Box::pin(one(args, to, name, &mut followers, session)).await;
+        let result = Box::pin(roll_back(args, to, name, &mut followers, session)).await;
         exit = go_on(result, true, session)?.unwrap_or(exit);
     }
     Ok(exit)
 }
 
-/// Adds the members that will follow this target to `followers`.
-async fn one(
+/// Rolls back one target, and adds the members of its group that go back with it to `followers`.
+async fn roll_back(
     args: &RollbackArgs,
     to: &Destination,
     name: &str,
@@ -105,9 +109,10 @@ async fn one(
     let cluster = session.cluster()?;
     let snapshot = cluster.snapshot(&cluster.namespace, name, parts).await;
     let request = RollbackRequest { to, force: args.force, hold: args.hold };
+
     if snapshot.is_from_pipeline(session.global.annotation_prefix.as_ref()) {
         let target = Subject { cluster: &cluster, snapshot: &snapshot };
-        return of_pipeline(target, &request, args, session).await;
+        return roll_back_pipeline(target, &request, args, session).await;
     }
     snapshot.required_target()?;
     if args.driver.is_some_and(|driver| driver != Driver::Native) || !args.option.is_empty() {
@@ -115,6 +120,7 @@ async fn one(
             "Belay follows the workload of {name}: leave out --driver and --option"
         )));
     }
+
     let target = Target::of(cluster, snapshot, session).await?;
     let now = session.out.now();
     let plan = match way_back(&target.snapshot, &target.live, &target.prefix, &request, now) {
@@ -123,7 +129,7 @@ async fn one(
             session.out.note(format!(
                 "note: {name} has no such earlier Release, so {other} leads its group back"
             ))?;
-            return Box::pin(one(args, to, other, followers, session)).await;
+            return Box::pin(roll_back(args, to, other, followers, session)).await;
         }
         Err(PlanError::Unchanged(tag)) => {
             print_line(unchanged(name, &tag), args, session)?;
@@ -142,15 +148,19 @@ async fn one(
         }
         Err(why) => return Err(refused(target.subject(), why)),
     };
+
     if target.snapshot.outage().is_some() {
         target.warn_of_outage(session)?;
-        session.out.note(format!("hint: to go back without it: {}", set_image(&target, &plan)))?;
+        session
+            .out
+            .note(format!("hint: to go back without it: {}", set_image_command(&target, &plan)))?;
     }
-    if !confirm_plan(lines(&target, &plan), !args.yes, REFUSAL, &args.change, session)? {
+    if !confirm_plan(plan_lines(&target, &plan), !args.yes, REFUSAL, &args.change, session)? {
         return Ok(Exit::Done);
     }
+
     let started = create::create(target.subject(), &plan, args, session).await?;
-    followers.extend(in_step(&target.snapshot).map(|one| one.name.clone()));
+    followers.extend(in_step(&target.snapshot).map(|member| member.name.clone()));
     print_started(&started, args, session)?;
     if args.hold {
         hold(&target, &plan.to_tag, args, session).await.map_err(|error| {
@@ -164,8 +174,8 @@ async fn one(
     finish(target.subject(), &started, "-w", args, session).await
 }
 
-/// The command that writes the plan's images by hand.
-fn set_image(target: &Target, plan: &Plan) -> String {
+/// Returns the command with which users can roll back by hand while no operator runs.
+fn set_image_command(target: &Target, plan: &Plan) -> String {
     let images = plan.changes.iter().map(|change| {
         let container = change.container.trim_start_matches("init:");
         quote(&format!("{container}={}", change.to)).into_owned()
@@ -175,22 +185,27 @@ fn set_image(target: &Target, plan: &Plan) -> String {
 }
 
 /// Rolls back a target that a pipeline deploys. The driver defaults to that of its policy.
-async fn of_pipeline(
+async fn roll_back_pipeline(
     target: Subject<'_>,
     request: &RollbackRequest<'_>,
     args: &RollbackArgs,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
-    let (name, mut args) = (&target.snapshot.name, args.clone());
+    let name = &target.snapshot.name;
+    let mut args = args.clone();
     if args.hold {
         return Err(Error::usage(format!(
             "a pipeline deploys {name}, so Belay cannot hold it: leave out --hold"
         )));
     }
-    let template =
-        target.snapshot.policies.values().find_map(|one| one.spec.rollback_template.clone()?.spec);
+
+    let template = target
+        .snapshot
+        .policies
+        .values()
+        .find_map(|policy| policy.spec.rollback_template.clone()?.spec);
     if let Some(template) =
-        template.filter(|one| args.driver.is_none() || args.driver == one.driver)
+        template.filter(|template| args.driver.is_none() || args.driver == template.driver)
     {
         args.driver = template.driver;
         args.option.splice(..0, template.deployment_options);
@@ -200,12 +215,14 @@ async fn of_pipeline(
             "a pipeline deploys {name}: pass --driver github or --driver argocd"
         )));
     };
+
     let prefix = target.snapshot.prefix(session.global.annotation_prefix.as_ref());
     let plan = match pipeline::plan(target.snapshot, prefix, request) {
         Ok(plan) => plan,
         Err(PlanError::Unchanged(tag)) => return print_line(unchanged(name, &tag), &args, session),
         Err(why) => return Err(refused(target, why)),
     };
+
     warn_of_outages(&target.cluster.outage_of_all().await, session)?;
     let lines = [
         target.heading("Roll back"),
@@ -219,6 +236,7 @@ async fn of_pipeline(
     if !confirm_plan(lines, !args.yes, REFUSAL, &args.change, session)? {
         return Ok(Exit::Done);
     }
+
     let started = create::create(target, &plan, &args, session).await?;
     print_started(&started, &args, session)?;
     finish(target, &started, "", &args, session).await
@@ -235,8 +253,8 @@ async fn finish(
     if args.change.dry_run != DryRun::None {
         return Ok(Exit::Done);
     }
-    if let Some(within) = args.wait {
-        follow::follow(target, &started.name, within, session).await
+    if let Some(timeout) = args.wait {
+        follow::follow(target, &started.name, timeout, session).await
     } else {
         session.out.note(
             format!("hint: kubectl release status {} {flag}", target.command_args()).trim_end(),
@@ -264,17 +282,17 @@ fn refused(target: Subject<'_>, why: PlanError) -> Error {
     match why {
         PlanError::Unchanged(tag) => Error::other(format!("{name} already runs {tag}")),
         PlanError::Unknown(why) => Error::other(format!("roll back {name}: {why}")),
-        PlanError::Rejected(rejection, words) => {
-            let own = Explanation::of(rejection);
-            let error = Error::other(format!("roll back {name}: {}", own.why()));
-            let error = if words == rejection.describe() { error } else { error.cause(words) };
-            own.commands(&target.command_args(), None).into_iter().fold(error, Error::hint)
+        PlanError::Rejected(rejection, detail) => {
+            let explanation = Explanation::of(rejection);
+            let error = Error::other(format!("roll back {name}: {}", explanation.why()));
+            let error = if detail == rejection.describe() { error } else { error.cause(detail) };
+            explanation.commands(&target.command_args(), None).into_iter().fold(error, Error::hint)
         }
     }
 }
 
 /// Formats the plan for the confirmation prompt.
-fn lines(target: &Target, plan: &Plan) -> Vec<Line> {
+fn plan_lines(target: &Target, plan: &Plan) -> Vec<Line> {
     let mut lines = vec![target.subject().heading("Roll back"), Line::new()];
     for (index, change) in plan.changes.iter().enumerate() {
         let about = match index {
@@ -287,6 +305,7 @@ fn lines(target: &Target, plan: &Plan) -> Vec<Line> {
         let line = line.with(Paint::Warn, format!("  {from}")).plain("  →  ");
         lines.push(line.with(Paint::Good, to).plain(about));
     }
+
     if let Some((from, to)) = &plan.digest {
         lines.push(row("digest", format!("  {from}  →  {to}")));
     }
@@ -315,9 +334,9 @@ fn print_started(
     args: &RollbackArgs,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
-    let named = object::name_of(&started.object);
+    let name = object::name_of(&started.object);
     if let Some(by) = &started.joined {
-        session.out.note(format!("{named} is already in progress, started by {by}; joining"))?;
+        session.out.note(format!("{name} is already in progress, started by {by}; joining"))?;
     }
     let verb = if started.joined.is_some() { "joined" } else { "created" };
     change::print_result(&started.object, verb, &args.change, session)

@@ -94,7 +94,8 @@ impl StatusArgs {
         }
     }
 
-    /// `--behind` needs the workloads' annotations, whatever the format.
+    /// Returns how much to read of each target. `--behind` needs the workloads' annotations in
+    /// every format.
     pub(super) fn depth(&self) -> Depth {
         if self.shows_chart() {
             Depth::Chart

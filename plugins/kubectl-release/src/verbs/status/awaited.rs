@@ -1,7 +1,8 @@
-//! `status --until … --for VERSION`: whether the one version that a pipeline has pushed has arrived.
+//! `status --until … --for VERSION`: decides whether the version that a pipeline has pushed has
+//! arrived, is still coming, or will never arrive.
 //!
-//! The wait usually begins before the operator has seen that version, so the state of any other one,
-//! good or bad, does not end it.
+//! The wait usually begins before the operator has seen that version. If a pipeline pushes 1.1.0,
+//! the target is still Ready at 1.0.0, or Failed at 1.0.1. Neither state may end the wait.
 
 use std::time::Duration;
 
@@ -35,15 +36,17 @@ use crate::{
         plan::image_tag,
         summary::Summary,
     },
+    read::Fact,
 };
 
-/// A poll from just before the push may reach the status this long after the wait began.
+/// A poll from just before the push may appear in the status this long after the wait began.
 const LATE_POLL: Duration = Duration::from_secs(5);
-/// How long a poll may take, and a push that was still under way when the wait began.
+/// The time allowed for a slow poll, or for a push that was still under way when the wait began.
 const SLOW_POLL: Duration = Duration::from_secs(30);
-/// The chart's `pollInterval`, for an operator whose Lease does not say.
+/// The chart's default `pollInterval`. It is assumed if the operator's Lease names none.
 const DEFAULT_POLL_INTERVAL: Duration = Duration::from_mins(1);
 
+/// The version that a wait is for, and what the wait has seen so far.
 #[derive(Default)]
 pub(super) struct Awaited {
     /// A tag, or a digest with or without its algorithm.
@@ -54,10 +57,10 @@ pub(super) struct Awaited {
     has_range: bool,
     pattern: TagPattern,
     prefix: AnnotationPrefix,
-    /// Whether it has run, or been the fixed tag's digest, during this wait.
-    was_there: bool,
+    /// Whether the version has run, or has been the fixed tag's digest, during this wait.
+    was_seen: bool,
     /// The fixed tag's digest before the operator could know of the push.
-    before: Option<String>,
+    digest_before_push: Option<String>,
     /// Since when the operator has been running and able to read the source, during this wait.
     polled_since: Option<Instant>,
 }
@@ -72,35 +75,55 @@ struct Waited {
     is_over: bool,
 }
 
+impl Waited {
+    /// Whether the operator has had the time to poll since the push. Even a version that has a
+    /// Release may just have been pushed again, so only a poll can rule it out.
+    fn has_polled(self, has_release: bool) -> bool {
+        let needed = match (has_release, self.is_over) {
+            (true, true) => Duration::ZERO,
+            (true, false) | (false, true) => self.poll_interval + LATE_POLL,
+            (false, false) => self.poll_interval + SLOW_POLL,
+        };
+        self.elapsed >= needed
+    }
+}
+
+/// Whether another version has taken the place of the awaited one.
+enum Replacement {
+    None,
+    /// The operator's last poll found this version instead, but that poll may predate the push.
+    Suspected(String),
+    Certain,
+}
+
 impl Awaited {
     pub(super) fn of(args: &StatusArgs, view: &TargetView<'_>) -> Result<Option<Self>, Error> {
         let Some(given) = &args.awaited else { return Ok(None) };
-        let image = given.parse::<ImageRef>().ok().filter(|_| !given.starts_with("sha256:"));
-        let text = match (given.rsplit_once('@'), &image) {
-            (Some((_, digest)), _) if digest.starts_with("sha256:") => digest,
-            (_, Some(image)) => image.tag().unwrap_or(given),
-            _ => given,
-        };
+        let text = tag_or_digest(given);
         if args.until == Some(Until::Held) || text.is_empty() {
             return Err(Error::usage(
                 "--for needs a tag or digest, and --until ready or rolled-out",
             ));
         }
+
         let live = view.live.as_ref();
         let source = live.and_then(|live| live.source(&view.prefix));
         let fixed = source.as_ref().and_then(Source::fixed_tag);
         let digits = text.trim_start_matches("sha256:");
         let is_digest = digits.len() >= 7 && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
-        if let Some(fixed) = fixed.filter(|fixed| !is_digest || *fixed == text) {
+        if let Some(fixed) = fixed
+            && (!is_digest || fixed == text)
+        {
             let name = &view.snapshot.name;
             return Err(Error::usage(format!(
                 "--for {given}: {name} follows the tag {fixed}, so only a digest names one push"
             )));
         }
+
         let annotation = |key| live?.annotation(&view.prefix, key);
         let pattern = annotation(AnnotationKey::TagPattern).and_then(|text| text.parse().ok());
         Ok(Some(Self {
-            text: text.to_owned(),
+            text,
             until_rolled_out: args.until == Some(Until::RolledOut),
             is_fixed_tag: fixed.is_some(),
             is_in_group: annotation(AnnotationKey::Group).is_some(),
@@ -111,49 +134,58 @@ impl Awaited {
         }))
     }
 
-    /// `None` while the wait goes on. The error says why the version will not arrive.
+    /// Returns `None` while the wait goes on. An error says why the version will not arrive.
     pub(super) fn verdict(
         &mut self,
         view: &TargetView<'_>,
         now: Instant,
         is_over: bool,
     ) -> Option<Result<(), String>> {
-        let (snapshot, status) = (view.snapshot, &view.status);
+        let snapshot = view.snapshot;
+        let status = &view.status;
         if snapshot.outage().is_some() || selection_note(status, Note::SourceUnread).is_some() {
             self.polled_since = None;
         }
-        let operator = snapshot.lease.of(Some(status)).and_then(|one| one.value());
+
+        let operator = snapshot.lease.of(Some(status)).and_then(Fact::value);
         let waited = Waited {
             elapsed: now - *self.polled_since.get_or_insert(now),
             poll_interval: operator
-                .and_then(|it| it.poll_interval)
+                .and_then(|operator| operator.poll_interval)
                 .unwrap_or(DEFAULT_POLL_INTERVAL),
             is_over,
         };
+
         let releases: Vec<_> = snapshot.releases.values().collect();
         let members = snapshot.group.iter().flat_map(|group| group.members.items());
-        let others = members.filter_map(|one| Some((one.target.value.name_any(), one.status()?)));
+        let others =
+            members.filter_map(|member| Some((member.target.value.name_any(), member.status()?)));
         let others: Vec<_> = others.filter(|(name, _)| *name != snapshot.name).collect();
         let verdict = self.judge(status, &releases, &others, waited)?;
         Some(verdict.map_err(|why| format!("{} {why}", self.text)))
     }
 
-    /// What keeps the version from being ready, for the message at a timeout.
+    /// Says what keeps the version from being ready, for the message at a timeout.
     pub(super) fn waits_for(&self, view: &TargetView<'_>) -> String {
-        let (status, summary) = (&view.status, &view.summary);
-        let release = view.snapshot.releases.values().find(|one| self.is_release(one));
+        let status = &view.status;
+        let release = view.snapshot.releases.values().find(|release| self.is_release(release));
         let candidate = self.candidate(status, release);
-        let gated =
-            candidate.filter(|one| one.known_gate().is_none_or(|gate| gate.step().is_some()));
-        if let Some((gate, one)) = gated.and_then(|one| Some((one.gate()?, one))) {
-            return format!("it waits at {gate}: {}", one.message.as_deref().unwrap_or_default());
+        if let Some(candidate) = candidate
+            && let Some(gate) = candidate.gate()
+            && candidate.known_gate().is_none_or(|gate| gate.step().is_some())
+        {
+            let message = candidate.message.as_deref().unwrap_or_default();
+            return format!("it waits at {gate}: {message}");
         }
         if candidate.is_some() || release.is_some() {
-            return summary.sentence();
+            return view.summary.sentence();
         }
-        let newest = status.candidates.first().map(|one| format!("the newest is {}", one.tag));
-        let why = selection_note(status, Note::SourceUnread).map(str::to_owned).or(newest);
-        format!("Belay has not seen it{}", why.map(|why| format!("; {why}")).unwrap_or_default())
+
+        match (selection_note(status, Note::SourceUnread), status.candidates.first()) {
+            (Some(why), _) => format!("Belay has not seen it; {why}"),
+            (None, Some(newest)) => format!("Belay has not seen it; the newest is {}", newest.tag),
+            (None, None) => "Belay has not seen it".to_owned(),
+        }
     }
 
     fn is_release(&self, release: &Release) -> bool {
@@ -176,19 +208,22 @@ impl Awaited {
         status: &'s TargetStatus,
         release: Option<&Release>,
     ) -> Option<&'s CandidateStatus> {
-        status.candidates.iter().find(|one| self.is_tag(&one.tag, release))
+        status.candidates.iter().find(|candidate| self.is_tag(&candidate.tag, release))
     }
 
-    /// Why a target has blocked the version. While that is a candidate, only its gate knows of an `allow`.
+    /// Says why a target has blocked the version. While the version is a candidate, its gate
+    /// decides, because the list of blocks does not show that `resume --allow` has lifted one.
     fn block(&self, status: &TargetStatus, release: Option<&Release>) -> Option<String> {
         if let Some(candidate) = self.candidate(status, release) {
-            return refusal(candidate).filter(|_| candidate.known_gate() == Some(Gate::Blocked));
+            return refusal_at(candidate, Gate::Blocked);
         }
-        let current = status.current.as_ref().and_then(|current| current.tag.as_deref());
-        let block = status.blocked.iter().find(|one| self.is_tag(&one.from, release))?;
-        current
-            .is_none_or(|tag| !is_same(tag, &block.from))
-            .then(|| format!("is blocked: {}", block.reason))
+
+        let block = status.blocked.iter().find(|block| self.is_tag(&block.from, release))?;
+        let running = status.current.as_ref().and_then(|current| current.tag.as_deref());
+        if running.is_some_and(|tag| is_same(tag, &block.from)) {
+            return None;
+        }
+        Some(format!("is blocked: {}", block.reason))
     }
 
     fn is_version(&self, version: &str) -> bool {
@@ -197,9 +232,10 @@ impl Awaited {
 
     fn is_digest(&self, digest: Option<&String>) -> bool {
         self.text.len() >= "sha256:".len() + 7
-            && digest.is_some_and(|it| it.starts_with(&self.text))
+            && digest.is_some_and(|digest| digest.starts_with(&self.text))
     }
 
+    /// Judges one reading of the target. `others` are the other members of its group, by name.
     fn judge(
         &mut self,
         status: &TargetStatus,
@@ -208,80 +244,134 @@ impl Awaited {
         waited: Waited,
     ) -> Option<Result<(), String>> {
         let summary = Summary::of(Some(status));
-        let mut own = releases.iter().copied().filter(|one| self.is_release(one));
-        let is_active = |one: &&Release| status.active.as_deref() == Some(history::name(one));
-        let (active, release) = (own.clone().find(is_active), own.next());
-        for (name, member) in others {
-            let hold = self.candidate(member, release).filter(|_| active.is_none());
-            let hold = hold.filter(|one| one.known_gate() == Some(Gate::Hold)).and_then(refusal);
-            if let Some(why) = self.block(member, release).or(hold) {
-                return Some(Err(format!("{why} (on {name}, a member of its group)")));
-            }
+        let mut matching = releases.iter().copied().filter(|release| self.is_release(release));
+        let is_active =
+            |release: &&Release| status.active.as_deref() == Some(history::name(release));
+        let active = matching.clone().find(is_active);
+        let release = matching.next();
+        if let Some(why) = self.refusal_in_group(others, release, active.is_some()) {
+            return Some(Err(why));
         }
+
         let current = status.current.clone().unwrap_or_default();
         let running = current.tag.unwrap_or_default();
         if active.is_some() || self.is_version(&running) || self.is_digest(current.digest.as_ref())
         {
-            self.was_there = true;
+            self.was_seen = true;
             return self.judge_rollout(&summary, active);
         }
-        let version = release.map_or(&*self.text, history::tag);
+
         let candidate = self.candidate(status, release);
         let refused = candidate.and_then(refusal).or_else(|| self.block(status, release));
         if let Some(why) = refused.or_else(|| stall(&summary, candidate)) {
             return Some(Err(why));
         }
-        // The operator may still finish an update that the tag has left.
+
+        // The operator may still finish an update to a digest that the fixed tag no longer names.
         let wanted = status.wanted.as_ref().and_then(|wanted| wanted.tag.as_deref());
-        let is_coming = candidate.is_some() || wanted.is_some_and(|it| self.is_version(it));
-        // `instead` is what Belay found at its last poll, if that rules the awaited version out.
-        let (is_replaced, instead) = if self.is_fixed_tag {
-            let named = status.candidates.first().map(|one| one.tag.clone());
-            self.was_there |= is_coming;
-            if waited.elapsed < LATE_POLL || self.before.is_none() {
-                self.before.clone_from(&named);
-            }
-            (!is_coming && (self.was_there || (named.is_some() && named != self.before)), named)
+        let is_coming = candidate.is_some() || wanted.is_some_and(|tag| self.is_version(tag));
+        let replacement = if self.is_fixed_tag {
+            self.replacement_of_digest(status, is_coming, waited)
         } else {
-            let active = releases.iter().copied().find(is_active).map(history::tag);
-            let rank = |tag| VersionId::from(tag).rank(&self.pattern, None);
-            let is_above =
-                |tag| !version.starts_with("sha256:") && rank(tag).is_above(&rank(version));
-            // Without a range, Belay looks no further than the latest release.
-            let latest = selected(status).filter(|one| !self.has_range && is_above(&one.tag));
-            (
-                self.was_there || is_above(active.unwrap_or(&running)),
-                latest.map(|it| it.tag.clone()),
-            )
+            let active_tag = releases.iter().copied().find(is_active).map(history::tag);
+            self.replacement_of_tag(status, release, active_tag.unwrap_or(&running))
         };
-        if !is_replaced {
-            // Even an image that has run may just have been pushed again, so only a poll can tell.
-            let needed = match (release, waited.is_over) {
-                (Some(_), true) => Duration::ZERO,
-                (Some(_), false) | (None, true) => waited.poll_interval + LATE_POLL,
-                (None, false) => waited.poll_interval + SLOW_POLL,
-            };
-            let instead = instead.filter(|_| !is_coming && waited.elapsed >= needed)?;
-            let or = if release.is_some() { "" } else { ", or has not reached the source" };
-            return Some(Err(format!("was replaced by {instead} before this wait began{or}")));
+
+        match replacement {
+            Replacement::Certain => {
+                let what =
+                    if release.is_some_and(must_roll_back) { "failed" } else { "was replaced" };
+                Some(Err(format!("{what}; {running} runs")))
+            }
+            Replacement::Suspected(other) if !is_coming && waited.has_polled(release.is_some()) => {
+                let or = if release.is_some() { "" } else { ", or has not reached the source" };
+                Some(Err(format!("was replaced by {other} before this wait began{or}")))
+            }
+            Replacement::Suspected(_) | Replacement::None => None,
         }
-        let failed = release.filter(|one| must_roll_back(one));
-        let what = if failed.is_some() { "failed" } else { "was replaced" };
-        Some(Err(format!("{what}; {running} runs")))
     }
 
+    /// Says which other member has blocked the version, or is on hold before the version is active.
+    fn refusal_in_group(
+        &self,
+        others: &[(String, &TargetStatus)],
+        release: Option<&Release>,
+        is_active: bool,
+    ) -> Option<String> {
+        for (name, member) in others {
+            let hold = match self.candidate(member, release) {
+                Some(candidate) if !is_active => refusal_at(candidate, Gate::Hold),
+                _ => None,
+            };
+            if let Some(why) = self.block(member, release).or(hold) {
+                return Some(format!("{why} (on {name}, a member of its group)"));
+            }
+        }
+        None
+    }
+
+    /// Digests have no order. So the awaited one counts as replaced if the fixed tag has moved
+    /// away from it during this wait, or has moved to a third digest.
+    fn replacement_of_digest(
+        &mut self,
+        status: &TargetStatus,
+        is_coming: bool,
+        waited: Waited,
+    ) -> Replacement {
+        let newest = status.candidates.first().map(|candidate| candidate.tag.clone());
+        self.was_seen |= is_coming;
+        if waited.elapsed < LATE_POLL || self.digest_before_push.is_none() {
+            self.digest_before_push.clone_from(&newest);
+        }
+
+        let has_moved = newest.is_some() && newest != self.digest_before_push;
+        if !is_coming && (self.was_seen || has_moved) {
+            return Replacement::Certain;
+        }
+        match newest {
+            Some(digest) => Replacement::Suspected(digest),
+            None => Replacement::None,
+        }
+    }
+
+    /// The awaited tag counts as replaced if it ran earlier in this wait, or if a higher one runs.
+    fn replacement_of_tag(
+        &self,
+        status: &TargetStatus,
+        release: Option<&Release>,
+        running: &str,
+    ) -> Replacement {
+        let version = release.map_or(&*self.text, history::tag);
+        let rank = |tag| VersionId::from(tag).rank(&self.pattern, None);
+        let is_higher = |tag| !version.starts_with("sha256:") && rank(tag).is_above(&rank(version));
+        if self.was_seen || is_higher(running) {
+            return Replacement::Certain;
+        }
+
+        // Without a range, Belay looks no further than the latest release.
+        match selected(status) {
+            Some(latest) if !self.has_range && is_higher(&latest.tag) => {
+                Replacement::Suspected(latest.tag.clone())
+            }
+            _ => Replacement::None,
+        }
+    }
+
+    /// Judges the rollout of the awaited version, once the workload has its image.
     fn judge_rollout(
         &self,
         summary: &Summary,
         active: Option<&Release>,
     ) -> Option<Result<(), String>> {
-        let active = active.filter(|one| open_activation(one).is_some());
+        let active = active.filter(|release| open_activation(release).is_some());
         if summary.reason == Some(TargetReadyReason::Failed) || active.is_some_and(must_roll_back) {
             return Some(Err("failed".to_owned()));
         }
-        // A hold, or trouble with a later version, takes nothing from this one. But the rest of its group
-        // may still pull it back. And the Release gets its verdict a moment before the status does, so the
-        // last line of the wait would still say `Baking`.
+
+        // A healthy Release ends the wait even if the target is on hold or a later version has a
+        // problem. There are two exceptions. A group that is still progressing may yet roll this
+        // member back. And the Release gets its verdict a moment before the status does, so the
+        // wait's last line would still say `Baking`.
         let is_unfinished = summary.progressing.as_ref().is_some_and(|cause| {
             self.is_in_group
                 || matches!(
@@ -294,31 +384,58 @@ impl Awaited {
         if summary.is_ready() || is_healthy || is_rolled_out {
             return Some(Ok(()));
         }
-        (summary.is_final() && summary.progressing.is_none())
-            .then(|| Err(format!("is not known to be healthy: {}", summary.message)))
+        if summary.is_final() && summary.progressing.is_none() {
+            return Some(Err(format!("is not known to be healthy: {}", summary.message)));
+        }
+        None
     }
 }
 
-/// The gate of a candidate that will not start unless somebody acts.
+/// Returns the tag or digest in the value of `--for`, which may also be a whole image.
+fn tag_or_digest(given: &str) -> String {
+    if let Some((_, digest)) = given.rsplit_once('@')
+        && digest.starts_with("sha256:")
+    {
+        return digest.to_owned();
+    }
+    if given.starts_with("sha256:") {
+        return given.to_owned();
+    }
+
+    let image = given.parse::<ImageRef>().ok();
+    image.as_ref().and_then(ImageRef::tag).unwrap_or(given).to_owned()
+}
+
+/// Like [`refusal`], but only for a candidate that waits at `gate`.
+fn refusal_at(candidate: &CandidateStatus, gate: Gate) -> Option<String> {
+    if candidate.known_gate() == Some(gate) { refusal(candidate) } else { None }
+}
+
+/// Describes the gate of a candidate that will not be deployed unless somebody acts.
 fn refusal(candidate: &CandidateStatus) -> Option<String> {
     let gate = candidate.known_gate()?;
     let is_final =
         matches!(gate, Gate::Blocked | Gate::FailedElsewhere | Gate::Hold | Gate::TagMoved)
             || gate.step().is_none_or(|step| step == UpdateStep::Policy);
+    if !is_final {
+        return None;
+    }
+
     let message = candidate.message.as_deref().unwrap_or_default();
-    is_final.then(|| format!("is not deployed: {gate}: {message}"))
+    Some(format!("is not deployed: {gate}: {message}"))
 }
 
-/// A stall that keeps the version out. Others are about what ran before, and a push may end them.
+/// Describes a stall that keeps the awaited version from being deployed. Other stalls concern the
+/// version that ran before, and the push may end them.
 fn stall(summary: &Summary, candidate: Option<&CandidateStatus>) -> Option<String> {
     let cause = summary.stalled.as_ref()?;
-    let stops_it = match cause.reason {
+    let stops_version = match cause.reason {
         Some(StalledReason::InvalidConfig) => true,
         Some(StalledReason::SourceUnavailable) => false,
         Some(reason) if reason.is_ended_by_update() => false,
         _ => candidate.is_some(),
     };
-    stops_it.then(|| format!("is not deployed: {}", cause.sentence()))
+    if stops_version { Some(format!("is not deployed: {}", cause.sentence())) } else { None }
 }
 
 #[cfg(test)]
@@ -328,15 +445,18 @@ mod tests {
 
     use super::*;
 
-    /// `RUNNING READY[:STALL] CANDIDATE[:GATE]…`. A capital letter stands for a digest of `main`, and
-    /// the gate `!` for a block of a version that need not be a candidate.
+    /// Builds a status from `RUNNING READY[:STALL] CANDIDATE[:GATE]…`. A capital letter stands for
+    /// a digest of `main`. The gate `!` stands for a block of a version that need not be a
+    /// candidate.
     fn status(words: &str) -> TargetStatus {
         let version = |word: &str| match word.len() {
             1 => format!("main@sha256:{}", word.to_lowercase().repeat(12)),
             _ => word.to_owned(),
         };
         let mut words = words.split(' ').map(|word| word.split_once(':').unwrap_or((word, "")));
-        let ((running, _), (ready, stall)) = (words.next().unwrap(), words.next().unwrap());
+        let (running, _) = words.next().unwrap();
+        let (ready, stall) = words.next().unwrap();
+
         let condition = |type_: &str, reason: &str| {
             json!({
                 "type": type_, "status": "True", "reason": reason, "message": "",
@@ -344,20 +464,31 @@ mod tests {
             })
         };
         let mut conditions = vec![condition("Ready", ready)];
-        conditions.extend((!stall.is_empty()).then(|| condition(ready, stall)));
-        let candidate = |(tag, gate): (&str, &str)| json!({ "tag": version(tag), "gate": Some(gate).filter(|gate| !gate.is_empty()) });
+        if !stall.is_empty() {
+            conditions.push(condition(ready, stall));
+        }
+
+        let candidate = |(tag, gate): (&str, &str)| {
+            let gate = if gate.is_empty() { None } else { Some(gate) };
+            json!({ "tag": version(tag), "gate": gate })
+        };
         let (blocked, candidates): (Vec<_>, Vec<_>) = words.partition(|(_, gate)| *gate == "!");
         let candidates: Vec<_> = candidates.into_iter().map(candidate).collect();
         let block =
             |(tag, _): &(&str, &str)| json!({ "from": version(tag), "reason": "RolloutFailed" });
         let blocked: Vec<_> = blocked.iter().map(block).collect();
-        let current = json!({ "tag": version(running) });
-        let status = json!({ "current": current, "candidates": candidates, "blocked": blocked, "conditions": conditions });
+
+        let status = json!({
+            "current": { "tag": version(running) },
+            "candidates": candidates,
+            "blocked": blocked,
+            "conditions": conditions,
+        });
         serde_json::from_value(status).unwrap()
     }
 
-    /// The statuses are ten seconds apart, as the polls are, and only the last may end the wait. `=` repeats
-    /// one, and `|` adds that of another member.
+    /// The statuses are ten seconds apart, as the polls are, and only the last may end the wait.
+    /// `=` repeats the previous status, and `|` adds the status of another member.
     #[rstest]
     #[case::arrives(
         "1.1.0",
@@ -421,12 +552,15 @@ mod tests {
     ) {
         let is_fixed_tag = !text.contains('.');
         let mut awaited = Awaited { text: text.to_owned(), is_fixed_tag, ..Awaited::default() };
-        let (mut verdict, mut last) = (None, "");
+
+        let mut verdict = None;
+        let mut last = "";
         for (second, words) in (0..).step_by(10).zip(statuses.split(", ")) {
             assert_eq!(verdict, None, "before {words}");
             last = if words == "=" { last } else { words };
             let statuses: Vec<_> = last.split(" | ").map(status).collect();
-            let others: Vec<_> = statuses[1..].iter().map(|one| (String::new(), one)).collect();
+            let others: Vec<_> =
+                statuses[1..].iter().map(|status| (String::new(), status)).collect();
             let [elapsed, poll_interval] = [second, 10].map(Duration::from_secs);
             let waited = Waited { elapsed, poll_interval, is_over: false };
             verdict = awaited.judge(&statuses[0], &[], &others, waited);

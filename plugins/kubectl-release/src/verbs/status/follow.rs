@@ -23,7 +23,7 @@ use crate::{
     },
 };
 
-/// Slower than for one target, because each read lists all of them.
+/// The list is read less often than one target, because each read lists all targets.
 const RATE: Rate = Rate { pace: Duration::from_millis(500), poll: 5 };
 
 /// The longest value of the STATUS column.
@@ -35,32 +35,38 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
         Some(Format::Json) => true,
         Some(_) => return Err(Error::usage("-w supports only -o json and -o wide")),
     };
+
     let cluster = session.cluster()?;
     let scope = cluster.scope(args.all_namespaces);
     let target = cluster.api(&kind_of::<belay_api::ReleaseTarget>(), scope);
     let mut refresh = Refresh::new(changes(target, watcher::Config::default()), RATE, args.timeout);
-    let refreshes = args.refresh && session.out.terminal.stdout && !is_json;
-    let mut show = Rows { seen: BTreeMap::new(), widths: None, is_json, screen: Screen::default() };
+    let redraws = args.refresh && session.out.terminal.stdout && !is_json;
+    let mut rows = Rows { seen: BTreeMap::new(), widths: None, is_json, screen: Screen::default() };
     let prefix = session.global.annotation_prefix.clone();
+
     let mut is_first = true;
-    let mut all = Fleet::default();
+    let mut latest = Fleet::default();
     loop {
-        let read = Instant::now();
+        let read_started = Instant::now();
         match cluster.fleet(scope, args.selector.as_deref(), args.depth(), prefix.as_ref()).await {
-            Ok(fleet) => all = Fleet { operators: all.operators, ..fleet },
+            Ok(fleet) => latest = Fleet { operators: latest.operators, ..fleet },
             // After the first read, keep the last output until a read succeeds again.
             Err(error) if is_first => return Err(installed(error)),
             Err(_) => refresh.poll_if(true),
         }
-        let mut is_read = true;
+
+        // Until the next read is due, only a change in the operators' Leases prints anything.
+        let mut is_new_list = true;
         loop {
-            let news = cluster.check_operators(&mut all).await;
-            let is_changed = std::mem::take(&mut is_read) || !news.is_empty();
-            if !refreshes {
-                news.into_iter().try_for_each(|line| session.out.note(line))?;
+            let news = cluster.check_operators(&mut latest).await;
+            let is_changed = std::mem::take(&mut is_new_list) || !news.is_empty();
+            if !redraws {
+                for line in news {
+                    session.out.note(line)?;
+                }
             }
             if is_changed {
-                let mut fleet = all.clone();
+                let mut fleet = latest.clone();
                 list::select(&mut fleet, args, &options(args, session));
                 if std::mem::take(&mut is_first) {
                     notes(&fleet, session)?;
@@ -68,10 +74,10 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
                         session.out.note(nothing(args, scope))?;
                     }
                 }
-                if refreshes {
-                    show.refresh(&fleet, args, session)?;
+                if redraws {
+                    rows.refresh(&fleet, args, session)?;
                 } else {
-                    show.append(&fleet, args, session)?;
+                    rows.append(&fleet, args, session)?;
                 }
             }
             match refresh.next_for_lease().await {
@@ -80,7 +86,7 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
                 Tick::Lease | Tick::Interval => {}
             }
         }
-        refresh.throttle(read).await;
+        refresh.throttle(read_started).await;
     }
 }
 
@@ -103,6 +109,7 @@ impl Rows {
         let options = options(args, session);
         let style = options.style;
         let mut changed = Fleet { operators: fleet.operators.clone(), ..Fleet::default() };
+
         for member in &fleet.members {
             let target = &member.target.value;
             let key = (target.namespace().unwrap_or_default(), target.name_any());
@@ -112,6 +119,7 @@ impl Rows {
                 changed.members.push(member.clone());
             }
         }
+
         if self.is_json {
             for member in &changed.members {
                 session.out.raw(&object::compact(&member.target.raw))?;
@@ -121,13 +129,14 @@ impl Rows {
         if changed.members.is_empty() {
             return Ok(());
         }
+
         let table = list::table(&changed, args.all_namespaces, &options);
         let headers = self.widths.is_none() && !args.no_headers;
         let widths = self.widths.get_or_insert_with(|| {
             let mut widths = table.widths(style);
             // Leave room for any status in later rows.
-            let status = 1 + usize::from(args.all_namespaces);
-            if let Some(width) = widths.get_mut(status) {
+            let status_column = 1 + usize::from(args.all_namespaces);
+            if let Some(width) = widths.get_mut(status_column) {
                 *width = (*width).max(LONGEST_STATUS.len());
             }
             widths

@@ -21,6 +21,7 @@ impl TargetView<'_> {
             Ok(members) => members,
             Err(why) => return vec![heading(unknown(why.describe()))],
         };
+
         let mut table = Table::of(&["NAME", "KIND", "STATUS", "IMAGE", "MESSAGE"]);
         let mut tags = Vec::new();
         for member in members {
@@ -34,13 +35,19 @@ impl TargetView<'_> {
             let tag = current.tag.unwrap_or_default();
             table.row([
                 target.name_any().into(),
-                status.workload.as_ref().map(|one| one.kind.clone()).unwrap_or_default().into(),
+                status
+                    .workload
+                    .as_ref()
+                    .map(|workload| workload.kind.clone())
+                    .unwrap_or_default()
+                    .into(),
                 Line::new().with(summary.icon().paint(), summary.word.clone()),
                 short_as(&current.image.unwrap_or_default(), &tag).into(),
                 message(&status, &summary).into(),
             ]);
             tags.push(tag);
         }
+
         tags.sort();
         tags.dedup();
         let detail = match tags.as_slice() {
@@ -53,14 +60,13 @@ impl TargetView<'_> {
     }
 }
 
-/// What a member does or waits for.
+/// Says what a member is doing or waiting for.
 fn message(status: &TargetStatus, summary: &Summary) -> String {
     if summary.stalled.is_some() || summary.progressing.is_some() {
         return summary.sentence();
     }
-    waiting(status)
-        .next()
-        .map(|(.., line)| line)
-        .or_else(|| Some(Stuck::of(status)?.line))
-        .unwrap_or_default()
+    if let Some((.., line)) = waiting(status).next() {
+        return line;
+    }
+    Stuck::of(status).map(|stuck| stuck.line).unwrap_or_default()
 }

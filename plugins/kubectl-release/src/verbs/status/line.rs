@@ -22,15 +22,17 @@ impl Lines {
     /// Returns the next line, unless it repeats the previous one.
     pub(super) fn next(&mut self, view: &TargetView<'_>, options: &Options) -> Option<Line> {
         let unknown = view.snapshot.outage().map(|outage| Summary::unknown(&outage.fact));
-        let change = view.change().filter(|_| unknown.is_none());
+        let change = if unknown.is_none() { view.change() } else { None };
         let summary = unknown.as_ref().unwrap_or(&view.summary);
         let text = text(view, summary);
         let key = format!("{} {text}", change.as_deref().unwrap_or_default());
         if self.last.as_ref() == Some(&key) {
             return None;
         }
-        let is_new = change.is_some() && change != self.change;
-        let shown = match change.as_ref().filter(|_| is_new) {
+
+        // The change of version is printed only on the first line that has it.
+        let shown = match &change {
+            Some(_) if change == self.change => text,
             Some(change) if text.is_empty() => change.clone(),
             Some(change) => format!("{change} {text}"),
             None => text,
@@ -43,6 +45,7 @@ impl Lines {
             snapshot.namespace,
             snapshot.name
         );
+
         self.last = Some(key);
         self.change = change;
         Some(Line::new().with(summary.icon().paint(), line.trim_end().to_owned()))
@@ -51,30 +54,43 @@ impl Lines {
 
 /// Describes the progress or the problem, without anything that changes merely with time.
 fn text(view: &TargetView<'_>, summary: &Summary) -> String {
-    let mut text = String::new();
+    let mut text = state(view, summary);
+    for pod in tree::troubled_pods(view) {
+        if !text.is_empty() {
+            text.push_str("; ");
+        }
+        text.push_str(&pod.brief());
+    }
+    text
+}
+
+fn state(view: &TargetView<'_>, summary: &Summary) -> String {
     if let Some(cause) = &summary.stalled {
-        text = cause.sentence();
-    } else if let Some(cause) = &summary.progressing {
-        text = match cause.reason {
+        return cause.sentence();
+    }
+    if let Some(cause) = &summary.progressing {
+        return match cause.reason {
             Some(ProgressingReason::Rolling) => updated(view),
             _ => format!("{} {}", cause.word, updated(view)),
         };
-    } else if !summary.is_ready() {
-        text.clone_from(&summary.message);
-    } else if let Some(reverted) = view.reverted() {
-        text = reverted.line;
-    } else if let Some(running) = view.status.current.as_ref().and_then(|it| it.tag.as_ref()) {
-        // The live image may be a later one, of which the status says nothing yet.
-        let has_no_pods =
-            view.live.as_ref().is_some_and(|live| live.has_replicas() && live.replicas.wanted == 0);
-        let state = if has_no_pods { "is in place; there are no replicas" } else { "runs" };
-        text = format!("{running} {state}");
     }
-    for pod in tree::trouble(view) {
-        let words = pod.brief();
-        text = if text.is_empty() { words } else { format!("{text}; {words}") };
+    if !summary.is_ready() {
+        return summary.message.clone();
     }
-    text
+    if let Some(reverted) = view.reverted() {
+        return reverted.line;
+    }
+
+    // The tag comes from the status, because the live image may be a later one that the operator
+    // has not judged yet.
+    let current = view.status.current.as_ref();
+    let Some(running) = current.and_then(|current| current.tag.as_ref()) else {
+        return String::new();
+    };
+    let has_no_pods =
+        view.live.as_ref().is_some_and(|live| live.has_replicas() && live.replicas.wanted == 0);
+    let state = if has_no_pods { "is in place; there are no replicas" } else { "runs" };
+    format!("{running} {state}")
 }
 
 fn updated(view: &TargetView<'_>) -> String {

@@ -13,12 +13,15 @@ impl TargetView<'_> {
         lines.extend(self.images(options));
         lines.extend(self.autoscaler(options));
         lines.extend(self.pause(options));
+
         let is_at_rest = !self.summary.is_bad() && self.summary.progressing.is_none();
         if is_at_rest {
             lines.extend(self.source(options));
         }
         lines.extend(helm::line(self, is_at_rest, options));
-        lines.extend(helm::chart(self, options).filter(|_| options.wide));
+        if options.wide {
+            lines.extend(helm::chart(self, options));
+        }
         lines.extend(self.group(options));
 
         let diagnosis = self.diagnosis(options);

@@ -28,34 +28,42 @@ impl TargetView<'_> {
 
     fn reports_hold_that_no_workload_has(&self) -> bool {
         let members = self.snapshot.group.iter().flat_map(|group| group.members.items());
-        let workloads = members.clone().filter_map(|one| one.live.value()?.as_ref());
-        // The hold of another member shows only as a gate, and only a wait that reads the group looks at gates.
-        let has_gate = |status: &TargetStatus| {
-            status.candidates.iter().any(|one| one.known_gate() == Some(Gate::Hold))
+
+        // The hold of another member shows only as a gate. The group is read only by a wait that
+        // looks at gates.
+        let has_hold_gate = |status: &TargetStatus| {
+            status.candidates.iter().any(|candidate| candidate.known_gate() == Some(Gate::Hold))
         };
         let is_reported = self.summary.word == "Held"
             || self.status.hold.is_some()
-            || members.filter_map(|one| one.status()).any(has_gate);
-        let Some(own) = self.live.as_ref().filter(|_| is_reported) else { return false };
-        !workloads.chain([own]).any(|one| one.is_held(&self.prefix))
+            || members.clone().filter_map(|member| member.status()).any(has_hold_gate);
+        if !is_reported {
+            return false;
+        }
+
+        let Some(own) = &self.live else { return false };
+        let workloads = members.filter_map(|member| member.live.value()?.as_ref());
+        !workloads.chain([own]).any(|workload| workload.is_held(&self.prefix))
     }
 
     fn reports_adopted_image(&self) -> bool {
         let stall = self.summary.stalled.as_ref().and_then(|cause| cause.reason);
         let adopted = self.annotation(AnnotationKey::Adopt).and_then(|text| text.split_once('='));
-        let runs = |(_, image)| self.followed().iter().any(|one| one.image == image);
+        let runs = |(_, image)| self.followed().iter().any(|container| container.image == image);
         stall == Some(StalledReason::ChangedByPerson) && adopted.is_some_and(runs)
     }
 
     fn reports_allowed_block(&self) -> bool {
         let Some(allowed) = self.annotation(AnnotationKey::Allow) else { return false };
         let key = self.prefix.key(AnnotationKey::Blocked);
-        let has_used_it = |release: &Release| {
+        let has_used_allow = |release: &Release| {
             let block = release.annotations().get(&key).and_then(|text| Block::parse(text).ok());
             block.and_then(|block| block.allowed).is_some_and(|used| used.value == allowed)
         };
+
         let mut candidates = self.status.candidates.iter();
-        candidates.any(|one| one.known_gate() == Some(Gate::Blocked) && is_same(&one.tag, allowed))
-            && !self.snapshot.releases.values().any(has_used_it)
+        candidates.any(|candidate| {
+            candidate.known_gate() == Some(Gate::Blocked) && is_same(&candidate.tag, allowed)
+        }) && !self.snapshot.releases.values().any(has_used_allow)
     }
 }

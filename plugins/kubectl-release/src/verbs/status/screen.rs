@@ -14,8 +14,8 @@ pub(super) struct Screen {
 }
 
 impl Screen {
-    /// Draws a frame over the previous one. Lines are wrapped or clipped to the terminal's width, so that each
-    /// takes one row. Excess lines are dropped from the bottom.
+    /// Draws a frame over the previous one. Lines are wrapped or clipped to the terminal's width,
+    /// so that each takes one row. Excess lines are dropped from the bottom.
     pub(super) fn draw(&mut self, lines: &[Line], out: &mut Out) -> io::Result<()> {
         let (width, height) = out.size();
         let (text, drawn) = frame(lines, out.style, self.drawn, width, Some(height));
@@ -44,13 +44,18 @@ fn frame(
 ) -> (String, usize) {
     let lines: Vec<_> = lines.iter().flat_map(|line| line.wrapped(style, width)).collect();
     // Nothing is drawn over the final frame, so a long command may take two rows there.
-    let width = height.map_or(usize::MAX, |_| width);
+    let width = if height.is_some() { width } else { usize::MAX };
+
     let mut text = String::new();
     if drawn > 0 {
         let _ = write!(text, "\r\u{1b}[{drawn}A");
     }
+
     // Leave one row for the cursor, below the frame.
-    let room = height.map_or(lines.len(), |height| height.saturating_sub(1).max(1));
+    let room = match height {
+        Some(height) => height.saturating_sub(1).max(1),
+        None => lines.len(),
+    };
     let shown = lines.len().min(room);
     let is_cut = shown < lines.len();
     for (index, line) in lines.iter().take(shown).enumerate() {
@@ -60,6 +65,7 @@ fn frame(
         text.push_str(&line.clipped(style, width));
         text.push_str("\u{1b}[K\n");
     }
+
     // Erase the rest of a taller previous frame.
     text.push_str("\u{1b}[J");
     (text, shown)

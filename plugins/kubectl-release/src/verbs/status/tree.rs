@@ -14,7 +14,7 @@ use crate::{
     read::{collect::revision, slim::ReplicaSet},
 };
 
-struct Row {
+struct TreeRow {
     prefix: String,
     name: String,
     kind: &'static str,
@@ -25,16 +25,19 @@ struct Row {
 }
 
 /// Returns the pods of the newest revision that have a problem.
-pub(super) fn trouble(view: &TargetView<'_>) -> Vec<PodLine> {
+pub(super) fn troubled_pods(view: &TargetView<'_>) -> Vec<PodLine> {
     TroubledPod::all(view.snapshot).into_iter().map(|pod| pod.line).collect()
 }
 
 /// Returns the table. It is empty for a healthy, idle target unless older revisions were requested.
 pub(super) fn lines(view: &TargetView<'_>, options: &Options) -> Vec<Line> {
-    let moves = view.summary.progressing.is_some();
-    if view.live.is_none() || !(moves || options.all_revisions || !trouble(view).is_empty()) {
+    let is_wanted = view.summary.progressing.is_some()
+        || options.all_revisions
+        || !troubled_pods(view).is_empty();
+    if view.live.is_none() || !is_wanted {
         return Vec::new();
     }
+
     let mut table = Table::of(&["NAME", "KIND", "STATUS", "AGE", "INFO"]);
     for row in rows(view, options) {
         table.row([
@@ -48,11 +51,11 @@ pub(super) fn lines(view: &TargetView<'_>, options: &Options) -> Vec<Line> {
     table.lines(options.style, &table.widths(options.style), true)
 }
 
-fn rows(view: &TargetView<'_>, options: &Options) -> Vec<Row> {
+fn rows(view: &TargetView<'_>, options: &Options) -> Vec<TreeRow> {
     let Some(live) = &view.live else { return Vec::new() };
     let summary = &view.summary;
     let created = view.snapshot.workload().and_then(ResourceExt::creation_timestamp);
-    let mut rows = vec![Row {
+    let mut rows = vec![TreeRow {
         prefix: String::new(),
         name: live.name.clone(),
         kind: live.layout().as_str(),
@@ -61,49 +64,49 @@ fn rows(view: &TargetView<'_>, options: &Options) -> Vec<Row> {
         created: created.map(|time| time.0),
         info: String::new(),
     }];
+
     let pods = view.snapshot.pods.items();
-    let sets = shown(view, options);
+    let sets = shown_replica_sets(view, options);
     if sets.is_empty() {
         rows.extend(pod_rows(pods.iter(), ""));
         return rows;
     }
+
     for (index, set) in sets.iter().enumerate() {
         let is_last = index + 1 == sets.len();
         let is_new = index == 0;
         rows.push(set_row(set, is_new, is_last));
         if is_new || options.all_revisions {
-            let own = pods.iter().filter(|pod| is_of(pod, set));
-            rows.extend(pod_rows(own, if is_last { "   " } else { "│  " }));
+            let pods_of_set = pods.iter().filter(|pod| is_of(pod, set));
+            rows.extend(pod_rows(pods_of_set, if is_last { "   " } else { "│  " }));
         }
     }
     rows
 }
 
 /// Returns the newest revision and those that still have pods, or all with `--all-revisions`.
-fn shown<'s>(view: &TargetView<'s>, options: &Options) -> Vec<&'s ReplicaSet> {
-    let all = view.snapshot.replica_sets.items();
+fn shown_replica_sets<'s>(view: &TargetView<'s>, options: &Options) -> Vec<&'s ReplicaSet> {
+    let sets = view.snapshot.replica_sets.items();
     let is_shown = |(index, set): &(usize, &ReplicaSet)| {
-        *index == 0 || options.all_revisions || replicas(set).0 > 0
+        *index == 0 || options.all_revisions || set.status.replicas > 0
     };
-    all.iter().enumerate().filter(is_shown).map(|(_, set)| set).collect()
+    sets.iter().enumerate().filter(is_shown).map(|(_, set)| set).collect()
 }
 
-/// Returns the current, desired and ready replica counts.
-fn replicas(set: &ReplicaSet) -> (i32, i32, i32) {
-    (set.status.replicas, set.spec.replicas.unwrap_or(1), set.status.ready_replicas)
-}
-
-fn set_row(set: &ReplicaSet, is_new: bool, is_last: bool) -> Row {
-    let (all, wanted, ready) = replicas(set);
-    let (icon, status, info) = match (is_new, all) {
+fn set_row(set: &ReplicaSet, is_new: bool, is_last: bool) -> TreeRow {
+    let current = set.status.replicas;
+    let wanted = set.spec.replicas.unwrap_or(1);
+    let ready = set.status.ready_replicas;
+    let (icon, status, info) = match (is_new, current) {
         (true, _) if wanted > 0 && ready >= wanted => {
             (Icon::Good, format!("{ready}/{wanted} ready"), "new")
         }
         (true, _) => (Icon::Busy, format!("{ready}/{wanted} ready"), "new"),
         (false, 0) => (Icon::None, "no pods".to_owned(), "old"),
-        (false, _) => (Icon::Idle, format!("{all} left"), "old"),
+        (false, _) => (Icon::Idle, format!("{current} left"), "old"),
     };
-    Row {
+
+    TreeRow {
         prefix: branch("", is_last),
         name: match revision(set) {
             Some(revision) => format!("revision {revision}"),
@@ -121,13 +124,13 @@ fn branch(indent: &str, is_last: bool) -> String {
     format!("{indent}{}", if is_last { "└─ " } else { "├─ " })
 }
 
-fn pod_rows<'p>(pods: impl Iterator<Item = &'p Pod>, indent: &str) -> Vec<Row> {
+fn pod_rows<'p>(pods: impl Iterator<Item = &'p Pod>, indent: &str) -> Vec<TreeRow> {
     let mut pods: Vec<_> = pods.map(PodLine::of).collect();
     pods.sort_by_key(|pod| (pod.created, pod.name.clone()));
     let count = pods.len();
     let row = |(index, PodLine { name, icon, word, created, info, .. })| {
         let prefix = branch(indent, index + 1 == count);
-        Row { prefix, name, kind: "Pod", icon, status: word, created, info }
+        TreeRow { prefix, name, kind: "Pod", icon, status: word, created, info }
     };
     pods.into_iter().enumerate().map(row).collect()
 }
