@@ -53,7 +53,7 @@ pub enum ComponentError {
     UnknownKubernetes { wanted: String, known: String },
     #[error(
         "this test needs {0}, which its group does not install: move it to another in \
-         tests/xtask/src/test/groups.rs"
+         tests/tools/xtask/src/test/groups.rs"
     )]
     NotInGroup(&'static str),
     #[error(

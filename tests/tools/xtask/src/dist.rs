@@ -169,10 +169,10 @@ mod tests {
 
     #[test]
     fn the_docker_command_gives_the_name_that_the_chart_expects() {
-        let values = include_str!("../../../charts/belay/values.yaml");
+        let values = include_str!("../../../../charts/belay/values.yaml");
         assert!(values.contains(&format!("repository: {LOCAL_REPOSITORY}\n")));
         let name = format!("--tag {LOCAL_REPOSITORY}:{} .", &TAG[1..]);
         assert!(without_image(LOCAL_REPOSITORY).ends_with(&name));
-        assert!(include_str!("../../../operator/Dockerfile").contains(&name));
+        assert!(include_str!("../../../../operator/Dockerfile").contains(&name));
     }
 }

@@ -54,7 +54,7 @@ mod tests {
 unsafe_code = "forbid"
 
 [workspace.dependencies]
-belay-api = { path = "operator/api" }
+belay-api = { path = "operator/shared/api" }
 bare = "1"
 
 # Reads things.

@@ -151,7 +151,7 @@ pub fn sha256(bytes: &[u8]) -> String {
 
 /// The top of the work tree.
 pub fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..")
 }
 
 fn read(file: &Path) -> Result<Vec<u8>> {

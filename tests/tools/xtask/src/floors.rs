@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result};
 use serde::{Deserialize, Serialize};
 
 /// The file's path from the top of the repository.
-pub const FILE: &str = "tests/xtask/test-floor.json";
+pub const FILE: &str = "tests/tools/xtask/test-floor.json";
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]

@@ -193,7 +193,7 @@ fn demo(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
 fn root() -> Result<PathBuf> {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .ancestors()
-        .nth(2)
+        .nth(3)
         .map(Path::to_owned)
-        .context("tests/xtask has no grandparent")
+        .context("tests/tools/xtask is not in a work tree")
 }

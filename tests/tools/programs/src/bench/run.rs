@@ -364,7 +364,7 @@ pub fn refuse_debug_build(debug_assertions: bool) -> Result<()> {
 
 /// Where raw samples are kept: `bench` in cargo's target folder.
 pub fn raw_folder() -> PathBuf {
-    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
     let target =
         env::var_os("CARGO_TARGET_DIR").map_or_else(|| workspace.join("target"), Into::into);
     target.join("bench")

@@ -26,7 +26,8 @@ use crate::{
 /// Executables whose exhaustive tests run before all others, one at a time. The post-renderer's keep the
 /// machine so busy that neighbours miss their deadlines. The others give the operator only seconds, to
 /// renew its Lease or to live.
-const ALONE: [&str; 3] = ["tests/suite:post_renderer", "tests/suite:crashes", "tests/tools:kills"];
+const ALONE: [&str; 3] =
+    ["tests/suite:post_renderer", "tests/suite:crashes", "tests/tools/programs:kills"];
 
 /// Seconds that each fuzz target gets at least.
 const FUZZ_SECONDS: &str = "20";

@@ -14,7 +14,8 @@ fn the_default_resources_cover_the_goals() -> Result<()> {
         let text = text.as_str().and_then(|text| text.strip_suffix("Mi"));
         Ok(text.context("not in Mi")?.parse()?)
     };
-    let values: Value = serde_yaml::from_str(include_str!("../../../../charts/belay/values.yaml"))?;
+    let values: Value =
+        serde_yaml::from_str(include_str!("../../../../../charts/belay/values.yaml"))?;
     let resources = &values["resources"];
     ensure!(mebibytes(&resources["requests"]["memory"])? >= figure("operator/rest-memory")?);
     // The kernel kills a container that reaches its limit.

@@ -128,7 +128,7 @@ fn layer(
         findings.push(Finding::new(
             CHECK,
             format!("{name} in {folder} has no place among the layers"),
-            "give it one in tests/xtask/src/checks/layers.rs and in docs/architecture.md",
+            "give it one in tests/tools/xtask/src/checks/layers.rs and in docs/architecture.md",
         ));
         return;
     };

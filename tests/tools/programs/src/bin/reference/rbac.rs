@@ -159,21 +159,21 @@ type Column = (&'static str, &'static str);
 const INSTALLATIONS: [Column; 3] = [
     (
         "`scope: cluster`",
-        include_str!("../../../../suite/tests/chart/rbac/cluster-pull-secrets.txt"),
+        include_str!("../../../../../suite/tests/chart/rbac/cluster-pull-secrets.txt"),
     ),
-    ("`scope: namespace`", include_str!("../../../../suite/tests/chart/rbac/namespace.txt")),
+    ("`scope: namespace`", include_str!("../../../../../suite/tests/chart/rbac/namespace.txt")),
     (
         "and `rbac.clusterWide: false`",
-        include_str!("../../../../suite/tests/chart/rbac/namespace-alone.txt"),
+        include_str!("../../../../../suite/tests/chart/rbac/namespace-alone.txt"),
     ),
 ];
 
 const FEATURES: [Column; 1] =
-    [("`scope: cluster`", include_str!("../../../../suite/tests/chart/rbac/optional.txt"))];
+    [("`scope: cluster`", include_str!("../../../../../suite/tests/chart/rbac/optional.txt"))];
 
 /// The roles that are aggregated to Kubernetes' default roles.
 const AGGREGATED: [Column; 1] =
-    [("role", include_str!("../../../../suite/tests/chart/rbac/people.txt"))];
+    [("role", include_str!("../../../../../suite/tests/chart/rbac/people.txt"))];
 
 /// The page.
 pub(crate) fn page() -> Result<String> {

@@ -82,7 +82,7 @@ impl Job {
             // Only `cargo install` contacts a public host, and a debug build is slow to load the
             // system's CAs.
             command
-                .env("SSL_CERT_FILE", cargo.root().join("tests/xtask/no-authority.pem"))
+                .env("SSL_CERT_FILE", cargo.root().join("tests/tools/xtask/no-authority.pem"))
                 .env_remove("SSL_CERT_DIR");
         }
         Ok(Self { expected: Some(tests.len()), ..Self::program(group, &binary.name, command) })
