@@ -23,34 +23,45 @@ pub fn fuzz(data: &[u8]) {
     check_split(data);
     let Ok(manifest) = scan::read(data, "belay.dev") else { return };
     check_untouched(&manifest);
-    // Editing other fields (a number and two collections) may fail, but must not panic.
+    edit_other_fields(&manifest);
+    edit_images(&manifest);
+}
+
+/// Edits a number and two collections of each workload. That may fail, but must not panic.
+fn edit_other_fields(manifest: &Manifest<'_>) {
     for target in manifest.targets.iter().take(MAX_EDITS) {
         for key in ["replicas", "selector", "template"] {
             let path = target.in_document(&FieldPath::of_fields(["spec", key]));
             let field = manifest.field(target.document, path, String::new());
             for action in [Action::Preserve(5.into()), Action::Strip(5.into())] {
                 let edits = [Edit { field: field.clone(), action }];
-                let _ = splice::apply(&manifest, &edits)
-                    .map(|it| verify::check(&manifest, &edits, &it));
+                if let Ok(spliced) = splice::apply(manifest, &edits) {
+                    let _ = verify::check(manifest, &edits, &spliced);
+                }
             }
         }
     }
-    let places = manifest.targets.iter().enumerate().flat_map(|(target, found)| {
-        (0..found.containers.len()).map(move |container| (target, container))
-    });
-    let places: Vec<(usize, usize)> = places.take(MAX_EDITS).collect();
+}
+
+/// Edits the images all at once, and then each by itself.
+fn edit_images(manifest: &Manifest<'_>) {
     for image in ["ghcr.io/acme/web:1.4.2", "1.10", "it's \"odd\", {#}: *x"] {
         for action in [Action::Preserve(image), Action::Strip(image)] {
-            let edits: Vec<Edit> = places
-                .iter()
-                .map(|&(target, container)| Edit::image(&manifest, target, container, action))
-                .collect();
-            check_edits(&manifest, &edits);
+            let edits = image_edits(manifest, action);
+            check_edits(manifest, &edits);
             for edit in edits {
-                check_edits(&manifest, &[edit]);
+                check_edits(manifest, &[edit]);
             }
         }
     }
+}
+
+fn image_edits(manifest: &Manifest<'_>, action: Action<&str>) -> Vec<Edit> {
+    let edits = manifest.targets.iter().enumerate().flat_map(|(index, target)| {
+        (0..target.containers.len())
+            .map(move |container| Edit::image(manifest, index, container, action))
+    });
+    edits.take(MAX_EDITS).collect()
 }
 
 fn check_split(data: &[u8]) {
@@ -91,9 +102,10 @@ fn check_edits(manifest: &Manifest<'_>, edits: &[Edit]) {
 fn is_ordinary(manifest: &Manifest<'_>, edit: &Edit) -> bool {
     let document = &manifest.documents[edit.field.document];
     // Parsers disagree about where an anchor or a tag ends.
-    let printable = |byte: &u8| matches!(byte, b' '..=b'~' | b'\n') && !b"&*!%@`".contains(byte);
+    let is_ordinary_byte =
+        |byte: &u8| matches!(byte, b' '..=b'~' | b'\n') && !b"&*!%@`".contains(byte);
     matches!(edit.action, Action::Preserve(..))
-        && document.body(manifest.input).iter().all(printable)
+        && document.body(manifest.input).iter().all(is_ordinary_byte)
         && matches!(
             edit.field.layout.entry().map(|entry| entry.form),
             Some(Form::Plain | Form::SingleQuoted | Form::DoubleQuoted)
@@ -101,23 +113,24 @@ fn is_ordinary(manifest: &Manifest<'_>, edit: &Edit) -> bool {
 }
 
 fn check_verified(manifest: &Manifest<'_>, edits: &[Edit], spliced: &splice::Spliced<'_>) {
-    let again = scan::read(&spliced.bytes, "belay.dev");
-    let again = again.unwrap_or_else(|error| panic!("the output cannot be read: {error}"));
+    let rescanned = scan::read(&spliced.bytes, "belay.dev")
+        .unwrap_or_else(|error| panic!("the output cannot be read: {error}"));
     assert_eq!(
         split::count(&manifest.documents),
-        split::count(&again.documents),
+        split::count(&rescanned.documents),
         "a document is lost"
     );
+
     for (edit, outcome) in edits.iter().zip(&spliced.outcomes) {
         let Field { document, path, layout, .. } = &edit.field;
-        let found = again.field(*document, path.clone(), String::new()).layout;
+        let after = rescanned.field(*document, path.clone(), String::new()).layout;
         match outcome {
-            Outcome::Stripped => assert!(!found.is_present()),
+            Outcome::Stripped => assert!(!after.is_present()),
             Outcome::Preserved | Outcome::PreservedInstead(_) => {
-                assert_eq!(found.text(), edit.action.value().as_str());
+                assert_eq!(after.text(), edit.action.value().as_str());
             }
             Outcome::Unchanged => {
-                assert!(layout.obstacle.is_some() || found.text() == layout.text());
+                assert!(layout.obstacle.is_some() || after.text() == layout.text());
             }
         }
     }

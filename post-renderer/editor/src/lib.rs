@@ -1,7 +1,8 @@
 //! Changes single values in YAML, and leaves every other byte as it is.
 //!
-//! Helm accepts YAML that no library would write back the same, and people compare the result with
-//! what they wrote. So nothing here prints a document anew, and nothing does I/O.
+//! Helm accepts YAML that no library would write back unchanged, and people compare the result with
+//! what they wrote. So this crate replaces byte ranges and never serializes a document. It does no
+//! I/O.
 //!
 //! The post-renderer edits manifests: [`split`] cuts the input into documents as Helm does,
 //! [`scan`] finds the workloads and the byte ranges of their fields, [`splice`] edits those bytes,
@@ -19,8 +20,8 @@ pub mod split;
 pub mod values;
 pub mod verify;
 
-/// Size limit of the input, in bytes.
+/// The maximum size of the input, in bytes.
 pub const MAX_INPUT: usize = 256 << 20;
 
-/// Nesting limit of a document.
+/// How deeply the mappings and sequences of a document may be nested.
 pub const MAX_NESTING: usize = 512;

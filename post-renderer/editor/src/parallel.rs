@@ -22,14 +22,14 @@ pub(crate) fn map_chunks<T: Sync, R: Send, E: Send>(
     if threads < 2 {
         return Ok(vec![work(items)?]);
     }
+
     thread::scope(|scope| {
         let chunks = items.chunks(items.len().div_ceil(threads));
-        let running: Vec<_> = chunks.map(|chunk| scope.spawn(|| work(chunk))).collect();
-        let joined = running.into_iter().map(|thread| match thread.join() {
-            Ok(result) => result,
-            Err(panic) => std::panic::resume_unwind(panic),
-        });
-        joined.collect()
+        let handles: Vec<_> = chunks.map(|chunk| scope.spawn(|| work(chunk))).collect();
+        handles
+            .into_iter()
+            .map(|handle| handle.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+            .collect()
     })
 }
 
@@ -40,19 +40,19 @@ mod tests {
     use super::*;
 
     #[rstest]
-    fn what_the_shares_give_comes_in_order(#[values(0, 1, 15, 16, 1_000)] count: usize) {
+    fn results_keep_the_order_of_the_items(#[values(0, 1, 15, 16, 1_000)] count: usize) {
         let items: Vec<usize> = (0..count).collect();
         let chunks = map_chunks(&items, |chunk| Ok::<_, ()>(chunk.to_vec())).unwrap();
         assert_eq!(chunks.concat(), items);
     }
 
     #[test]
-    fn the_first_error_in_order_is_told() {
+    fn the_error_of_the_first_failing_chunk_is_returned() {
         let items: Vec<usize> = (0..1_000).collect();
-        let refused = |chunk: &[usize]| match chunk.iter().find(|item| **item >= 10) {
+        let fail_from_ten = |chunk: &[usize]| match chunk.iter().find(|item| **item >= 10) {
             Some(item) => Err(*item),
             None => Ok(()),
         };
-        assert_eq!(map_chunks(&items, refused), Err(10));
+        assert_eq!(map_chunks(&items, fail_from_ten), Err(10));
     }
 }

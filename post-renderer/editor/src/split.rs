@@ -1,8 +1,8 @@
 //! Splits a stream into documents as Helm and the Kubernetes decoders do: at each line that starts
 //! with `---`.
 //!
-//! No YAML is parsed here. A block scalar cannot contain such a line: its text is indented, and at
-//! the top level YAML itself ends the scalar there.
+//! No YAML is parsed here. That is safe even for block scalars, which cannot contain such a line:
+//! their text is indented, and at the top level YAML itself ends the scalar at a `---`.
 
 use std::ops::Range;
 
@@ -22,8 +22,8 @@ pub struct Document {
     /// The start of its YAML, after the separator and any spaces. `--- {a: b}` and
     /// `---apiVersion: v1` are thus read as Helm reads them.
     pub body: usize,
-    /// Whether it has more than whitespace, comments, directives and end markers. Losing all such
-    /// documents deletes the release.
+    /// Whether it has more than whitespace, comments, directives and end markers. If the output
+    /// lost all such documents, Helm would delete the release's objects.
     pub has_content: bool,
 }
 
@@ -39,9 +39,10 @@ impl Document {
         }
         if input[body..range.end].starts_with(SEPARATOR) {
             body += SEPARATOR.len();
-            let blank = |byte: &&u8| matches!(byte, b' ' | b'\t');
-            body += input[body..range.end].iter().take_while(blank).count();
+            let rest = &input[body..range.end];
+            body += rest.iter().take_while(|byte| matches!(byte, b' ' | b'\t')).count();
         }
+
         let has_content = has_content(&input[body..range.end]);
         Self { range, body, has_content }
     }
@@ -55,9 +56,11 @@ pub fn split(input: &[u8]) -> Vec<Document> {
         documents.push(Document::new(input, start..newline + 1));
         start = newline + 1;
     }
+
     if start < input.len() {
         documents.push(Document::new(input, start..input.len()));
     }
+
     documents
 }
 
@@ -68,20 +71,19 @@ pub fn count(documents: &[Document]) -> usize {
 
 fn has_content(body: &[u8]) -> bool {
     // In YAML, a lone CR ends a line, and therefore a comment.
-    body.split(|byte| matches!(byte, b'\n' | b'\r')).any(|line| {
-        let text = line.trim_ascii_start();
-        match text.first() {
-            None | Some(b'#') => false,
-            Some(b'%') => text.len() != line.len(),
-            Some(b'.') => {
-                !(text.len() == line.len()
-                    && text.strip_prefix(b"...").is_some_and(|rest| {
-                        rest.first().is_none_or(|byte| matches!(byte, b' ' | b'\t'))
-                    }))
-            }
-            Some(_) => true,
-        }
-    })
+    body.split(|byte| matches!(byte, b'\n' | b'\r')).any(line_has_content)
+}
+
+fn line_has_content(line: &[u8]) -> bool {
+    let text = line.trim_ascii_start();
+    let is_indented = text.len() != line.len();
+
+    // Directives (`%YAML 1.2`) and end markers (`...`) only count as such at the start of a line.
+    match text {
+        [] | [b'#', ..] => false,
+        [b'%', ..] | [b'.', b'.', b'.'] | [b'.', b'.', b'.', b' ' | b'\t', ..] => is_indented,
+        _ => true,
+    }
 }
 
 #[cfg(test)]
@@ -104,7 +106,10 @@ mod tests {
     #[case::glued("a: 1\n---b: 2\n", &["a: 1\n", "---b: 2\n"])]
     #[case::two_dashes("a: 1\n--\n", &["a: 1\n--\n"])]
     #[case::empty_documents("---\n---\n---\n", &["---\n", "---\n", "---\n"])]
-    fn cuts_at_column_0_only(#[case] input: &str, #[case] expected: &[&str]) {
+    fn only_a_separator_in_the_first_column_starts_a_document(
+        #[case] input: &str,
+        #[case] expected: &[&str],
+    ) {
         assert_eq!(pieces(input), expected);
     }
 
@@ -129,7 +134,10 @@ mod tests {
     #[case("--- ~\n", true)]
     #[case("# a\rb: 1\n", true)]
     #[case("{}", true)]
-    fn comments_and_blanks_are_no_content(#[case] input: &str, #[case] expected: bool) {
+    fn comments_and_blank_lines_do_not_count_as_content(
+        #[case] input: &str,
+        #[case] expected: bool,
+    ) {
         assert_eq!(count(&split(input.as_bytes())) == 1, expected);
     }
 }

@@ -10,7 +10,7 @@ use belay_ownership::{Element, FieldPath};
 use crate::{
     scan::{
         Entry, Form, Layout, Obstacle, Position,
-        origin::{Origin, Place, origin},
+        origin::{Origin, Reached, origin},
     },
     splice::{
         Change,
@@ -35,8 +35,8 @@ pub enum SetError {
     Invalid,
 }
 
-/// Returns `file` with the string `value` at `path`, and adds the keys that are missing. `file` must
-/// not start with a byte order mark.
+/// Returns `file` with the string `value` at `path`, and adds the keys that are missing. `file`
+/// must not start with a byte order mark.
 pub fn set(file: &str, path: &FieldPath, value: &str) -> Result<String, SetError> {
     let impossible = |obstacle: Obstacle| SetError::Impossible {
         position: Position::of(file.as_bytes(), obstacle.at),
@@ -73,14 +73,14 @@ struct ValueEdit<'a> {
 
 impl ValueEdit<'_> {
     fn changes(&self) -> Result<Vec<Change>, Obstacle> {
-        match &self.origin.place {
-            Place::Nothing => Ok(vec![self.append_to_file()]),
-            Place::Mapping(layout) if self.missing.is_empty() => {
+        match &self.origin.reached {
+            Reached::Nothing => Ok(vec![self.append_to_file()]),
+            Reached::Mapping(layout) if self.missing.is_empty() => {
                 Err(Obstacle { at: layout.at, what: "it holds a mapping" })
             }
-            Place::Mapping(layout) if layout.flow => Ok(vec![self.add_in_flow(layout)]),
-            Place::Mapping(layout) => Ok(vec![self.add_in_block(layout)?]),
-            Place::Value { parent, entry } => self.overwrite(parent, entry),
+            Reached::Mapping(layout) if layout.flow => Ok(vec![self.add_in_flow(layout)]),
+            Reached::Mapping(layout) => Ok(vec![self.add_in_block(layout)?]),
+            Reached::Value { parent, entry } => self.overwrite(parent, entry),
         }
     }
 
@@ -244,7 +244,7 @@ mod tests {
     #[case::only_comments("# c\n", "# c\nimage:\n  tag: \"2.0.0\"\n")]
     #[case::only_a_separator("---\n", "---\nimage:\n  tag: \"2.0.0\"\n")]
     #[case::wide_characters("ä: 'é'\nimage: {tag: a}\n", "ä: 'é'\nimage: {tag: 2.0.0}\n")]
-    fn only_the_value_changes(#[case] file: &str, #[case] expected: &str) {
+    fn setting_a_value_changes_no_other_byte(#[case] file: &str, #[case] expected: &str) {
         for end in ["\n", "\r\n"] {
             assert_eq!(set_tag(&file.replace('\n', end), "2.0.0"), Ok(expected.replace('\n', end)));
         }
@@ -268,7 +268,7 @@ mod tests {
     #[case("image:\n  tag: {a: b}\n", "it holds a mapping")]
     #[case("image:\n  tag: !!float 1\n", "allows no string")]
     #[case("image: {\n", "not standard YAML")]
-    fn what_cannot_hold_the_value_is_refused(#[case] file: &str, #[case] why: &str) {
+    fn a_path_that_cannot_hold_a_string_is_refused(#[case] file: &str, #[case] why: &str) {
         let error = set_tag(file, "2").unwrap_err().to_string();
         assert!(error.contains(why), "{error}");
     }

@@ -1,4 +1,8 @@
-//! Extracts the targets from a tree, following aliases and merge keys without expanding them.
+//! Extracts the targets from a tree.
+//!
+//! Any part of a workload may come from an alias (`*name`) or a merge key (`<<`). Lookups follow
+//! both without expanding them, and remember that they did: such a node is shared, so editing it
+//! would also change another part of the document.
 
 use std::{cell::Cell, collections::BTreeMap};
 
@@ -12,15 +16,19 @@ use crate::scan::{
     tree::{Kind, NodeId, ParseError, Tree},
 };
 
-/// Nesting limit for merge keys and Lists.
+/// How deeply merge keys and Lists may be nested. Through an alias, either can contain itself.
 const MAX_FOLLOWED: usize = 32;
+
+/// How many node visits any document may cost, and how many more for each node that it has.
+const BASE_BUDGET: usize = 1_000_000;
+const BUDGET_PER_NODE: usize = 64;
 
 /// A node with aliases resolved.
 #[derive(Debug, Clone, Copy)]
-struct Found {
+struct Resolved {
     node: NodeId,
-    /// If editing the node would also change another place, the offset of the alias or merge key
-    /// responsible.
+    /// Set if editing the node would also change another place. It is the offset of the alias or
+    /// merge key that shares the node.
     shared: Option<usize>,
 }
 
@@ -42,7 +50,7 @@ pub(crate) struct Extractor<'t, 'a> {
 
 impl<'t, 'a> Extractor<'t, 'a> {
     pub(crate) fn new(tree: &'t Tree<'a>, document: usize, prefix: &'t str) -> Self {
-        let budget = Cell::new(1_000_000 + 64 * tree.nodes.len());
+        let budget = Cell::new(BASE_BUDGET + BUDGET_PER_NODE * tree.nodes.len());
         Self { tree, document, prefix, budget }
     }
 
@@ -52,117 +60,152 @@ impl<'t, 'a> Extractor<'t, 'a> {
         let root = self.resolve(self.tree.root?);
         let kind = self.text(root, "kind").ok()??;
         let api_version = self.text(root, "apiVersion").ok()?;
-        Some(
-            kind.ends_with("List")
-                || kind.parse::<WorkloadKind>().is_ok_and(|kind| {
-                    api_version.is_none_or(|version| version == kind.api_version())
-                }),
-        )
+
+        if kind.ends_with("List") {
+            return Some(true);
+        }
+        let Ok(kind) = kind.parse::<WorkloadKind>() else { return Some(false) };
+        Some(api_version.is_none_or(|version| version == kind.api_version()))
     }
 
     pub(crate) fn targets(&self) -> Result<Vec<Target>, ParseError> {
         let mut targets = Vec::new();
         if let Some(root) = self.tree.root {
-            self.objects(self.resolve(root), None, &mut Vec::new(), &mut targets)?;
+            self.collect_targets(self.resolve(root), None, &mut Vec::new(), &mut targets)?;
         }
         Ok(targets)
     }
 
-    fn objects(
+    /// Adds `object` to `targets` if it is a workload, and searches its items if it is a List.
+    /// `items` holds the object's index in each enclosing List.
+    fn collect_targets(
         &self,
-        object: Found,
+        object: Resolved,
         inherited: Option<Inherited<'_>>,
         items: &mut Vec<usize>,
         targets: &mut Vec<Target>,
     ) -> Result<(), ParseError> {
         self.spend(1, object.node)?;
-        let own = (self.text(object, "apiVersion")?, self.text(object, "kind")?);
-        let (api_version, kind) = match (own, inherited) {
-            ((Some(api_version), Some(kind)), _) => (api_version, kind),
-            (_, Some(lent)) => (lent.api_version, lent.kind),
+        let own_api_version = self.text(object, "apiVersion")?;
+        let own_kind = self.text(object, "kind")?;
+        let (api_version, kind) = match (own_api_version, own_kind, inherited) {
+            (Some(api_version), Some(kind), _) => (api_version, kind),
+            (_, _, Some(inherited)) => (inherited.api_version, inherited.kind),
             _ => return Ok(()),
         };
+
         if let Some(kind) = WorkloadKind::of(api_version, kind) {
             targets.push(self.target(object, kind, items)?);
-        } else if let Some(item_kind) = kind.strip_suffix("List")
-            && let Some(list) = self.get(object, "items")?
-        {
-            if items.len() >= MAX_FOLLOWED {
-                return Err(self.parse_error(list.node, "Lists are nested too deeply"));
-            }
-            let lent =
-                (!item_kind.is_empty()).then_some(Inherited { api_version, kind: item_kind });
-            for (index, item) in self.items(list).enumerate() {
-                items.push(index);
-                self.objects(item, lent, items, targets)?;
-                items.pop();
-            }
+            return Ok(());
+        }
+
+        let Some(item_kind) = kind.strip_suffix("List") else { return Ok(()) };
+        let Some(list) = self.get(object, "items")? else { return Ok(()) };
+        if items.len() >= MAX_FOLLOWED {
+            return Err(self.parse_error(list.node, "Lists are nested too deeply"));
+        }
+
+        // A `DeploymentList` implies the kind of its items, but a plain `List` does not.
+        let for_items = if item_kind.is_empty() {
+            None
+        } else {
+            Some(Inherited { api_version, kind: item_kind })
+        };
+        for (index, item) in self.items(list).enumerate() {
+            items.push(index);
+            self.collect_targets(item, for_items, items, targets)?;
+            items.pop();
         }
         Ok(())
     }
 
     fn target(
         &self,
-        object: Found,
+        object: Resolved,
         kind: WorkloadKind,
         items: &[usize],
     ) -> Result<Target, ParseError> {
-        let metadata = self.get(object, "metadata")?;
-        let of_metadata = |key: &str| -> Result<Option<String>, ParseError> {
-            let Some(metadata) = metadata else { return Ok(None) };
-            let text = self.text(metadata, key)?;
-            Ok(text.filter(|text| !text.is_empty()).map(str::to_owned))
-        };
+        let mut name = None;
+        let mut namespace = None;
+        if let Some(metadata) = self.get(object, "metadata")? {
+            name = non_empty(self.text(metadata, "name")?);
+            namespace = non_empty(self.text(metadata, "namespace")?);
+        }
+        let replicas = self
+            .path(object, &["spec", "replicas"])?
+            .map(|value| text_of(&self.tree.nodes[value.node]).unwrap_or_default().to_owned());
+
         let mut target = Target {
             document: self.document,
             kind,
-            name: of_metadata("name")?,
-            namespace: of_metadata("namespace")?,
+            name,
+            namespace,
             hook: false,
             filename: None,
             annotations: BTreeMap::new(),
             has_annotations: false,
             pod_annotations: BTreeMap::new(),
-            replicas: self
-                .path(object, &["spec", "replicas"])?
-                .map(|found| text_of(&self.tree.nodes[found.node]).unwrap_or_default().to_owned()),
+            replicas,
             containers: Vec::new(),
             items: items.to_vec(),
         };
-        let own = |key: &str| Some(key.strip_prefix(self.prefix)?.strip_prefix('/')?.to_owned());
-        if let Some(annotations) = self.path(object, &["metadata", "annotations"])? {
-            target.has_annotations = matches!(
-                &self.tree.nodes[annotations.node].kind,
-                Kind::Mapping { entries, .. } if !entries.is_empty()
-            );
-            self.annotations(annotations, 0, &mut |key, value| match key {
-                HOOK_ANNOTATION => target.hook = true,
-                FILENAME_ANNOTATION => target.filename = Some(value.to_owned()),
-                _ => target.annotations.extend(own(key).map(|key| (key, value.to_owned()))),
-            })?;
-        }
-        if let Some((_, template)) = kind.pod_spec_path().split_last()
-            && let Some(template) = self.path(object, template)?
-            && let Some(annotations) = self.path(template, &["metadata", "annotations"])?
-        {
-            self.annotations(annotations, 0, &mut |key, value| {
-                target.pod_annotations.extend(own(key).map(|key| (key, value.to_owned())));
-            })?;
-        }
-        let pod = self.path(object, kind.pod_spec_path())?;
-        for list in [ContainerList::Containers, ContainerList::InitContainers] {
-            let Some(pod) = pod else { break };
-            let Some(containers) = self.get(pod, list.as_str())? else { continue };
-            for (index, container) in self.items(containers).enumerate() {
-                target.containers.push(self.container(list, index, container)?);
-            }
-        }
+        self.read_annotations(object, &mut target)?;
+        target.pod_annotations = self.pod_annotations(object, kind)?;
+        target.containers = self.containers(object, kind)?;
         Ok(target)
     }
 
-    fn annotations(
+    /// Fills in the fields of `target` that come from the workload's own annotations.
+    fn read_annotations(&self, object: Resolved, target: &mut Target) -> Result<(), ParseError> {
+        let Some(annotations) = self.path(object, &["metadata", "annotations"])? else {
+            return Ok(());
+        };
+
+        target.has_annotations = matches!(
+            &self.tree.nodes[annotations.node].kind,
+            Kind::Mapping { entries, .. } if !entries.is_empty()
+        );
+        self.visit_annotations(annotations, 0, &mut |key, value| match key {
+            HOOK_ANNOTATION => target.hook = true,
+            FILENAME_ANNOTATION => target.filename = Some(value.to_owned()),
+            _ => self.insert_if_prefixed(&mut target.annotations, key, value),
+        })
+    }
+
+    fn pod_annotations(
         &self,
-        map: Found,
+        object: Resolved,
+        kind: WorkloadKind,
+    ) -> Result<BTreeMap<String, String>, ParseError> {
+        let mut prefixed = BTreeMap::new();
+        if let Some((_, template_path)) = kind.pod_spec_path().split_last()
+            && let Some(template) = self.path(object, template_path)?
+            && let Some(annotations) = self.path(template, &["metadata", "annotations"])?
+        {
+            self.visit_annotations(annotations, 0, &mut |key, value| {
+                self.insert_if_prefixed(&mut prefixed, key, value);
+            })?;
+        }
+        Ok(prefixed)
+    }
+
+    /// Stores an annotation that has Belay's prefix, under its name without that prefix.
+    fn insert_if_prefixed(
+        &self,
+        annotations: &mut BTreeMap<String, String>,
+        key: &str,
+        value: &str,
+    ) {
+        if let Some(name) = key.strip_prefix(self.prefix).and_then(|rest| rest.strip_prefix('/')) {
+            annotations.insert(name.to_owned(), value.to_owned());
+        }
+    }
+
+    /// Calls `visit` with the key and value of each annotation. A later call for a key overrides an
+    /// earlier one.
+    fn visit_annotations(
+        &self,
+        map: Resolved,
         depth: usize,
         visit: &mut dyn FnMut(&str, &str),
     ) -> Result<(), ParseError> {
@@ -170,14 +213,16 @@ impl<'t, 'a> Extractor<'t, 'a> {
             return Ok(());
         };
         self.spend(1 + entries.len(), map.node)?;
+
         // Read merge keys first, so that explicit keys override them.
         for &(key, value) in entries {
             if self.is_merge(key) && depth < MAX_FOLLOWED {
-                for source in self.sources(value) {
-                    self.annotations(source, depth + 1, visit)?;
+                for source in self.merged_mappings(value) {
+                    self.visit_annotations(source, depth + 1, visit)?;
                 }
             }
         }
+
         for &(key, value) in entries {
             let Some(key) = text_of(&self.tree.nodes[key]) else { continue };
             let value = text_of(&self.tree.nodes[self.resolve(value).node]).unwrap_or_default();
@@ -186,24 +231,44 @@ impl<'t, 'a> Extractor<'t, 'a> {
         Ok(())
     }
 
+    fn containers(
+        &self,
+        object: Resolved,
+        kind: WorkloadKind,
+    ) -> Result<Vec<Container>, ParseError> {
+        let Some(pod_spec) = self.path(object, kind.pod_spec_path())? else {
+            return Ok(Vec::new());
+        };
+
+        let mut containers = Vec::new();
+        for list in [ContainerList::Containers, ContainerList::InitContainers] {
+            let Some(sequence) = self.get(pod_spec, list.as_str())? else { continue };
+            for (index, item) in self.items(sequence).enumerate() {
+                containers.push(self.container(list, index, item)?);
+            }
+        }
+        Ok(containers)
+    }
+
     fn container(
         &self,
         list: ContainerList,
         index: usize,
-        found: Found,
+        map: Resolved,
     ) -> Result<Container, ParseError> {
-        let mut layout = self.layout(found, "image")?.unwrap_or_default();
+        let mut layout = self.layout(map, "image")?.unwrap_or_default();
         if let Some(entry) = layout.entry()
             && matches!(entry.form, Form::Collection | Form::Unusable)
         {
             let what = "the image is no string that can be replaced";
             layout.obstacle = Some(Obstacle { at: entry.key.start, what });
         }
+
         Ok(Container {
             list,
             index,
-            name: self.text(found, "name")?.filter(|name| !name.is_empty()).map(str::to_owned),
-            image: layout.text().filter(|image| !image.is_empty()).map(str::to_owned),
+            name: non_empty(self.text(map, "name")?),
+            image: non_empty(layout.text()),
             has_image: layout.is_present(),
             layout,
         })
@@ -211,9 +276,9 @@ impl<'t, 'a> Extractor<'t, 'a> {
 
     /// Returns the layout of the field at a path of keys and indices.
     pub(crate) fn field(&self, path: &FieldPath) -> Option<Layout> {
-        let (Element::Field(key), above) = path.elements().split_last()? else { return None };
+        let (Element::Field(key), parents) = path.elements().split_last()? else { return None };
         let mut map = self.resolve(self.tree.root?);
-        for element in above {
+        for element in parents {
             map = self.step(map, element).ok()??;
         }
         self.layout(map, key).ok()?
@@ -225,93 +290,106 @@ impl<'t, 'a> Extractor<'t, 'a> {
         root: NodeId,
         path: &FieldPath,
     ) -> Result<(NodeId, usize), ParseError> {
-        let mut found = self.resolve(root);
+        let mut current = self.resolve(root);
         for (depth, element) in path.elements().iter().enumerate() {
-            let Some(next) = self.step(found, element)? else { return Ok((found.node, depth)) };
-            found = next;
+            let Some(next) = self.step(current, element)? else { return Ok((current.node, depth)) };
+            current = next;
         }
-        Ok((found.node, path.elements().len()))
+        Ok((current.node, path.elements().len()))
     }
 
-    fn step(&self, found: Found, element: &Element) -> Result<Option<Found>, ParseError> {
+    fn step(&self, current: Resolved, element: &Element) -> Result<Option<Resolved>, ParseError> {
         Ok(match element {
-            Element::Field(key) => self.get(found, key)?,
+            Element::Field(key) => self.get(current, key)?,
             Element::Index(at) => {
-                usize::try_from(*at).ok().and_then(|at| self.items(found).nth(at))
+                usize::try_from(*at).ok().and_then(|at| self.items(current).nth(at))
             }
             Element::Key(_) | Element::Value(_) => None,
         })
     }
 
-    /// Returns `None` if `map` is not a mapping.
-    fn layout(&self, map: Found, name: &str) -> Result<Option<Layout>, ParseError> {
+    /// Returns the layout of the field `name`, or `None` if `map` is not a mapping.
+    fn layout(&self, map: Resolved, name: &str) -> Result<Option<Layout>, ParseError> {
         let node = &self.tree.nodes[map.node];
         let Kind::Mapping { entries, flow } = &node.kind else { return Ok(None) };
         self.spend(entries.len(), map.node)?;
+
         let mut layout = Layout { at: node.span.start, flow: *flow, ..Layout::default() };
-        for (at, &(key, value)) in entries.iter().enumerate() {
+        for (index, &(key, value)) in entries.iter().enumerate() {
             if self.is_merge(key) {
-                for source in self.sources(value) {
+                for source in self.merged_mappings(value) {
                     if let Some(merged) = self.get(source, name)? {
                         let text = text_of(&self.tree.nodes[merged.node]).map(str::to_owned);
-                        layout.merge = Some(Merge { entry: at, text });
+                        layout.merge = Some(Merge { entry: index, text });
                         break;
                     }
                 }
-            } else if matches!(&self.tree.nodes[key].kind, Kind::Scalar { text, .. } if text == name)
-            {
-                layout.own.push(at);
+            } else if self.is_key(key, name) {
+                layout.own_entries.push(index);
             }
         }
+
         layout.entries = entries_of(self.tree, entries);
         layout.obstacle = obstacle(map, &layout);
         Ok(Some(layout))
     }
 
-    fn path(&self, object: Found, keys: &[&str]) -> Result<Option<Found>, ParseError> {
-        let mut found = object;
+    fn path(&self, object: Resolved, keys: &[&str]) -> Result<Option<Resolved>, ParseError> {
+        let mut current = object;
         for key in keys {
-            let Some(next) = self.get(found, key)? else { return Ok(None) };
-            found = next;
+            let Some(next) = self.get(current, key)? else { return Ok(None) };
+            current = next;
         }
-        Ok(Some(found))
+        Ok(Some(current))
     }
 
-    fn text(&self, map: Found, key: &str) -> Result<Option<&'t str>, ParseError> {
-        Ok(self.get(map, key)?.and_then(|found| text_of(&self.tree.nodes[found.node])))
+    fn text(&self, map: Resolved, key: &str) -> Result<Option<&'t str>, ParseError> {
+        Ok(self.get(map, key)?.and_then(|value| text_of(&self.tree.nodes[value.node])))
     }
 
-    /// Looks up a key. The last explicit entry wins, and merge keys are the fallback.
-    fn get(&self, map: Found, key: &str) -> Result<Option<Found>, ParseError> {
-        self.get_within(map, key, 0)
+    /// Looks up a key. The mapping's own last entry wins, and merge keys are the fallback.
+    fn get(&self, map: Resolved, name: &str) -> Result<Option<Resolved>, ParseError> {
+        self.get_at_depth(map, name, 0)
     }
 
-    fn get_within(&self, map: Found, key: &str, depth: usize) -> Result<Option<Found>, ParseError> {
+    /// `depth` is the number of merge keys that led to `map`.
+    fn get_at_depth(
+        &self,
+        map: Resolved,
+        name: &str,
+        depth: usize,
+    ) -> Result<Option<Resolved>, ParseError> {
         let Kind::Mapping { entries, .. } = &self.tree.nodes[map.node].kind else {
             return Ok(None);
         };
         self.spend(1 + entries.len(), map.node)?;
-        for &(own, value) in entries.iter().rev() {
-            if matches!(&self.tree.nodes[own].kind, Kind::Scalar { text, .. } if text == key) {
-                let found = self.resolve(value);
-                return Ok(Some(Found { shared: map.shared.or(found.shared), ..found }));
+
+        for &(key, value) in entries.iter().rev() {
+            if self.is_key(key, name) {
+                let value = self.resolve(value);
+                return Ok(Some(Resolved { shared: map.shared.or(value.shared), ..value }));
             }
         }
-        for &(own, value) in entries.iter().rev() {
-            if !self.is_merge(own) {
+
+        for &(key, value) in entries.iter().rev() {
+            if !self.is_merge(key) {
                 continue;
             }
             if depth >= MAX_FOLLOWED {
-                return Err(self.parse_error(own, "merge keys are nested too deeply"));
+                return Err(self.parse_error(key, "merge keys are nested too deeply"));
             }
-            for source in self.sources(value) {
-                if let Some(found) = self.get_within(source, key, depth + 1)? {
+            for source in self.merged_mappings(value) {
+                if let Some(merged) = self.get_at_depth(source, name, depth + 1)? {
                     let at = self.tree.nodes[value].span.start;
-                    return Ok(Some(Found { shared: found.shared.or(Some(at)), ..found }));
+                    return Ok(Some(Resolved { shared: merged.shared.or(Some(at)), ..merged }));
                 }
             }
         }
         Ok(None)
+    }
+
+    fn is_key(&self, key: NodeId, name: &str) -> bool {
+        matches!(&self.tree.nodes[key].kind, Kind::Scalar { text, .. } if text == name)
     }
 
     /// `<<` is a merge key only if it is unquoted, or has the `!!merge` tag that Helm 4 writes.
@@ -329,41 +407,48 @@ impl<'t, 'a> Extractor<'t, 'a> {
 
     /// Returns the mappings that a merge key includes. Its value is one mapping or a sequence of
     /// them.
-    fn sources(&self, value: NodeId) -> impl Iterator<Item = Found> {
-        let found = self.resolve(value);
-        let several = matches!(self.tree.nodes[found.node].kind, Kind::Sequence { .. });
-        let one = (!several).then_some(found);
-        one.into_iter().chain(several.then(|| self.items(found)).into_iter().flatten())
+    fn merged_mappings(&self, value: NodeId) -> impl Iterator<Item = Resolved> {
+        let value = self.resolve(value);
+        let is_sequence = matches!(self.tree.nodes[value.node].kind, Kind::Sequence { .. });
+        let single = if is_sequence { None } else { Some(value) };
+        single.into_iter().chain(self.items(value))
     }
 
-    fn items(&self, list: Found) -> impl Iterator<Item = Found> {
+    /// Returns the items of a sequence, and nothing for any other node.
+    fn items(&self, list: Resolved) -> impl Iterator<Item = Resolved> {
         let items = match &self.tree.nodes[list.node].kind {
             Kind::Sequence { items } => items.as_slice(),
             _ => &[],
         };
         items.iter().map(move |&item| {
-            let found = self.resolve(item);
-            Found { shared: list.shared.or(found.shared), ..found }
+            let item = self.resolve(item);
+            Resolved { shared: list.shared.or(item.shared), ..item }
         })
     }
 
     /// Follows an alias, and records whether the node is shared.
-    fn resolve(&self, node: NodeId) -> Found {
-        let target = &self.tree.nodes[node];
-        match target.kind {
-            Kind::Alias(anchor) => Found {
+    fn resolve(&self, node: NodeId) -> Resolved {
+        let written = &self.tree.nodes[node];
+        match written.kind {
+            Kind::Alias(anchor) => Resolved {
                 node: self.tree.anchors.get(&anchor).copied().unwrap_or(node),
-                shared: Some(target.span.start),
+                shared: Some(written.span.start),
             },
-            _ => Found { node, shared: self.tree.uses.get(&target.anchor).map(|uses| uses.first) },
+            _ => Resolved {
+                node,
+                shared: self.tree.uses.get(&written.anchor).map(|uses| uses.first),
+            },
         }
     }
 
+    /// Takes `visits` from the budget, and fails if it is used up.
     fn spend(&self, visits: usize, node: NodeId) -> Result<(), ParseError> {
-        let left = self.budget.get().checked_sub(visits);
-        self.budget.set(left.unwrap_or(0));
-        left.map(drop)
-            .ok_or_else(|| self.parse_error(node, "aliases make it far larger than it is"))
+        let Some(remaining) = self.budget.get().checked_sub(visits) else {
+            self.budget.set(0);
+            return Err(self.parse_error(node, "aliases make it far larger than it is"));
+        };
+        self.budget.set(remaining);
+        Ok(())
     }
 
     fn parse_error(&self, node: NodeId, what: &str) -> ParseError {
@@ -371,12 +456,17 @@ impl<'t, 'a> Extractor<'t, 'a> {
     }
 }
 
+fn non_empty(text: Option<&str>) -> Option<String> {
+    text.filter(|text| !text.is_empty()).map(str::to_owned)
+}
+
 /// Returns the reason why the field cannot be edited, if there is one.
-fn obstacle(map: Found, layout: &Layout) -> Option<Obstacle> {
+fn obstacle(map: Resolved, layout: &Layout) -> Option<Obstacle> {
     if let Some(at) = map.shared {
         return Some(Obstacle { at, what: "its mapping is read through an alias too" });
     }
-    if let (Some(merge), Some(&last)) = (&layout.merge, layout.own.last())
+
+    if let (Some(merge), Some(&last)) = (&layout.merge, layout.own_entries.last())
         && merge.entry > last
     {
         // Parsers disagree here: Go's yaml.v2, which Helm uses, lets the later entry win, and
@@ -384,8 +474,11 @@ fn obstacle(map: Found, layout: &Layout) -> Option<Obstacle> {
         let at = layout.entries[merge.entry].key.start;
         return Some(Obstacle { at, what: "a merge key after it brings another one" });
     }
-    layout.entry().filter(|entry| entry.form == Form::Unusable).map(|entry| Obstacle {
-        at: entry.key.start,
-        what: "its tag or anchor does not allow another value",
-    })
+
+    let entry = layout.entry()?;
+    if entry.form == Form::Unusable {
+        let what = "its tag or anchor does not allow another value";
+        return Some(Obstacle { at: entry.key.start, what });
+    }
+    None
 }

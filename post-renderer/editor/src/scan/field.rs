@@ -1,4 +1,4 @@
-//! Locates a field in a document.
+//! Locates a field in a document, so that it can be edited.
 
 use belay_connect::dialect::{Keep, to_standard_yaml};
 use belay_ownership::{Element, FieldPath};
@@ -22,22 +22,22 @@ pub struct Field {
     pub(crate) layout: Layout,
 }
 
-pub(super) fn index(at: usize) -> Element {
+pub(super) fn index_element(at: usize) -> Element {
     Element::Index(at.try_into().unwrap_or(i64::MAX))
 }
 
 impl Target {
     /// Converts a path within the workload to a path from its document's root.
     pub fn in_document(&self, path: &FieldPath) -> FieldPath {
-        let lists = self.items.iter().flat_map(|&at| [Element::field("items"), index(at)]);
-        FieldPath::new(lists.chain(path.elements().iter().cloned()).collect())
+        let root = self.items.iter().flat_map(|&at| [Element::field("items"), index_element(at)]);
+        FieldPath::new(root.chain(path.elements().iter().cloned()).collect())
     }
 
-    /// The path of a container's image in the document.
+    /// Returns the path of a container's image in the document.
     pub fn image_path(&self, container: &Container) -> FieldPath {
-        let list = self.kind.pod_spec_path().iter().copied().chain([container.list.as_str()]);
-        let list = FieldPath::of_fields(list);
-        self.in_document(&list).join(index(container.index)).join(Element::field("image"))
+        let keys = self.kind.pod_spec_path().iter().copied().chain([container.list.as_str()]);
+        let list = self.in_document(&FieldPath::of_fields(keys));
+        list.join(index_element(container.index)).join(Element::field("image"))
     }
 
     /// Returns the image field of a container, using the layout from the scan.
@@ -60,7 +60,7 @@ impl Target {
 }
 
 impl Manifest<'_> {
-    /// Locates any field. If it cannot be edited, the error comes from the edit.
+    /// Locates any field. This never fails: if the field cannot be edited, an edit reports why.
     pub fn field(&self, document: usize, path: FieldPath, subject: String) -> Field {
         let at = self.documents[document].body;
         let layout = self.layout(document, &path).unwrap_or_else(|what| Layout {
@@ -70,17 +70,22 @@ impl Manifest<'_> {
         Field { document, path, subject, is_image: false, layout }
     }
 
+    /// Parses the document again, because the scan keeps only the fields of workloads that it
+    /// needs. An error is the text of an [`Obstacle`].
     fn layout(&self, index: usize, path: &FieldPath) -> Result<Layout, &'static str> {
         let document = &self.documents[index];
         let body = document.body(self.input);
-        let text = to_standard_yaml(str::from_utf8(body).map_err(|_| NOT_STANDARD)?, Keep::Spans);
-        let (tree, read) = tree::build(&text, document.body, tree::Keep::Everything);
-        if read.is_err() || unicode_line_break(body).is_some() {
+        let text = str::from_utf8(body).map_err(|_| NOT_STANDARD)?;
+        let standard = to_standard_yaml(text, Keep::Spans);
+
+        let (tree, parsed) = tree::build(&standard, document.body, tree::Retain::Everything);
+        if parsed.is_err() || unicode_line_break(body).is_some() {
             return Err(NOT_STANDARD);
         }
         if tree.aliased > MAX_ALIASED_NODES {
             return Err(TOO_MANY_ALIASES);
         }
+
         Extractor::new(&tree, index, &self.prefix).field(path).ok_or("it is no entry of a mapping")
     }
 }

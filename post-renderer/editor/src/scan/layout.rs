@@ -1,10 +1,11 @@
-//! The source layout of a field: the spans that an edit needs, and any obstacle to editing.
+//! Describes how a field is written: the byte ranges that an edit needs, and anything that prevents
+//! the edit.
 
 use std::ops::Range;
 
 use granit_parser::ScalarStyle;
 
-use crate::scan::tree::{AnchorId, Kind, Node, NodeId, Tree};
+use crate::scan::tree::{AnchorId, Kind, NO_ANCHOR, Node, NodeId, Tree};
 
 /// How a value is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,7 +25,8 @@ pub enum Form {
     Empty,
     /// A mapping or sequence.
     Collection,
-    /// A scalar whose tag makes it something other than a string.
+    /// A scalar that cannot be overwritten with a string: its tag names another type, or it is
+    /// empty and has a tag or an anchor.
     Unusable,
 }
 
@@ -45,10 +47,10 @@ pub(crate) struct Entry {
     /// in the next line's indentation.
     pub(crate) value: Range<usize>,
     pub(crate) form: Form,
-    /// The value's anchor or, for an alias, the anchor it refers to. 0 means none.
+    /// The value's anchor or, for an alias, the anchor it refers to. May be [`NO_ANCHOR`].
     pub(crate) anchor: AnchorId,
     /// How many aliases in the document refer to that anchor.
-    pub(crate) uses: usize,
+    pub(crate) alias_count: usize,
     /// The decoded scalar, following aliases. `None` for null and for collections.
     pub(crate) text: Option<String>,
 }
@@ -58,6 +60,7 @@ pub(crate) struct Entry {
 pub(crate) struct Merge {
     /// The index of the merge key's entry. The last one, if several supply the field.
     pub(crate) entry: usize,
+    /// The scalar that it supplies. `None` for null and for collections.
     pub(crate) text: Option<String>,
 }
 
@@ -66,10 +69,12 @@ pub(crate) struct Merge {
 pub(crate) struct Layout {
     /// The offset of the mapping.
     pub(crate) at: usize,
+    /// Whether the mapping is written in braces.
     pub(crate) flow: bool,
     pub(crate) entries: Vec<Entry>,
-    /// The indices of the entries with the field's key, in order.
-    pub(crate) own: Vec<usize>,
+    /// The indices of the entries with the field's key, in order. Helm accepts repeated keys, so
+    /// there may be several.
+    pub(crate) own_entries: Vec<usize>,
     pub(crate) merge: Option<Merge>,
     pub(crate) obstacle: Option<Obstacle>,
 }
@@ -77,15 +82,15 @@ pub(crate) struct Layout {
 impl Layout {
     /// Returns the effective entry, which is the last with the field's key.
     pub(crate) fn entry(&self) -> Option<&Entry> {
-        self.own.last().and_then(|&index| self.entries.get(index))
+        self.own_entries.last().and_then(|&index| self.entries.get(index))
     }
 
     /// Whether the field has an entry, even an empty one, or comes from a merge key.
     pub(crate) fn is_present(&self) -> bool {
-        !self.own.is_empty() || self.merge.is_some()
+        !self.own_entries.is_empty() || self.merge.is_some()
     }
 
-    /// Returns the scalar as a Go parser would see it.
+    /// Returns the scalar as Helm reads it.
     pub(crate) fn text(&self) -> Option<&str> {
         match self.entry() {
             Some(entry) => entry.text.as_deref(),
@@ -119,7 +124,9 @@ pub(crate) fn form_of(node: &Node<'_>) -> Form {
             Form::Unusable
         }
         Kind::Scalar { style, tag, .. } => match style {
-            ScalarStyle::Plain if node.span.is_empty() && (tag.is_some() || node.anchor != 0) => {
+            ScalarStyle::Plain
+                if node.span.is_empty() && (tag.is_some() || node.anchor != NO_ANCHOR) =>
+            {
                 Form::Unusable
             }
             ScalarStyle::Plain if node.span.is_empty() => Form::Empty,
@@ -132,21 +139,23 @@ pub(crate) fn form_of(node: &Node<'_>) -> Form {
     }
 }
 
+/// Describes the entries of a mapping, given as pairs of a key and a value.
 pub(crate) fn entries_of(tree: &Tree<'_>, pairs: &[(NodeId, NodeId)]) -> Vec<Entry> {
-    let entry = |&(key, value): &(NodeId, NodeId)| {
-        let node = &tree.nodes[value];
-        let (anchor, read) = match node.kind {
-            Kind::Alias(anchor) => (anchor, tree.anchors.get(&anchor).map(|&id| &tree.nodes[id])),
-            _ => (node.anchor, Some(node)),
-        };
-        Entry {
-            key: tree.nodes[key].span.clone(),
-            value: node.span.clone(),
-            form: form_of(node),
-            anchor,
-            uses: tree.uses.get(&anchor).map_or(0, |uses| uses.count),
-            text: read.and_then(text_of).map(str::to_owned),
-        }
+    pairs.iter().map(|&(key, value)| entry_of(tree, key, value)).collect()
+}
+
+fn entry_of(tree: &Tree<'_>, key: NodeId, value: NodeId) -> Entry {
+    let node = &tree.nodes[value];
+    let (anchor, resolved) = match node.kind {
+        Kind::Alias(anchor) => (anchor, tree.anchors.get(&anchor).map(|&id| &tree.nodes[id])),
+        _ => (node.anchor, Some(node)),
     };
-    pairs.iter().map(entry).collect()
+    Entry {
+        key: tree.nodes[key].span.clone(),
+        value: node.span.clone(),
+        form: form_of(node),
+        anchor,
+        alias_count: tree.uses.get(&anchor).map_or(0, |uses| uses.count),
+        text: resolved.and_then(text_of).map(str::to_owned),
+    }
 }

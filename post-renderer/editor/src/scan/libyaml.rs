@@ -1,4 +1,6 @@
-//! The fallback parser: libyaml, of which Go's YAML parser is a port.
+//! Reads the documents that the main parser rejects and Helm may still accept.
+//!
+//! The fallback is libyaml, because Helm's parser is a port of it.
 
 use serde::Deserialize as _;
 
@@ -8,14 +10,18 @@ const MAX_ALIASES: usize = 16;
 const MAX_BRACKETS: usize = 2048;
 
 /// Converts the document to JSON, which reveals its workloads but not the offsets of their images.
-/// Returns `None` if the document has a merge key, which JSON cannot express.
+/// Returns `None` if the document is invalid or too expensive to parse, or if it has a merge key,
+/// which JSON cannot express.
 pub(super) fn as_json(text: &str) -> Option<String> {
-    if text.contains('&') && text.matches('*').count() > MAX_ALIASES
-        || text.matches(['[', '{']).count() > MAX_BRACKETS
-    {
+    let has_many_aliases = text.contains('&') && text.matches('*').count() > MAX_ALIASES;
+    if has_many_aliases || text.matches(['[', '{']).count() > MAX_BRACKETS {
         return None;
     }
+
     let document = serde_yaml::Deserializer::from_str(text).next()?;
     let json = serde_json::Value::deserialize(document).ok()?.to_string();
-    (!json.contains("\"<<\":")).then_some(json)
+    if json.contains("\"<<\":") {
+        return None;
+    }
+    Some(json)
 }

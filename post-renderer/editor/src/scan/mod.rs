@@ -1,7 +1,10 @@
 //! Finds the workloads in a YAML stream, and the offsets of their containers' images.
 //!
-//! An unreadable target fails the run, but no other document does. Obstacles to editing are only
-//! recorded here, because most containers are never edited.
+//! A chart may render anything, but Belay only has to understand its workloads. So the scan fails
+//! if a workload cannot be parsed, and ignores every other invalid document.
+//!
+//! Some images can be read but not edited, for example in a container that an alias shares. The
+//! scan records that as an [`Obstacle`] and goes on, because most containers are never edited.
 
 mod extract;
 mod field;
@@ -20,7 +23,7 @@ use memchr::memmem::Finder;
 
 pub use belay_workload::WorkloadKind;
 
-pub(crate) use self::layout::{Entry, Layout};
+pub(crate) use self::layout::{Entry, Layout, Merge};
 pub use self::{
     field::Field,
     layout::{Form, Obstacle},
@@ -43,6 +46,8 @@ pub const FILENAME_ANNOTATION: &str = "postrenderer.helm.sh/postrender-filename"
 /// Marks an object as a Helm hook.
 pub const HOOK_ANNOTATION: &str = belay_render_rules::hooks::ANNOTATION;
 
+/// A document whose aliases expand to more nodes is not edited, because verifying an edit expands
+/// them all.
 const MAX_ALIASED_NODES: usize = 400_000;
 const TOO_MANY_ALIASES: &str = "the aliases of its document expand to more than 400,000 nodes";
 const NOT_STANDARD: &str = "what stands there is not standard YAML, and readers differ about it";
@@ -52,7 +57,7 @@ const NOT_STANDARD: &str = "what stands there is not standard YAML, and readers 
 pub struct Manifest<'a> {
     pub input: &'a [u8],
     pub documents: Vec<Document>,
-    /// In document order.
+    /// The workloads, in the order of their documents.
     pub targets: Vec<Target>,
     /// Belay's annotation prefix, without a slash.
     pub prefix: Cow<'a, str>,
@@ -110,8 +115,8 @@ pub struct Container {
     pub index: usize,
     /// A container without a name matches no live container.
     pub name: Option<String>,
-    /// The image as a Go parser would see it: from the last `image` key, or from a merge key.
-    /// `None` if absent, empty or null.
+    /// The image as Helm reads it: from the last `image` key, or else from a merge key. `None` if
+    /// it is absent, empty or null.
     pub image: Option<String>,
     /// Whether `image` is present, even as empty or null or through a merge key. An absent image is
     /// never added.
@@ -120,13 +125,13 @@ pub struct Container {
 }
 
 impl Container {
-    /// Its name as the annotation `container` spells it.
+    /// Returns the name as it is written in Belay's `container` annotation.
     pub fn full_name(&self) -> ContainerName {
         let is_init = self.list == ContainerList::InitContainers;
         ContainerName { is_init, name: self.name.clone().unwrap_or_default() }
     }
 
-    /// How the effective image is written. `None` if the container has no `image` key of its own.
+    /// Returns how the image is written, or `None` if the container has no `image` key of its own.
     pub fn form(&self) -> Option<Form> {
         self.layout.entry().map(|entry| entry.form)
     }
@@ -144,12 +149,15 @@ impl Position {
     pub fn of(input: &[u8], at: usize) -> Self {
         let before = &input[..at.min(input.len())];
         let line_start = memchr::memrchr(b'\n', before).map_or(0, |newline| newline + 1);
-        let is_start = |byte: &&u8| **byte & 0b1100_0000 != 0b1000_0000;
-        Self {
-            line: memchr::memchr_iter(b'\n', before).count() + 1,
-            column: before[line_start..].iter().filter(is_start).count() + 1,
-        }
+        let line = memchr::memchr_iter(b'\n', before).count() + 1;
+        let characters = before[line_start..].iter().filter(|&&byte| starts_character(byte));
+        Self { line, column: characters.count() + 1 }
     }
+}
+
+/// In UTF-8, every byte of a character except the first begins with the bits `10`.
+fn starts_character(byte: u8) -> bool {
+    byte & 0b1100_0000 != 0b1000_0000
 }
 
 impl fmt::Display for Position {
@@ -197,24 +205,32 @@ pub fn read<'a>(
     if input.len() > MAX_INPUT {
         return Err(ScanError::TooLarge(input.len()));
     }
+    // This is the word "kind" in UTF-16.
     if Finder::new("k\0i\0n\0d\0").find(input).is_some() {
         return Err(ScanError::Utf16);
     }
+
     let documents = split(input);
     let precheck = Precheck::new();
-    let prefix = prefix.into();
-    let wanted: Vec<usize> = (0..documents.len())
+    let candidates: Vec<usize> = (0..documents.len())
         .filter(|&index| precheck.can_hold_target(documents[index].body(input)))
         .collect();
-    let chunks = map_chunks(&wanted, |chunk| {
-        let read = |&index: &usize| read_document(input, &documents[index], index, &prefix);
-        chunk.iter().map(read).collect::<Result<Vec<_>, _>>()
+
+    let prefix = prefix.into();
+    let chunks = map_chunks(&candidates, |chunk| {
+        chunk
+            .iter()
+            .map(|&index| read_document(input, &documents[index], index, &prefix))
+            .collect::<Result<Vec<_>, _>>()
     })?;
     let targets = chunks.into_iter().flatten().flatten().collect();
     Ok(Manifest { input, documents, targets, prefix })
 }
 
 /// Finds the targets in one document. `index` is only used in errors and [`Target::document`].
+///
+/// Helm accepts more than standard YAML, so this makes up to three attempts: the text as it is, the
+/// text converted to standard YAML with the same offsets, and finally libyaml.
 pub(crate) fn read_document(
     input: &[u8],
     document: &Document,
@@ -227,6 +243,7 @@ pub(crate) fn read_document(
         position: Position::of(input, parse_error.at),
         cause: Syntax(parse_error.what),
     };
+
     let text = match std::str::from_utf8(body) {
         Ok(text) => text,
         Err(error) if looks_like_target(body) => {
@@ -235,41 +252,52 @@ pub(crate) fn read_document(
         }
         Err(_) => return Ok(Vec::new()),
     };
-    let odd = unicode_line_break(body);
-    let first = match targets_in(text, document.body, index, prefix) {
-        Ok(Some(targets)) if odd.is_none() => return Ok(targets),
-        other => other,
+
+    let line_break = unicode_line_break(body);
+    let first_attempt = match targets_in(text, document.body, index, prefix) {
+        Ok(Some(targets)) if line_break.is_none() => return Ok(targets),
+        result => result,
     };
-    let text = to_standard_yaml(text, Keep::Spans);
-    let second = match &text {
-        Cow::Borrowed(_) => first,
-        Cow::Owned(text) => targets_in(text, document.body, index, prefix),
+
+    let standard = to_standard_yaml(text, Keep::Spans);
+    let second_attempt = match &standard {
+        Cow::Borrowed(_) => first_attempt,
+        Cow::Owned(converted) => targets_in(converted, document.body, index, prefix),
     };
-    let by_libyaml = |at| without_spans(&text, at, index, prefix);
-    match second {
-        // A Unicode line break can hide a workload from every parser but libyaml and Helm's.
+
+    match second_attempt {
         Ok(targets) => {
-            Ok(odd.and_then(|at| by_libyaml(document.body + at)).or(targets).unwrap_or_default())
+            // A Unicode line break can hide a workload from every parser but libyaml and Helm's.
+            if let Some(at) = line_break
+                && let Some(targets) =
+                    targets_by_libyaml(&standard, document.body + at, index, prefix)
+            {
+                return Ok(targets);
+            }
+            Ok(targets.unwrap_or_default())
         }
         Err(parse_error) if parse_error.is_too_deep() => Err(unreadable(parse_error)),
-        Err(parse_error) => by_libyaml(parse_error.at).ok_or_else(|| unreadable(parse_error)),
+        Err(parse_error) => targets_by_libyaml(&standard, parse_error.at, index, prefix)
+            .ok_or_else(|| unreadable(parse_error)),
     }
 }
 
-/// Returns `None` for an invalid document that is not a workload.
+/// Finds the targets in `text`, which starts at offset `base` of the input. Returns `None` for an
+/// invalid document that is not a workload.
 fn targets_in(
     text: &str,
     base: usize,
     index: usize,
     prefix: &str,
 ) -> Result<Option<Vec<Target>>, ParseError> {
-    let (tree, result) = tree::build(text, base, tree::Keep::Workloads);
+    let (tree, result) = tree::build(text, base, tree::Retain::Workloads);
     let extractor = Extractor::new(&tree, index, prefix);
     if let Err(parse_error) = result {
-        let ours =
+        let is_target =
             extractor.is_target_so_far().unwrap_or_else(|| looks_like_target(text.as_bytes()));
-        return if ours { Err(parse_error) } else { Ok(None) };
+        return if is_target { Err(parse_error) } else { Ok(None) };
     }
+
     let mut targets = extractor.targets()?;
     if !targets.is_empty()
         && let Some(at) = unicode_line_break(text.as_bytes())
@@ -277,16 +305,16 @@ fn targets_in(
         let what = "U+0085, U+2028 or U+2029, which some YAML readers take for the end of a line";
         return Err(ParseError { at: base + at, what: what.to_owned() });
     }
-    // Only verifying an edit expands aliases, so only edits are refused.
+
     if tree.aliased > MAX_ALIASED_NODES {
         mark_uneditable(&mut targets, base, TOO_MANY_ALIASES);
     }
     Ok(Some(targets))
 }
 
-/// Finds the targets in a document that only libyaml and Helm accept. They get decisions, but
-/// cannot be edited.
-fn without_spans(text: &str, at: usize, index: usize, prefix: &str) -> Option<Vec<Target>> {
+/// Finds the targets in a document that only libyaml and Helm accept. libyaml gives no offsets, so
+/// their images can be read but not edited. An attempt to edit one reports the offset `at`.
+fn targets_by_libyaml(text: &str, at: usize, index: usize, prefix: &str) -> Option<Vec<Target>> {
     let json = libyaml::as_json(text)?.replace(['\u{85}', '\u{2028}', '\u{2029}'], " ");
     let mut targets = targets_in(&json, 0, index, prefix).ok()??;
     mark_uneditable(&mut targets, at, NOT_STANDARD);
@@ -305,7 +333,9 @@ fn unicode_line_break(body: &[u8]) -> Option<usize> {
     if body.is_ascii() {
         return None;
     }
-    ["\u{85}", "\u{2028}", "\u{2029}"].iter().find_map(|odd| Finder::new(odd).find(body))
+    ["\u{85}", "\u{2028}", "\u{2029}"]
+        .iter()
+        .find_map(|line_break| Finder::new(line_break).find(body))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use belay_ownership::{Element, FieldPath};
 use belay_render_rules::item_index;
 use serde_json::{Value, json};
 
-use crate::scan::{FILENAME_ANNOTATION, HOOK_ANNOTATION, Manifest, field::index, libyaml};
+use crate::scan::{FILENAME_ANNOTATION, HOOK_ANNOTATION, Manifest, field::index_element, libyaml};
 
 /// An object of any kind.
 #[derive(Debug, Clone)]
@@ -26,14 +26,20 @@ impl Object {
     /// with indices.
     pub fn in_document(&self, path: &FieldPath) -> FieldPath {
         let mut value = &self.value;
-        path.elements().iter().fold(self.root.clone(), |path, element| {
-            let at = item_index(value, element);
-            value = match element {
-                Element::Field(key) => &value[&**key],
-                _ => at.map_or(&Value::Null, |at| &value[at]),
+        let mut in_document = self.root.clone();
+        for element in path.elements() {
+            let index = item_index(value, element);
+            value = match (element, index) {
+                (Element::Field(key), _) => &value[&**key],
+                (_, Some(index)) => &value[index],
+                (_, None) => &Value::Null,
             };
-            path.join(at.map_or_else(|| element.clone(), index))
-        })
+            in_document = in_document.join(match index {
+                Some(index) => index_element(index),
+                None => element.clone(),
+            });
+        }
+        in_document
     }
 }
 
@@ -41,18 +47,20 @@ impl Manifest<'_> {
     /// Parses the documents whose bytes `wanted` accepts. Returns their objects, and an error for
     /// each unreadable document.
     pub fn objects(&self, wanted: impl Fn(&[u8]) -> bool) -> (Vec<Object>, Vec<String>) {
-        let (mut objects, mut unreadable) = (Vec::new(), Vec::new());
+        let mut objects = Vec::new();
+        let mut unreadable = Vec::new();
         for (index, document) in self.documents.iter().enumerate() {
             let body = document.body(self.input);
             if !document.has_content || !wanted(body) {
                 continue;
             }
+
             let text = String::from_utf8_lossy(body);
-            let read = file::documents(&text).or_else(|error| {
+            let parsed = file::documents(&text).or_else(|error| {
                 let json = libyaml::as_json(&to_standard_yaml(&text, Keep::Values));
                 json.and_then(|json| file::documents(&json).ok()).ok_or(error)
             });
-            match read.map(|values| values.into_iter().next().unwrap_or_default()) {
+            match parsed.map(|values| values.into_iter().next().unwrap_or_default()) {
                 Ok(value) => flatten(index, value, FieldPath::root(), &mut objects),
                 Err(why) => {
                     unreadable.push(format!("read document {} of the manifest: {why}", index + 1));
@@ -63,32 +71,60 @@ impl Manifest<'_> {
     }
 }
 
-fn flatten(document: usize, mut value: Value, root: FieldPath, into: &mut Vec<Object>) {
-    let Some(kind) = value["kind"].as_str() else { return };
-    let lent = kind.strip_suffix("List").map(|kind| (value["apiVersion"].clone(), kind.to_owned()));
-    let hook = value["metadata"]["annotations"].get(HOOK_ANNOTATION).cloned();
-    if let (Some((api_version, kind)), Some(Value::Array(items))) = (lent, value.get_mut("items")) {
-        for (at, mut item) in items.drain(..).enumerate() {
-            if let Some(fields) = item.as_object_mut() {
-                fields.entry("apiVersion").or_insert_with(|| api_version.clone());
-                fields.entry("kind").or_insert_with(|| kind.clone().into());
-            }
-            // Helm reads the annotation from the document, so it covers all items.
-            if let (Some(phases), Some(Value::Object(metadata))) = (&hook, item.get_mut("metadata"))
-            {
-                metadata.insert("annotations".to_owned(), json!({ HOOK_ANNOTATION: phases }));
-            }
-            flatten(
-                document,
-                item,
-                root.clone().join(Element::field("items")).join(index(at)),
-                into,
-            );
+/// Adds `value` to `objects` or, if it is a List, each of its items.
+fn flatten(document: usize, mut value: Value, root: FieldPath, objects: &mut Vec<Object>) {
+    if !value["kind"].is_string() {
+        return;
+    }
+
+    if let Some(defaults) = ItemDefaults::of_list(&value)
+        && let Some(Value::Array(items)) = value.get_mut("items")
+    {
+        for (index, mut item) in items.drain(..).enumerate() {
+            defaults.apply_to(&mut item);
+            let path = root.clone().join(Element::field("items")).join(index_element(index));
+            flatten(document, item, path, objects);
         }
         return;
     }
+
+    // Helm 4 removes this annotation again before it applies the object.
     if let Some(Value::Object(annotations)) = value.pointer_mut("/metadata/annotations") {
         annotations.remove(FILENAME_ANNOTATION);
     }
-    into.push(Object { document, value, root });
+    objects.push(Object { document, value, root });
+}
+
+/// What the items of a List inherit from it.
+struct ItemDefaults {
+    api_version: Value,
+    kind: String,
+    /// The value of the List's hook annotation.
+    hook: Option<Value>,
+}
+
+impl ItemDefaults {
+    /// Returns `None` if `object` is not a List.
+    fn of_list(object: &Value) -> Option<Self> {
+        let kind = object["kind"].as_str()?.strip_suffix("List")?;
+        Some(Self {
+            api_version: object["apiVersion"].clone(),
+            kind: kind.to_owned(),
+            hook: object["metadata"]["annotations"].get(HOOK_ANNOTATION).cloned(),
+        })
+    }
+
+    fn apply_to(&self, item: &mut Value) {
+        if let Some(fields) = item.as_object_mut() {
+            fields.entry("apiVersion").or_insert_with(|| self.api_version.clone());
+            fields.entry("kind").or_insert_with(|| self.kind.clone().into());
+        }
+
+        // Helm reads the hook annotation from the document, so it covers all items.
+        if let Some(phases) = &self.hook
+            && let Some(Value::Object(metadata)) = item.get_mut("metadata")
+        {
+            metadata.insert("annotations".to_owned(), json!({ HOOK_ANNOTATION: phases }));
+        }
+    }
 }

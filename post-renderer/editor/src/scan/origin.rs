@@ -18,7 +18,7 @@ use crate::scan::{
 /// The deepest part of a path that a document has.
 #[derive(Debug)]
 pub(crate) struct Origin {
-    pub(crate) place: Place,
+    pub(crate) reached: Reached,
     /// How many elements of the path lead there.
     pub(crate) depth: usize,
     /// By how many columns the document indents a nested mapping, if it has one.
@@ -27,8 +27,9 @@ pub(crate) struct Origin {
     pub(crate) ends_in_block: bool,
 }
 
+/// What the document holds at the point where the path ends or leaves it.
 #[derive(Debug)]
-pub(crate) enum Place {
+pub(crate) enum Reached {
     /// The document has no content.
     Nothing,
     Mapping(Layout),
@@ -45,27 +46,32 @@ pub(crate) fn origin(text: &str, path: &FieldPath) -> Result<Origin, Obstacle> {
         return Err(Obstacle { at, what: NOT_STANDARD });
     }
     let standard = to_standard_yaml(text, Keep::Spans);
-    let (tree, parsed) = tree::build(&standard, 0, tree::Keep::Everything);
+    let (tree, parsed) = tree::build(&standard, 0, tree::Retain::Everything);
     parsed.map_err(|error| Obstacle { at: error.at, what: NOT_STANDARD })?;
 
     let Some(root) = tree.root else {
-        return Ok(Origin { place: Place::Nothing, depth: 0, indent: None, ends_in_block: false });
+        return Ok(Origin {
+            reached: Reached::Nothing,
+            depth: 0,
+            indent: None,
+            ends_in_block: false,
+        });
     };
     let (node, depth) = Extractor::new(&tree, 0, "").deepest(root, path).map_err(|error| {
         Obstacle { at: error.at, what: "its merge keys are too many to follow" }
     })?;
 
-    let place = match layout_of(&tree, node) {
-        Some(layout) => Place::Mapping(layout),
+    let reached = match layout_of(&tree, node) {
+        Some(layout) => Reached::Mapping(layout),
         None => value_at(&tree, node),
     };
-    let is_empty = matches!(&place, Place::Value { entry, .. } if entry.form == Form::Empty);
+    let is_empty = matches!(&reached, Reached::Value { entry, .. } if entry.form == Form::Empty);
     let ends_in_block = matches!(
         tree.nodes.last().map(|last| &last.kind),
         Some(Kind::Scalar { style: ScalarStyle::Literal | ScalarStyle::Folded, .. })
     );
     Ok(Origin {
-        place: if node == root && is_empty { Place::Nothing } else { place },
+        reached: if node == root && is_empty { Reached::Nothing } else { reached },
         depth,
         indent: indent(text, &tree, root),
         ends_in_block,
@@ -79,21 +85,22 @@ fn layout_of(tree: &Tree<'_>, node: NodeId) -> Option<Layout> {
     Some(Layout { at, flow: *flow, entries: entries_of(tree, entries), ..Layout::default() })
 }
 
-fn value_at(tree: &Tree<'_>, node: NodeId) -> Place {
+fn value_at(tree: &Tree<'_>, node: NodeId) -> Reached {
     for (id, candidate) in tree.nodes.iter().enumerate() {
         if let Kind::Mapping { entries, .. } = &candidate.kind
             && let Some(index) = entries.iter().position(|&(_, value)| value == node)
             && let Some(parent) = layout_of(tree, id)
         {
-            return Place::Value { entry: parent.entries[index].clone(), parent };
+            return Reached::Value { entry: parent.entries[index].clone(), parent };
         }
     }
 
     // The root and the items of a list have no key, so the node stands in for it.
     let entry = entries_of(tree, &[(node, node)]).remove(0);
-    Place::Value { parent: Layout::default(), entry }
+    Reached::Value { parent: Layout::default(), entry }
 }
 
+/// Measures the indentation of the first block mapping that is nested directly in the root.
 fn indent(text: &str, tree: &Tree<'_>, root: NodeId) -> Option<usize> {
     let column = |node: NodeId| {
         let before = text.get(..tree.nodes[node].span.start)?;
@@ -103,6 +110,6 @@ fn indent(text: &str, tree: &Tree<'_>, root: NodeId) -> Option<usize> {
     entries.iter().find_map(|&(key, value)| {
         let Kind::Mapping { entries, flow: false } = &tree.nodes[value].kind else { return None };
         let &(first_key, _) = entries.first()?;
-        column(first_key)?.checked_sub(column(key)?).filter(|&step| step > 0)
+        column(first_key)?.checked_sub(column(key)?).filter(|&width| width > 0)
     })
 }

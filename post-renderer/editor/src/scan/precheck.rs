@@ -1,5 +1,7 @@
-//! Rules out documents by substring search, so that a stream of thousands of documents needs little
-//! parsing.
+//! Rules out documents by substring search.
+//!
+//! A chart may render thousands of documents, and few of them are workloads. A document that lacks
+//! the words every workload has, its kind and `containers`, does not need to be parsed.
 
 use memchr::{memchr_iter, memmem::Finder};
 
@@ -14,6 +16,7 @@ pub(crate) struct Precheck {
 impl Precheck {
     pub(crate) fn new() -> Self {
         let kinds = WorkloadKind::ALL.map(|kind| Finder::new(kind.as_str()));
+        // Without its first letter, the word also matches `initContainers`.
         Self { containers: Finder::new("ontainers"), kinds }
     }
 
@@ -43,31 +46,38 @@ fn has_escaped_letters(body: &[u8]) -> bool {
             .and_then(|hex| std::str::from_utf8(hex).ok())
             .and_then(|hex| u32::from_str_radix(hex, 16).ok())
             .and_then(char::from_u32)
-            .is_some_and(|letter| letter.is_ascii_alphabetic())
+            .is_some_and(|character| character.is_ascii_alphabetic())
     })
 }
 
 /// Whether an unparsable document looks like a target: it has a workload's `kind` at column 0, or
 /// anywhere if it is in flow style.
 pub(crate) fn looks_like_target(body: &[u8]) -> bool {
-    let flow = body.trim_ascii_start().first() == Some(&b'{');
+    let is_flow = body.trim_ascii_start().first() == Some(&b'{');
     Finder::new("kind").find_iter(body).any(|at| {
-        let quoted = at > 0 && matches!(body[at - 1], b'"' | b'\'');
-        let start = at - usize::from(quoted);
+        let is_quoted = at > 0 && matches!(body[at - 1], b'"' | b'\'');
+        let start = at - usize::from(is_quoted);
         let at_line_start = start == 0 || matches!(body[start - 1], b'\n' | b'\r');
-        (flow || at_line_start) && names_our_kind(&body[at + "kind".len()..])
+        (is_flow || at_line_start) && names_workload_or_list(&body[at + "kind".len()..])
     })
 }
 
-fn names_our_kind(after_key: &[u8]) -> bool {
+/// Whether the text after a `kind` key names a workload or a List, as in `": "Deployment"`.
+fn names_workload_or_list(after_key: &[u8]) -> bool {
     let line = after_key.split(|byte| matches!(byte, b'\n' | b'\r')).next().unwrap_or_default();
-    let unquoted = line.strip_prefix(b"\"").or(line.strip_prefix(b"'")).unwrap_or(line);
-    let Some(value) = unquoted.trim_ascii_start().strip_prefix(b":") else { return false };
-    let value = value.trim_ascii_start();
-    let value = value.strip_prefix(b"\"").or(value.strip_prefix(b"'")).unwrap_or(value);
+    let Some(value) = skip_quote(line).trim_ascii_start().strip_prefix(b":") else { return false };
+
+    let value = skip_quote(value.trim_ascii_start());
     let end = value.iter().position(|byte| !byte.is_ascii_alphanumeric()).unwrap_or(value.len());
     let word = &value[..end];
     WorkloadKind::ALL.iter().any(|kind| kind.as_str().as_bytes() == word) || word.ends_with(b"List")
+}
+
+fn skip_quote(text: &[u8]) -> &[u8] {
+    match text {
+        [b'"' | b'\'', rest @ ..] => rest,
+        _ => text,
+    }
 }
 
 #[cfg(test)]
@@ -84,7 +94,10 @@ mod tests {
     #[case(r#""k\x69nd": "Job""#, true)]
     #[case("\"kind\": \"Deploy\\\nment\"", true)]
     #[case(r#"data: "\u003cb\u003e \U0001F600 \n \\d""#, false)]
-    fn only_documents_with_the_words_are_parsed(#[case] body: &str, #[case] expected: bool) {
+    fn only_a_document_that_may_hold_a_workload_is_parsed(
+        #[case] body: &str,
+        #[case] expected: bool,
+    ) {
         assert_eq!(Precheck::new().can_hold_target(body.as_bytes()), expected);
     }
 
@@ -95,7 +108,7 @@ mod tests {
     #[case("{\"a\": 1, \"kind\": \"DaemonSet\"", true)]
     #[case("kind: ConfigMap\ndata:\n  x: |\n    kind: Deployment\n", false)]
     #[case("mankind: Deployment\n", false)]
-    fn a_broken_target_is_told_by_its_kind_line(#[case] body: &str, #[case] expected: bool) {
+    fn an_invalid_workload_is_recognized_by_its_kind(#[case] body: &str, #[case] expected: bool) {
         assert_eq!(looks_like_target(body.as_bytes()), expected);
     }
 }

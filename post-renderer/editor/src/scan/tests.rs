@@ -50,19 +50,24 @@ fn with_container(text: &str) -> String {
 
 #[test]
 fn a_target_is_read_with_its_metadata() {
-    let found = &targets(WEB)[0];
-    assert_eq!(found.kind, WorkloadKind::Deployment);
-    assert_eq!(found.name.as_deref(), Some("web"));
-    assert_eq!(found.namespace.as_deref(), Some("shop"));
-    assert_eq!(found.filename.as_deref(), Some("web/templates/web.yaml"));
-    assert!(!found.hook);
+    let target = &targets(WEB)[0];
+    assert_eq!(target.kind, WorkloadKind::Deployment);
+    assert_eq!(target.name.as_deref(), Some("web"));
+    assert_eq!(target.namespace.as_deref(), Some("shop"));
+    assert_eq!(target.filename.as_deref(), Some("web/templates/web.yaml"));
+    assert!(!target.hook);
+
     let annotations: Vec<_> =
-        found.annotations.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
+        target.annotations.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
     assert_eq!(annotations, [("image", "ghcr.io/acme/web"), ("repo", "acme/web")]);
-    let containers: Vec<_> = found
+
+    let containers: Vec<_> = target
         .containers
         .iter()
-        .map(|c| (c.list, c.name.as_deref(), c.image.as_deref(), c.form()))
+        .map(|container| {
+            let name = container.name.as_deref();
+            (container.list, name, container.image.as_deref(), container.form())
+        })
         .collect();
     assert_eq!(
         containers,
@@ -91,7 +96,10 @@ fn only_annotations_of_the_prefix_are_read(#[case] prefix: &str, #[case] expecte
 #[case::its_own("annotations: {helm.sh/hook: pre-upgrade}", true)]
 #[case::quoted("\"annotations\": {\"helm.sh/hook\": test}", true)]
 #[case::another("annotations: {helm.sh/hook-weight: '1'}", false)]
-fn a_hook_is_what_its_own_metadata_says(#[case] metadata: &str, #[case] expected: bool) {
+fn only_the_workloads_own_annotation_makes_it_a_hook(
+    #[case] metadata: &str,
+    #[case] expected: bool,
+) {
     let input = format!(
         "apiVersion: apps/v1\nkind: Deployment\nmetadata: {{name: web, {metadata}}}\nspec:\n  \
          template:\n    metadata:\n      annotations: {{helm.sh/hook: no}}\n    spec: {{containers: \
@@ -113,7 +121,7 @@ fn a_hook_is_what_its_own_metadata_says(#[case] metadata: &str, #[case] expected
 #[case("<<: [{image: n}, {name: m, image: o}]", Some("m"), Some("n"), true)]
 #[case("'<<': {image: n}, name: a", Some("a"), None, false)]
 #[case("name: a, image: [x]", Some("a"), None, true)]
-fn containers_are_read_as_go_reads_them(
+fn containers_are_read_as_helm_reads_them(
     #[case] text: &str,
     #[case] name: Option<&str>,
     #[case] image: Option<&str>,
@@ -161,7 +169,7 @@ fn containers_behind_aliases_are_seen_but_not_edited(#[case] spec: &str) {
     "kind: List\nitems:\n- kind: Deployment\n  containers: [\n",
     "document 1"
 )]
-fn a_target_that_cannot_be_read_fails_with_its_place(#[case] input: &str, #[case] place: &str) {
+fn an_invalid_workload_fails_with_its_position(#[case] input: &str, #[case] place: &str) {
     let error = error(input.as_bytes());
     assert!(error.contains(place), "{error}");
 }
@@ -171,7 +179,7 @@ fn a_target_that_cannot_be_read_fails_with_its_place(#[case] input: &str, #[case
 #[case::another_group("apiVersion: extensions/v1beta1\nkind: Deployment\ncontainers: [\n")]
 #[case::no_kind("Deployment: containers: [\n")]
 #[case::nothing_yaml("@Deployment `containers\n")]
-fn what_is_no_target_never_fails(#[case] input: &str) {
+fn an_invalid_document_that_is_not_a_workload_is_ignored(#[case] input: &str) {
     assert_eq!(targets(input).len(), 0);
 }
 
@@ -192,7 +200,8 @@ fn columns_count_characters() {
 #[case(500, true)]
 #[case(520, false)]
 fn nesting_is_limited(#[case] depth: usize, #[case] fits: bool) {
-    let (open, close) = ("[".repeat(depth), "]".repeat(depth));
+    let open = "[".repeat(depth);
+    let close = "]".repeat(depth);
     let input = format!(
         "apiVersion: apps/v1\nkind: Deployment\nx: {open}{close}\nspec: {{template: {{spec: \
          {{containers: []}}}}}}\n"
@@ -216,12 +225,12 @@ fn aliases_are_never_expanded() {
 }
 
 #[test]
-fn a_list_that_holds_itself_ends() {
+fn a_list_that_contains_itself_is_refused() {
     let error = error(b"&l\nkind: List\napiVersion: v1\nitems: [*l, Deployment, containers]\n");
     assert!(error.contains("Lists are nested too deeply"), "{error}");
 }
 
 #[test]
-fn a_document_without_words_of_ours_is_not_parsed() {
+fn a_document_that_names_no_workload_is_not_parsed() {
     assert_eq!(targets("{{ not YAML at all: [\n---\n").len(), 0);
 }

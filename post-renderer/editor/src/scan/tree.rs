@@ -1,9 +1,9 @@
-//! A tree of the nodes that rules need, with their byte spans.
+//! Parses a document into a tree of the nodes that the scan needs, with their byte ranges.
 //!
-//! The tree is built from parser events in one pass, and aliases are never expanded. Other nodes
-//! are dropped while parsing, so memory depends on a document's containers and annotations, not on
-//! its size. A subtree with an anchor is kept whole, because an alias may make it part of a
-//! workload.
+//! A document may be huge, and its aliases may expand to far more. So the tree is built from parser
+//! events in one pass, aliases are never expanded, and nodes that the scan does not need are
+//! dropped at once. Memory then depends on a document's containers and annotations, not on its
+//! size. A subtree with an anchor is kept whole, because an alias may make it part of a workload.
 
 use std::{borrow::Cow, collections::HashMap, ops::Range};
 
@@ -14,9 +14,12 @@ use crate::MAX_NESTING;
 pub(crate) type NodeId = usize;
 pub(crate) type AnchorId = usize;
 
+/// The parser numbers anchors from 1, and gives this to a node that has none.
+pub(crate) const NO_ANCHOR: AnchorId = 0;
+
 /// The role of a node in a Kubernetes object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum Role {
     Object,
     Items,
     Metadata,
@@ -27,16 +30,18 @@ enum Place {
     PodSpec,
     Containers,
     Container,
-    /// A scalar that a rule reads.
+    /// A scalar that the scan reads.
     Value,
+    /// Anything that the scan does not read.
     Elsewhere,
 }
 
-impl Place {
+impl Role {
+    /// Returns the role of the value under `key` in a mapping that has this role.
     fn child(self, key: &str) -> Self {
         match (self, key) {
-            // A merge key keeps the place, since it adds entries to the same mapping.
             (Self::Items | Self::Containers | Self::Value | Self::Elsewhere, _) => Self::Elsewhere,
+            // A merge key keeps the role, since it adds entries to the same mapping.
             (_, "<<") => self,
             (Self::Object | Self::Template, "metadata") => Self::Metadata,
             (Self::Object | Self::JobTemplate, "spec") => Self::Spec,
@@ -55,13 +60,14 @@ impl Place {
         }
     }
 
+    /// Returns the role of the items in a sequence that has this role.
     fn item(self) -> Self {
         match self {
             Self::Items => Self::Object,
             Self::Containers => Self::Container,
-            // `<<: [*a, {…}]`
             Self::Elsewhere | Self::Value => Self::Elsewhere,
-            place => place,
+            // Where a mapping belongs, a sequence can be a merge key's value: `<<: [*a, {…}]`.
+            role => role,
         }
     }
 }
@@ -81,7 +87,7 @@ pub(crate) enum Kind<'a> {
         items: Vec<NodeId>,
     },
     Alias(AnchorId),
-    /// A collection whose content no rule needs.
+    /// A collection whose content the scan does not need.
     Dropped,
 }
 
@@ -90,7 +96,7 @@ pub(crate) struct Node<'a> {
     pub(crate) kind: Kind<'a>,
     /// Offsets into the input. For a block collection, only the start is exact.
     pub(crate) span: Range<usize>,
-    /// 0 means none.
+    /// May be [`NO_ANCHOR`].
     pub(crate) anchor: AnchorId,
 }
 
@@ -101,7 +107,6 @@ pub(crate) struct Uses {
     pub(crate) first: usize,
 }
 
-/// A parse error.
 #[derive(Debug)]
 pub(crate) struct ParseError {
     /// Offset into the input.
@@ -130,24 +135,30 @@ pub(crate) struct Tree<'a> {
     pub(crate) aliased: usize,
 }
 
-/// A collection that is being parsed.
-struct Frame {
-    /// `None` if the collection is dropped.
+/// A mapping or sequence whose end the parser has not reached yet.
+struct OpenCollection {
+    /// `None` if the tree has no node for it.
     node: Option<NodeId>,
-    place: Place,
+    role: Role,
     /// Whether all descendants are kept, as they are below an anchor.
-    whole: bool,
-    mapping: bool,
-    /// The collection's anchor, and the number of nodes before it.
-    start: (AnchorId, usize),
-    /// Set between a mapping's key and its value: the key's node if it is kept, and the value's
-    /// place.
-    key: Option<(Option<NodeId>, Place)>,
+    keeps_all: bool,
+    is_mapping: bool,
+    anchor: AnchorId,
+    /// The value of [`Builder::expanded`] when the collection's content began.
+    expanded_before: usize,
+    pending_key: Option<PendingKey>,
+}
+
+/// A key of a mapping whose value has not been parsed yet.
+struct PendingKey {
+    /// `None` if the tree has no node for it.
+    node: Option<NodeId>,
+    value_role: Role,
 }
 
 /// Which nodes a tree keeps.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Keep {
+pub(crate) enum Retain {
     #[default]
     Workloads,
     Everything,
@@ -155,13 +166,15 @@ pub(crate) enum Keep {
 
 #[derive(Default)]
 struct Builder<'a> {
-    keep: Keep,
+    retain: Retain,
     tree: Tree<'a>,
-    frames: Vec<Frame>,
+    /// The collections around the next node, from the outermost to the innermost.
+    stack: Vec<OpenCollection>,
+    /// The offset of the text in the input.
     base: usize,
-    /// The number of nodes so far, as if aliases were expanded. `sizes` has the same for each
-    /// anchored collection.
+    /// The number of nodes so far, as if aliases were expanded.
     expanded: usize,
+    /// The number of nodes in each anchored collection, as if aliases were expanded.
     sizes: HashMap<AnchorId, usize>,
 }
 
@@ -176,12 +189,12 @@ fn parser(text: &str) -> impl Iterator<Item = Result<(Event<'_>, Span), granit_p
 
 /// Parses the first document in `text`, which starts at offset `base` of the input. After an error,
 /// the tree holds what was parsed until then.
-pub(crate) fn build(text: &str, base: usize, keep: Keep) -> (Tree<'_>, Result<(), ParseError>) {
-    let mut builder = Builder { keep, base, ..Builder::default() };
+pub(crate) fn build(text: &str, base: usize, retain: Retain) -> (Tree<'_>, Result<(), ParseError>) {
+    let mut builder = Builder { retain, base, ..Builder::default() };
     for event in parser(text) {
-        let done = match event {
+        let result = match event {
             Ok((Event::DocumentEnd | Event::StreamEnd, _)) => return (builder.tree, Ok(())),
-            Ok((event, span)) => builder.take(event, span),
+            Ok((event, span)) => builder.handle(event, span),
             Err(error) => Err(ParseError {
                 at: base + error.marker().byte_offset().unwrap_or(0).min(text.len()),
                 what: if *error.kind() == ErrorKind::RecursionLimitExceeded {
@@ -191,7 +204,7 @@ pub(crate) fn build(text: &str, base: usize, keep: Keep) -> (Tree<'_>, Result<()
                 },
             }),
         };
-        if let Err(parse_error) = done {
+        if let Err(parse_error) = result {
             return (builder.tree, Err(parse_error));
         }
     }
@@ -199,25 +212,17 @@ pub(crate) fn build(text: &str, base: usize, keep: Keep) -> (Tree<'_>, Result<()
 }
 
 impl<'a> Builder<'a> {
-    fn take(&mut self, event: Event<'a>, span: Span) -> Result<(), ParseError> {
+    fn handle(&mut self, event: Event<'a>, span: Span) -> Result<(), ParseError> {
         let bytes = span.byte_range().unwrap_or_default();
         let span = self.base + bytes.start..self.base + bytes.end;
+
         match event {
             Event::Scalar(text, style, anchor, tag) => {
-                let key = self.expects_key().then(|| text.clone());
-                let kind = Kind::Scalar { text, style, tag };
-                let node = self.place(kind, span, anchor);
+                let key = if self.expects_key() { Some(text.clone()) } else { None };
+                let node = self.store(Kind::Scalar { text, style, tag }, span, anchor);
                 self.attach(node, key.as_deref());
             }
-            Event::Alias(anchor) => {
-                let size = self.sizes.get(&anchor).copied().unwrap_or_default();
-                self.expanded = self.expanded.saturating_add(size);
-                self.tree.aliased = self.tree.aliased.saturating_add(size);
-                let uses = self.tree.uses.entry(anchor);
-                uses.or_insert(Uses { count: 0, first: span.start }).count += 1;
-                let node = self.place(Kind::Alias(anchor), span, 0);
-                self.attach(node, None);
-            }
+            Event::Alias(anchor) => self.add_alias(anchor, span),
             Event::MappingStart(style, anchor, _) => {
                 let flow = style == StructureStyle::Flow;
                 self.open(Kind::Mapping { entries: Vec::new(), flow }, span, anchor)?;
@@ -225,115 +230,141 @@ impl<'a> Builder<'a> {
             Event::SequenceStart(_, anchor, _) => {
                 self.open(Kind::Sequence { items: Vec::new() }, span, anchor)?;
             }
-            Event::MappingEnd | Event::SequenceEnd => {
-                if let Some(&Frame { start: (anchor @ 1.., before), .. }) = self.frames.last() {
-                    self.sizes.insert(anchor, self.expanded - before);
-                }
-                if let Some(node) = self.frames.pop().and_then(|frame| frame.node) {
-                    self.tree.nodes[node].span.end = span.end;
-                }
-            }
+            Event::MappingEnd | Event::SequenceEnd => self.close(span.end),
             _ => {}
         }
         Ok(())
     }
 
-    fn expects_key(&self) -> bool {
-        self.frames.last().is_some_and(|frame| frame.mapping && frame.key.is_none())
-    }
+    fn add_alias(&mut self, anchor: AnchorId, span: Range<usize>) {
+        let size = self.sizes.get(&anchor).copied().unwrap_or_default();
+        self.expanded = self.expanded.saturating_add(size);
+        self.tree.aliased = self.tree.aliased.saturating_add(size);
 
-    /// Returns the next node's place, and whether it is kept whole.
-    fn next_place(&self) -> (Place, bool) {
-        let Some(frame) = self.frames.last() else {
-            return (Place::Object, self.keep == Keep::Everything);
-        };
-        let place = match (&frame.key, frame.mapping) {
-            (Some((_, place)), _) => *place,
-            (None, true) => Place::Elsewhere,
-            (None, false) => frame.place.item(),
-        };
-        (place, frame.whole)
-    }
+        let uses = self.tree.uses.entry(anchor).or_insert(Uses { count: 0, first: span.start });
+        uses.count += 1;
 
-    /// Whether the next node is needed for its span: a key of a kept mapping, or any entry of a
-    /// container.
-    fn keeps_entries(&self) -> bool {
-        let Some(frame) = self.frames.last() else { return false };
-        let kept = frame.node.is_some_and(|node| {
-            matches!(self.tree.nodes[node].kind, Kind::Mapping { .. } | Kind::Sequence { .. })
-        });
-        kept && (frame.place == Place::Container || self.expects_key())
-    }
-
-    /// Stores a node if it may be needed.
-    fn place(&mut self, kind: Kind<'a>, span: Range<usize>, anchor: AnchorId) -> Option<NodeId> {
-        let (place, whole) = self.next_place();
-        self.expanded = self.expanded.saturating_add(1);
-        let needed = place != Place::Elsewhere || whole || anchor != 0;
-        if !needed && !self.keeps_entries() {
-            return None;
-        }
-        let node = self.tree.nodes.len();
-        self.tree.nodes.push(Node { kind, span, anchor });
-        if anchor != 0 {
-            self.tree.anchors.insert(anchor, node);
-        }
-        Some(node)
-    }
-
-    /// Attaches a scalar, an alias or a newly opened collection to its parent.
-    fn attach(&mut self, node: Option<NodeId>, key: Option<&str>) {
-        let Some(frame) = self.frames.last_mut() else {
-            self.tree.root = self.tree.root.or(node);
-            return;
-        };
-        if !frame.mapping {
-            if let (Some(parent), Some(item)) = (frame.node, node)
-                && let Kind::Sequence { items } = &mut self.tree.nodes[parent].kind
-            {
-                items.push(item);
-            }
-            return;
-        }
-        match frame.key.take() {
-            None => {
-                let place = key.map_or(Place::Elsewhere, |key| frame.place.child(key));
-                frame.key = Some((node, place));
-            }
-            Some((Some(key), _)) => {
-                if let (Some(parent), Some(value)) = (frame.node, node)
-                    && let Kind::Mapping { entries, .. } = &mut self.tree.nodes[parent].kind
-                {
-                    entries.push((key, value));
-                }
-            }
-            Some((None, _)) => {}
-        }
+        let node = self.store(Kind::Alias(anchor), span, NO_ANCHOR);
+        self.attach(node, None);
     }
 
     fn open(
         &mut self,
         kind: Kind<'a>,
         span: Range<usize>,
-        anchor: usize,
+        anchor: AnchorId,
     ) -> Result<(), ParseError> {
-        if self.frames.len() >= MAX_NESTING {
+        if self.stack.len() >= MAX_NESTING {
             return Err(ParseError { at: span.start, what: too_deep() });
         }
-        let mapping = matches!(kind, Kind::Mapping { .. });
-        let (place, whole) = self.next_place();
-        let whole = whole || anchor != 0;
-        let dropped = matches!(place, Place::Elsewhere | Place::Value) && !whole;
-        let node = self.place(if dropped { Kind::Dropped } else { kind }, span, anchor);
+
+        let is_mapping = matches!(kind, Kind::Mapping { .. });
+        let role = self.next_role();
+        let keeps_all = self.keeps_all() || anchor != NO_ANCHOR;
+        let is_dropped = matches!(role, Role::Elsewhere | Role::Value) && !keeps_all;
+        let node = self.store(if is_dropped { Kind::Dropped } else { kind }, span, anchor);
         self.attach(node, None);
-        self.frames.push(Frame {
+
+        self.stack.push(OpenCollection {
             node,
-            place,
-            whole,
-            mapping,
-            start: (anchor, self.expanded),
-            key: None,
+            role,
+            keeps_all,
+            is_mapping,
+            anchor,
+            expanded_before: self.expanded,
+            pending_key: None,
         });
         Ok(())
+    }
+
+    fn close(&mut self, end: usize) {
+        let Some(collection) = self.stack.pop() else { return };
+        if collection.anchor != NO_ANCHOR {
+            self.sizes.insert(collection.anchor, self.expanded - collection.expanded_before);
+        }
+        if let Some(node) = collection.node {
+            self.tree.nodes[node].span.end = end;
+        }
+    }
+
+    fn expects_key(&self) -> bool {
+        self.stack.last().is_some_and(|parent| parent.is_mapping && parent.pending_key.is_none())
+    }
+
+    fn next_role(&self) -> Role {
+        let Some(parent) = self.stack.last() else { return Role::Object };
+        match &parent.pending_key {
+            Some(key) => key.value_role,
+            None if parent.is_mapping => Role::Elsewhere,
+            None => parent.role.item(),
+        }
+    }
+
+    /// Whether the next node is kept with all its descendants, whatever their roles.
+    fn keeps_all(&self) -> bool {
+        match self.stack.last() {
+            Some(parent) => parent.keeps_all,
+            None => self.retain == Retain::Everything,
+        }
+    }
+
+    /// Whether the next node is needed although it has no role. Lookups need the keys of every kept
+    /// mapping, and removing an image needs the byte ranges of all entries of its container.
+    fn parent_needs_next_node(&self) -> bool {
+        let Some(parent) = self.stack.last() else { return false };
+        let is_parent_kept = parent.node.is_some_and(|node| {
+            matches!(self.tree.nodes[node].kind, Kind::Mapping { .. } | Kind::Sequence { .. })
+        });
+        is_parent_kept && (parent.role == Role::Container || self.expects_key())
+    }
+
+    /// Counts a node, and adds it to the tree if it may be needed.
+    fn store(&mut self, kind: Kind<'a>, span: Range<usize>, anchor: AnchorId) -> Option<NodeId> {
+        self.expanded = self.expanded.saturating_add(1);
+
+        let is_needed = self.next_role() != Role::Elsewhere
+            || self.keeps_all()
+            || anchor != NO_ANCHOR
+            || self.parent_needs_next_node();
+        if !is_needed {
+            return None;
+        }
+
+        let node = self.tree.nodes.len();
+        self.tree.nodes.push(Node { kind, span, anchor });
+        if anchor != NO_ANCHOR {
+            self.tree.anchors.insert(anchor, node);
+        }
+        Some(node)
+    }
+
+    /// Attaches a scalar, an alias or a newly opened collection to its parent. If the node is a
+    /// scalar that serves as a key, `key_text` is its text.
+    fn attach(&mut self, node: Option<NodeId>, key_text: Option<&str>) {
+        let Some(parent) = self.stack.last_mut() else {
+            self.tree.root = self.tree.root.or(node);
+            return;
+        };
+
+        if !parent.is_mapping {
+            if let (Some(sequence), Some(item)) = (parent.node, node)
+                && let Kind::Sequence { items } = &mut self.tree.nodes[sequence].kind
+            {
+                items.push(item);
+            }
+            return;
+        }
+
+        // In a mapping, keys and values alternate.
+        let Some(pending_key) = parent.pending_key.take() else {
+            let value_role = key_text.map_or(Role::Elsewhere, |key| parent.role.child(key));
+            parent.pending_key = Some(PendingKey { node, value_role });
+            return;
+        };
+        if let (Some(mapping), Some(key), Some(value)) = (parent.node, pending_key.node, node)
+            && let Kind::Mapping { entries, .. } = &mut self.tree.nodes[mapping].kind
+        {
+            entries.push((key, value));
+        }
     }
 }

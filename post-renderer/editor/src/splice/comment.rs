@@ -9,18 +9,25 @@ use crate::{
 /// comments there, and helm-diff still finds Helm's `# Source:` line first.
 pub fn add_comments(input: &[u8], lines: &[(usize, String)]) -> Vec<u8> {
     let documents = split(input);
-    let change = |(index, line): &(usize, String)| {
-        let at = content_start(input, documents.get(*index)?);
-        let end = text::line_break(input, at);
-        // The content may be on the same line as the separator.
-        let follows_separator = input[..at].trim_ascii_end().ends_with(b"---")
-            && !matches!(input[..at].last(), Some(b'\n' | b'\r'));
-        let start = if follows_separator { end } else { "" };
-        Some(Change::new(at..at, format!("{start}{line}{end}")))
-    };
-    replace(input, lines.iter().filter_map(change).collect())
+    let changes = lines
+        .iter()
+        .filter_map(|(index, line)| Some(insert_line(input, documents.get(*index)?, line)))
+        .collect();
+    replace(input, changes)
 }
 
+fn insert_line(input: &[u8], document: &Document, line: &str) -> Change {
+    let at = content_start(input, document);
+    let line_break = text::line_break(input, at);
+
+    // The content may be on the same line as the separator.
+    let follows_separator = input[..at].trim_ascii_end().ends_with(b"---")
+        && !matches!(input[..at].last(), Some(b'\n' | b'\r'));
+    let before = if follows_separator { line_break } else { "" };
+    Change::new(at..at, format!("{before}{line}{line_break}"))
+}
+
+/// Skips the blank lines and comments at the start of a document, but never its last line.
 fn content_start(input: &[u8], document: &Document) -> usize {
     let mut at = document.body;
     loop {
@@ -46,10 +53,7 @@ mod tests {
     #[case::crlf("\u{feff}# a\r\na: 1\r\n", "\u{feff}# a\r\n# x\r\na: 1\r\n")]
     #[case::json("--- {\"a\": 1}", "--- \n# x\n{\"a\": 1}")]
     #[case::glued("---a: 1\n", "---\n# x\na: 1\n")]
-    fn a_comment_stands_on_its_own_line_above_the_content(
-        #[case] input: &str,
-        #[case] output: &str,
-    ) {
+    fn a_comment_gets_its_own_line_above_the_content(#[case] input: &str, #[case] output: &str) {
         let commented = add_comments(input.as_bytes(), &[(0, "# x".to_owned())]);
         assert_eq!(str::from_utf8(&commented), Ok(output));
         crate::verify::same_values(input.as_bytes(), &commented).unwrap();

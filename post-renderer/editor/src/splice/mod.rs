@@ -1,7 +1,7 @@
 //! Edits the bytes of the given fields and nothing else.
 //!
-//! Nothing is serialized again: each edit replaces a few byte ranges. Check the result with
-//! [`crate::verify`] before writing it.
+//! Serializing a document again could change its comments, quotes and even its values. So each edit
+//! replaces only a few byte ranges. Check the result with [`crate::verify`] before writing it.
 
 mod comment;
 pub(crate) mod preserve;
@@ -61,11 +61,12 @@ impl Edit {
         Self { field: target.image(&target.containers[container]), action }
     }
 
-    fn strips(&self) -> bool {
+    fn is_strip(&self) -> bool {
         matches!(self.action, Action::Strip(_))
     }
 
-    fn is_written(&self) -> bool {
+    /// Whether the manifest already has the live value, which must be a string.
+    fn already_has_value(&self) -> bool {
         self.field.layout.text().is_some_and(|text| self.action.value() == text)
     }
 }
@@ -121,12 +122,59 @@ impl Change {
     }
 }
 
-/// For each document and anchor, how many of its aliases are replaced.
-type Replaced = BTreeMap<(usize, usize), usize>;
+/// Counts the aliases that the edits overwrite or remove.
+///
+/// Editing a value that has an anchor would also change its aliases. So it is only allowed if the
+/// edits replace all of them too.
+struct ReplacedAliases {
+    /// The count for each document and anchor.
+    counts: BTreeMap<(usize, usize), usize>,
+}
 
-/// For each mapping, by offset: the entries to remove, and the combined changes. They are computed
-/// together because commas and dashes depend on which entries remain.
-type Strips = BTreeMap<usize, (Vec<usize>, Vec<Change>)>;
+impl ReplacedAliases {
+    fn of(edits: &[Edit]) -> Self {
+        let mut counts = BTreeMap::new();
+        for edit in edits {
+            let Field { document, layout, .. } = &edit.field;
+            let is_removed = edit.is_strip() && layout.merge.is_none();
+            for (position, &index) in layout.own_entries.iter().enumerate() {
+                // If a key is repeated, only its last entry is overwritten.
+                let is_last = position + 1 == layout.own_entries.len();
+                let is_replaced = is_removed || (is_last && !edit.already_has_value());
+                let entry = &layout.entries[index];
+                if entry.form == Form::Alias && is_replaced {
+                    *counts.entry((*document, entry.anchor)).or_default() += 1;
+                }
+            }
+        }
+        Self { counts }
+    }
+
+    /// Returns how many aliases still refer to the entry's anchor after the edits.
+    fn remaining(&self, document: usize, entry: &Entry) -> usize {
+        let replaced = self.counts.get(&(document, entry.anchor)).copied().unwrap_or_default();
+        entry.alias_count.saturating_sub(replaced)
+    }
+}
+
+/// The entries that are removed from one mapping. Their changes are computed together, because
+/// commas and dashes depend on which entries remain.
+#[derive(Default)]
+struct Removal {
+    /// The indices of the entries, in order.
+    entries: Vec<usize>,
+    changes: Vec<Change>,
+}
+
+/// Collects the changes of all edits.
+struct Splicer<'a> {
+    input: &'a [u8],
+    aliases: ReplacedAliases,
+    /// The changes that write values.
+    writes: Vec<Change>,
+    /// The removal from each mapping, by the mapping's offset.
+    removals: BTreeMap<usize, Removal>,
+}
 
 /// Applies `edits` to the manifest. If nothing changes, the result borrows the input.
 ///
@@ -134,118 +182,124 @@ type Strips = BTreeMap<usize, (Vec<usize>, Vec<Change>)>;
 ///
 /// Fails if any edit is impossible.
 pub fn apply<'a>(manifest: &Manifest<'a>, edits: &[Edit]) -> Result<Spliced<'a>, SpliceError> {
-    let replaced = replaced_aliases(edits)?;
-    let mut strips = Strips::new();
-    let mut changes = Vec::new();
+    refuse_duplicates(edits)?;
+
+    let mut splicer = Splicer {
+        input: manifest.input,
+        aliases: ReplacedAliases::of(edits),
+        writes: Vec::new(),
+        removals: BTreeMap::new(),
+    };
     let mut outcomes = Vec::with_capacity(edits.len());
     for edit in edits {
-        let subject = || edit.field.subject.clone();
-        let image = edit.action.value().as_str().unwrap_or_default();
-        if edit.field.is_image && !is_writable(image) {
-            return Err(SpliceError::Unwritable { subject: subject(), image: image.to_owned() });
-        }
-        let (outcome, mut own) =
-            change(manifest.input, edit, &replaced, &mut strips).map_err(|obstacle| {
-                SpliceError::Impossible {
-                    subject: subject(),
-                    position: Position::of(manifest.input, obstacle.at),
-                    what: obstacle.what,
-                }
-            })?;
+        refuse_unwritable_image(edit)?;
+        let outcome = splicer.add(edit).map_err(|obstacle| SpliceError::Impossible {
+            subject: edit.field.subject.clone(),
+            position: Position::of(manifest.input, obstacle.at),
+            what: obstacle.what,
+        })?;
         outcomes.push(outcome);
-        changes.append(&mut own);
     }
-    changes.extend(strips.into_values().flat_map(|(_, changes)| changes));
-    let bytes = if changes.is_empty() {
-        Cow::Borrowed(manifest.input)
-    } else {
-        Cow::Owned(replace(manifest.input, changes))
-    };
-    Ok(Spliced { bytes, outcomes })
+
+    Ok(Spliced { bytes: splicer.finish(), outcomes })
 }
 
-/// Counts the aliases that the edits replace. An anchored value may be edited if all its aliases
-/// are replaced too.
-fn replaced_aliases(edits: &[Edit]) -> Result<Replaced, SpliceError> {
+fn refuse_duplicates(edits: &[Edit]) -> Result<(), SpliceError> {
     let mut seen = BTreeSet::new();
-    let mut replaced = Replaced::new();
-    for edit in edits {
-        let Field { document, path, subject, layout, .. } = &edit.field;
-        if !seen.insert((document, path)) {
-            return Err(SpliceError::Twice(subject.clone()));
-        }
-        let stripped = edit.strips() && layout.merge.is_none();
-        for (place, &index) in layout.own.iter().enumerate() {
-            let entry = &layout.entries[index];
-            let goes = stripped || place + 1 == layout.own.len() && !edit.is_written();
-            if entry.form == Form::Alias && goes {
-                *replaced.entry((*document, entry.anchor)).or_default() += 1;
-            }
+    for Edit { field, .. } in edits {
+        if !seen.insert((field.document, &field.path)) {
+            return Err(SpliceError::Twice(field.subject.clone()));
         }
     }
-    Ok(replaced)
+    Ok(())
 }
 
-fn change(
-    input: &[u8],
-    edit: &Edit,
-    replaced: &Replaced,
-    strips: &mut Strips,
-) -> Result<(Outcome, Vec<Change>), Obstacle> {
-    let Field { document, path, layout, is_image, .. } = &edit.field;
-    let has_obstacle = layout.obstacle.is_some();
-    let stays_absent = !layout.is_present() && (*is_image || edit.strips() && !has_obstacle);
-    if stays_absent || has_obstacle && !edit.strips() && edit.is_written() {
-        return Ok((Outcome::Unchanged, Vec::new()));
+fn refuse_unwritable_image(edit: &Edit) -> Result<(), SpliceError> {
+    let image = edit.action.value().as_str().unwrap_or_default();
+    if edit.field.is_image && !is_writable(image) {
+        let subject = edit.field.subject.clone();
+        return Err(SpliceError::Unwritable { subject, image: image.to_owned() });
     }
-    if let Some(obstacle) = layout.obstacle {
-        return Err(obstacle);
-    }
-    let Some(Element::Field(key)) = path.elements().last() else {
-        return Err(Obstacle { at: layout.at, what: "it has no key" });
-    };
-    let remaining_aliases = |entry: &Entry| {
-        let gone = replaced.get(&(*document, entry.anchor)).copied().unwrap_or_default();
-        entry.uses.saturating_sub(gone)
-    };
-    let mut instead = None;
-    if edit.strips() {
-        let so_far = strips.entry(layout.at).or_default();
-        let mut together = Layout { own: [&so_far.0[..], &layout.own].concat(), ..layout.clone() };
-        together.own.sort_unstable();
-        match strip::strip(input, &together, remaining_aliases) {
-            Ok(changes) => {
-                *so_far = (together.own, changes);
-                return Ok((Outcome::Stripped, Vec::new()));
-            }
-            Err(obstacle) => instead = Some(obstacle.what),
-        }
-    }
-    Ok(
-        match (
-            preserve::preserve(input, layout, key, edit.action.value(), remaining_aliases)?,
-            instead,
-        ) {
-            (Some(changes), Some(what)) => (Outcome::PreservedInstead(what), changes),
-            (Some(changes), None) => (Outcome::Preserved, changes),
-            (None, _) => (Outcome::Unchanged, Vec::new()),
-        },
-    )
+    Ok(())
 }
 
+impl<'a> Splicer<'a> {
+    fn add(&mut self, edit: &Edit) -> Result<Outcome, Obstacle> {
+        let Field { document, path, layout, is_image, .. } = &edit.field;
+
+        // An absent image is never added.
+        if *is_image && !layout.is_present() {
+            return Ok(Outcome::Unchanged);
+        }
+        if let Some(obstacle) = layout.obstacle {
+            // The obstacle does not matter if there is nothing to write.
+            if !edit.is_strip() && edit.already_has_value() {
+                return Ok(Outcome::Unchanged);
+            }
+            return Err(obstacle);
+        }
+        if edit.is_strip() && !layout.is_present() {
+            return Ok(Outcome::Unchanged);
+        }
+        let Some(Element::Field(key)) = path.elements().last() else {
+            return Err(Obstacle { at: layout.at, what: "it has no key" });
+        };
+
+        let outcome = if edit.is_strip() {
+            match self.remove(*document, layout) {
+                Ok(()) => return Ok(Outcome::Stripped),
+                Err(obstacle) => Outcome::PreservedInstead(obstacle.what),
+            }
+        } else {
+            Outcome::Preserved
+        };
+
+        let changes = preserve::preserve(self.input, layout, key, edit.action.value(), |entry| {
+            self.aliases.remaining(*document, entry)
+        })?;
+        let Some(changes) = changes else { return Ok(Outcome::Unchanged) };
+        self.writes.extend(changes);
+        Ok(outcome)
+    }
+
+    /// Adds the field to the removal from its mapping. After an error, that removal is as before.
+    fn remove(&mut self, document: usize, layout: &Layout) -> Result<(), Obstacle> {
+        let removal = self.removals.entry(layout.at).or_default();
+        let mut entries = [&removal.entries[..], &layout.own_entries].concat();
+        entries.sort_unstable();
+
+        let combined = Layout { own_entries: entries, ..layout.clone() };
+        let changes =
+            strip::strip(self.input, &combined, |entry| self.aliases.remaining(document, entry))?;
+        *removal = Removal { entries: combined.own_entries, changes };
+        Ok(())
+    }
+
+    fn finish(self) -> Cow<'a, [u8]> {
+        let mut changes = self.writes;
+        changes.extend(self.removals.into_values().flat_map(|removal| removal.changes));
+        if changes.is_empty() {
+            return Cow::Borrowed(self.input);
+        }
+        Cow::Owned(replace(self.input, changes))
+    }
+}
+
+/// Returns a copy of `input` with the changes applied. They may be given in any order.
 pub(crate) fn replace(input: &[u8], mut changes: Vec<Change>) -> Vec<u8> {
     changes.sort_by_key(|change| (change.range.start, change.range.end));
     let added: usize = changes.iter().map(|change| change.text.len()).sum();
     let mut output = Vec::with_capacity(input.len() + added);
-    let mut done = 0;
+
+    let mut consumed = 0;
     for change in changes {
         // Overlapping changes would be a bug in this module, which `verify` would catch.
-        let start = change.range.start.max(done);
-        output.extend_from_slice(&input[done..start]);
+        let start = change.range.start.max(consumed);
+        output.extend_from_slice(&input[consumed..start]);
         output.extend_from_slice(change.text.as_bytes());
-        done = change.range.end.max(done);
+        consumed = change.range.end.max(consumed);
     }
-    output.extend_from_slice(&input[done..]);
+    output.extend_from_slice(&input[consumed..]);
     output
 }
 

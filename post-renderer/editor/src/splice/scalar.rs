@@ -1,4 +1,8 @@
 //! Formats a value as one line of YAML that all parsers read the same way.
+//!
+//! Parsers guess the type of an unquoted scalar, and they guess differently: `1.10` is a number,
+//! and for Helm `no` is a boolean. So a string is written without quotes only if none could mistake
+//! it for something else.
 
 use std::fmt::Write as _;
 
@@ -13,23 +17,31 @@ pub(crate) enum Style {
     Double,
 }
 
+/// Formats `value`. A string gets double quotes if `style` cannot express it, and any other value
+/// is written as JSON.
 pub(crate) fn write(value: &Value, style: Style) -> String {
     match (value.as_str(), style) {
         (Some(text), Style::Plain) if is_plain(text) => text.to_owned(),
         (Some(text), Style::Single) if !text.contains(needs_escape) => {
             format!("'{}'", text.replace('\'', "''"))
         }
-        // JSON's escapes are valid YAML, and keep a JSON document valid.
-        _ => value.to_string().chars().fold(String::new(), |mut json, character| {
-            if needs_escape(character) {
-                // Writing to a String cannot fail.
-                let _ = write!(json, "\\u{:04x}", u32::from(character));
-            } else {
-                json.push(character);
-            }
-            json
-        }),
+        _ => to_json(value),
     }
+}
+
+/// JSON's escapes are valid YAML, and keep a JSON document valid. YAML needs more characters
+/// escaped than JSON does.
+fn to_json(value: &Value) -> String {
+    let mut json = String::new();
+    for character in value.to_string().chars() {
+        if needs_escape(character) {
+            // Writing to a String cannot fail.
+            let _ = write!(json, "\\u{:04x}", u32::from(character));
+        } else {
+            json.push(character);
+        }
+    }
+    json
 }
 
 fn needs_escape(character: char) -> bool {
@@ -38,18 +50,21 @@ fn needs_escape(character: char) -> bool {
 }
 
 /// Words that some YAML parser does not read as a string.
-const WORDS: [&str; 13] =
+const RESERVED_WORDS: [&str; 13] =
     ["y", "n", "yes", "no", "on", "off", "true", "false", "null", "nan", "inf", "infinity", "none"];
 
 /// Whether every YAML parser reads `value` unquoted as the same string, in block and flow style.
 /// Errs on the side of quoting.
 pub(super) fn is_plain(value: &str) -> bool {
-    let safe = |byte: u8| byte.is_ascii_alphanumeric() || b"._-/:@".contains(&byte);
-    if value.is_empty() || value.ends_with(':') || !value.bytes().all(safe) {
+    let is_safe = |byte: u8| byte.is_ascii_alphanumeric() || b"._-/:@".contains(&byte);
+    if value.is_empty() || value.ends_with(':') || !value.bytes().all(is_safe) {
         return false;
     }
+
     match value.as_bytes()[0] {
-        b'a'..=b'z' | b'A'..=b'Z' => !WORDS.iter().any(|word| word.eq_ignore_ascii_case(value)),
+        b'a'..=b'z' | b'A'..=b'Z' => {
+            !RESERVED_WORDS.iter().any(|word| word.eq_ignore_ascii_case(value))
+        }
         // Numbers and timestamps contain only digits, `.:-_`, and these letters (for hex, octal,
         // binary, exponents, and a timestamp's T and Z).
         b'0'..=b'9' => value.bytes().any(|byte| {
@@ -95,7 +110,10 @@ mod tests {
     #[case("*web", "\"*web\"")]
     #[case("!web", "\"!web\"")]
     #[case("a\"b\\c", "\"a\\\"b\\\\c\"")]
-    fn quotes_come_only_where_a_reader_needs_them(#[case] value: &str, #[case] expected: &str) {
+    fn a_string_is_quoted_only_if_a_parser_could_misread_it(
+        #[case] value: &str,
+        #[case] expected: &str,
+    ) {
         assert_eq!(write(&value.into(), Style::Plain), expected);
     }
 
@@ -112,7 +130,10 @@ mod tests {
     #[case("web\u{7}", false)]
     #[case("web\u{85}x", false)]
     #[case("web\u{2028}x", false)]
-    fn control_characters_are_no_image(#[case] value: &str, #[case] expected: bool) {
+    fn an_image_with_spaces_or_control_characters_is_not_writable(
+        #[case] value: &str,
+        #[case] expected: bool,
+    ) {
         assert_eq!(belay_workload::image::is_writable(value), expected);
     }
 }

@@ -1,4 +1,8 @@
 //! Removes entries from a mapping.
+//!
+//! Deleting an entry's bytes is not always enough to leave valid YAML. If `- image: web` is the
+//! first line of a list item, its dash must move to the next entry. A block mapping that loses all
+//! entries must become `{}`, and a flow mapping must lose one comma with each entry.
 
 use std::ops::Range;
 
@@ -11,7 +15,8 @@ use crate::{
     },
 };
 
-/// Returns the changes that remove the field. After an error, the field may still be preserved.
+/// Returns the changes that remove the entries in `layout.own_entries`. If that fails, the caller
+/// may still be able to overwrite the value.
 pub(super) fn strip(
     input: &[u8],
     layout: &Layout,
@@ -21,21 +26,23 @@ pub(super) fn strip(
         let at = layout.entries[merge.entry].key.start;
         return Err(Obstacle { at, what: "a merge key brings it back" });
     }
-    let own = || layout.own.iter().map(|&index| &layout.entries[index]);
-    if let Some(entry) = own().find(|entry| entry.form == Form::Unusable) {
+
+    let removed = layout.own_entries.iter().map(|&index| &layout.entries[index]);
+    if let Some(entry) = removed.clone().find(|entry| entry.form == Form::Unusable) {
         return Err(Obstacle { at: entry.key.start, what: "a value has a tag" });
     }
-    if let Some(entry) =
-        own().find(|entry| entry.form != Form::Alias && remaining_aliases(entry) > 0)
-    {
-        let what = "an alias elsewhere reads its anchor";
-        return Err(Obstacle { at: entry.value.start, what });
+    for entry in removed {
+        if entry.form != Form::Alias && remaining_aliases(entry) > 0 {
+            let what = "an alias elsewhere reads its anchor";
+            return Err(Obstacle { at: entry.value.start, what });
+        }
     }
-    if layout.flow { flow(input, layout) } else { block(input, layout) }
+
+    if layout.flow { strip_from_flow(input, layout) } else { strip_from_block(input, layout) }
 }
 
-fn goes(layout: &Layout, index: usize) -> bool {
-    layout.own.binary_search(&index).is_ok()
+fn is_removed(layout: &Layout, index: usize) -> bool {
+    layout.own_entries.binary_search(&index).is_ok()
 }
 
 /// Returns the end of an entry's value.
@@ -44,8 +51,8 @@ fn entry_end(input: &[u8], entry: &Entry, flow: bool) -> Option<usize> {
         Form::Block => block_end(input, entry),
         Form::Collection if !flow => Some(collection_end(input, entry)),
         _ if entry.value.is_empty() => {
-            let colon = text::colon_after(input, entry.key.end).map(|colon| colon + 1);
-            Some(colon.unwrap_or(entry.key.end).max(entry.value.end))
+            let after_colon = text::colon_after(input, entry.key.end).map(|colon| colon + 1);
+            Some(after_colon.unwrap_or(entry.key.end).max(entry.value.end))
         }
         _ => Some(entry.value.end),
     }
@@ -56,57 +63,63 @@ struct LinePrefix {
     line_start: usize,
     /// The width of the indentation and dashes, which is the mapping's column.
     column: usize,
-    dashed: bool,
+    /// Whether the entry is the first of a list item, and shares its line with the dash.
+    has_dash: bool,
 }
 
+/// Returns `None` if anything but indentation, dashes and a `?` precedes the key.
 fn line_prefix(input: &[u8], entry: &Entry) -> Option<LinePrefix> {
     let line_start = text::line_start(input, entry.key.start);
     let before = &input[line_start..entry.key.start];
     let column = before.iter().take_while(|byte| matches!(byte, b' ' | b'-')).count();
-    // The `?` of an explicit key (`? image`) belongs to the entry. Anything else is unexpected.
-    let explicit =
-        matches!(before[column..], [b'?', ..] if before[column + 1..].iter().all(|b| *b == b' '));
-    (column == before.len() || explicit).then(|| LinePrefix {
-        line_start,
-        column,
-        dashed: before[..column].contains(&b'-'),
-    })
+
+    // The `?` of an explicit key (`? image`) belongs to the entry.
+    match &before[column..] {
+        [] => {}
+        [b'?', rest @ ..] if is_spaces(rest) => {}
+        _ => return None,
+    }
+    Some(LinePrefix { line_start, column, has_dash: before[..column].contains(&b'-') })
 }
 
-fn block(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Obstacle> {
+fn is_spaces(bytes: &[u8]) -> bool {
+    bytes.iter().all(|&byte| byte == b' ')
+}
+
+fn strip_from_block(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Obstacle> {
+    let removes_all = layout.own_entries.len() == layout.entries.len();
     let mut changes = Vec::new();
     let mut dash: Option<Range<usize>> = None;
-    for &index in &layout.own {
+
+    for &index in &layout.own_entries {
         let entry = &layout.entries[index];
-        let odd = Obstacle { at: entry.key.start, what: "it shares its line" };
-        let Some(line_prefix) = line_prefix(input, entry) else { return Err(odd) };
-        let Some(line_end) =
-            entry_end(input, entry, layout.flow).and_then(|end| text::rest_is_trivia(input, end))
-        else {
-            return Err(odd);
-        };
-        if index == 0 && layout.own.len() == layout.entries.len() && !line_prefix.dashed {
+        let obstacle = Obstacle { at: entry.key.start, what: "it shares its line" };
+        let prefix = line_prefix(input, entry).ok_or(obstacle)?;
+        let value_end = entry_end(input, entry, layout.flow).ok_or(obstacle)?;
+        let line_end = text::rest_is_trivia(input, value_end).ok_or(obstacle)?;
+        let entry_start = prefix.line_start + prefix.column;
+
+        if prefix.has_dash {
+            dash = Some(prefix.line_start..entry_start);
+        } else if index == 0 && removes_all {
             // A block mapping without entries would be null.
-            changes.push(Change::new(
-                line_prefix.line_start + line_prefix.column..line_end,
-                "{}".to_owned(),
-            ));
+            changes.push(Change::new(entry_start..line_end, "{}".to_owned()));
             continue;
         }
-        if line_prefix.dashed {
-            dash = Some(line_prefix.line_start..line_prefix.line_start + line_prefix.column);
-        }
-        let end = text::after_break(input, line_end);
+
         // If the file has no final line break, remove the preceding break to keep it that way,
         // unless that break belongs to a block scalar.
-        let after_block = index > 0 && layout.entries[index - 1].form == Form::Block;
-        let start = if end == line_end && !line_prefix.dashed && !after_block {
-            text::before_break(input, line_prefix.line_start)
+        let end = text::after_break(input, line_end);
+        let lacks_line_break = end == line_end;
+        let follows_block_scalar = index > 0 && layout.entries[index - 1].form == Form::Block;
+        let start = if lacks_line_break && !prefix.has_dash && !follows_block_scalar {
+            text::before_break(input, prefix.line_start)
         } else {
-            line_prefix.line_start
+            prefix.line_start
         };
         changes.push(Change::new(start..end, String::new()));
     }
+
     if let Some(dash) = dash {
         changes.push(move_dash(input, layout, &dash)?);
     }
@@ -117,37 +130,39 @@ fn block(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Obstacle> {
 fn move_dash(input: &[u8], layout: &Layout, dash: &Range<usize>) -> Result<Change, Obstacle> {
     let obstacle = |at| Obstacle { at, what: "there is no key to move the dash to" };
     let next = (0..layout.entries.len())
-        .find(|&index| !goes(layout, index))
+        .find(|&index| !is_removed(layout, index))
         .map(|index| &layout.entries[index])
         .ok_or_else(|| obstacle(dash.start))?;
+
     let next_start = text::line_start(input, next.key.start);
     let indent = next_start..next_start + dash.len();
-    let is_indent = input.get(indent.clone()).is_some_and(|bytes| bytes.iter().all(|b| *b == b' '));
-    let prefix = String::from_utf8_lossy(&input[dash.clone()]).into_owned();
-    if is_indent { Ok(Change::new(indent, prefix)) } else { Err(obstacle(next.key.start)) }
+    if !input.get(indent.clone()).is_some_and(is_spaces) {
+        return Err(obstacle(next.key.start));
+    }
+    Ok(Change::new(indent, String::from_utf8_lossy(&input[dash.clone()]).into_owned()))
 }
 
-fn flow(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Obstacle> {
+fn strip_from_flow(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Obstacle> {
     let mut changes = Vec::new();
-    // The entry starts after the opening brace or the preceding comma.
+    // An entry starts after the opening brace or the preceding comma.
     let mut start = text::skip_trivia(input, layout.at + 1);
-    // The comma after the last remaining entry.
+    // The comma after the latest entry that is kept.
     let mut kept_comma = None;
-    let last = layout.entries.len().saturating_sub(1);
+
     for (index, entry) in layout.entries.iter().enumerate() {
-        let odd = Obstacle { at: entry.key.start, what: "the flow mapping is written oddly" };
-        let Some(end) = entry_end(input, entry, layout.flow) else { return Err(odd) };
+        let obstacle = Obstacle { at: entry.key.start, what: "the flow mapping is written oddly" };
+        let end = entry_end(input, entry, layout.flow).ok_or(obstacle)?;
         let after = text::skip_trivia(input, end);
-        let comma = (input.get(after) == Some(&b',')).then_some(after);
-        if comma.is_none() && index != last || start > entry.key.start {
-            return Err(odd);
+        let comma = if input.get(after) == Some(&b',') { Some(after) } else { None };
+        let is_last = index + 1 == layout.entries.len();
+        if (comma.is_none() && !is_last) || start > entry.key.start {
+            return Err(obstacle);
         }
-        if goes(layout, index) {
+
+        if is_removed(layout, index) {
             match (comma, kept_comma) {
-                (Some(comma), _) => changes.push(remove(input, start, comma + 1, true)),
-                (None, Some(kept)) => {
-                    changes.append(&mut remove_last(input, kept, start, end));
-                }
+                (Some(comma), _) => changes.push(remove_with_comma(input, start, comma + 1)),
+                (None, Some(kept)) => changes.extend(remove_last(input, kept, start, end)),
                 (None, None) => changes.push(Change::new(start..end, String::new())),
             }
         } else {
@@ -158,34 +173,45 @@ fn flow(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Obstacle> {
     Ok(changes)
 }
 
-/// Removes an entry and its comma, or the whole line if the entry is alone on it.
-fn remove(input: &[u8], start: usize, end: usize, comma: bool) -> Change {
+/// Removes an entry whose comma ends at `end`, and the spaces that would be left over.
+fn remove_with_comma(input: &[u8], start: usize, end: usize) -> Change {
+    let range = with_rest_of_line(input, start, end)
+        .unwrap_or_else(|| start..text::skip_blanks(input, end));
+    Change::new(range, String::new())
+}
+
+/// Widens the range of an entry that is the last on its line, so that it includes the spaces before
+/// it and the comment after it. If the entry is alone on the line, the line break is included too.
+/// Returns `None` if something else follows on the line.
+fn with_rest_of_line(input: &[u8], start: usize, end: usize) -> Option<Range<usize>> {
+    let line_end = text::rest_is_trivia(input, end)?;
     let before = text::skip_blanks_back(input, start);
     let starts_line = before > 0 && matches!(input[before - 1], b'\n' | b'\r');
-    let range = match text::rest_is_trivia(input, end) {
-        Some(line_end) if starts_line => before..text::after_break(input, line_end),
-        // The entry ends a shared line: also remove its comment and the spaces before it.
-        Some(line_end) => before..line_end,
-        None if comma => start..text::skip_blanks(input, end),
-        None => start..end,
-    };
-    Change::new(range, String::new())
+    if starts_line {
+        return Some(before..text::after_break(input, line_end));
+    }
+    Some(before..line_end)
 }
 
 /// Removes the last entry, which has no trailing comma, and the comma before it.
 fn remove_last(input: &[u8], comma: usize, start: usize, end: usize) -> Vec<Change> {
-    if input[comma + 1..start].iter().all(|byte| matches!(byte, b' ' | b'\t')) {
-        let line_end = text::rest_is_trivia(input, end).filter(|&line_end| line_end > end);
-        return vec![Change::new(comma..line_end.unwrap_or(end), String::new())];
+    let directly_follows_comma =
+        input[comma + 1..start].iter().all(|byte| matches!(byte, b' ' | b'\t'));
+    if directly_follows_comma {
+        let end = text::rest_is_trivia(input, end).unwrap_or(end);
+        return vec![Change::new(comma..end, String::new())];
     }
-    let after = text::skip_blanks(input, comma + 1);
-    let comma_end = match input.get(after) {
+
+    // Line breaks, comments or other removed entries lie between the comma and this entry. Those
+    // entries have changes of their own, so the comma and this entry are removed separately.
+    let after_blanks = text::skip_blanks(input, comma + 1);
+    let comma_end = match input.get(after_blanks) {
         Some(b'#' | b'\n' | b'\r') | None => comma + 1,
-        Some(_) => after,
+        Some(_) => after_blanks,
     };
-    let mut changes = vec![Change::new(comma..comma_end, String::new())];
-    let entry = remove(input, start, end, false);
-    // Anything between the comma and this entry is another entry, which is removed separately.
-    changes.push(Change::new(entry.range.start.max(comma_end)..entry.range.end, entry.text));
-    changes
+    let entry = with_rest_of_line(input, start, end).unwrap_or(start..end);
+    vec![
+        Change::new(comma..comma_end, String::new()),
+        Change::new(entry.start.max(comma_end)..entry.end, String::new()),
+    ]
 }

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{scan, verify};
 
-/// Edits these keys of the mapping `m`.
+/// Applies `action` to keys of the mapping `m`, and verifies the result. Spaces separate the keys.
 fn edited(input: &str, keys: &str, action: &Action) -> Result<String, SpliceError> {
     let manifest = scan::read(input.as_bytes(), "belay.dev").unwrap();
     let edit = |key| {
@@ -18,6 +18,7 @@ fn edited(input: &str, keys: &str, action: &Action) -> Result<String, SpliceErro
         Edit { field, action: action.clone() }
     };
     let edits: Vec<_> = keys.split(' ').map(edit).collect();
+
     let spliced = apply(&manifest, &edits)?;
     verify::check(&manifest, &edits, &spliced).unwrap();
     Ok(String::from_utf8(spliced.bytes.into_owned()).unwrap())
@@ -40,7 +41,7 @@ fn edited(input: &str, keys: &str, action: &Action) -> Result<String, SpliceErro
 #[case::every_entry("m:\n  a: 1\n  b: 2\nz: 1\n", "b a", Strip(json!(5)), "m:\n  {}\nz: 1\n")]
 #[case::neighbours("m: {a: 1, b: [2], c: 3}\n", "b c", Strip(json!(5)), "m: {a: 1}\n")]
 #[case::absent("m:\n  b: 1\n", "a", Strip(json!(5)), "m:\n  b: 1\n")]
-fn only_the_field_changes(
+fn an_edit_changes_only_its_field(
     #[case] input: &str,
     #[case] keys: &str,
     #[case] action: Action,
@@ -58,7 +59,7 @@ fn only_the_field_changes(
 #[case("m: &m {a: 1}\nx: *m\n", "through an alias")]
 #[case("m: {a: &a 1}\nx: *a\n", "its anchor")]
 #[case("m: []\n", "no entry of a mapping")]
-fn what_cannot_be_edited_alone_is_refused(#[case] input: &str, #[case] why: &str) {
+fn a_shared_or_unreachable_field_is_refused(#[case] input: &str, #[case] why: &str) {
     let error = edited(input, "a", &Strip(json!(5))).unwrap_err().to_string();
     assert!(error.contains(why), "{error}");
 }

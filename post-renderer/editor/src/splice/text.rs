@@ -31,15 +31,19 @@ pub(super) fn before_break(input: &[u8], at: usize) -> usize {
     }
 }
 
-/// Returns the style of line break (LF or CRLF) used at `at`.
+/// Returns the line break (LF or CRLF) of the line that contains `at`. If that line has none, the
+/// line before it decides.
 pub(crate) fn line_break(input: &[u8], at: usize) -> &'static str {
     let end = line_end(input, at);
-    match (&input[end..after_break(input, end)], &input[..line_start(input, at)]) {
+    let own_break = &input[end..after_break(input, end)];
+    let earlier_lines = &input[..line_start(input, at)];
+    match (own_break, earlier_lines) {
         (b"\r\n", _) | (b"", [.., b'\r', b'\n']) => "\r\n",
         _ => "\n",
     }
 }
 
+/// Skips spaces and tabs.
 pub(super) fn skip_blanks(input: &[u8], mut at: usize) -> usize {
     while matches!(input.get(at), Some(b' ' | b'\t')) {
         at += 1;
@@ -74,6 +78,7 @@ pub(super) fn rest_is_trivia(input: &[u8], at: usize) -> Option<usize> {
     }
 }
 
+/// Skips backward over spaces and tabs.
 pub(super) fn skip_blanks_back(input: &[u8], mut at: usize) -> usize {
     while at > 0 && matches!(input[at - 1], b' ' | b'\t') {
         at -= 1;
@@ -84,7 +89,7 @@ pub(super) fn skip_blanks_back(input: &[u8], mut at: usize) -> usize {
 /// Finds the colon after a key.
 pub(super) fn colon_after(input: &[u8], key_end: usize) -> Option<usize> {
     let at = skip_trivia(input, key_end);
-    (input.get(at) == Some(&b':')).then_some(at)
+    if input.get(at) == Some(&b':') { Some(at) } else { None }
 }
 
 /// Finds the indicator of a block scalar, such as `|-`, after a key. Skips anchors and tags.
@@ -93,10 +98,15 @@ pub(super) fn block_indicator(input: &[u8], key_end: usize) -> Option<Range<usiz
     while matches!(input.get(at), Some(b'&' | b'!')) {
         at = skip_trivia(input, word_end(input, at));
     }
-    matches!(input.get(at), Some(b'|' | b'>')).then(|| at..word_end(input, at))
+    if !matches!(input.get(at), Some(b'|' | b'>')) {
+        return None;
+    }
+    Some(at..word_end(input, at))
 }
 
 fn word_end(input: &[u8], at: usize) -> usize {
-    let length = input[at..].iter().position(u8::is_ascii_whitespace);
-    length.map_or(input.len(), |length| at + length)
+    match input[at..].iter().position(u8::is_ascii_whitespace) {
+        Some(length) => at + length,
+        None => input.len(),
+    }
 }

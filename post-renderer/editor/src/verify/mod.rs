@@ -1,8 +1,9 @@
 //! Checks the edited bytes before they are written.
 //!
-//! Each edited document is scanned again. A second parser, which shares no code with the scanner,
-//! also reads it before and after the edit, and only the intended fields may differ. The number of
-//! documents and the bytes of all other documents must be unchanged.
+//! Editing bytes can go wrong in ways that the editing code does not notice, and Helm would apply
+//! the result. So each edited document is scanned again. A second parser, which shares no code with
+//! the scanner, also reads it before and after the edit, and only the intended fields may differ.
+//! The number of documents and the bytes of all other documents must be unchanged.
 
 mod node;
 
@@ -12,7 +13,7 @@ use belay_ownership::FieldPath;
 use serde::Deserialize as _;
 use serde_json::Value;
 
-use self::node::Node;
+use self::node::TypedNode;
 use crate::{
     parallel::map_chunks,
     scan::{self, Form, Manifest, ScanError, Target},
@@ -50,8 +51,16 @@ pub enum VerifyError {
     ExtraChange { document: usize, reader: &'static str },
 }
 
-/// The edited fields of one document, each with its name for errors and its expected value.
-type ExpectedValues<'e> = BTreeMap<&'e FieldPath, (&'e str, Option<&'e Value>)>;
+/// What an edited field must look like in the output.
+struct Expected<'e> {
+    /// The field's name in errors.
+    subject: &'e str,
+    /// `None` if the field was removed.
+    value: Option<&'e Value>,
+}
+
+/// The edited fields of one document.
+type ExpectedValues<'e> = BTreeMap<&'e FieldPath, Expected<'e>>;
 
 /// Checks the result of [`crate::splice::apply`] against `edits`.
 ///
@@ -67,132 +76,201 @@ pub fn check(
     if spliced.outcomes.len() != edits.len() {
         return Err(VerifyError::OtherBytes);
     }
-    let mut edited = BTreeMap::<usize, ExpectedValues<'_>>::new();
-    for (edit, outcome) in edits.iter().zip(&spliced.outcomes) {
-        if *outcome != Outcome::Unchanged {
-            let value = (*outcome != Outcome::Stripped).then_some(edit.action.value());
-            let field = &edit.field;
-            edited.entry(field.document).or_default().insert(&field.path, (&field.subject, value));
-        }
-    }
+
+    let edited = expected_by_document(edits, &spliced.outcomes);
     if edited.is_empty() {
         return if output == manifest.input { Ok(()) } else { Err(VerifyError::OtherBytes) };
     }
+
     let after = split::split(output);
     check_documents(manifest, &after, output, &edited)?;
-    let check = |&(&index, fields): &(&usize, &ExpectedValues<'_>)| {
-        if manifest.targets.binary_search_by_key(&index, |target| target.document).is_ok() {
-            let targets = scan::read_document(output, &after[index], index, &manifest.prefix)
-                .map_err(|cause| VerifyError::Scan { document: index + 1, cause })?;
-            check_targets(manifest, index, fields, &targets)?;
-        }
-        let before = manifest.documents[index].body(manifest.input);
-        check_values(index, fields, (before, after[index].body(output)))
-    };
-    map_chunks(&edited.iter().collect::<Vec<_>>(), |chunk| chunk.iter().try_for_each(check))
-        .map(drop)
+
+    let edited: Vec<_> = edited.iter().collect();
+    map_chunks(&edited, |chunk| {
+        chunk.iter().try_for_each(|&(&index, fields)| {
+            check_edited_document(manifest, index, fields, &after[index], output)
+        })
+    })?;
+    Ok(())
 }
 
 /// Checks that adding comments changed no value.
 pub fn same_values(input: &[u8], output: &[u8]) -> Result<(), VerifyError> {
-    let (before, after) = (split::split(input), split::split(output));
+    let before = split::split(input);
+    let after = split::split(output);
     if before.len() != after.len() {
         return Err(VerifyError::Count { input: before.len(), output: after.len() });
     }
-    let bodies = before.iter().zip(&after).map(|(old, new)| (old.body(input), new.body(output)));
-    let changed: Vec<_> = bodies.enumerate().filter(|(_, (old, new))| old != new).collect();
-    let check = |&(index, bodies): &_| check_values(index, &ExpectedValues::new(), bodies);
-    map_chunks(&changed, |chunk| chunk.iter().try_for_each(check)).map(drop)
+
+    let changed: Vec<usize> = (0..before.len())
+        .filter(|&index| before[index].body(input) != after[index].body(output))
+        .collect();
+    let no_edits = ExpectedValues::new();
+    map_chunks(&changed, |chunk| {
+        chunk.iter().try_for_each(|&index| {
+            check_values(index, &no_edits, before[index].body(input), after[index].body(output))
+        })
+    })?;
+    Ok(())
 }
 
 /// Whether the second parser can read the first document of a text.
 pub(crate) fn is_readable(text: &str) -> bool {
-    Node::read(text).is_ok()
+    TypedNode::read(text).is_ok()
 }
 
+/// Groups the edits that changed something by the index of their document.
+fn expected_by_document<'e>(
+    edits: &'e [Edit],
+    outcomes: &[Outcome],
+) -> BTreeMap<usize, ExpectedValues<'e>> {
+    let mut documents = BTreeMap::<usize, ExpectedValues<'_>>::new();
+    for (Edit { field, action }, outcome) in edits.iter().zip(outcomes) {
+        let value = match outcome {
+            Outcome::Unchanged => continue,
+            Outcome::Stripped => None,
+            Outcome::Preserved | Outcome::PreservedInstead(_) => Some(action.value()),
+        };
+        let expected = Expected { subject: &field.subject, value };
+        documents.entry(field.document).or_default().insert(&field.path, expected);
+    }
+    documents
+}
+
+/// Checks that no document was lost, emptied or added, and that only the edited ones differ.
 fn check_documents(
     manifest: &Manifest<'_>,
     after: &[Document],
     output: &[u8],
     edited: &BTreeMap<usize, ExpectedValues<'_>>,
 ) -> Result<(), VerifyError> {
-    let counts = (split::count(&manifest.documents), split::count(after));
-    if counts.0 != counts.1 || manifest.documents.len() != after.len() {
-        return Err(VerifyError::Count { input: counts.0, output: counts.1 });
+    let input_count = split::count(&manifest.documents);
+    let output_count = split::count(after);
+    if input_count != output_count || manifest.documents.len() != after.len() {
+        return Err(VerifyError::Count { input: input_count, output: output_count });
     }
+
     for (index, (old, new)) in manifest.documents.iter().zip(after).enumerate() {
-        let same = manifest.input[old.range.clone()] == output[new.range.clone()];
-        if !same && !edited.contains_key(&index) || old.has_content != new.has_content {
+        let differs = manifest.input[old.range.clone()] != output[new.range.clone()];
+        if (differs && !edited.contains_key(&index)) || old.has_content != new.has_content {
             return Err(VerifyError::OtherBytes);
         }
     }
     Ok(())
 }
 
+fn check_edited_document(
+    manifest: &Manifest<'_>,
+    index: usize,
+    fields: &ExpectedValues<'_>,
+    after: &Document,
+    output: &[u8],
+) -> Result<(), VerifyError> {
+    let has_targets =
+        manifest.targets.binary_search_by_key(&index, |target| target.document).is_ok();
+    if has_targets {
+        let rescanned = scan::read_document(output, after, index, &manifest.prefix)
+            .map_err(|cause| VerifyError::Scan { document: index + 1, cause })?;
+        check_targets(manifest, index, fields, &rescanned)?;
+    }
+
+    let before = manifest.documents[index].body(manifest.input);
+    check_values(index, fields, before, after.body(output))
+}
+
 /// Checks that the scanner finds the same containers again, with the intended images.
 fn check_targets(
     manifest: &Manifest<'_>,
     document: usize,
-    expected: &ExpectedValues<'_>,
-    scanned: &[Target],
+    fields: &ExpectedValues<'_>,
+    rescanned: &[Target],
 ) -> Result<(), VerifyError> {
-    let more = || VerifyError::ExtraChange { document: document + 1, reader: "scan" };
+    let extra_change = || VerifyError::ExtraChange { document: document + 1, reader: "scan" };
+
     // Targets are sorted by document.
     let first = manifest.targets.partition_point(|target| target.document < document);
-    let old = manifest.targets[first..].iter().take_while(|old| old.document == document);
-    let mut new = scanned.iter();
-    for target in old {
-        let again = new.next().filter(|again| same_target(target, again)).ok_or_else(more)?;
-        for (old, new) in target.containers.iter().zip(&again.containers) {
-            let expected = expected
-                .get(&target.image_path(old))
-                .map_or(old.image.as_deref(), |(_, value)| value.and_then(Value::as_str));
-            if (old.list, &old.name) != (new.list, &new.name) {
-                return Err(more());
+    let old_targets =
+        manifest.targets[first..].iter().take_while(|target| target.document == document);
+    let mut new_targets = rescanned.iter();
+
+    for old_target in old_targets {
+        let new_target = new_targets.next().ok_or_else(extra_change)?;
+        if !same_target(old_target, new_target) {
+            return Err(extra_change());
+        }
+
+        for (old, new) in old_target.containers.iter().zip(&new_target.containers) {
+            if old.list != new.list || old.name != new.name {
+                return Err(extra_change());
             }
+
+            let expected_image = match fields.get(&old_target.image_path(old)) {
+                Some(expected) => expected.value.and_then(Value::as_str),
+                None => old.image.as_deref(),
+            };
             // Check the image here too, because the second parser ignores tags such as `!!binary`.
-            let is_spoilt = new.form() == Some(Form::Unusable) && new.form() != old.form();
-            if new.image.as_deref() != expected || is_spoilt {
-                let subject = target.image(old).subject;
+            let became_unusable = new.form() == Some(Form::Unusable) && new.form() != old.form();
+            if new.image.as_deref() != expected_image || became_unusable {
+                let subject = old_target.image(old).subject;
                 return Err(VerifyError::Value { subject, reader: "scan" });
             }
         }
     }
-    new.next().map_or(Ok(()), |_| Err(more()))
+
+    if new_targets.next().is_some() {
+        return Err(extra_change());
+    }
+    Ok(())
 }
 
 fn same_target(old: &Target, new: &Target) -> bool {
-    (old.kind, &old.name, &old.namespace, &old.items, old.hook, old.containers.len())
-        == (new.kind, &new.name, &new.namespace, &new.items, new.hook, new.containers.len())
+    old.kind == new.kind
+        && old.name == new.name
+        && old.namespace == new.namespace
+        && old.items == new.items
+        && old.hook == new.hook
+        && old.containers.len() == new.containers.len()
 }
 
 /// Checks that the second parser sees the intended values, and no other change.
 fn check_values(
     index: usize,
     fields: &ExpectedValues<'_>,
-    (before, after): (&[u8], &[u8]),
+    before: &[u8],
+    after: &[u8],
 ) -> Result<(), VerifyError> {
-    let (document, reader) = (index + 1, "second");
-    let read = |body, when| {
-        Node::read(&String::from_utf8_lossy(body)).map_err(|cause| VerifyError::Unreadable {
-            document,
-            when,
-            cause,
-        })
-    };
-    let mut before = read(before, "before")?;
-    let mut after = read(after, "after")?;
-    for (path, &(subject, value)) in fields {
-        let wrong = || VerifyError::Value { subject: subject.to_owned(), reader };
-        let mut expected = before.take(path).ok_or_else(wrong)?;
+    let document = index + 1;
+    let reader = "second";
+    let mut before = parse(before, document, "before")?;
+    let mut after = parse(after, document, "after")?;
+
+    // Take the edited fields out of both documents. What remains must then be equal.
+    for (path, &Expected { subject, value }) in fields {
+        let wrong_value = || VerifyError::Value { subject: subject.to_owned(), reader };
+
         // If a key is repeated, a preserve replaces the last entry and a strip removes them all.
-        expected.truncate(value.map_or(0, |_| expected.len().saturating_sub(1)));
-        expected.extend(value.map(Node::deserialize).transpose().map_err(|_| wrong())?);
+        let mut expected = before.take(path).ok_or_else(wrong_value)?;
+        if let Some(value) = value {
+            expected.pop();
+            expected.push(TypedNode::deserialize(value).map_err(|_| wrong_value())?);
+        } else {
+            expected.clear();
+        }
+
         if after.take(path) != Some(expected) {
-            return Err(wrong());
+            return Err(wrong_value());
         }
     }
-    if before == after { Ok(()) } else { Err(VerifyError::ExtraChange { document, reader }) }
+
+    if before != after {
+        return Err(VerifyError::ExtraChange { document, reader });
+    }
+    Ok(())
+}
+
+fn parse(body: &[u8], document: usize, when: &'static str) -> Result<TypedNode, VerifyError> {
+    let text = String::from_utf8_lossy(body);
+    TypedNode::read(&text).map_err(|cause| VerifyError::Unreadable { document, when, cause })
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use serde::de::{
 };
 
 #[derive(Debug, PartialEq)]
-pub(super) enum Node {
+pub(super) enum TypedNode {
     /// A hash of the type and value, so that aliases of a long string use no extra memory.
     Scalar(u64),
     Sequence(Vec<Self>),
@@ -23,16 +23,21 @@ pub(super) enum Node {
     Tagged(String, Box<Self>),
 }
 
-impl Node {
-    /// Parses the first document in `text`.
+impl TypedNode {
+    /// Parses the first document in `text`. If libyaml rejects it, tries again with the text
+    /// converted to standard YAML.
     pub(super) fn read(text: &str) -> Result<Self, serde_yaml::Error> {
-        let read = |text: &str| {
-            let first = serde_yaml::Deserializer::from_str(text).next();
-            first.map_or_else(|| Ok(Self::scalar(())), Self::deserialize)
-        };
         // In concatenated files, a byte order mark may follow a separator.
         let text = text.trim_start_matches(['\r', '\n']).strip_prefix('\u{feff}').unwrap_or(text);
-        read(text).or_else(|_| read(&to_standard_yaml(text, Keep::Spans)))
+        Self::first_document(text)
+            .or_else(|_| Self::first_document(&to_standard_yaml(text, Keep::Spans)))
+    }
+
+    fn first_document(text: &str) -> Result<Self, serde_yaml::Error> {
+        match serde_yaml::Deserializer::from_str(text).next() {
+            Some(document) => Self::deserialize(document),
+            None => Ok(Self::scalar(())),
+        }
     }
 
     pub(super) fn scalar<T: Hash>(value: T) -> Self {
@@ -41,27 +46,31 @@ impl Node {
         Self::Scalar(hasher.finish())
     }
 
-    /// Removes all entries at a path, and returns their values.
+    /// Removes all entries at a path, and returns their values. Returns `None` if the mapping that
+    /// would hold them does not exist.
     pub(super) fn take(&mut self, path: &FieldPath) -> Option<Vec<Self>> {
-        let (Element::Field(name), above) = path.elements().split_last()? else { return None };
-        let map = above.iter().try_fold(self, |node, element| match element {
-            Element::Field(name) => node.key(name),
+        let (Element::Field(name), parents) = path.elements().split_last()? else { return None };
+        let map = parents.iter().try_fold(self, |node, element| match element {
+            Element::Field(name) => node.value_of(name),
             Element::Index(at) => node.item(usize::try_from(*at).ok()?),
             Element::Key(_) | Element::Value(_) => None,
         })?;
+
         let Self::Mapping(entries) = map.untagged() else { return None };
-        Some(entries.extract_if(.., |(key, _)| key.is(name)).map(|(_, value)| value).collect())
+        let removed = entries.extract_if(.., |(key, _)| key.is_key(name));
+        Some(removed.map(|(_, value)| value).collect())
     }
 
     /// Whether this key is `name`. A key such as a port may be written as a number.
-    fn is(&self, name: &str) -> bool {
-        *self == Self::scalar(name) || name.parse().is_ok_and(|n: u64| *self == Self::scalar(n))
+    fn is_key(&self, name: &str) -> bool {
+        *self == Self::scalar(name)
+            || name.parse().is_ok_and(|number: u64| *self == Self::scalar(number))
     }
 
     /// If a key is repeated, the last entry wins.
-    fn key(&mut self, name: &str) -> Option<&mut Self> {
+    fn value_of(&mut self, name: &str) -> Option<&mut Self> {
         let Self::Mapping(entries) = self.untagged() else { return None };
-        entries.iter_mut().rfind(|(key, _)| key.is(name)).map(|(_, value)| value)
+        entries.iter_mut().rfind(|(key, _)| key.is_key(name)).map(|(_, value)| value)
     }
 
     fn item(&mut self, at: usize) -> Option<&mut Self> {
@@ -74,7 +83,7 @@ impl Node {
     }
 }
 
-impl<'de> Deserialize<'de> for Node {
+impl<'de> Deserialize<'de> for TypedNode {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_any(NodeVisitor)
     }
@@ -84,12 +93,14 @@ struct NodeVisitor;
 
 macro_rules! visit_scalars {
     ($($visit:ident($kind:ty)),+) => {
-        $(fn $visit<E>(self, value: $kind) -> Result<Node, E> { Ok(Node::scalar(value)) })+
+        $(fn $visit<E>(self, value: $kind) -> Result<TypedNode, E> {
+            Ok(TypedNode::scalar(value))
+        })+
     };
 }
 
 impl<'de> Visitor<'de> for NodeVisitor {
-    type Value = Node;
+    type Value = TypedNode;
 
     visit_scalars!(visit_bool(bool), visit_str(&str));
     visit_scalars!(visit_i64(i64), visit_u64(u64), visit_i128(i128), visit_u128(u128));
@@ -98,28 +109,28 @@ impl<'de> Visitor<'de> for NodeVisitor {
         f.write_str("any YAML value")
     }
 
-    fn visit_f64<E>(self, value: f64) -> Result<Node, E> {
-        Ok(Node::scalar(value.to_le_bytes()))
+    fn visit_f64<E>(self, value: f64) -> Result<TypedNode, E> {
+        Ok(TypedNode::scalar(value.to_le_bytes()))
     }
 
-    fn visit_unit<E>(self) -> Result<Node, E> {
-        Ok(Node::scalar(()))
+    fn visit_unit<E>(self) -> Result<TypedNode, E> {
+        Ok(TypedNode::scalar(()))
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Node, A::Error> {
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<TypedNode, A::Error> {
         let items = std::iter::from_fn(|| items.next_element().transpose());
-        items.collect::<Result<_, _>>().map(Node::Sequence)
+        items.collect::<Result<_, _>>().map(TypedNode::Sequence)
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Node, A::Error> {
+    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<TypedNode, A::Error> {
         let entries = std::iter::from_fn(|| entries.next_entry().transpose());
-        entries.collect::<Result<_, _>>().map(Node::Mapping)
+        entries.collect::<Result<_, _>>().map(TypedNode::Mapping)
     }
 
-    fn visit_enum<A: EnumAccess<'de>>(self, tagged: A) -> Result<Node, A::Error> {
+    fn visit_enum<A: EnumAccess<'de>>(self, tagged: A) -> Result<TypedNode, A::Error> {
         let (tag, value) = tagged.variant::<String>()?;
         let value = value.newtype_variant()?;
         // The non-specific tag `!` only marks a scalar as a string.
-        Ok(if tag == "!" { value } else { Node::Tagged(tag, Box::new(value)) })
+        Ok(if tag == "!" { value } else { TypedNode::Tagged(tag, Box::new(value)) })
     }
 }

@@ -28,7 +28,8 @@ spec:
         image: side:1
 ";
 
-fn verdict(action: Action<&str>, outcome: Outcome, output: &str) -> Result<(), VerifyError> {
+/// Checks `output` as the result of `action` on the first container of `INPUT`.
+fn check_output(action: Action<&str>, outcome: Outcome, output: &str) -> Result<(), VerifyError> {
     let manifest = scan::read(INPUT.as_bytes(), "belay.dev").unwrap();
     let edits = [Edit::image(&manifest, 0, 0, action)];
     let spliced =
@@ -36,25 +37,27 @@ fn verdict(action: Action<&str>, outcome: Outcome, output: &str) -> Result<(), V
     check(&manifest, &edits, &spliced)
 }
 
-fn preserved(from: &str, to: &str) -> Result<(), VerifyError> {
+/// Checks an output that has the intended image, and also `from` replaced by `to`.
+fn check_with_change(from: &str, to: &str) -> Result<(), VerifyError> {
     let output = INPUT.replace("web:1", "web:2");
     assert!(output.contains(from), "{from:?} is not in the output");
-    verdict(Action::Preserve("web:2"), Outcome::Preserved, &output.replacen(from, to, 1))
+    check_output(Action::Preserve("web:2"), Outcome::Preserved, &output.replacen(from, to, 1))
 }
 
 /// Edits enough documents that the work is split across cores.
 #[test]
 fn many_edited_documents_are_all_checked() {
-    let one = |index: usize| INPUT.replace("name: web}", &format!("name: web-{index}}}"));
-    let input: String = (0..40).map(one).collect();
+    let renamed = |index: usize| INPUT.replace("name: web}", &format!("name: web-{index}}}"));
+    let input: String = (0..40).map(renamed).collect();
     let manifest = scan::read(input.as_bytes(), "belay.dev").unwrap();
     let action = Action::Preserve("web:2");
     let edits: Vec<_> = (0..40).map(|target| Edit::image(&manifest, target, 0, action)).collect();
     let good = splice::apply(&manifest, &edits).unwrap();
     check(&manifest, &edits, &good).unwrap();
-    for last in [0, 21, 39] {
+
+    for corrupted in [0, 21, 39] {
         let mut text = String::from_utf8(good.bytes.to_vec()).unwrap();
-        let at = text.find(&format!("name: web-{last}}}")).unwrap();
+        let at = text.find(&format!("name: web-{corrupted}}}")).unwrap();
         let tty = text[..at].rfind("tty: true").unwrap();
         text.replace_range(tty..tty + "tty: true".len(), "tty: null");
         let bad = Spliced { bytes: Cow::Owned(text.into_bytes()), outcomes: good.outcomes.clone() };
@@ -64,10 +67,10 @@ fn many_edited_documents_are_all_checked() {
 
 #[test]
 fn the_intended_edit_passes() {
-    preserved("", "").unwrap();
+    check_with_change("", "").unwrap();
     let stripped = INPUT.replace("        image: web:1\n", "");
-    verdict(Action::Strip("web:2"), Outcome::Stripped, &stripped).unwrap();
-    verdict(Action::Preserve("web:1"), Outcome::Unchanged, INPUT).unwrap();
+    check_output(Action::Strip("web:2"), Outcome::Stripped, &stripped).unwrap();
+    check_output(Action::Preserve("web:1"), Outcome::Unchanged, INPUT).unwrap();
 }
 
 #[rstest]
@@ -98,27 +101,27 @@ fn the_intended_edit_passes() {
 #[case::a_second_image("stdin: yes", "stdin: yes\n        image: web:2", "read the image")]
 #[case::an_image_that_is_no_string("web:2", "!!binary web:2", "read the image")]
 #[case::broken_yaml("stdin: yes", "stdin: [", "read document 2 of the manifest again")]
-fn anything_else_fails(#[case] from: &str, #[case] to: &str, #[case] expected: &str) {
-    let error = preserved(from, to).unwrap_err().to_string();
+fn any_change_beyond_the_edit_fails(#[case] from: &str, #[case] to: &str, #[case] expected: &str) {
+    let error = check_with_change(from, to).unwrap_err().to_string();
     assert!(error.contains(expected), "{error}");
 }
 
 #[test]
-fn an_image_that_is_still_there_was_not_stripped() {
+fn a_strip_that_leaves_the_image_fails() {
     let output = INPUT.replace("web:1", "web:2");
-    let strip = verdict(Action::Strip("web:2"), Outcome::Stripped, &output);
+    let strip = check_output(Action::Strip("web:2"), Outcome::Stripped, &output);
     assert!(strip.is_err());
 }
 
 #[test]
-fn a_change_without_a_decision_fails() {
+fn a_change_without_an_edit_fails() {
     let manifest = scan::read(INPUT.as_bytes(), "belay.dev").unwrap();
     let spliced = Spliced { bytes: Cow::Borrowed(b"x"), outcomes: Vec::new() };
     assert!(matches!(check(&manifest, &[], &spliced), Err(VerifyError::OtherBytes)));
 }
 
 #[test]
-fn repeated_keys_are_read_by_both_readers() {
+fn only_the_last_entry_of_a_repeated_key_may_change() {
     let input = INPUT.replace("stdin: yes", "stdin: yes\n        stdin: no\n        image: web:1");
     let manifest = scan::read(input.as_bytes(), "belay.dev").unwrap();
     let edits = [Edit::image(&manifest, 0, 0, Action::Preserve("web:2"))];
