@@ -119,11 +119,11 @@ fn gates(selection: &Selection) -> Vec<String> {
     selection
         .candidates
         .iter()
-        .map(|one| {
+        .map(|candidate| {
             format!(
                 "{} {}",
-                one.tag,
-                one.gate.map_or("-", |gate| { belay_api::NamedValue::as_str(gate) })
+                candidate.tag,
+                candidate.gate.map_or("-", |gate| { belay_api::NamedValue::as_str(gate) })
             )
         })
         .collect()
@@ -230,14 +230,18 @@ const ANY: &[(&str, &str)] = &[("range", "*"), ("prereleases", "true")];
     &[("min-age", "48h")],
     "v1.6.4@999 v2.0.0@900 v1.6.3@975 v1.6.2@951 v1.6.1@927", "1.6.0", Some("1.6.2")
 )]
-fn the_next_image_is_a_higher_one_of_the_same_kind(
+fn the_next_image_is_a_higher_version_of_the_same_kind(
     #[case] annotations: &[(&str, &str)],
     #[case] releases: &str,
     #[case] image_tag: &str,
     #[case] expected: Option<&str>,
 ) {
     let selection = Case::new(annotations, releases, image_tag).select();
-    assert_eq!(selection.chosen().map(|one| one.image_tag.as_str()), expected, "{selection:#?}");
+    assert_eq!(
+        selection.chosen().map(|candidate| candidate.image_tag.as_str()),
+        expected,
+        "{selection:#?}"
+    );
 }
 
 #[rstest]
@@ -249,7 +253,7 @@ fn the_next_image_is_a_higher_one_of_the_same_kind(
 #[case::unknown_suffix(&[], "v1.7.0-acme.1 v1.6.0", "1.6.0", "belay.dev/tag-pattern")]
 #[case::backport_of_another_major_runs(&[], "v1.5.4 v2.0.0 v1.5.3", "1.5.4", "belay.dev/range")]
 #[case::numbering_restarted(&[], "v1.5.4@30 v1.6.0@20 v20.1@10", "1.6.0", "belay.dev/range")]
-fn in_doubt_it_stays_and_says_so(
+fn an_unclear_selection_chooses_nothing_and_says_why(
     #[case] annotations: &[(&str, &str)],
     #[case] releases: &str,
     #[case] image_tag: &str,
@@ -344,7 +348,7 @@ fn block(from: &str, to: Option<&str>, until: Option<i64>) -> Block {
 #[case::allowed("v2.0.0", Some("v2.0.0"), Some("v2.0.0"))]
 #[case::allowed_by_image_tag("v2.0.0", Some("2.0.0"), Some("v2.0.0"))]
 #[case::another_is_allowed("v2.0.0", Some("v1.9.5"), None)]
-fn a_block_keeps_back_all_that_was_skipped(
+fn a_block_keeps_back_every_skipped_version(
     #[case] releases: &str,
     #[case] allowed: Option<&str>,
     #[case] expected: Option<&str>,
@@ -420,7 +424,7 @@ fn without_a_range_a_missing_image_is_waited_for() {
 #[case::dates("2026.01.02", "2025.12.31", false)]
 #[case::of_a_listed_release("v1.1.0@20 main@10", "main", false)]
 #[case::versions("v1.1.0", "1.0.0", false)]
-fn what_cannot_be_compared_is_for_a_person(
+fn versions_that_cannot_be_compared_are_left_to_a_person(
     #[case] releases: &str,
     #[case] image_tag: &str,
     #[case] expected: bool,
@@ -445,7 +449,7 @@ fn the_running_version_is_that_of_the_release(
 }
 
 #[test]
-fn the_chosen_one_is_always_listed() {
+fn the_chosen_candidate_is_always_listed() {
     let annotations = [("range", "<1.5")];
     let list: Vec<_> = (0..60).map(|minor| format!("v1.{minor}.0")).collect();
     let case = Case::new(&annotations, &list.join(" "), "1.0.0").select();
@@ -454,7 +458,7 @@ fn the_chosen_one_is_always_listed() {
 }
 
 #[test]
-fn hostile_tags_are_survived() {
+fn hostile_tags_cause_no_panic() {
     let long = "9".repeat(100_000);
     let tags = format!("{long} v1.0.0-{long} \u{202e}evil ../../x {{{{x}}}} $(reboot)");
     let annotations = [("range", "*")];

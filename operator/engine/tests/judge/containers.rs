@@ -148,7 +148,7 @@ fn replacement(change: fn(&mut PodFacts)) -> Facts {
     "never continuously available",
     false
 )]
-fn a_bake_that_the_cluster_disturbs_is_not_the_release_s_fault(
+fn a_bake_that_the_cluster_disturbs_does_not_blame_the_release(
     #[case] facts: Facts,
     #[case] cause: &str,
     #[case] is_the_clusters: bool,

@@ -97,7 +97,7 @@ fn an_unready_old_pod_blocks_an_ordered_rollout(
 }
 
 #[rstest]
-#[case::one(json!({}), 1)]
+#[case::one_pod(json!({}), 1)]
 #[case::number(json!({ "rollingUpdate": { "maxUnavailable": 2 } }), 2)]
 #[case::rounded_down(json!({ "rollingUpdate": { "maxUnavailable": "70%" } }), 2)]
 #[case::at_least_one(json!({ "rollingUpdate": { "maxUnavailable": "10%" } }), 1)]

@@ -196,7 +196,7 @@ use crate::samples::{
     (5000, numbers(1, 1, 1, 1), "baking"),
     (5030, numbers(1, 1, 1, 0), "failed BakeUnstable"),
 ])]
-fn samples_are_judged(#[case] samples: &[(i64, Facts, &str)]) {
+fn each_sample_of_a_rollout_gets_the_expected_verdict(#[case] samples: &[(i64, Facts, &str)]) {
     let facts: Vec<_> = samples.iter().map(|(second, facts, _)| (*second, facts.clone())).collect();
     let expected: Vec<_> = samples.iter().map(|(_, _, word)| (*word).to_owned()).collect();
     assert_eq!(replay(&terms(), &facts).0, expected);
@@ -217,7 +217,7 @@ fn a_longer_deadline_of_the_target_wins_over_kubernetes_own() {
 }
 
 #[test]
-fn the_image_of_another_is_no_success() {
+fn a_rollout_of_another_image_is_no_success() {
     let facts = Facts { images_are_stored: false, ..numbers(3, 3, 3, 3) };
     assert_eq!(replay(&terms(), &[(1, facts)]).0, ["rolling"]);
 }
@@ -317,7 +317,7 @@ fn pods_that_cannot_be_made_are_seen(#[case] message: &str, #[case] expected: Op
 #[case::being_deleted(PodFacts { deleting: true, ..crashing(pod("a", 1), "app", 9) })]
 #[case::two_crashes(crashing(pod("a", 1), "app", 2))]
 #[case::crashed_before_us(crashing(pod("a", -500), "app", 40))]
-fn what_is_no_certain_cause_does_not_end_it(#[case] pod: PodFacts) {
+fn an_uncertain_cause_does_not_end_the_rollout(#[case] pod: PodFacts) {
     let stuck = |second| (second, with_pods(numbers(3, 4, 1, 3), std::slice::from_ref(&pod)));
     let (words, _) = replay(&Terms { fail_fast: true, ..terms() }, &[stuck(1), stuck(300)]);
     assert!(words[1].starts_with("rolling"), "{words:?}");
@@ -393,7 +393,7 @@ fn unknown_pods_neither_start_nor_end_the_count() {
 }
 
 #[test]
-fn what_is_remembered_does_not_change_with_time_alone() {
+fn the_stored_progress_does_not_change_with_time_alone() {
     let mut progress = Progress::default();
     for second in 1..500 {
         let judgement = judge(&numbers(3, 4, 1, 3), &terms(), &progress, at(second));
@@ -405,7 +405,7 @@ fn what_is_remembered_does_not_change_with_time_alone() {
 }
 
 #[test]
-fn absurd_numbers_are_survived() {
+fn absurd_numbers_cause_no_panic() {
     let extremes = [i32::MIN, -1, 0, 1, i32::MAX];
     let times = [Timestamp::MIN, at(0), Timestamp::MAX];
     for wanted in extremes {

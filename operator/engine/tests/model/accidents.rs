@@ -1,6 +1,8 @@
-//! An accident changes nothing at rest: not the version, the way back or a hold. It blocks nothing,
-//! and no gate stops the return. The exception is an unmarked reset in the hour after an update,
-//! which looks like a person's rollback.
+//! An accident is an image that Helm writes although nobody wants it, as when an upgrade is rolled
+//! back. Once Belay is idle again, the version, the destination of a rollback and any hold must be
+//! as before. Nothing may be blocked, and returning to the version needs no approval or window. The
+//! exception is an unmarked reset in the hour after an update, which looks like a person's
+//! rollback.
 //!
 //! An upgrade with the post-renderer is also undone in the middle of rollouts and migrations.
 
@@ -44,7 +46,7 @@ struct Rest {
 
 impl World {
     fn rest(&self) -> Rest {
-        let foreseen = foresee_rollback(&self.seen, &self.settings, at(self.now), None, false);
+        let foreseen = foresee_rollback(&self.observed, &self.settings, at(self.now), None, false);
         let blocks = self.target().into_iter().flat_map(|record| &record.status.blocked);
         Rest {
             version: number_of(self.image()),
@@ -63,12 +65,12 @@ impl World {
             && self.truth.proven.contains(version)
             && !self.blocks(version)
             && can_start(version)
-            && (can_start("1.0.0") || self.named.is_some())
+            && (can_start("1.0.0") || self.fixed_tag.is_some())
             && self.trouble.is_empty()
             && !self.has_no_room
             && !self.deployment.paused
             && self.annotation("pause").is_none()
-            && self.deployment.containers.iter().all(|part| part.owners.len() == 1)
+            && self.deployment.containers.iter().all(|container| container.owners.len() == 1)
     }
 
     /// The post-renderer begins an upgrade whose previous revision has the chart's image.
@@ -115,7 +117,7 @@ impl Sequence {
         {
             return Ok(());
         }
-        member.show(|| "an upgrade with the post-renderer begins".to_owned());
+        member.log(|| "an upgrade with the post-renderer begins".to_owned());
         member.mark(None);
         self.shop.work(seconds)?;
 
@@ -152,11 +154,11 @@ impl Sequence {
             Accident::LateMember,
         ]);
         if accident == Accident::Reset {
-            // Earlier resets count towards a tug of war for a day.
+            // Earlier resets count towards `TugOfWar` for a day.
             self.shop.work(25 * HOUR)?;
         }
         let before: Vec<_> = self.shop.members.iter().map(World::rest).collect();
-        self.suffer(accident, index)?;
+        self.have_outage(accident, index)?;
         self.shop.work(900)?;
         for (place, member) in self.shop.members.iter().enumerate() {
             let after = member.rest();
@@ -188,14 +190,14 @@ impl Sequence {
         Ok(())
     }
 
-    fn suffer(&mut self, accident: Accident, index: usize) -> Result<(), String> {
+    fn have_outage(&mut self, accident: Accident, index: usize) -> Result<(), String> {
         let is_group = self.shop.members[0].group().is_some();
         let member = &mut self.shop.members[index];
-        member.show(|| format!("an accident: {accident:?}"));
+        member.log(|| format!("an accident: {accident:?}"));
         member.cover(&format!("accident {accident:?}"));
         match accident {
             // A group would follow its member to the accepted version.
-            Accident::Accepted if !is_group && member.named.is_none() => {
+            Accident::Accepted if !is_group && member.fixed_tag.is_none() => {
                 let accepted = member.image_of("9.0.0");
                 member.registry.insert(image("9.0.0"));
                 member.mark(Some(&accepted));

@@ -30,21 +30,23 @@ impl World {
         }
     }
 
-    /// The chart that has installed `first` creates this workload now.
+    /// Creates this workload now, from the chart that has installed `first`.
     pub(crate) fn install_beside(&mut self, first: &Self) {
         self.now = first.now;
         self.deployment.created =
             if first.target().is_some() { first.now } else { first.deployment.created };
-        (self.github, self.named) = (first.github.clone(), first.named.clone());
+        (self.github, self.fixed_tag) = (first.github.clone(), first.fixed_tag.clone());
         (self.registry, self.pushed) = (first.registry.clone(), first.pushed.clone());
         (self.cached, self.was_deleted) = (first.cached.clone(), first.was_deleted.clone());
-        self.habits = first.habits.clone();
+        self.cleanup = first.cleanup.clone();
+
         for key in crate::promises::SHARED {
             self.annotate(key, first.annotation(key));
         }
         self.show_source();
     }
 
+    /// Lets one random thing happen to the workload or its surroundings.
     pub(crate) fn disturb(&mut self) {
         match self.rng.roll(24) {
             0 => _ = self.controller_observes(),
@@ -67,7 +69,7 @@ impl World {
             7 | 8 => self.helm(),
             9 => {
                 self.deployment.paused = !self.deployment.paused;
-                self.show(|| format!("paused: {}", self.deployment.paused));
+                self.log(|| format!("paused: {}", self.deployment.paused));
                 self.touch(true);
             }
             10 | 11 => match self.rng.roll(8) {
@@ -76,7 +78,7 @@ impl World {
                 2 | 3 => {
                     let versions: Vec<_> = self.pushed.keys().cloned().collect();
                     let image = image(self.rng.pick(&versions).as_str());
-                    self.show(|| format!("{image} is another image now"));
+                    self.log(|| format!("{image} is another image now"));
                     self.moved.insert(image);
                 }
                 4 => self.mirrors = !self.mirrors,
@@ -84,11 +86,11 @@ impl World {
             },
             12 => {
                 self.source_is_down = !self.source_is_down;
-                self.show(|| format!("the source is down: {}", self.source_is_down));
+                self.log(|| format!("the source is down: {}", self.source_is_down));
                 self.show_source();
             }
             13 => {
-                self.show(|| "somebody changes the rest of the template".to_owned());
+                self.log(|| "somebody changes the rest of the template".to_owned());
                 self.deployment.env = (self.deployment.env + 1) % 3;
                 self.touch(true);
             }
@@ -100,10 +102,10 @@ impl World {
         }
     }
 
-    /// The registry's cleanup deletes an image. It leaves the one that a fixed tag names.
+    /// Deletes an image as the registry's cleanup does, unless the fixed tag points to it.
     pub(crate) fn delete_image(&mut self, version: &str) {
         if self.named_version().as_deref() != Some(version) {
-            self.show(|| format!("the registry deletes {version}"));
+            self.log(|| format!("the registry deletes {version}"));
             self.registry.remove(&image(version));
             self.was_deleted.insert(version.to_owned());
         }
@@ -112,8 +114,8 @@ impl World {
     /// A deployment tool writes the chart's image again.
     pub(crate) fn apply_chart(&mut self, manager: &str) {
         let image = self.image_of("1.0.0");
-        self.show(|| format!("{manager} sets {image}"));
-        if self.deployment.containers.iter().any(|part| part.image != image) {
+        self.log(|| format!("{manager} sets {image}"));
+        if self.deployment.containers.iter().any(|container| container.image != image) {
             self.write_image(manager, &image);
             self.by_person = None;
         }
@@ -132,37 +134,42 @@ impl World {
         if self.former_repo.is_some() {
             self.leave_or_return();
         }
+
         let is_foreign = |manager: &String| manager.starts_with("argocd");
-        let parts = &self.deployment.containers;
-        let is_mixed = parts.iter().any(|part| part.image != parts[0].image);
+        let containers = &self.deployment.containers;
+        let is_mixed = containers.iter().any(|container| container.image != containers[0].image);
         if is_mixed
-            || parts.iter().any(|part| part.owners.keys().any(is_foreign))
+            || containers.iter().any(|container| container.owners.keys().any(is_foreign))
             || self.runs_no_version()
         {
-            let (image, now) = (self.image_of("1.0.0"), self.now);
-            for part in &mut self.deployment.containers {
-                (part.image, part.owners) = (image.clone(), [("helm".to_owned(), now)].into());
+            let image = self.image_of("1.0.0");
+            let now = self.now;
+            for container in &mut self.deployment.containers {
+                (container.image, container.owners) =
+                    (image.clone(), [("helm".to_owned(), now)].into());
             }
             self.by_person = None;
         }
+
         if self.annotation("scaledobject").is_some() {
             self.annotate("pause", None);
             self.keda.objects = vec![ScaledObject::new("web", self.next + 1)];
         }
+
         (self.deployment.paused, self.has_no_room, self.cached) = (false, false, None);
         self.annotate("hold", None);
         self.scale_to(2);
     }
 
     fn runs_no_version(&self) -> bool {
-        self.named.is_none() && crate::world::number_of(self.image()).is_none()
+        self.fixed_tag.is_none() && crate::world::number_of(self.image()).is_none()
     }
 
     fn person_edits(&mut self) {
         let version =
             (*self.rng.pick(&["1.0.0", "1.1.0", "1.2.0", "3.0.0", "1.2.5", "main"])).to_owned();
         let image = self.image_of(&version);
-        self.show(|| format!("a person sets {image}"));
+        self.log(|| format!("a person sets {image}"));
         self.registry.insert(origin(&image));
         if self.image() != image {
             match self.rng.roll(3) {
@@ -177,12 +184,13 @@ impl World {
     /// them.
     fn is_as_annotated(&self) -> bool {
         let named = self.deployment.release.as_ref().and_then(|name| self.release(name));
-        let images = named.and_then(|release| release.status.as_ref()).map(|one| &one.images);
-        self.deployment.containers.iter().all(|part| {
-            let name = part.name.to_string();
+        let images = named.and_then(|release| release.status.as_ref()).map(|status| &status.images);
+        self.deployment.containers.iter().all(|container| {
+            let name = container.name.to_string();
             images.into_iter().flatten().any(|image| {
                 image.container == name
-                    && (image.stored.as_ref() == Some(&part.image) || image.asked == part.image)
+                    && (image.stored.as_ref() == Some(&container.image)
+                        || image.asked == container.image)
             })
         })
     }
@@ -198,8 +206,9 @@ impl World {
         if known.is_empty() {
             return;
         }
+
         let (name, image) = self.rng.pick(&known).clone();
-        self.show(|| format!("a person undoes to {image}"));
+        self.log(|| format!("a person undoes to {image}"));
         if self.image() != image {
             self.write_image("kubectl", &image);
             self.deployment.release = Some(name);
@@ -212,7 +221,7 @@ impl World {
     pub(crate) fn helm(&mut self) {
         let version = (*self.rng.pick(&["1.0.0", "1.0.0", "1.1.0", "1.2.0", "2.0.0"])).to_owned();
         let image = self.image_of(&version);
-        self.show(|| format!("helm sets {image}"));
+        self.log(|| format!("helm sets {image}"));
         if self.image() != image {
             self.write_image("helm", &image);
             self.by_person = None;
@@ -226,12 +235,12 @@ impl World {
             _ => Refusal::Failed { message },
         };
         let times = 1 + self.rng.roll(4);
-        self.show(|| format!("{times} applies fail: {cause:?}"));
+        self.log(|| format!("{times} applies fail: {cause:?}"));
         self.trouble = vec![cause; times];
     }
 
     fn argocd(&mut self) {
-        self.show(|| "argocd sets its image".to_owned());
+        self.log(|| "argocd sets its image".to_owned());
         self.write_image("argocd-controller", &self.image_of("1.0.0"));
         self.by_person = None;
     }
@@ -243,30 +252,32 @@ impl World {
         // The other members share the clock.
         self.now -= 1;
         self.recreate_workload();
-        self.show(|| "it is a twin".to_owned());
-        *value_mut(&mut self.seen.target) = record;
+        self.log(|| "it is a twin".to_owned());
+        *value_mut(&mut self.observed.target) = record;
         self.deployment.created -= 1_000;
     }
 
     /// `helm uninstall` and `helm install`.
     pub(crate) fn recreate_workload(&mut self) {
-        self.show(|| "the workload is made anew".to_owned());
+        self.log(|| "the workload is made anew".to_owned());
         self.now += 1;
-        *value_mut(&mut self.seen.target) = None;
-        let (now, image) = (self.now, self.image_of("1.0.0"));
+        *value_mut(&mut self.observed.target) = None;
+        let now = self.now;
+        let image = self.image_of("1.0.0");
         while !self.deployment.pods.is_empty() {
             self.delete_pod(0);
         }
+
         let deployment = &mut self.deployment;
         deployment.terminating.clear();
         deployment.uid += 1;
         deployment.created = now;
         deployment.generation = 1;
         deployment.observed_generation = 0;
-        for part in &mut deployment.containers {
-            part.image.clone_from(&image);
-            part.owners = [("helm".to_owned(), now)].into();
-            part.is_applied = false;
+        for container in &mut deployment.containers {
+            container.image.clone_from(&image);
+            container.owners = [("helm".to_owned(), now)].into();
+            container.is_applied = false;
         }
         deployment.release = None;
         deployment.release_by.clear();

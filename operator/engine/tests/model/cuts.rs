@@ -14,7 +14,8 @@ use crate::{
 
 const FAILS: &str = "1.4.7";
 
-/// Puts its name into the test's, as `belay_testkit::exhaustive` does.
+/// Returns its argument. It only adds `exhaustive` to the test's name, as
+/// `belay_testkit::exhaustive` does.
 const fn exhaustive<T>(value: T) -> T {
     value
 }
@@ -103,7 +104,7 @@ fn cut_in(world: &mut World, cut: Cut) {
         }
         Cut::NamedOtherwise => {
             world.annotate("scaledobject", Some("other"));
-            world.seen.scaler = None;
+            world.observed.scaler = None;
         }
         Cut::Shared | Cut::Paused => {
             if let Some(object) = object {
@@ -163,10 +164,10 @@ fn run_story(world: &mut World, story: Story, cut: Option<(u32, Cut)>) -> Result
 /// Whether the operator has recorded this version as active.
 fn is_active(world: &World, version: &str) -> bool {
     let tag = format!("v{version}");
-    let is_of = |one: &&belay_api::Release| one.config().revisions[0].id == tag;
+    let is_of = |release: &&belay_api::Release| release.config().revisions[0].id == tag;
     let release = world.releases().find(is_of);
     let status = release.and_then(|release| release.status.as_ref());
-    status.is_some_and(|status| status.activations.last().is_some_and(|one| one.end_time.is_none()))
+    status.is_some_and(|status| status.activations.last().is_some_and(|run| run.end_time.is_none()))
 }
 
 fn next(plan: &Plan, now: i64, back: i64) -> Option<i64> {
@@ -178,7 +179,8 @@ fn person_acts(world: &mut World, story: Story) {
     match story {
         Story::Roll | Story::Stuck => {}
         Story::Undo => {
-            let name = world.releases().find(|one| one.config().revisions[0].id == "v1.0.0");
+            let name =
+                world.releases().find(|release| release.config().revisions[0].id == "v1.0.0");
             let name = name.and_then(|release| release.metadata.name.clone());
             world.write_image("kubectl", &image("1.0.0"));
             world.deployment.release = name;
@@ -214,7 +216,7 @@ fn check_outcome(world: &World, story: Story) -> Result<(), String> {
 }
 
 #[rstest]
-fn wherever_it_is_cut_it_ends_as_it_would_have_and_no_pause_stays(
+fn a_rollout_that_is_interrupted_anywhere_ends_the_same_and_leaves_no_pause(
     #[values(Story::Roll, Story::Stuck, Story::Undo, Story::Rollback)] story: Story,
     #[values(None, exhaustive(Some("scale-in")), exhaustive(Some("full")))] mode: Option<&str>,
     #[values(
@@ -244,7 +246,7 @@ fn wherever_it_is_cut_it_ends_as_it_would_have_and_no_pause_stays(
 
 /// If scale-in can no longer be paused, the rollout continues unless the `pause` annotation is set.
 #[rstest]
-fn without_keda_it_goes_on_by_default_and_a_rollback_always(
+fn without_keda_an_update_continues_by_default_and_a_rollback_always_does(
     #[values(Story::Roll, exhaustive(Story::Stuck), exhaustive(Story::Undo), Story::Rollback)]
     story: Story,
     #[values(Cut::KedaDown, Cut::Deleted, Cut::PointedElsewhere)] cut: Cut,

@@ -18,7 +18,7 @@ use crate::{
 
 /// A container of the pod template, with its image's field managers and their timestamps.
 #[derive(Debug, Clone)]
-pub(crate) struct Part {
+pub(crate) struct Container {
     pub(crate) name: ContainerName,
     pub(crate) image: String,
     pub(crate) owners: BTreeMap<String, i64>,
@@ -34,7 +34,7 @@ pub(crate) struct Deployment {
     pub(crate) version: u64,
     pub(crate) created: i64,
     pub(crate) generation: i64,
-    pub(crate) containers: Vec<Part>,
+    pub(crate) containers: Vec<Container>,
     /// Stands for the rest of the pod template.
     pub(crate) env: u32,
     pub(crate) release: Option<String>,
@@ -64,14 +64,14 @@ pub(crate) struct Deployment {
     ended: BTreeMap<String, i64>,
 }
 
-fn count(pods: &[Pod], holds: impl Fn(&Pod) -> bool) -> i32 {
-    i32::try_from(pods.iter().filter(|pod| holds(pod)).count()).unwrap()
+fn count(pods: &[Pod], predicate: impl Fn(&Pod) -> bool) -> i32 {
+    i32::try_from(pods.iter().filter(|pod| predicate(pod)).count()).unwrap()
 }
 
 impl Deployment {
     /// Builds a Deployment that Helm installed.
     pub(crate) fn of(containers: &[(&str, &str)], created: i64) -> Self {
-        let part = |(name, image): &(&str, &str)| Part {
+        let container = |(name, image): &(&str, &str)| Container {
             name: name.parse().unwrap(),
             image: (*image).to_owned(),
             owners: BTreeMap::from([("helm".to_owned(), created)]),
@@ -87,7 +87,7 @@ impl Deployment {
             version: 1,
             created,
             generation: 1,
-            containers: containers.iter().map(part).collect(),
+            containers: containers.iter().map(container).collect(),
             env: 0,
             release: None,
             release_by: BTreeSet::new(),
@@ -123,7 +123,11 @@ impl Deployment {
     pub(crate) fn is_new(&self, pod: &Pod) -> bool {
         pod.env == self.env
             && pod.images.len() == self.containers.len()
-            && pod.images.iter().zip(&self.containers).all(|(one, part)| *one == part.image)
+            && pod
+                .images
+                .iter()
+                .zip(&self.containers)
+                .all(|(image, container)| *image == container.image)
     }
 
     pub(crate) fn numbers(&self) -> (i32, i32, i32) {
@@ -137,21 +141,24 @@ impl Deployment {
             annotations.insert("belay.dev/release".to_owned(), release.clone());
         }
         // Until its first apply, Belay could not tell a person's edit from another image.
-        if self.containers.iter().all(|part| part.is_applied) {
+        if self.containers.iter().all(|container| container.is_applied) {
             annotations.remove("belay.dev/container");
         }
+
         let applied_with = |manager: &str| {
-            let parts = self.containers.iter();
-            let parts = parts.filter(|part| part.is_applied && part.owners.contains_key(manager));
-            parts.map(|part| part.name.clone()).collect::<Vec<_>>()
+            let containers = self.containers.iter();
+            let containers = containers
+                .filter(|container| container.is_applied && container.owners.contains_key(manager));
+            containers.map(|container| container.name.clone()).collect::<Vec<_>>()
         };
         let owned = applied_with(US);
         let mut edited = applied_with("kubectl-edit");
         edited.retain(|name| !owned.contains(name));
-        let state = |part: &Part| ContainerState {
-            live: live(&part.name, &part.image),
-            held_by: part.owners.iter().map(|(manager, time)| held(manager, *time)).collect(),
+        let state = |container: &Container| ContainerState {
+            live: live(&container.name, &container.image),
+            held_by: container.owners.iter().map(|(manager, time)| held(manager, *time)).collect(),
         };
+
         WorkloadFacts {
             api_version: self.kind.api_version().to_owned(),
             kind: self.kind.to_string(),
@@ -241,6 +248,7 @@ impl World {
         let deployment = &mut self.deployment;
         let old = (deployment.replicas, deployment.updated, deployment.available);
         let has_changed = old != (replicas, updated, available);
+
         // Scaling alone leaves a finished rollout complete.
         let is_scaled =
             deployment.reason == "NewReplicaSetAvailable" && replicas == updated && updated > 0;
@@ -250,6 +258,7 @@ impl World {
         }
         (deployment.replicas, deployment.updated, deployment.available) =
             (replicas, updated, available);
+
         if updated == deployment.wanted && replicas == updated && available == updated {
             deployment.reason = "NewReplicaSetAvailable";
         } else if self.now >= deployment.last_update + 600
@@ -258,6 +267,7 @@ impl World {
             deployment.reason = "ProgressDeadlineExceeded";
             deployment.last_update = self.now;
         }
+
         deployment.note_service(self.now);
         let available = available >= deployment.wanted - deployment.max_unavailable();
         if deployment.availability.is_none_or(|old| old.available != available) {
@@ -276,11 +286,13 @@ impl World {
         if let Some(strategy) = self.deployment.rollouts.strategy {
             return self.follow_strategy(strategy);
         }
+
         let (replicas, updated, available) = self.deployment.numbers();
         let deployment = &self.deployment;
         let wanted = deployment.wanted;
         let surplus = if replicas > wanted || deployment.paused {
-            let find = |holds: &dyn Fn(&Pod) -> bool| deployment.pods.iter().position(holds);
+            let find =
+                |predicate: &dyn Fn(&Pod) -> bool| deployment.pods.iter().position(predicate);
             let old_unready = find(&|pod| !deployment.is_new(pod) && !pod.ready);
             let old = find(&|pod| !deployment.is_new(pod) && available > wanted);
             let any =
@@ -290,6 +302,7 @@ impl World {
             None
         };
         let surplus = surplus.or_else(|| (wanted == 0 && replicas > 0).then_some(0));
+
         if let Some(index) = surplus {
             self.delete_pod(index);
         } else if !deployment.paused && updated < wanted && replicas < wanted + 1 {
@@ -307,6 +320,7 @@ impl World {
         let (replicas, _, available) = set.numbers();
         let may_replace =
             |pod: &Pod| !set.paused && !set.is_new(pod) && (!pod.ready || available == set.wanted);
+
         if replicas > set.wanted {
             self.delete_pod(set.pods.len() - 1);
         } else if replicas < set.wanted && set.terminating.is_empty() {
@@ -324,8 +338,8 @@ impl World {
         let containers = &self.deployment.containers;
         let pod = Pod {
             name: format!("web-{}", self.next),
-            images: containers.iter().map(|part| part.image.clone()).collect(),
-            pulled: containers.iter().map(|part| self.pull(&part.image)).collect(),
+            images: containers.iter().map(|container| container.image.clone()).collect(),
+            pulled: containers.iter().map(|container| self.pull(&container.image)).collect(),
             env: self.deployment.env,
             created: self.now,
             started: self.now,
@@ -348,7 +362,7 @@ impl World {
     /// A node is drained and its pod finds no other, or the cluster gets room again.
     pub(crate) fn drain_or_add_node(&mut self) {
         self.has_no_room = !self.has_no_room;
-        self.show(|| format!("no room: {}", self.has_no_room));
+        self.log(|| format!("no room: {}", self.has_no_room));
         if self.has_no_room && !self.deployment.pods.is_empty() {
             self.delete_pod(self.deployment.pods.len() - 1);
         }
@@ -361,7 +375,8 @@ impl World {
         unready.peek().is_some() && unready.all(|pod| !pod.has_node && self.deployment.is_new(pod))
     }
 
-    /// Whether a pod runs the image, or did within the hour for which Belay trusts what it has seen.
+    /// Whether a pod runs the image, or ran it within the last hour. Belay trusts what it has seen
+    /// of pods for that long.
     pub(crate) fn has_pulled(&self, image: &str) -> bool {
         let ended = self.deployment.ended.get(&origin(image));
         self.deployment.pods.iter().any(|pod| pod.runs(image))

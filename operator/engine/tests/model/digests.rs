@@ -1,5 +1,5 @@
-//! Worlds that follow a fixed tag. Each version has a digest that spells it, so pods behave as they do
-//! for that version.
+//! Worlds that follow a fixed tag. Each digest encodes a version number, so that its pods behave as
+//! they do for that version.
 
 use std::collections::BTreeSet;
 
@@ -14,11 +14,11 @@ use crate::world::{REPOSITORY, World, at, origin};
 
 const TAG: &str = "main";
 
-/// What a registry does with a digest that its tag has left.
+/// What a registry does with a digest once its tag points to another.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Habits {
+pub(crate) struct RegistryCleanup {
     /// Whether it deletes that digest at once, as Quay does.
-    pub(crate) drops: bool,
+    pub(crate) drops_old_digests: bool,
     /// Whether a deletion leaves the index, and takes only its manifests.
     pub(crate) keeps_indexes: bool,
     /// The indexes that are gone although a rebuild still has their manifests.
@@ -26,21 +26,21 @@ pub(crate) struct Habits {
     rebuilds: u32,
 }
 
-fn spelled(version: &str) -> String {
+fn encode_version(version: &str) -> String {
     version.split('.').map(|number| format!("{number:0>4}")).collect::<Vec<_>>().concat()
 }
 
 /// The index of a version's first build.
 pub(crate) fn digest_of(version: &str) -> String {
-    format!("sha256:{:c<64}", spelled(version))
+    format!("sha256:{:c<64}", encode_version(version))
 }
 
 /// The manifest that nodes pull, from any index of a version.
 fn manifest_of(version: &str) -> String {
-    format!("sha256:{:d<64}", spelled(version))
+    format!("sha256:{:d<64}", encode_version(version))
 }
 
-/// The version whose digest an image names. A rebuild's digest spells it after twelve other digits.
+/// The version whose digest an image names. In a rebuild's digest, twelve other digits come first.
 pub(crate) fn version_in(image: &str) -> Option<String> {
     let digits = image.split_once("@sha256:")?.1;
     let digits = if digits.starts_with('e') { &digits[12..] } else { digits };
@@ -56,54 +56,64 @@ impl World {
         self.github.clear();
         self.deployment.pods.clear();
         self.push("1.0.0");
-        self.deployment.containers.iter_mut().for_each(|part| part.image = floating());
+        self.deployment.containers.iter_mut().for_each(|container| container.image = bare_image());
         self.touch(true);
     }
 
     pub(crate) fn push(&mut self, version: &str) {
         let left = self.named_version();
         if left.as_deref() != Some(version) {
-            self.habits.dropped.remove(&digest_of(version));
+            self.cleanup.dropped.remove(&digest_of(version));
             self.move_tag(digest_of(version));
             self.pushed.entry(version.to_owned()).or_insert(self.now);
         }
+
         self.registry.insert(format!("{REPOSITORY}:{version}"));
-        if let Some(left) = left.filter(|_| self.habits.drops) {
+        if self.cleanup.drops_old_digests
+            && let Some(left) = left
+        {
             self.delete_image(&left);
         }
         self.show_source();
     }
 
-    /// CI builds the tag's version again, which gives a new index of the same manifests.
+    /// Builds the tag's version again, which gives a new index of the same manifests.
     pub(crate) fn rebuild(&mut self) {
-        let (Some(pin), Some(version)) = (&self.named, self.named_version()) else { return };
-        self.habits.dropped.extend(self.habits.drops.then(|| pin.digest.clone()));
-        self.habits.rebuilds += 1;
-        self.move_tag(format!("sha256:e{:011}{:e<52}", self.habits.rebuilds, spelled(&version)));
+        let (Some(pin), Some(version)) = (&self.fixed_tag, self.named_version()) else { return };
+        self.cleanup.dropped.extend(self.cleanup.drops_old_digests.then(|| pin.digest.clone()));
+        self.cleanup.rebuilds += 1;
+        self.move_tag(format!(
+            "sha256:e{:011}{:e<52}",
+            self.cleanup.rebuilds,
+            encode_version(&version)
+        ));
         self.show_source();
     }
 
     fn move_tag(&mut self, digest: String) {
         let pin = Pin { digest, since: at(self.now) };
         self.github.extend(Versions::of_fixed_tag(TAG, pin.clone()).items);
-        self.named = Some(pin);
+        self.fixed_tag = Some(pin);
     }
 
     /// The version that the fixed tag names.
     pub(crate) fn named_version(&self) -> Option<String> {
-        version_in(&format!("@{}", self.named.as_ref()?.digest))
+        version_in(&format!("@{}", self.fixed_tag.as_ref()?.digest))
     }
 
     /// The registry's answer for an image with a version's digest.
     pub(crate) fn answer_for_digest(&self, image: &str, is_head: bool) -> Option<ImageAnswer> {
-        let (version, (_, digest)) = (version_in(image)?, image.split_once('@')?);
-        let (manifest, is_there) = (manifest_of(&version), self.registry.contains(&origin(image)));
-        if self.habits.dropped.contains(digest) || !is_there && !self.habits.keeps_indexes {
+        let version = version_in(image)?;
+        let (_, digest) = image.split_once('@')?;
+        let manifest = manifest_of(&version);
+        let is_there = self.registry.contains(&origin(image));
+        if self.cleanup.dropped.contains(digest) || !is_there && !self.cleanup.keeps_indexes {
             return Some(ImageAnswer::Missing);
         }
         if !is_there && !is_head {
             return Some(ImageAnswer::ManifestMissing { manifest });
         }
+
         let details = ImageDetails {
             members: vec![manifest.clone()],
             for_nodes: vec![manifest],
@@ -117,9 +127,10 @@ impl World {
         })
     }
 
-    /// Whether the workload names a digest that the registry has dropped, while the tag names another.
+    /// Whether the workload names a digest that the registry has dropped, while the tag names
+    /// another.
     pub(crate) fn has_lost_its_pin(&self) -> bool {
-        self.habits.drops
+        self.cleanup.drops_old_digests
             && self.answer_for_digest(self.image(), true) == Some(ImageAnswer::Missing)
     }
 
@@ -135,7 +146,7 @@ impl World {
 
     /// The name that Belay gives a version.
     pub(crate) fn tag_of(&self, version: &str) -> String {
-        match &self.named {
+        match &self.fixed_tag {
             Some(pin) => {
                 if let Some(release) = self.release_of(version) {
                     return tag(release).to_owned();
@@ -151,21 +162,21 @@ impl World {
 
     pub(crate) fn show_digest(&mut self, pin: Pin) {
         let answer = SourceAnswer::tags(Versions::of_fixed_tag(TAG, pin));
-        self.seen.source = Fact::known(answer, at(self.now));
+        self.observed.source = Fact::known(answer, at(self.now));
     }
 
     /// What a chart or a person writes for a version. The chart's own is 1.0.0.
     pub(crate) fn image_of(&self, version: &str) -> String {
-        match (&self.named, version) {
+        match (&self.fixed_tag, version) {
             (None, _) => format!("{REPOSITORY}:{version}"),
-            (Some(_), "1.0.0" | TAG) => floating(),
-            (Some(_), _) => format!("{}@{}", floating(), digest_of(version)),
+            (Some(_), "1.0.0" | TAG) => bare_image(),
+            (Some(_), _) => format!("{}@{}", bare_image(), digest_of(version)),
         }
     }
 
     /// The image that a node gets now.
     pub(crate) fn pull(&self, image: &str) -> String {
-        match &self.named {
+        match &self.fixed_tag {
             Some(pin) if !image.contains('@') => {
                 let cached = self.cached.as_deref().map(digest_of);
                 format!("{image}@{}", cached.as_ref().unwrap_or(&pin.digest))
@@ -174,28 +185,29 @@ impl World {
         }
     }
 
-    /// Belay writes the bare tag only if a person forces it, and never starts a digest that nobody has pushed.
+    /// Checks that Belay writes the bare tag only if a person forces it, and never starts a digest
+    /// that nobody has pushed.
     pub(crate) fn check_digest(&self, intent: &Intent) -> Result<(), String> {
-        let is_pinned = intent.images.iter().all(|one| version_in(&one.image).is_some());
+        let is_pinned = intent.images.iter().all(|intended| version_in(&intended.image).is_some());
         let is_known = self.release(&intent.release).is_some_and(|release| {
-            let mut pushed = self.github.iter().filter_map(|one| one.pin.as_ref());
+            let mut pushed = self.github.iter().filter_map(|published| published.pin.as_ref());
             last_activation(release).is_some()
                 || self.has_pulled(&intent.images[0].image)
                 || self.annotation("group").is_some()
                 || pushed.any(|pin| images(release)[0].digest.as_ref() == Some(&pin.digest))
         });
         let is_forced = intent.attempt.is_some()
-            && self
-                .rollbacks()
-                .iter()
-                .any(|one| one.spec.force && one.spec.to_release_ref.name == intent.release);
-        if self.named.is_none() || is_forced || (is_pinned && is_known) {
+            && self.rollbacks().iter().any(|rollback| {
+                rollback.spec.force && rollback.spec.to_release_ref.name == intent.release
+            });
+
+        if self.fixed_tag.is_none() || is_forced || (is_pinned && is_known) {
             return Ok(());
         }
         Err(format!("no digest of the tag: {intent:?}"))
     }
 }
 
-fn floating() -> String {
+fn bare_image() -> String {
     format!("{REPOSITORY}:{TAG}")
 }

@@ -33,7 +33,9 @@ fn version(world: &World) -> &str {
 
 fn condition(world: &World, kind: &str) -> String {
     let condition = find(&world.target().unwrap().status.conditions, kind);
-    condition.map(|one| format!("{}: {}", one.reason, one.message)).unwrap_or_default()
+    condition
+        .map(|condition| format!("{}: {}", condition.reason, condition.message))
+        .unwrap_or_default()
 }
 
 fn gate(world: &World) -> String {
@@ -106,7 +108,7 @@ fn a_good_release_reaches_the_cron_job_last(#[values(false, true)] is_crashing: 
     );
     group.work(100).unwrap();
     assert_eq!(group.versions(), ["1.1.0"; 3]);
-    assert!(group.members.iter().all(|one| ready(one) == "Ready"));
+    assert!(group.members.iter().all(|member| ready(member) == "Ready"));
 }
 
 #[rstest]
@@ -157,7 +159,7 @@ enum Cause {
 }
 
 #[rstest]
-fn when_one_goes_back_all_go_back_and_allow_on_that_one_frees_all(
+fn all_members_follow_a_rollback_and_allow_on_the_first_frees_them_all(
     #[values(Cause::Crash, Cause::Rollback, Cause::RollbackOfCronJob, Cause::Undo, Cause::Helm)]
     cause: Cause,
     #[values(false, true)] is_crashing: bool,
@@ -208,7 +210,7 @@ fn when_one_goes_back_all_go_back_and_allow_on_that_one_frees_all(
 #[test]
 fn a_hotfix_below_a_release_that_failed_on_one_member_reaches_all() {
     let mut group = Group::new();
-    group.members.iter_mut().for_each(|one| one.annotate("range", Some(">=1")));
+    group.members.iter_mut().for_each(|member| member.annotate("range", Some(">=1")));
     group.members[JOBS].crashing.insert(image("2.0.0"));
     group.publish("2.0.0");
     group.work(2_000).unwrap();
@@ -230,7 +232,7 @@ fn a_group_takes_the_digest_that_was_migrated_and_returns_from_one_that_crashes(
     for _ in 0..2 {
         group.migrate(true).unwrap();
         group.work(2_000).unwrap();
-        assert!(group.members.iter().all(|one| one.image() == one.image_of("1.1.0")));
+        assert!(group.members.iter().all(|member| member.image() == member.image_of("1.1.0")));
     }
     assert_eq!((group.jobs.started.len(), group.members[JOBS].rollbacks().len()), (2, 1));
 }
@@ -268,11 +270,11 @@ fn a_member_that_stays_on_a_failed_release_keeps_the_group_there() {
     group.publish("1.1.0");
     group.work(2_000).unwrap();
     assert_eq!(group.versions(), ["1.1.0", "1.1.0", "1.0.0"]);
-    assert!(group.members.iter().all(|one| !ready(one).starts_with('R')));
+    assert!(group.members.iter().all(|member| !ready(member).starts_with('R')));
 }
 
 #[test]
-fn a_person_s_rollbacks_do_not_open_the_breakers_of_the_followers() {
+fn manual_rollbacks_do_not_open_the_breakers_of_the_followers() {
     let mut group = Group::new();
     for version in ["1.1.0", "1.2.0", "1.4.0"] {
         group.publish(version);
@@ -314,8 +316,8 @@ fn a_member_without_the_old_release_follows_if_it_can(#[case] exists: bool, #[ca
     let mut group = Group::new();
     group.publish("1.1.0");
     group.work(200).unwrap();
-    value_mut(&mut group.members[WEB].seen.releases).retain(|one| tag(one) != "v1.0.0");
-    group.members[WEB].registry.retain(|one| exists || *one != image("1.0.0"));
+    value_mut(&mut group.members[WEB].observed.releases).retain(|release| tag(release) != "v1.0.0");
+    group.members[WEB].registry.retain(|stored| exists || *stored != image("1.0.0"));
     group.members[JOBS].request_rollback("by-hand", String::new(), false);
     group.work(200).unwrap();
     assert_eq!(group.versions(), [ends_on, "1.0.0", "1.0.0"]);
@@ -334,11 +336,11 @@ fn a_member_that_disappears_in_mid_rollout_does_not_hold_the_others(
     group.work(10).unwrap();
     change(&mut group);
     group.work(200).unwrap();
-    assert!(group.versions().iter().all(|one| *one == "1.1.0"), "{:?}", group.versions());
+    assert!(group.versions().iter().all(|version| *version == "1.1.0"), "{:?}", group.versions());
 
     group.members[WEB].request_rollback("by-hand", String::new(), false);
     group.work(200).unwrap();
-    assert!(group.versions().iter().all(|one| *one == "1.0.0"), "{:?}", group.versions());
+    assert!(group.versions().iter().all(|version| *version == "1.0.0"), "{:?}", group.versions());
 }
 
 #[test]
@@ -351,7 +353,7 @@ fn a_rejected_release_stays_blocked_when_the_member_that_went_back_is_deleted() 
     group.members.remove(JOBS);
     group.work(2_000).unwrap();
     assert_eq!(group.versions(), ["1.0.0"; 2]);
-    group.members.iter_mut().for_each(|one| one.annotate("allow", Some("v1.1.0")));
+    group.members.iter_mut().for_each(|member| member.annotate("allow", Some("v1.1.0")));
     group.work(200).unwrap();
     assert_eq!(group.versions(), ["1.1.0"; 2]);
 }
@@ -409,13 +411,13 @@ fn a_group_moves_only_after_its_one_migration(
         let member = &mut group.members[JOBS];
         member.recreate_workload();
         member.write_image("helm", &image("1.1.0"));
-        value_mut(&mut member.seen.releases).clear();
+        value_mut(&mut member.observed.releases).clear();
     }
     group.work(100).unwrap();
     match change {
         Change::None | Change::FirstMemberJoinsAhead => {}
         Change::BeforeIsRemoved => {
-            group.members.iter_mut().for_each(|one| one.annotate("before", None));
+            group.members.iter_mut().for_each(|member| member.annotate("before", None));
         }
         Change::FirstMemberIsDeleted => drop(group.members.remove(JOBS)),
     }
@@ -438,7 +440,7 @@ fn the_migration_gets_the_images_of_all_members() {
     member.recreate_workload();
     member.write_image("helm", &worker("1.0.0"));
     member.registry.extend([worker("1.0.0"), worker("1.1.0")]);
-    value_mut(&mut member.seen.releases).clear();
+    value_mut(&mut member.observed.releases).clear();
     group.jobs.template.push(worker("1.0.0"));
     group.work(200).unwrap();
     group.publish("1.1.0");
@@ -449,7 +451,7 @@ fn the_migration_gets_the_images_of_all_members() {
 #[rstest]
 #[case::foreign_owner(true, "terraform owns the image")]
 #[case::admission(false, "it is unsigned")]
-fn nothing_begins_while_one_member_s_write_would_be_refused(
+fn no_member_starts_while_the_write_of_any_would_be_refused(
     #[case] is_owned: bool,
     #[case] cause: &str,
 ) {
@@ -465,7 +467,7 @@ fn nothing_begins_while_one_member_s_write_would_be_refused(
     group.work(600).unwrap();
     assert_eq!((group.versions(), group.jobs.started.len()), (vec!["1.0.0"; 3], 0));
     assert!(condition(&group.members[REPORT], "Stalled").contains(cause));
-    assert!([WEB, JOBS].iter().all(|one| gate(&group.members[*one]).contains(cause)));
+    assert!([WEB, JOBS].iter().all(|index| gate(&group.members[*index]).contains(cause)));
     group.lift_refusals();
     group.work(400).unwrap();
     group.migrate(true).unwrap();
@@ -505,25 +507,25 @@ fn every_member_tells_the_same_about_the_schema(
         Some(succeeds) => group.migrate(succeeds).unwrap(),
         None => _ = group.work(100).unwrap(),
     }
-    let told: BTreeSet<_> = group.members.iter().map(|one| condition(one, kind)).collect();
-    assert!(told.len() == 1 && told.iter().all(|one| one.starts_with(start)), "{told:?}");
-    assert!(group.members.iter().all(|one| ready(one) != "Ready") || succeeds == Some(true));
+    let told: BTreeSet<_> = group.members.iter().map(|member| condition(member, kind)).collect();
+    assert!(told.len() == 1 && told.iter().all(|text| text.starts_with(start)), "{told:?}");
+    assert!(group.members.iter().all(|member| ready(member) != "Ready") || succeeds == Some(true));
 }
 
 #[rstest]
 fn an_approval_that_reached_half_a_group_moves_nobody(#[values(false, true)] is_crashing: bool) {
     let mut group = Group { is_crashing, ..Group::migrating() };
-    group.members.iter_mut().for_each(|one| one.annotate("approval", Some("all")));
+    group.members.iter_mut().for_each(|member| member.annotate("approval", Some("all")));
     group.publish("1.1.0");
     for index in [WEB, REPORT, JOBS] {
         group.work(600).unwrap();
         assert_eq!((group.versions(), group.jobs.started.len()), (vec!["1.0.0"; 3], 0));
-        assert!(group.members.iter().all(|one| ready(one) == "Ready"));
+        assert!(group.members.iter().all(|member| ready(member) == "Ready"));
         let names = ["web", "jobs", "report"].map(str::to_owned);
         group.members[index].approve("1.1.0", false, &names);
     }
     group.migrate(true).unwrap();
-    assert!(group.members.iter().all(|one| one.image().contains(":1.1.0@")));
+    assert!(group.members.iter().all(|member| member.image().contains(":1.1.0@")));
 }
 
 /// The window closes during the migration, or before the CronJob, which moves last.
@@ -534,7 +536,7 @@ fn a_group_that_has_begun_finishes_outside_its_window(
 ) {
     let mut group =
         Group { is_crashing, ..if migrates { Group::migrating() } else { Group::new() } };
-    group.members.iter_mut().for_each(|one| one.annotate("window", Some(WINDOW)));
+    group.members.iter_mut().for_each(|member| member.annotate("window", Some(WINDOW)));
     let first = group.members[WEB].now + 60;
     let closes = (first..first + 86_400).find(|now| is_open(now - 1) && !is_open(*now)).unwrap();
     group.set_time(closes - 5);
@@ -544,7 +546,7 @@ fn a_group_that_has_begun_finishes_outside_its_window(
     group.publish("1.2.0");
     group.migrate(true).unwrap();
     assert_eq!(group.versions(), ["1.1.0"; 3]);
-    assert!(group.members.iter().all(|one| gate(one).starts_with("Window")));
+    assert!(group.members.iter().all(|member| gate(member).starts_with("Window")));
 }
 
 /// Healthy on the third of three digests, while a fourth waits for its approval.
@@ -564,7 +566,7 @@ impl Group {
     fn gain_member(&mut self) {
         let mut new = member("mailer", WorkloadKind::Deployment);
         new.deployment.pods.clear();
-        if self.members[WEB].named.is_some() {
+        if self.members[WEB].fixed_tag.is_some() {
             new.follow_fixed_tag();
         }
         new.install_beside(&self.members[WEB]);
@@ -572,7 +574,7 @@ impl Group {
     }
 
     fn all_run(&self, version: &str) -> bool {
-        self.members.iter().all(|one| one.runs(version))
+        self.members.iter().all(|member| member.runs(version))
     }
 }
 
@@ -635,7 +637,7 @@ fn a_push_completes_a_failed_rollback_and_the_next_goes_further_back(
         group.publish(version);
         group.work(400).unwrap();
     }
-    group.members.iter_mut().for_each(|one| one.delete_image("1.1.0"));
+    group.members.iter_mut().for_each(|member| member.delete_image("1.1.0"));
     let dropped = group.members[WEB].release_of("1.1.0").unwrap().metadata.name.clone();
     group.members[WEB].request_rollback("first", dropped.unwrap(), false);
     group.work(400).unwrap();

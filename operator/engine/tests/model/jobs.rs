@@ -36,6 +36,7 @@ impl Jobs {
             containers: self.template.iter().enumerate().map(container).collect(),
             ..Template::default()
         });
+
         let job = self.all.get(&query.job).map(|(job, _)| job.clone());
         let earlier =
             self.pods.first().map(|name| EarlierPod { name: name.clone(), since: at(START) });
@@ -52,7 +53,7 @@ impl Jobs {
                     is_owned_by_release: true,
                     ..Job::default()
                 };
-                let images = images.iter().map(|one| one.image.clone()).collect();
+                let images = images.iter().map(|intended| intended.image.clone()).collect();
                 self.all.entry(job.clone()).or_insert((new, images));
             }
             JobWrite::Start { job: name, .. } => {
@@ -61,9 +62,10 @@ impl Jobs {
                     if let Some(other) = self.pods.first() {
                         return Err(format!("{name} starts beside the pod of {other}"));
                     }
-                    if images.iter().any(|one| self.succeeded.contains(one)) {
+                    if images.iter().any(|image| self.succeeded.contains(image)) {
                         return Err(format!("{name} repeats a migration that has succeeded"));
                     }
+
                     job.state = JobState::Running;
                     self.started.push(images.clone());
                     self.pods.push(name.clone());
@@ -80,7 +82,9 @@ impl Jobs {
         {
             let failed = JobState::Failed("BackoffLimitExceeded".to_owned());
             job.state = if succeeds { JobState::Succeeded } else { failed };
-            self.succeeded.extend(images.iter().filter(|_| succeeds).cloned());
+            if succeeds {
+                self.succeeded.extend(images.iter().cloned());
+            }
         }
     }
 
@@ -89,13 +93,13 @@ impl Jobs {
         for (_, (_, images)) in
             self.all.extract_if(.., |_, (job, _)| job.state == JobState::Running)
         {
-            // If its member has left too, nothing shows that it ever ran.
-            self.started.retain(|one| *one != images);
+            // If the Job's member has left too, nothing shows that the Job ever ran.
+            self.started.retain(|started| *started != images);
         }
     }
 
     pub(crate) fn has_succeeded(&self, version: &str) -> bool {
-        self.succeeded.iter().any(|one| number_of(one).as_deref() == Some(version))
+        self.succeeded.iter().any(|image| number_of(image).as_deref() == Some(version))
     }
 
     /// The versions whose Jobs run.

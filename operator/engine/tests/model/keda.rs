@@ -78,21 +78,24 @@ impl ScaledObject {
             }
             return true;
         }
-        let holds = self.has(&[PauseKind::ScaleIn]);
+
+        let pauses_scale_in = self.has(&[PauseKind::ScaleIn]);
         match &mut self.hpa {
-            None => self.hpa = Some(Hpa { is_disabled: holds, generation: 1, observed: 0 }),
-            Some(hpa) if hpa.is_disabled != holds => {
-                hpa.is_disabled = holds;
+            None => {
+                self.hpa = Some(Hpa { is_disabled: pauses_scale_in, generation: 1, observed: 0 });
+            }
+            Some(hpa) if hpa.is_disabled != pauses_scale_in => {
+                hpa.is_disabled = pauses_scale_in;
                 hpa.generation += 1;
             }
             Some(_) if !self.loop_runs => self.loop_runs = true,
             Some(_) if self.flaps > 0 => {
                 self.flaps -= 1;
-                self.is_paused = self.flaps == 1 || holds;
+                self.is_paused = self.flaps == 1 || pauses_scale_in;
             }
-            Some(_) if self.is_paused != holds => {
-                self.is_paused = holds;
-                self.flaps = if holds { 0 } else { 2 };
+            Some(_) if self.is_paused != pauses_scale_in => {
+                self.is_paused = pauses_scale_in;
+                self.flaps = if pauses_scale_in { 0 } else { 2 };
             }
             Some(_) => return false,
         }
@@ -175,7 +178,7 @@ pub(crate) struct Keda {
     /// Tracks the versions that the watch has delivered.
     shown: u64,
     /// The number of reconciles for which one of Belay's claims has existed without being live.
-    pub(crate) dead: u32,
+    pub(crate) stale_reconciles: u32,
 }
 
 impl World {
@@ -193,6 +196,7 @@ impl World {
             }
             acts
         };
+
         let has_acted = self.keda.objects.iter_mut().any(act);
         self.version += u64::from(has_acted);
         has_acted
@@ -203,11 +207,12 @@ impl World {
         let wanted = self.deployment.wanted;
         let object = self.keda.objects.iter().find(|object| object.scales == "web");
         let Some(hpa) = object.and_then(|object| object.hpa) else { return };
+
         let new = if self.rng.roll(2) == 0 { wanted + 1 } else { wanted - 1 };
         if wanted == 0 || !(1..=3).contains(&new) || (new < wanted && hpa.holds()) {
             return;
         }
-        self.show(|| format!("the HPA scales to {new}"));
+        self.log(|| format!("the HPA scales to {new}"));
         self.deployment.wanted = new;
         self.touch(true);
     }
@@ -229,11 +234,12 @@ impl World {
         if shown == self.keda.shown {
             return;
         }
+
         self.keda.shown = shown;
-        let of_us =
+        let is_for_web =
             |facts: &ClaimFacts| facts.claim.as_ref().is_none_or(|claim| claim.target == "web");
         let claims = self.keda.objects.iter().filter_map(ScaledObject::claim_facts);
-        self.seen.claims = claims.filter(of_us).collect();
+        self.observed.claims = claims.filter(is_for_web).collect();
     }
 
     /// Reads the ScaledObject that the workload names. Returns whether anything changed.
@@ -251,8 +257,9 @@ impl World {
         } else {
             Fact::known(Scaler::Missing, now)
         };
-        let is_new = self.seen.scaler.as_ref() != Some(&fact);
-        self.seen.scaler = Some(fact);
+
+        let is_new = self.observed.scaler.as_ref() != Some(&fact);
+        self.observed.scaler = Some(fact);
         is_new
     }
 }

@@ -35,18 +35,18 @@ pub(crate) enum Outage {
 
 /// Trouble that hits only some pods.
 #[derive(Debug, Clone)]
-pub(crate) enum Ailment {
+pub(crate) enum LocalFault {
     /// The pod of this name fails its probe.
     Pod(String),
     /// The pods of this image fail.
     Image(String, Outage),
-    /// No node can pull this image, and the pods that run it go on.
+    /// No node can pull this image, but the pods that already run it keep running.
     PullLimit(String),
     /// The proxy crashes in every pod that was created since then.
     Sidecar { since: i64 },
 }
 
-impl Ailment {
+impl LocalFault {
     fn effect_on(&self, pod: &Pod) -> Option<&'static str> {
         match self {
             Self::Pod(name) if pod.name == *name => Some(NEVER_READY),
@@ -66,7 +66,7 @@ impl Ailment {
 pub(crate) struct Pod {
     pub(crate) name: String,
     pub(crate) images: Vec<String>,
-    /// The same, with the digest that a fixed tag had when the pod was created.
+    /// The same images, with the digest that a fixed tag had when the pod was created.
     pub(crate) pulled: Vec<String>,
     pub(crate) env: u32,
     pub(crate) created: i64,
@@ -113,6 +113,7 @@ impl Pod {
         if !self.has_node {
             return PodFacts { unschedulable: Some("0/2 nodes are available".into()), ..pending };
         }
+
         let running = self.waiting.is_none();
         let mut container = ContainerFacts {
             waiting: self.waiting.map(ToOwned::to_owned),
@@ -129,6 +130,7 @@ impl Pod {
             container.name = "proxy".parse().unwrap();
             container.waiting = Some(CRASH.to_owned());
         }
+
         PodFacts {
             started: Some(at(self.created)),
             ready: self.ready,
@@ -184,7 +186,7 @@ impl Pod {
 }
 
 impl World {
-    /// What is wrong with an image. The patch number of its version selects that.
+    /// Returns why pods of an image fail. The patch number of its version selects the fault.
     pub(crate) fn fault_of(&self, image: &str) -> Option<&'static str> {
         // A pinned or mirrored reference behaves like its tag.
         let image = origin(image);
@@ -202,9 +204,9 @@ impl World {
         }
     }
 
-    /// What keeps a pod from working, whatever its image.
+    /// Returns why a pod fails regardless of its image.
     fn trouble_of(&self, pod: &Pod) -> Option<&'static str> {
-        if let Some(effect) = self.ailments.iter().find_map(|ailment| ailment.effect_on(pod)) {
+        if let Some(effect) = self.local_faults.iter().find_map(|fault| fault.effect_on(pod)) {
             return Some(effect);
         }
         match self.outage {
@@ -237,14 +239,16 @@ impl World {
         if !pod.has_node || !(is_due || trouble.is_some() != pod.troubled_since.is_some()) {
             return false;
         }
-        let own = pod.pulled.iter().find_map(|image| self.fault_of(image));
-        if own.is_some() {
+
+        let image_fault = pod.pulled.iter().find_map(|image| self.fault_of(image));
+        if image_fault.is_some() {
             self.truth.bad.extend(number_of(&pod.pulled[0]));
         }
+
         let pod = &mut self.deployment.pods[index];
         let before = (pod.ready, pod.waiting);
         pod.troubled_since = trouble.map(|_| pod.troubled_since.unwrap_or(now));
-        pod.advance(own.or(trouble), self.deployment.application, now);
+        pod.advance(image_fault.or(trouble), self.deployment.application, now);
         if before.0 != pod.ready {
             pod.ready_changed = Some(now);
         }

@@ -115,20 +115,20 @@ const RARE_COVERAGE: &[&str] = &[
 ];
 
 #[expect(clippy::disallowed_methods, reason = "a long run chooses its seeds")]
-fn number(name: &str) -> Option<u64> {
+fn number_from_env(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().unwrap())
 }
 
 /// The combined results of many sequences.
 #[derive(Default)]
-struct Sum {
+struct Totals {
     reconciles: u64,
     coverage: BTreeMap<String, u32>,
     pairs: BTreeSet<(Feature, Feature)>,
-    broken: Vec<u64>,
+    failed_seeds: Vec<u64>,
 }
 
-impl Sum {
+impl Totals {
     fn add(
         &mut self,
         seed: u64,
@@ -141,11 +141,12 @@ impl Sum {
                 *self.coverage.entry(what).or_default() += count;
             }
         }
+
         self.pairs.extend(pairs(features.into_iter().collect()));
         if let Err(error) = result {
             // A long run shows its failures at once, with `--nocapture`.
             eprintln!("BELAY_MODEL_SEED={seed}: {error}");
-            self.broken.push(seed);
+            self.failed_seeds.push(seed);
         }
     }
 }
@@ -156,56 +157,65 @@ fn pairs(all: Vec<Feature>) -> impl Iterator<Item = (Feature, Feature)> {
 }
 
 /// Runs these seeds on all cores, and stops after `MAX_FAILURES`.
-fn run_all(seeds: std::ops::RangeInclusive<u64>, is_shown: bool) -> Sum {
+fn run_all(seeds: std::ops::RangeInclusive<u64>, is_verbose: bool) -> Totals {
     let next = AtomicU64::new(*seeds.start());
-    let sum = Mutex::new(Sum::default());
+    let totals = Mutex::new(Totals::default());
     let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+
     std::thread::scope(|scope| {
         for _ in 0..cores {
             scope.spawn(|| {
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed > *seeds.end() || sum.lock().unwrap().broken.len() >= MAX_FAILURES {
+                    if seed > *seeds.end()
+                        || totals.lock().unwrap().failed_seeds.len() >= MAX_FAILURES
+                    {
                         return;
                     }
-                    let mut sequence =
-                        Sequence::new(seed, number("BELAY_MODEL_CALM").is_some(), is_shown);
+                    let mut sequence = Sequence::new(
+                        seed,
+                        number_from_env("BELAY_MODEL_CALM").is_some(),
+                        is_verbose,
+                    );
                     let result = sequence.run();
-                    sum.lock().unwrap().add(seed, sequence, result);
+                    totals.lock().unwrap().add(seed, sequence, result);
                 }
             });
         }
     });
-    sum.into_inner().unwrap()
+    totals.into_inner().unwrap()
 }
 
 #[test]
-fn whatever_happens_the_rules_hold_and_the_world_comes_to_rest() {
-    let one = number("BELAY_MODEL_SEED");
-    let sequences = number("BELAY_MODEL_SEQUENCES").unwrap_or(FEW_SEQUENCES);
-    let first = number("BELAY_MODEL_FIRST").unwrap_or(1);
-    let seeds = one.map_or(first..=first + (sequences - 1), |seed| seed..=seed);
-    let sum = run_all(seeds, one.is_some());
-    println!("{sequences} sequences, {} passes; {:#?}", sum.reconciles, sum.coverage);
-    assert!(sum.broken.is_empty(), "these seeds failed: {:?}", sum.broken);
+fn random_sequences_keep_the_rules_and_come_to_rest() {
+    let only_seed = number_from_env("BELAY_MODEL_SEED");
+    let sequences = number_from_env("BELAY_MODEL_SEQUENCES").unwrap_or(FEW_SEQUENCES);
+    let first = number_from_env("BELAY_MODEL_FIRST").unwrap_or(1);
+    let seeds = only_seed.map_or(first..=first + (sequences - 1), |seed| seed..=seed);
+
+    let totals = run_all(seeds, only_seed.is_some());
+    println!("{sequences} sequences, {} passes; {:#?}", totals.reconciles, totals.coverage);
+    assert!(totals.failed_seeds.is_empty(), "these seeds failed: {:?}", totals.failed_seeds);
+
     // An invariant proves nothing if no sequence exercises it.
-    if sequences >= SEQUENCES && one.is_none() {
+    if sequences >= SEQUENCES && only_seed.is_none() {
         let rare = if sequences >= MANY_SEQUENCES { RARE_COVERAGE } else { &[] };
         let missing: Vec<_> = REQUIRED_COVERAGE
             .iter()
             .chain(rare)
-            .filter(|what| !sum.coverage.contains_key(**what))
+            .filter(|what| !totals.coverage.contains_key(**what))
             .collect();
         assert!(missing.is_empty(), "never met: {missing:?}");
+
         let apart: Vec<_> = pairs(Feature::ALL.into())
-            .filter(|pair| !pair.0.excludes(pair.1) && !sum.pairs.contains(pair))
+            .filter(|pair| !pair.0.excludes(pair.1) && !totals.pairs.contains(pair))
             .collect();
         assert!(apart.is_empty(), "never together: {apart:?}");
     }
 }
 
-/// Long runs have found faults with these seeds, which the first `SEQUENCES` do not reach. A change to what
-/// a sequence draws makes them ordinary seeds.
+/// Long runs have found faults with these seeds, which the first `SEQUENCES` do not reach. If a
+/// change makes sequences draw differently, these seeds no longer reproduce those faults.
 #[test]
 fn rare_faults_stay_fixed() {
     let seeds = [
@@ -228,11 +238,10 @@ fn rare_faults_stay_fixed() {
 #[test]
 fn the_rules_notice_an_image_that_no_release_names() {
     let world = World::new(1, false);
-    let images = world
-        .deployment
-        .containers
-        .iter()
-        .map(|part| IntendedImage { container: part.name.clone(), image: "web:2".to_owned() });
+    let images = world.deployment.containers.iter().map(|container| IntendedImage {
+        container: container.name.clone(),
+        image: "web:2".to_owned(),
+    });
     let intent = Intent {
         from: Precondition::default(),
         generation: 1,

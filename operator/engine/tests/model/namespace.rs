@@ -22,7 +22,7 @@ pub(crate) const HOUR: i64 = 3_600;
 #[derive(Default)]
 pub(crate) struct Namespace {
     pub(crate) members: Vec<World>,
-    /// A member has them while it is reconciled.
+    /// The Jobs of all members. They are lent to a member while it is reconciled.
     pub(crate) jobs: Jobs,
     pub(crate) is_frozen: bool,
     /// The operator crashes after every write.
@@ -35,8 +35,8 @@ pub(crate) struct Namespace {
 
 fn peer(world: &World) -> Peer {
     let wanted = world.target().and_then(|record| record.status.wanted.as_ref()?.release.as_ref());
-    let releases = world.seen.releases.value().unwrap().iter().filter(|one| {
-        Peer::needs(one, &world.settings.prefix) || one.metadata.name.as_ref() == wanted
+    let releases = world.observed.releases.value().unwrap().iter().filter(|release| {
+        Peer::needs(release, &world.settings.prefix) || release.metadata.name.as_ref() == wanted
     });
     let status = world.target().map(|record| record.status.clone());
     let rollbacks = world.rollbacks().iter().cloned().map(Into::into);
@@ -49,34 +49,38 @@ impl Namespace {
     }
 
     pub(crate) fn set_time(&mut self, now: i64) {
-        self.members.iter_mut().for_each(|one| one.now = now);
+        self.members.iter_mut().for_each(|member| member.now = now);
     }
 
     pub(crate) fn publish(&mut self, version: &str) {
-        self.members.iter_mut().for_each(|one| one.publish(version, true));
+        self.members.iter_mut().for_each(|member| member.publish(version, true));
     }
 
     pub(crate) fn annotate(&mut self, name: &str, value: Option<&str>) {
-        self.members.iter_mut().for_each(|one| one.annotate(name, value));
+        self.members.iter_mut().for_each(|member| member.annotate(name, value));
     }
 
-    /// Belay can recognise a rebuild only if it has had the time to store the first build as a Release.
+    /// Rebuilds the image of the fixed tag. Belay can recognise a rebuild only if it has had the
+    /// time to store the first build as a Release.
     pub(crate) fn rebuild(&mut self) {
         let version = self.members[0].named_version().unwrap();
-        let mut followed = self.members.iter().filter(|one| one.former_repo.is_none());
-        if followed.all(|one| one.release_of(&version).is_none()) {
+        let mut followed = self.members.iter().filter(|member| member.former_repo.is_none());
+        if followed.all(|member| member.release_of(&version).is_none()) {
             self.ledger.unrecognised.insert(version.clone());
         }
         self.forget_unstored_rejection(&version);
         self.members.iter_mut().for_each(World::rebuild);
     }
 
-    /// The version gets another index, and a rejection names only the old one. Nothing links the
-    /// two if Belay has neither a Release of that index nor an answer about it, as after a restart.
+    /// Stops expecting a rejection that Belay cannot link to a rebuild.
+    ///
+    /// The rebuild has another index, and the rejection names only the old one. Nothing links the
+    /// two if Belay has neither a Release of that index nor a registry response about it, as after
+    /// a restart.
     pub(crate) fn forget_unstored_rejection(&mut self, version: &str) {
         let followed = || self.members.iter().filter(|member| member.former_repo.is_none());
         let remembers = |member: &World| {
-            let mut answers = member.seen.images.iter();
+            let mut answers = member.observed.images.iter();
             let is_rejected = |image: &str| {
                 member
                     .releases()
@@ -89,6 +93,7 @@ impl Namespace {
                     && answer.value().is_some()
             })
         };
+
         if followed().all(|member| member.release_of(version).is_none())
             && !followed().all(remembers)
         {
@@ -96,9 +101,9 @@ impl Namespace {
         }
     }
 
-    /// The database of all members is down for a while.
-    pub(crate) fn suffer(&mut self, outage: Outage, seconds: i64) -> Result<(), String> {
-        self.members[0].show_all(|| format!("an outage of {seconds} s: {outage:?}"));
+    /// Takes the database of all members down for `seconds`.
+    pub(crate) fn have_outage(&mut self, outage: Outage, seconds: i64) -> Result<(), String> {
+        self.members[0].log_namespace(|| format!("an outage of {seconds} s: {outage:?}"));
         self.members.iter_mut().for_each(|member| member.outage = Some(outage));
         self.work(seconds)?;
         self.members.iter_mut().for_each(|member| member.outage = None);
@@ -110,7 +115,7 @@ impl Namespace {
         let right = self.members[index].deployment.env;
         for (env, seconds) in [(WRONG_SETTING, seconds), (right, 0)] {
             let member = &mut self.members[index];
-            member.show(|| format!("the setting becomes {env}"));
+            member.log(|| format!("the setting becomes {env}"));
             member.deployment.env = env;
             member.touch(true);
             self.work(seconds)?;
@@ -121,7 +126,8 @@ impl Namespace {
     /// Ends the running migrations.
     pub(crate) fn end_jobs(&mut self, succeeds: bool) {
         for version in self.jobs.running() {
-            self.members[0].show_all(|| format!("the Job of {version} ends, well: {succeeds}"));
+            self.members[0]
+                .log_namespace(|| format!("the Job of {version} ends, well: {succeeds}"));
         }
         self.jobs.end(succeeds);
     }
@@ -157,26 +163,31 @@ impl Namespace {
     ) -> Result<(Effects, Plan), String> {
         self.show_group(index);
         self.notice_changes();
+
         let member = &mut self.members[index];
         let plan = member.plan()?;
         let checked =
             if crash == Crash::BeforeTheStep { Ok(None) } else { self.check_plan(index, &plan) };
         let kind = checked.map_err(|what| format!("{}: {what}", self.members[index].name()))?;
-        let (member, started) = (&mut self.members[index], self.jobs.started.len());
+
+        let member = &mut self.members[index];
+        let started = self.jobs.started.len();
         let generation = member.deployment.generation;
         std::mem::swap(&mut self.jobs, &mut member.jobs);
         let effects = member.carry_out(&plan, crash);
         std::mem::swap(&mut self.jobs, &mut member.jobs);
         let effects = effects?;
-        if self.is_crashing && effects.wrote && member.seen.refused.is_none() {
-            member.forget();
+        if self.is_crashing && effects.wrote && member.observed.refused.is_none() {
+            member.forget_memory();
         }
+
         if let (Some(Step::Apply(intent)), Some(kind)) = (&plan.step, kind)
             && member.deployment.generation != generation
         {
             self.applied.push(member.name().to_owned());
             self.note_apply(index, intent, kind);
         }
+
         if crash != Crash::Never {
             for version in self.ledger.unrecognised.clone() {
                 self.forget_unstored_rejection(&version);
@@ -185,17 +196,23 @@ impl Namespace {
         if self.jobs.started.len() > started {
             self.note_migration(index)?;
         }
-        for lookup in plan.lookups.iter().filter(|_| crash == Crash::Never) {
-            let Lookup::DryRun { target, intent } = lookup else { continue };
-            let other = self.members.iter().position(|one| one.name() == target);
-            if let Some(other) = other.filter(|other| *other != index) {
-                self.members[other].dry_run(intent);
+
+        if crash == Crash::Never {
+            for lookup in &plan.lookups {
+                let Lookup::DryRun { target, intent } = lookup else { continue };
+                let other = self.members.iter().position(|member| member.name() == target);
+                if let Some(other) = other
+                    && other != index
+                {
+                    self.members[other].dry_run(intent);
+                }
             }
         }
         Ok((effects, plan))
     }
 
-    /// The group of a world as the operator's stores have it. Like them, it reads only what has changed.
+    /// Returns a world's group as the operator's stores have it. Like them, it reads only the
+    /// members that have changed.
     fn stored_group(&mut self, index: usize) -> Arc<Group> {
         if self.members[index].group().is_none() {
             return Arc::default();
@@ -210,6 +227,7 @@ impl Namespace {
             world.as_peer.clone().unwrap().1
         };
         let members: Vec<_> = indexes.into_iter().map(stored).collect();
+
         let old = self.group.members();
         if old.len() != members.len()
             || old.iter().zip(&members).any(|(old, new)| !Arc::ptr_eq(old, new))
@@ -222,29 +240,38 @@ impl Namespace {
     /// The operator's stores catch up with the rest of the namespace.
     fn show_group(&mut self, index: usize) {
         let group = self.stored_group(index);
-        let own = |other: usize| {
-            let one = &self.members[other];
-            Some((one.name().to_owned(), one.seen.automation.dry_runs.get(one.name())?.clone()))
+        let dry_run_of = |other: usize| {
+            let peer = &self.members[other];
+            Some((
+                peer.name().to_owned(),
+                peer.observed.automation.dry_runs.get(peer.name())?.clone(),
+            ))
         };
-        let dry_runs = self.group_of(index).into_iter().filter_map(own).collect();
-        let seen = &mut self.members[index].seen;
-        let neighbours = value_mut(&mut seen.neighbours);
+        let dry_runs = self.group_of(index).into_iter().filter_map(dry_run_of).collect();
+
+        let observed = &mut self.members[index].observed;
+        let neighbours = value_mut(&mut observed.neighbours);
         (neighbours.group, neighbours.is_frozen) = (group, self.is_frozen);
-        seen.automation.dry_runs = dry_runs;
+        observed.automation.dry_runs = dry_runs;
     }
 
     /// Runs the operator and Kubernetes for `seconds`, and returns when the operator last wrote.
     ///
-    /// As in the controller, a member is reconciled only if its own objects change, its plan asks for it, or
-    /// the group's fingerprint changes. So a change that the fingerprint misses leaves work undone.
+    /// As in the controller, a member is reconciled only if its own objects change, its plan asks
+    /// for it, or the group's fingerprint changes. So a change that the fingerprint misses leaves
+    /// work undone.
     pub(crate) fn work(&mut self, seconds: i64) -> Result<i64, String> {
         let end = self.now() + seconds;
         let mut due = vec![self.now(); self.members.len()];
-        let (mut last_write, mut idle_wakes, mut announced) = (i64::MIN, 0, Fingerprint::default());
+        let mut last_write = i64::MIN;
+        let mut idle_wakes = 0;
+        let mut announced = Fingerprint::default();
+
         for _ in 0..2_000 {
             let now = self.now();
             for index in 0..self.members.len() {
-                // Mostly a member takes several steps before the others look, as in the controller.
+                // As in the controller, a member usually takes several steps before another is
+                // reconciled.
                 let steps = if end % 7 == 0 { 1 } else { 20 };
                 for _ in 0..steps {
                     if !self.members[index].settle() && due[index] > now {
@@ -254,8 +281,9 @@ impl Namespace {
                     if effects.wrote {
                         (last_write, idle_wakes) = (now, 0);
                     }
+
                     let fingerprint = self.group.fingerprint(&self.members[index].settings);
-                    let is_dry_run = |one: &Lookup| matches!(one, Lookup::DryRun { .. });
+                    let is_dry_run = |lookup: &Lookup| matches!(lookup, Lookup::DryRun { .. });
                     if replace(&mut announced, fingerprint) != fingerprint
                         || plan.lookups.iter().any(is_dry_run)
                     {
@@ -268,9 +296,10 @@ impl Namespace {
                     }
                 }
             }
-            let pods =
+
+            let next_pod_change =
                 self.members.iter().filter_map(World::next_pod_change).min().unwrap_or(i64::MAX);
-            let wake = due.iter().copied().fold(pods, i64::min);
+            let wake = due.iter().copied().fold(next_pod_change, i64::min);
             if wake <= now {
                 continue;
             }
@@ -278,10 +307,12 @@ impl Namespace {
                 self.set_time(end);
                 return Ok(last_write);
             }
-            // A poll that has had the same answer for long will keep getting it.
+
+            // Skip ahead faster and faster, because a poll that has had the same answer for long
+            // will keep getting it.
             idle_wakes += 1;
             let skip = if idle_wakes > 4 { 15 << (2 * (idle_wakes - 4)).min(12) } else { 0 };
-            self.set_time(wake.max(now + skip).min(pods).min(end));
+            self.set_time(wake.max(now + skip).min(next_pod_change).min(end));
         }
         Err("the namespace does not come to rest".to_owned())
     }

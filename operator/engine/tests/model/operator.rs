@@ -41,30 +41,34 @@ impl World {
         self.reconciles += 1;
         self.show_workload();
         self.show_claims();
-        if self.named.is_some() {
+        if self.fixed_tag.is_some() {
             self.show_source();
         }
+
         let now = at(self.now);
-        let decided = plan(&self.seen, &self.settings, now);
+        let decided = plan(&self.observed, &self.settings, now);
         if self.reconciles.is_multiple_of(512) {
-            replayed(&self.seen, &self.settings, now, &decided)?;
+            check_replay(&self.observed, &self.settings, now, &decided)?;
         }
         Ok(decided)
     }
 
+    /// Executes a plan, unless `crash` interrupts it, and checks the invariants.
     pub(crate) fn carry_out(&mut self, decided: &Plan, crash: Crash) -> Result<Effects, String> {
-        let (mut effects, now) = (Effects::default(), at(self.now));
+        let mut effects = Effects::default();
+        let now = at(self.now);
         if crash == Crash::BeforeTheStep {
-            self.forget();
+            self.forget_memory();
             return Ok(effects);
         }
+
         effects.fetched = decided.pods && !self.watches_pods;
         self.watches_pods = decided.pods;
         if let Some(step) = &decided.step {
-            self.show(|| format!("  step {}", brief(step)));
+            self.log(|| format!("  step {}", brief(step)));
             self.check_step(step)?;
             self.cover(kind(step));
-            for notice in decided.notices.iter().filter(|one| one.reason == "PauseLost") {
+            for notice in decided.notices.iter().filter(|notice| notice.reason == "PauseLost") {
                 self.cover(&format!("told {}", notice.reason));
             }
             effects.wrote |= self.act(step)?;
@@ -72,9 +76,10 @@ impl World {
             self.check_status(status, decided)?;
             effects.wrote |= self.report(status);
         }
-        if let Some(Step::RecordSightings { value, .. }) = &decided.idle_step
-            && let Some(record) =
-                value_mut(&mut self.seen.target).as_mut().filter(|_| !effects.wrote)
+
+        if !effects.wrote
+            && let Some(Step::RecordSightings { value, .. }) = &decided.idle_step
+            && let Some(record) = value_mut(&mut self.observed.target)
         {
             record.sightings = Some(value.clone());
             effects.wrote = true;
@@ -83,31 +88,33 @@ impl World {
             &decided.idle_step
             && !effects.wrote
         {
-            self.show(|| format!("  idle step {}", brief(step)));
+            self.log(|| format!("  idle step {}", brief(step)));
             effects.wrote = self.act(step)?;
         }
+
         if crash == Crash::AfterTheStep {
-            self.forget();
+            self.forget_memory();
             return Ok(effects);
         }
+
         for lookup in &decided.lookups {
             effects.fetched |= match lookup {
                 Lookup::Image(image) => {
                     let answer = self.answer(image, false);
-                    self.seen.images.insert(image.clone(), answer);
+                    self.observed.images.insert(image.clone(), answer);
                     true
                 }
                 Lookup::Head(image) => {
                     let answer = self.answer(image, true);
-                    self.seen.heads.insert(image.clone(), answer);
+                    self.observed.heads.insert(image.clone(), answer);
                     true
                 }
                 Lookup::Migration(query) => {
                     let found = Fact::known(self.jobs.read(query), now);
-                    self.seen.automation.migration.answer = Some((query.clone(), found));
+                    self.observed.automation.migration.answer = Some((query.clone(), found));
                     true
                 }
-                // The group answers for the other members.
+                // `Namespace::reconcile` answers the dry runs of the other members.
                 Lookup::DryRun { target, intent } => {
                     if target == self.name() {
                         self.dry_run(intent);
@@ -117,6 +124,7 @@ impl World {
                 _ => self.poll_scaler(),
             };
         }
+
         self.check_world()?;
         self.check_claims()?;
         if effects == Effects::default() && decided.wake.is_some_and(|wake| wake <= now) {
@@ -125,14 +133,17 @@ impl World {
         Ok(effects)
     }
 
+    /// Writes the target's status. Returns whether it changed.
     fn report(&mut self, status: &belay_api::target::TargetStatus) -> bool {
         if self.target().is_some_and(|record| record.status == *status) {
             return false;
         }
+
         let sightings = self.target().and_then(|record| record.sightings.clone());
         let record = TargetRecord { uid: "target".to_owned(), status: status.clone(), sightings };
         self.version += 1;
-        self.show(|| format!("  status {}", brief_status(&record)));
+        self.log(|| format!("  status {}", brief_status(&record)));
+
         for condition in &status.conditions {
             self.cover(&format!("{} {}", condition.type_, condition.reason));
         }
@@ -144,7 +155,8 @@ impl World {
         for block in &status.blocked {
             self.cover(&format!("block {}", block.reason));
         }
-        *value_mut(&mut self.seen.target) = Some(record);
+
+        *value_mut(&mut self.observed.target) = Some(record);
         true
     }
 
@@ -160,6 +172,7 @@ impl World {
         if !self.registry.contains(&origin(image)) {
             return Fact::known(ImageAnswer::Missing, read);
         }
+
         let is_moved = self.moved.contains(image);
         let digest = format!("sha256:{}", if is_moved { "b" } else { "a" }.repeat(64));
         let answer = ImageAnswer::Present {
@@ -172,18 +185,18 @@ impl World {
     }
 
     /// Drops the in-memory state, as a crash does.
-    pub(crate) fn forget(&mut self) {
-        self.seen.images.clear();
-        self.seen.heads.clear();
-        self.seen.refused = None;
-        self.seen.pause_refused = None;
-        self.seen.scaler = None;
-        self.seen.automation.migration.answer = None;
-        self.seen.automation.dry_runs.clear();
+    pub(crate) fn forget_memory(&mut self) {
+        self.observed.images.clear();
+        self.observed.heads.clear();
+        self.observed.refused = None;
+        self.observed.pause_refused = None;
+        self.observed.scaler = None;
+        self.observed.automation.migration.answer = None;
+        self.observed.automation.dry_runs.clear();
         self.watches_pods = false;
     }
 
-    fn created(&self, name: &str) -> ObjectMeta {
+    fn new_metadata(&self, name: &str) -> ObjectMeta {
         ObjectMeta {
             name: Some(name.to_owned()),
             uid: Some(format!("uid-{}", self.version)),
@@ -193,6 +206,7 @@ impl World {
         }
     }
 
+    /// Executes one step. Returns whether it counts as a write.
     fn act(&mut self, step: &Step) -> Result<bool, String> {
         self.version += 1;
         let version = self.version.to_string();
@@ -203,9 +217,9 @@ impl World {
                     return Ok(false);
                 }
                 let annotations = release.metadata.annotations.clone();
-                let metadata = ObjectMeta { annotations, ..self.created(name) };
+                let metadata = ObjectMeta { annotations, ..self.new_metadata(name) };
                 let release = Release { metadata, spec: release.spec.clone(), status: None };
-                value_mut(&mut self.seen.releases).push(release.into());
+                value_mut(&mut self.observed.releases).push(release.into());
             }
             Step::ReleaseStatus { name, from, status } => {
                 let Some(old) = self.release(name) else { return Ok(false) };
@@ -213,7 +227,7 @@ impl World {
                     return Ok(false);
                 }
                 self.check_release(status, old.status.as_ref())?;
-                let release = named(&mut self.seen.releases, name);
+                let release = named(&mut self.observed.releases, name);
                 release.status = Some(status.as_ref().clone());
                 release.metadata.resource_version = Some(version);
             }
@@ -225,7 +239,7 @@ impl World {
                     Step::Annotate { key, .. } => *key,
                     _ => AnnotationKey::Migration,
                 };
-                let release = named(&mut self.seen.releases, name);
+                let release = named(&mut self.observed.releases, name);
                 let annotations = release.metadata.annotations.get_or_insert_default();
                 annotations.insert(self.settings.prefix.key(key), value.clone());
                 release.metadata.resource_version = Some(version);
@@ -237,7 +251,7 @@ impl World {
             }
             Step::WriteJob(write) => {
                 self.jobs.write(write)?;
-                self.seen.automation.migration.answer = None;
+                self.observed.automation.migration.answer = None;
             }
             Step::Apply(intent) => return Ok(self.apply(intent)),
             Step::ClaimPause(intent) => return self.claim_pause(intent),
@@ -250,9 +264,9 @@ impl World {
                 if self.rollback(name).is_some() {
                     return Ok(false);
                 }
-                let (metadata, spec) = (self.created(name), rollback.spec.clone());
-                let rollback = Rollback { metadata, spec, status: None };
-                value_mut(&mut self.seen.rollbacks).push(rollback);
+                let metadata = self.new_metadata(name);
+                let rollback = Rollback { metadata, spec: rollback.spec.clone(), status: None };
+                value_mut(&mut self.observed.rollbacks).push(rollback);
             }
             Step::RollbackStatus { name, status, .. } => {
                 let Some(old) = self.rollback(name) else { return Ok(false) };
@@ -260,21 +274,22 @@ impl World {
                 for condition in &status.conditions {
                     self.cover(&format!("rollback {}", condition.reason));
                 }
-                let all = value_mut(&mut self.seen.rollbacks);
-                let is_named = |one: &&mut Rollback| one.metadata.name.as_ref() == Some(name);
+                let all = value_mut(&mut self.observed.rollbacks);
+                let is_named =
+                    |rollback: &&mut Rollback| rollback.metadata.name.as_ref() == Some(name);
                 let rollback = all.iter_mut().find(is_named).ok_or("no such Rollback")?;
                 rollback.status = Some(status.as_ref().clone());
                 rollback.metadata.resource_version = Some(version);
             }
             Step::DeleteRelease { name, .. } => {
-                let all = value_mut(&mut self.seen.releases);
-                all.retain(|one| one.metadata.name.as_ref() != Some(name));
+                let all = value_mut(&mut self.observed.releases);
+                all.retain(|release| release.metadata.name.as_ref() != Some(name));
             }
             Step::DeleteRollback { name, .. } => {
-                let all = value_mut(&mut self.seen.rollbacks);
-                all.retain(|one| one.metadata.name.as_ref() != Some(name));
+                let all = value_mut(&mut self.observed.rollbacks);
+                all.retain(|rollback| rollback.metadata.name.as_ref() != Some(name));
             }
-            Step::DeleteTarget { .. } => *value_mut(&mut self.seen.target) = None,
+            Step::DeleteTarget { .. } => *value_mut(&mut self.observed.target) = None,
             Step::SaveStatus { .. }
             | Step::Annotate { .. }
             | Step::RecordSightings { .. }
@@ -291,17 +306,18 @@ impl World {
     /// Whether the API server accepts an apply or its dry run. A refusal is remembered.
     fn is_accepted(&mut self, intent: &Intent) -> bool {
         let name = self.name().to_owned();
-        self.seen.automation.dry_runs.remove(&name);
+        self.observed.automation.dry_runs.remove(&name);
         let is_unsigned =
-            intent.images.iter().any(|one| self.unsigned.contains(&origin(&one.image)));
+            intent.images.iter().any(|intended| self.unsigned.contains(&origin(&intended.image)));
         let denial =
             || is_unsigned.then(|| Refusal::Denied { message: "it is unsigned".to_owned() });
         let Some(cause) = self.trouble.pop().or_else(|| self.conflict(intent)).or_else(denial)
         else {
             return true;
         };
-        let old = self.seen.refused.as_ref();
-        self.seen.refused = Some(Refused {
+
+        let old = self.observed.refused.as_ref();
+        self.observed.refused = Some(Refused {
             release: intent.release.clone(),
             attempt: intent.attempt,
             times: old.map_or(1, |refused| refused.times + 1),
@@ -314,9 +330,11 @@ impl World {
 
     pub(crate) fn dry_run(&mut self, intent: &Intent) {
         if self.is_accepted(intent) {
-            self.seen.refused.take_if(|one| !matches!(one.cause, Refusal::Conflict { .. }));
+            self.observed
+                .refused
+                .take_if(|refused| !matches!(refused.cause, Refusal::Conflict { .. }));
             let dry_run = DryRun { intent: intent.clone(), at: at(self.now) };
-            self.seen.automation.dry_runs.insert(self.name().to_owned(), dry_run.into());
+            self.observed.automation.dry_runs.insert(self.name().to_owned(), dry_run.into());
         }
     }
 
@@ -331,23 +349,27 @@ impl World {
         if !self.is_accepted(intent) {
             return true;
         }
-        for one in &intent.images {
-            let image = self.stored(&one.image);
-            let parts = &mut self.deployment.containers;
-            let Some(part) = parts.iter_mut().find(|part| part.name == one.container) else {
+
+        for intended in &intent.images {
+            let image = self.stored(&intended.image);
+            let containers = &mut self.deployment.containers;
+            let Some(container) =
+                containers.iter_mut().find(|container| container.name == intended.container)
+            else {
                 continue;
             };
-            if part.image != image {
-                part.owners.clear();
-                part.image = image;
+            if container.image != image {
+                container.owners.clear();
+                container.image = image;
             }
-            part.owners.insert(US.to_owned(), self.now);
-            part.is_applied = true;
+            container.owners.insert(US.to_owned(), self.now);
+            container.is_applied = true;
         }
+
         self.deployment.release = Some(intent.release.clone());
         self.deployment.release_by = [US.to_owned()].into();
         self.deployment.released_at = self.now;
-        self.seen.refused = None;
+        self.observed.refused = None;
         self.by_person = None;
         self.touch(true);
         true
@@ -363,18 +385,23 @@ impl World {
         if intent.force {
             return None;
         }
+
         let deployment = &self.deployment;
         let mut managers: Vec<String> = Vec::new();
-        for one in &intent.images {
-            let part = deployment.containers.iter().find(|part| part.name == one.container)?;
-            if part.image != self.stored(&one.image) {
-                managers.extend(part.owners.keys().cloned());
+        for intended in &intent.images {
+            let container = deployment
+                .containers
+                .iter()
+                .find(|container| container.name == intended.container)?;
+            if container.image != self.stored(&intended.image) {
+                managers.extend(container.owners.keys().cloned());
             }
         }
         if deployment.release.as_ref() != Some(&intent.release) {
             managers.extend(deployment.release_by.iter().cloned());
         }
-        managers.retain(|one| one != US);
+
+        managers.retain(|manager| manager != US);
         managers.sort();
         managers.dedup();
         (!managers.is_empty()).then_some(Refusal::Conflict { managers })
@@ -382,12 +409,13 @@ impl World {
 }
 
 fn named<'r>(all: &'r mut Fact<Vec<Arc<Release>>>, name: &str) -> &'r mut Release {
-    let found = value_mut(all).iter_mut().find(|one| one.metadata.name.as_deref() == Some(name));
-    Arc::make_mut(found.unwrap())
+    let release =
+        value_mut(all).iter_mut().find(|release| release.metadata.name.as_deref() == Some(name));
+    Arc::make_mut(release.unwrap())
 }
 
 /// Checks that the observed state gives the same plan after serialization and deserialization.
-fn replayed(
+fn check_replay(
     observed: &Observed,
     settings: &Settings,
     now: Timestamp,
@@ -398,6 +426,7 @@ fn replayed(
     if plan(&read, settings, now) != *decided {
         return Err("the replayed facts gave another plan, or the same facts gave two".to_owned());
     }
+
     let text = serde_json::to_string(decided).map_err(|error| error.to_string())?;
     let read: Plan = serde_json::from_str(&text).map_err(|error| error.to_string())?;
     let read = Plan { demand: decided.demand, messages: decided.messages.clone(), ..read };
@@ -449,10 +478,10 @@ fn brief(step: &Step) -> String {
         }
         Step::ReleaseStatus { name, status, .. } => {
             let last = status.activations.last();
-            let last = last.map(|it| {
-                (it.ordinal, &it.initiator, it.end_time.is_some(), &it.verdict, &it.message)
+            let last = last.map(|run| {
+                (run.ordinal, &run.initiator, run.end_time.is_some(), &run.verdict, &run.message)
             });
-            let version = status.images.first().map(|one| origin(&one.asked));
+            let version = status.images.first().map(|image| origin(&image.asked));
             format!("status of {name} {version:?}: {last:?}")
         }
         Step::Apply(intent) => {
@@ -465,7 +494,9 @@ fn brief(step: &Step) -> String {
         Step::RollbackStatus { name, status, .. } => {
             format!("status of {name}: {:?}", status.message)
         }
-        Step::CreateRollback(one) => format!("create {:?}: {}", one.metadata.name, one.spec.reason),
+        Step::CreateRollback(rollback) => {
+            format!("create {:?}: {}", rollback.metadata.name, rollback.spec.reason)
+        }
         Step::BlockRelease { name, value, .. }
         | Step::RecordMigration { name, value, .. }
         | Step::Annotate { name, value, .. } => {
@@ -477,13 +508,18 @@ fn brief(step: &Step) -> String {
 
 fn brief_status(record: &TargetRecord) -> String {
     let conditions = record.status.conditions.iter();
-    let words: Vec<_> =
-        conditions.map(|one| format!("{}/{} {:.90}", one.type_, one.reason, one.message)).collect();
+    let words: Vec<_> = conditions
+        .map(|condition| {
+            format!("{}/{} {:.90}", condition.type_, condition.reason, condition.message)
+        })
+        .collect();
     let candidates: Vec<_> = record
         .status
         .candidates
         .iter()
-        .map(|one| format!("{} {:.70}", one.tag, one.message.as_deref().unwrap_or_default()))
+        .map(|candidate| {
+            format!("{} {:.70}", candidate.tag, candidate.message.as_deref().unwrap_or_default())
+        })
         .collect();
     format!("{} | {}", words.join(", "), candidates[..candidates.len().min(3)].join(", "))
 }

@@ -18,7 +18,7 @@ use crate::{
 /// The limit on reconciles for which a claim may exist without being live.
 const MAX_STALE_RECONCILES: u32 = 15;
 
-fn holds(key: &PauseKey) -> bool {
+fn stops_scale_in(key: &PauseKey) -> bool {
     key.value != "false" && key.kind != PauseKind::ScaleOut
 }
 
@@ -27,7 +27,7 @@ impl World {
 
     /// Server-side apply of a claim, unforced.
     pub(crate) fn claim_pause(&mut self, intent: &PauseIntent) -> Result<bool, String> {
-        self.seen.scaler = None;
+        self.observed.scaler = None;
         let version = self.version;
         let kind = PauseKind::of(intent.mode).ok_or("a claim without a mode")?;
         if self.is_stale(&intent.scaled_object, &intent.from) {
@@ -35,21 +35,24 @@ impl World {
             return Ok(true);
         }
         let Some(object) = self.object_mut(&intent.scaled_object) else { return Ok(false) };
+
         // A renewal only extends a pause that exists, whatever others have changed since.
         let is_new = !object.keys.iter().any(|key| key.is_ours && key.kind == kind);
-        if is_new && object.keys.iter().any(|key| holds(key) && !key.is_ours) {
+        if is_new && object.keys.iter().any(|key| stops_scale_in(key) && !key.is_ours) {
             return Err(format!("a claim on top of somebody else's pause: {intent:?}"));
         }
         if is_new && object.scales != "web" {
             return Err(format!("a claim on what scales something else: {intent:?}"));
         }
+
         let is_conflict =
             object.keys.iter().any(|key| key.kind == kind && !key.is_ours && key.value != "true");
         let conflict =
             is_conflict.then(|| Refusal::Conflict { managers: vec!["kubectl".to_owned()] });
-        if self.ends_badly(&intent.scaled_object, false, conflict) {
+        if self.is_write_refused(&intent.scaled_object, false, conflict) {
             return Ok(true);
         }
+
         let Some(object) = self.object_mut(&intent.scaled_object) else { return Ok(false) };
         release_keys(object, Some(kind));
         if !object.keys.iter().any(|key| key.kind == kind) {
@@ -63,13 +66,14 @@ impl World {
 
     /// Models an empty server-side apply: co-owned fields remain.
     pub(crate) fn drop_pause(&mut self, name: &str, from: &Precondition) -> bool {
-        self.seen.scaler = None;
+        self.observed.scaler = None;
         if self.is_stale(name, from) {
             return false;
         }
-        if self.ends_badly(name, true, None) {
+        if self.is_write_refused(name, true, None) {
             return true;
         }
+
         let version = self.version;
         let Some(object) = self.object_mut(name) else { return false };
         release_keys(object, None);
@@ -85,14 +89,16 @@ impl World {
         })
     }
 
-    fn ends_badly(&mut self, name: &str, is_drop: bool, conflict: Option<Refusal>) -> bool {
+    /// Whether the API server refuses a write of a pause. A refusal is remembered.
+    fn is_write_refused(&mut self, name: &str, is_drop: bool, conflict: Option<Refusal>) -> bool {
         let Some(cause) = self.keda.trouble.pop().or(conflict) else {
-            self.seen.pause_refused = None;
+            self.observed.pause_refused = None;
             return false;
         };
-        let times = self.seen.pause_refused.as_ref().map_or(1, |old| old.times + 1);
+
+        let times = self.observed.pause_refused.as_ref().map_or(1, |old| old.times + 1);
         let scaled_object = name.to_owned();
-        self.seen.pause_refused =
+        self.observed.pause_refused =
             Some(PauseRefused { scaled_object, is_drop, times, at: at(self.now), cause });
         true
     }
@@ -109,7 +115,7 @@ impl World {
             4 => {
                 self.keda.is_down = !self.keda.is_down;
                 let is_down = self.keda.is_down;
-                self.show(|| format!("KEDA is down: {is_down}"));
+                self.log(|| format!("KEDA is down: {is_down}"));
             }
             5 => {
                 let mode = *self.rng.pick(&[
@@ -120,15 +126,15 @@ impl World {
                     Some("full"),
                     Some("none"),
                 ]);
-                self.show(|| format!("pause: {mode:?}"));
+                self.log(|| format!("pause: {mode:?}"));
                 self.annotate("pause", mode);
             }
             6 => {
                 let name = *self.rng.pick(&[Some("web"), Some("web"), Some("other"), None]);
-                self.show(|| format!("scaledobject: {name:?}"));
+                self.log(|| format!("scaledobject: {name:?}"));
                 self.annotate("scaledobject", name);
                 // The last lookup was for the previous name.
-                self.seen.scaler = None;
+                self.observed.scaler = None;
             }
             7 => self.keda.is_unreadable = !self.keda.is_unreadable,
             8 => self.writes_fail(),
@@ -141,11 +147,11 @@ impl World {
         let roll = self.rng.roll(6);
         self.version += 1;
         let version = self.version;
-        let Some(index) =
-            (!self.keda.objects.is_empty()).then(|| self.rng.roll(self.keda.objects.len()))
-        else {
+        if self.keda.objects.is_empty() {
             return;
-        };
+        }
+        let index = self.rng.roll(self.keda.objects.len());
+
         let object = &mut self.keda.objects[index];
         let name = object.name;
         let foreign = |kind, value: &str| PauseKey {
@@ -155,12 +161,13 @@ impl World {
             is_others: true,
         };
         let set = |object: &mut ScaledObject, kind, value: &str| {
-            // Measured: an update that writes the existing value gains no ownership.
+            // On a real API server, an update that writes the existing value gains no ownership.
             if !object.keys.iter().any(|key| key.kind == kind && key.value == value) {
                 object.keys.retain(|key| key.kind != kind);
                 object.keys.push(foreign(kind, value));
             }
         };
+
         let what = match roll {
             0 => {
                 set(object, PauseKind::Paused, "true");
@@ -190,8 +197,9 @@ impl World {
                 "applies the pauses of"
             }
         };
+
         object.changed(version);
-        self.show(|| format!("a person {what} the ScaledObject {name}"));
+        self.log(|| format!("a person {what} the ScaledObject {name}"));
     }
 
     fn object_changes(&mut self) {
@@ -201,13 +209,13 @@ impl World {
         let uid = self.next;
         match self.rng.roll(5) {
             0 => {
-                self.show(|| "ScaledObjects are deleted".to_owned());
+                self.log(|| "ScaledObjects are deleted".to_owned());
                 self.keda.objects.clear();
             }
             1 => {
                 self.keda.is_absent = !self.keda.is_absent;
                 let is_absent = self.keda.is_absent;
-                self.show(|| format!("KEDA is absent: {is_absent}"));
+                self.log(|| format!("KEDA is absent: {is_absent}"));
                 self.keda.objects.clear();
                 if !is_absent {
                     self.keda.objects.push(ScaledObject::new("web", uid));
@@ -220,7 +228,7 @@ impl World {
                 }
             }
             _ if !self.keda.is_absent => {
-                self.show(|| "ScaledObjects are made anew".to_owned());
+                self.log(|| "ScaledObjects are made anew".to_owned());
                 self.keda.objects =
                     vec![ScaledObject::new("web", uid), ScaledObject::new("other", uid)];
             }
@@ -240,12 +248,14 @@ impl World {
 
     /// Another operator claims the ScaledObject for another target.
     fn another_operator(&mut self) {
-        let (now, version) = (self.now, self.version + 1);
+        let now = self.now;
+        let version = self.version + 1;
         let lasts = *self.rng.pick(&[-1, 60, 900]);
         let target = *self.rng.pick(&["web", "shop"]);
         let Some(object) = self.object_mut("web").filter(|object| object.keys.is_empty()) else {
             return;
         };
+
         let value = "true".to_owned();
         object.keys =
             vec![PauseKey { kind: PauseKind::ScaleIn, value, is_ours: true, is_others: false }];
@@ -264,11 +274,12 @@ impl World {
 
     /// An apply that replaces pods needs proof that scale-in is paused, or a report that it is not.
     pub(crate) fn check_pause(&self, intent: &Intent) -> Result<(), String> {
-        let live = |one: &belay_engine::plan::IntendedImage| {
-            self.deployment.containers.iter().find(|part| part.name == one.container)
+        let live = |intended: &belay_engine::plan::IntendedImage| {
+            self.deployment.containers.iter().find(|container| container.name == intended.container)
         };
-        let moves =
-            intent.images.iter().any(|one| live(one).is_some_and(|part| part.image != one.image));
+        let moves = intent.images.iter().any(|intended| {
+            live(intended).is_some_and(|container| container.image != intended.image)
+        });
         let mode = self.annotation("pause");
         if self.annotation("scaledobject").is_none()
             || mode == Some("none")
@@ -277,36 +288,43 @@ impl World {
         {
             return Ok(());
         }
-        let is_said = self.target().is_some_and(|record| {
-            let wanted = record.status.wanted.as_ref().and_then(|one| one.release.as_ref());
+
+        let is_reported = self.target().is_some_and(|record| {
+            let wanted = record.status.wanted.as_ref().and_then(|wanted| wanted.release.as_ref());
             let note = belay_api::NamedValue::as_str(Note::RolledUnpaused);
             wanted == Some(&intent.release) && find(&record.status.conditions, note).is_some()
         });
-        if is_said && (mode.is_none() || intent.attempt.is_some()) {
+        if is_reported && (mode.is_none() || intent.attempt.is_some()) {
             return Ok(());
         }
-        let wrong = |what: &str| Err(format!("{what}: {intent:?} by {:?}", self.seen.scaler));
-        let Some(reading) = &self.seen.scaler else { return wrong("applied without a reading") };
+
+        let violation =
+            |what: &str| Err(format!("{what}: {intent:?} by {:?}", self.observed.scaler));
+        let Some(reading) = &self.observed.scaler else {
+            return violation("applied without a reading");
+        };
         if reading.read().as_second() < self.now - 10 {
-            return wrong("applied by an old reading");
+            return violation("applied by an old reading");
         }
         let Some(Scaler::Found(facts)) = reading.value() else {
-            return wrong("applied without a pause");
+            return violation("applied without a pause");
         };
+
         if is_held_by_others(facts, self.now) {
             return Ok(());
         }
         if !is_held(facts, mode == Some("full"), self.keda.is_old) {
-            return wrong("applied without proof");
+            return violation("applied without proof");
         }
+
         let Some(object) = self.object() else { return Ok(()) };
-        let is_as_read = self.keda.read == Some((object.uid, object.changes));
-        let is_true = match object.hpa {
+        let is_unchanged = self.keda.read == Some((object.uid, object.changes));
+        let is_really_paused = match object.hpa {
             Some(hpa) => hpa.holds(),
             None => !object.loop_runs,
         };
-        if is_as_read && !is_true && !self.keda.is_old {
-            return wrong("the proof was none");
+        if is_unchanged && !is_really_paused && !self.keda.is_old {
+            return violation("the proof was none");
         }
         Ok(())
     }
@@ -323,6 +341,7 @@ impl World {
             Some((progress.bake_since?, progress.succeeded_time?))
         };
         let (Some((_, succeeded)), None) = (since(new), since(old)) else { return Ok(()) };
+
         let is_pausing = self.annotation("pause") != Some("none");
         let is_ours = self.object().is_some_and(|object| self.is_our_claim(object));
         if is_pausing && is_ours && self.now < succeeded.0.as_second() + 30 {
@@ -340,16 +359,18 @@ impl World {
     /// Each of Belay's claims must be live, or be removed within a few reconciles.
     pub(crate) fn check_claims(&mut self) -> Result<(), String> {
         let objects = &self.keda.objects;
-        let dead = objects.iter().find(|one| self.is_our_claim(one) && !self.may_be_live(one));
-        let is_hindered = !self.keda.trouble.is_empty() || self.seen.pause_refused.is_some();
-        if dead.is_none() || is_hindered {
-            self.keda.dead = 0;
+        let stale =
+            objects.iter().find(|object| self.is_our_claim(object) && !self.may_be_live(object));
+        let is_hindered = !self.keda.trouble.is_empty() || self.observed.pause_refused.is_some();
+
+        if stale.is_none() || is_hindered {
+            self.keda.stale_reconciles = 0;
             return Ok(());
         }
-        if self.keda.dead >= MAX_STALE_RECONCILES {
-            return Err(format!("a claim that is not live stays: {dead:?}"));
+        if self.keda.stale_reconciles >= MAX_STALE_RECONCILES {
+            return Err(format!("a claim that is not live stays: {stale:?}"));
         }
-        self.keda.dead += 1;
+        self.keda.stale_reconciles += 1;
         Ok(())
     }
 
@@ -358,34 +379,36 @@ impl World {
             && self.annotation("pause") != Some("none")
             && self.deployment.wanted > 0
             && !self.deployment.paused;
-        let open = self.releases().filter_map(|release| {
+
+        let mut open = self.releases().filter_map(|release| {
             let status = release.status.as_ref()?;
             let last = status.activations.last().filter(|last| last.end_time.is_none())?;
             let has_succeeded =
-                status.progress.as_ref().is_some_and(|one| one.succeeded_time.is_some());
+                status.progress.as_ref().is_some_and(|progress| progress.succeeded_time.is_some());
             Some((last.verdict.as_ref().and_then(belay_api::Open::known), has_succeeded))
         });
-        let mut open = open;
         let is_rolling = open.any(|(verdict, has_succeeded)| match verdict {
             None => !has_succeeded,
             Some(verdict) => {
                 verdict == Verdict::Failed && self.annotation("on-failure") != Some("stop")
             }
         });
+
         let goes_back = self
             .rollbacks()
             .iter()
-            .any(|one| !one.status.as_ref().is_some_and(RollbackStatus::is_terminal));
+            .any(|rollback| !rollback.status.as_ref().is_some_and(RollbackStatus::is_terminal));
         is_wanted && (is_rolling || goes_back || self.is_about_to_apply(object))
     }
 
     fn is_about_to_apply(&self, object: &ScaledObject) -> bool {
         let conditions = self.target().map(|record| record.status.conditions.as_slice());
         let progressing = find(conditions.unwrap_or_default(), "Progressing");
-        let is_pausing = progressing
-            .is_some_and(|one| ["Pausing", "CouldNotFreeze"].contains(&one.reason.as_str()));
+        let is_pausing = progressing.is_some_and(|condition| {
+            ["Pausing", "CouldNotFreeze"].contains(&condition.reason.as_str())
+        });
         let has_failed = self
-            .seen
+            .observed
             .refused
             .as_ref()
             .is_some_and(|refused| matches!(refused.cause, Refusal::Failed { .. }));
@@ -398,7 +421,7 @@ impl World {
     pub(crate) fn check_rest(&self) -> Result<(), String> {
         let conditions = self.target().map(|record| record.status.conditions.as_slice());
         let waits = find(conditions.unwrap_or_default(), "Progressing")
-            .is_some_and(|one| one.reason == "CouldNotFreeze");
+            .is_some_and(|condition| condition.reason == "CouldNotFreeze");
         match self.keda.objects.iter().find(|object| self.is_our_claim(object)) {
             Some(object) if !waits => Err(format!("a pause was left behind: {object:?}")),
             _ => Ok(()),
@@ -419,13 +442,14 @@ fn is_held_by_others(facts: &ScalerFacts, now: i64) -> bool {
         facts.claim.as_ref().is_some_and(|claim| claim.target != "web")
             && facts.expires.is_some_and(|expires| expires.as_second() > now)
     });
-    is_others || facts.pauses.iter().any(|key| holds(key) && !key.is_ours)
+    is_others || facts.pauses.iter().any(|key| stops_scale_in(key) && !key.is_ours)
 }
 
 fn is_held(facts: &ScalerFacts, is_full: bool, is_old: bool) -> bool {
     let kind = if is_full { PauseKind::Paused } else { PauseKind::ScaleIn };
-    let has_key = facts.pauses.iter().any(|key| key.kind == kind && key.is_ours && holds(key));
-    let holds = match &facts.hpa {
+    let has_key =
+        facts.pauses.iter().any(|key| key.kind == kind && key.is_ours && stops_scale_in(key));
+    let has_taken_effect = match &facts.hpa {
         None => is_full && facts.is_paused,
         Some(hpa) => {
             !is_full
@@ -433,5 +457,5 @@ fn is_held(facts: &ScalerFacts, is_full: bool, is_old: bool) -> bool {
                 && (is_old || hpa.observed_generation >= hpa.generation)
         }
     };
-    has_key && holds
+    has_key && has_taken_effect
 }

@@ -38,7 +38,8 @@ pub(crate) fn is_open(now: i64) -> bool {
 /// What happened in the namespace.
 #[derive(Default)]
 pub(crate) struct Ledger {
-    /// The versions whose update the group has begun, with the uids of the workloads that have made it.
+    /// The versions whose update the group has begun, each with the uids of the workloads that have
+    /// moved to it.
     begun: BTreeMap<String, BTreeSet<String>>,
     /// Since when the annotations of the group's members differ.
     differs_since: Option<i64>,
@@ -52,65 +53,67 @@ pub(crate) struct Ledger {
 /// What happened to one target.
 #[derive(Default)]
 pub(crate) struct Past {
-    /// The versions that led to the running one, oldest first. A rollback shortens it.
-    line: Vec<String>,
+    /// The versions that led to the running one, oldest first. A rollback shortens this list.
+    history: Vec<String>,
     ran: BTreeSet<String>,
     updated_to: BTreeSet<String>,
     /// The versions that a rollback left or skipped.
     left: BTreeSet<String>,
-    /// The versions that were on the line when Helm or a new workload put an earlier one back.
+    /// The versions that were in the history when Helm or a new workload put an earlier one back.
     displaced: BTreeSet<String>,
-    /// The version that another tool has last added to the line, while it runs.
+    /// The version that another tool has last added to the history, while it runs.
     newcomer: Option<String>,
     /// Belay's last apply, until its Release is active.
-    applied: Option<(String, Kind)>,
+    applied: Option<(String, ApplyKind)>,
     /// Whether an update brought the running version.
     pub(crate) is_update: bool,
     /// Since when the workload has named the bare tag.
     bare_since: Option<i64>,
-    /// The running version, or the last one before the bare tag, and since when it is healthy.
+    /// The running version, or the last one before the bare tag, and when it became healthy.
     healthy: Option<(String, i64)>,
-    /// Approvals that no attempt has used, and whether each holds outside a window.
+    /// The approvals that no attempt has used, and whether each also applies outside a window.
     pub(crate) approved: BTreeMap<String, bool>,
     pub(crate) rejected: BTreeSet<String>,
 }
 
+/// Why the operator applies an image.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum ApplyKind {
     Update,
     Rollback,
     Other,
 }
 
-/// `None` for the bare tag.
+/// The version of a Release, or `None` for the bare tag.
 pub(crate) fn number(release: &Release) -> Option<String> {
     number_of(&release.status.as_ref()?.images.first()?.asked)
 }
 
 impl World {
+    /// Whether a container names the fixed tag without a digest.
     pub(crate) fn is_bare(&self) -> bool {
-        self.named.is_some()
-            && self.deployment.containers.iter().any(|one| !one.image.contains('@'))
+        self.fixed_tag.is_some()
+            && self.deployment.containers.iter().any(|container| !container.image.contains('@'))
     }
 
     pub(crate) fn runs(&self, version: &str) -> bool {
         self.deployment
             .containers
             .iter()
-            .all(|one| number_of(&one.image).as_deref() == Some(version))
+            .all(|container| number_of(&container.image).as_deref() == Some(version))
     }
 
     pub(crate) fn release_of(&self, version: &str) -> Option<&Release> {
-        self.releases().find(|one| number(one).as_deref() == Some(version))
+        self.releases().find(|release| number(release).as_deref() == Some(version))
     }
 
     fn active(&self) -> Option<&Release> {
-        self.releases().find(|one| last(one).is_some_and(|last| last.end_time.is_none()))
+        self.releases().find(|release| last(release).is_some_and(|last| last.end_time.is_none()))
     }
 
     pub(crate) fn condition(&self, kind: &str) -> Option<(&str, &str)> {
-        let one = find(&self.target()?.status.conditions, kind)?;
-        Some((&one.status, &one.reason))
+        let condition = find(&self.target()?.status.conditions, kind)?;
+        Some((&condition.status, &condition.reason))
     }
 
     pub(crate) fn has_run(&self, version: &str) -> bool {
@@ -120,7 +123,7 @@ impl World {
     fn needs_approval(&self, version: &str) -> bool {
         let minor = |version: &str| version.rsplit_once('.').map(|(minor, _)| minor.to_owned());
         let running = number_of(self.image()).and_then(|running| minor(&running));
-        let is_patch = self.named.is_none() && running == minor(version);
+        let is_patch = self.fixed_tag.is_none() && running == minor(version);
         self.annotation("approval").is_some_and(|size| size == "all" || !is_patch)
     }
 
@@ -129,7 +132,7 @@ impl World {
     }
 
     pub(crate) fn owns_images(&self) -> bool {
-        self.deployment.containers.iter().all(|one| one.owners.contains_key(US))
+        self.deployment.containers.iter().all(|container| container.owners.contains_key(US))
     }
 
     /// Whether its own blocks refuse a version.
@@ -153,21 +156,27 @@ impl Namespace {
             member.past.bare_since =
                 member.is_bare().then(|| member.past.bare_since.unwrap_or(now));
         }
-        let mut members = self.members.iter().filter(|one| one.group().is_some());
-        let first = members.next().map(|one| SHARED.map(|key| one.annotation(key)));
-        let differs = members.any(|one| Some(SHARED.map(|key| one.annotation(key))) != first);
+
+        let mut members = self.members.iter().filter(|member| member.group().is_some());
+        let first = members.next().map(|member| SHARED.map(|key| member.annotation(key)));
+        let differs = members.any(|member| Some(SHARED.map(|key| member.annotation(key))) != first);
         self.ledger.differs_since = differs.then(|| self.ledger.differs_since.unwrap_or(now));
     }
 
-    /// A member that leaves takes its blocks along, and one that returns may have named a rebuild by itself.
+    /// Forgets what the group can no longer know. A member that leaves takes its blocks along, and
+    /// one that returns may have given a rebuild a Release of its own.
     pub(crate) fn forget_shared_past(&mut self) {
         self.ledger.has_lost_a_member = true;
-        self.members.iter_mut().for_each(|one| one.past.left.clear());
+        self.members.iter_mut().for_each(|member| member.past.left.clear());
         self.ledger.unrecognised.extend(self.members[0].named_version());
     }
 
-    /// Returns the reason for an apply.
-    pub(crate) fn check_plan(&mut self, index: usize, plan: &Plan) -> Result<Option<Kind>, String> {
+    /// Checks a plan against the ledger. If the plan applies an image, returns why.
+    pub(crate) fn check_plan(
+        &mut self,
+        index: usize,
+        plan: &Plan,
+    ) -> Result<Option<ApplyKind>, String> {
         self.members[index].check_truth(plan)?;
         match (&plan.step, &plan.status) {
             (Some(Step::Apply(intent)), _) => return self.reason_for(index, intent).map(Some),
@@ -191,116 +200,129 @@ impl Namespace {
         Ok(None)
     }
 
-    /// Every image is an update, a way back, a repair or a first pin.
-    fn reason_for(&self, index: usize, intent: &Intent) -> Result<Kind, String> {
+    /// Classifies an apply, which must be an update, a rollback, a repair or a first pin.
+    fn reason_for(&self, index: usize, intent: &Intent) -> Result<ApplyKind, String> {
         let member = &self.members[index];
         let Some(version) = number_of(&intent.images[0].image).or_else(|| {
             // A rollback names only the digest if the tag has moved.
             number(member.release(&intent.release)?)
         }) else {
-            return Ok(Kind::Rollback);
+            return Ok(ApplyKind::Rollback);
         };
-        let ran = |one: &World| one.past.ran.contains(&version);
+
+        let has_run_on = |peer: &World| peer.past.ran.contains(&version);
         if intent.attempt.is_some() {
-            let has_run = self.ledger.ran.contains(&version);
-            return has_run
-                .then_some(Kind::Rollback)
-                .ok_or(format!("a rollback to {version}, which never ran"));
+            if !self.ledger.ran.contains(&version) {
+                return Err(format!("a rollback to {version}, which never ran"));
+            }
+            return Ok(ApplyKind::Rollback);
         }
+
         let gate = self.gate(index, &version).err();
         let is_replaced = !member.owns_images() || member.is_bare() || member.runs(&version);
         let is_newcomer = member.is_bare()
             || intent.reason == Reason::Restore && member.deployment.release.is_none();
-        if is_replaced && (ran(member) || is_newcomer && self.peers(index).any(ran)) {
-            let is_new = self.gate(index, &version).is_ok() && !member.past.line.contains(&version);
-            if self.group(index).any(|one| one.past.rejected.contains(&version) && !ran(one))
-                && !self.group(index).any(|one| one.past.line.last() == Some(&version))
+        if is_replaced && (has_run_on(member) || is_newcomer && self.peers(index).any(has_run_on)) {
+            let is_new =
+                self.gate(index, &version).is_ok() && !member.past.history.contains(&version);
+            if self
+                .group(index)
+                .any(|peer| peer.past.rejected.contains(&version) && !has_run_on(peer))
+                && !self.group(index).any(|peer| peer.past.history.last() == Some(&version))
             {
                 return Err(format!("{version} comes back although it is rejected"));
             }
-            return Ok(if is_new { Kind::Update } else { Kind::Other });
+            return Ok(if is_new { ApplyKind::Update } else { ApplyKind::Other });
         }
-        let Some(gate) = gate else { return Ok(Kind::Update) };
+
+        let Some(gate) = gate else { return Ok(ApplyKind::Update) };
         let pulled = &intent.images[0].image;
         let has_no_pods =
             member.deployment.wanted == 0 || member.deployment.kind == WorkloadKind::CronJob;
         if !member.is_bare() || !(member.has_pulled(pulled) || has_no_pods) {
             return Err(format!("an update to {version} although {gate}"));
         }
-        match self.standing(index) {
-            Some(standing) => {
-                Err(format!("{version} is pinned in place of {standing}, although {gate}"))
+        match self.expected_pin(index) {
+            Some(expected_pin) => {
+                Err(format!("{version} is pinned in place of {expected_pin}, although {gate}"))
             }
-            None => Ok(Kind::Other),
+            None => Ok(ApplyKind::Other),
         }
     }
 
-    /// The version that a workload with the bare tag should have: it was healthy before, on this target
-    /// or in its group, and nothing speaks against it.
-    fn standing(&self, index: usize) -> Option<&str> {
+    /// The version that a workload with the bare tag should be pinned to. It was healthy before on
+    /// this target or in its group, still exists, and was neither blocked nor rolled back.
+    fn expected_pin(&self, index: usize) -> Option<&str> {
         let member = &self.members[index];
         let since = member.past.bare_since?;
-        let healthy = self.group(index).filter_map(|one| {
-            let (version, at) = one.past.healthy.as_ref()?;
-            let is_there = one.name() == member.name() || one.runs(version);
-            (*at < since && is_there && one.release_of(version).is_some()).then_some(&**version)
+        let mut healthy = self.group(index).filter_map(|peer| {
+            let (version, at) = peer.past.healthy.as_ref()?;
+            let is_there = peer.name() == member.name() || peer.runs(version);
+            (*at < since && is_there && peer.release_of(version).is_some()).then_some(&**version)
         });
-        let is_calm = self.group(index).all(|one| {
-            one.rollbacks()
+        let is_calm = self.group(index).all(|peer| {
+            peer.rollbacks()
                 .iter()
-                .all(|it| it.status.as_ref().is_some_and(RollbackStatus::is_terminal))
+                .all(|rollback| rollback.status.as_ref().is_some_and(RollbackStatus::is_terminal))
         });
-        healthy.filter(|_| is_calm).find(|version| {
+
+        if !is_calm {
+            return None;
+        }
+        healthy.find(|version| {
             member.registry.contains(&image(version))
                 && !member.was_deleted.contains(*version)
                 && !self
                     .group(index)
-                    .any(|one| one.blocks(version) || one.past.left.contains(*version))
+                    .any(|peer| peer.blocks(version) || peer.past.left.contains(*version))
         })
     }
 
-    /// The gate that an update to `version` has not passed.
+    /// Fails with the first gate that an update to `version` has not passed.
     fn gate(&self, index: usize, version: &str) -> Result<(), &'static str> {
         self.gate_of_start(index, version)?;
         let member = &self.members[index];
-        let migrates = self.group(index).any(|one| one.annotation("before").is_some());
+        let migrates = self.group(index).any(|peer| peer.annotation("before").is_some());
         if migrates && !self.jobs.has_succeeded(version) {
             return Err("its migration has not succeeded");
         }
-        let is_judged = |one: &&World| one.deployment.kind != WorkloadKind::CronJob;
-        let is_done =
-            |one: &World| match one.active().filter(|it| number(it).as_deref() == Some(version)) {
-                Some(active) => {
-                    verdict(last(active)) == Some(Verdict::Healthy) || one.was_scaled_to_zero
-                }
-                None => number_of(one.image()).as_deref() == Some(version),
-            };
+
+        let is_judged = |peer: &&World| peer.deployment.kind != WorkloadKind::CronJob;
+        let is_done = |peer: &World| match peer
+            .active()
+            .filter(|release| number(release).as_deref() == Some(version))
+        {
+            Some(active) => {
+                verdict(last(active)) == Some(Verdict::Healthy) || peer.was_scaled_to_zero
+            }
+            None => number_of(peer.image()).as_deref() == Some(version),
+        };
         if !is_judged(&member) && !migrates && !self.peers(index).filter(is_judged).all(is_done) {
             return Err("a member is not healthy on it");
         }
         Ok(())
     }
 
-    /// The gates that come before anything that cannot be undone, such as a migration.
+    /// Checks the gates that come before anything that cannot be undone, such as a migration.
     fn gate_of_start(&self, index: usize, version: &str) -> Result<(), &'static str> {
         let member = &self.members[index];
-        let has_failed = |one: &World| {
-            one.runs(version)
-                && one.active().is_some_and(|active| {
+        let has_failed = |peer: &World| {
+            peer.runs(version)
+                && peer.active().is_some_and(|active| {
                     number(active).as_deref() == Some(version)
                         && verdict(last(active)) == Some(Verdict::Failed)
                 })
         };
-        let is_refused = |one: &World| {
-            number_of(one.image()).as_deref() != Some(version)
-                && (one.unsigned.contains(&image(version))
-                    || one.deployment.containers[0].owners.contains_key(FOREIGN)
-                        && one.annotation("adopt").is_none())
+        let is_refused = |peer: &World| {
+            number_of(peer.image()).as_deref() != Some(version)
+                && (peer.unsigned.contains(&image(version))
+                    || peer.deployment.containers[0].owners.contains_key(FOREIGN)
+                        && peer.annotation("adopt").is_none())
         };
-        let is_allowed = |one: &World| one.annotation("allow").is_some();
-        let wrong = [
-            (self.group(index).any(|one| one.annotation("hold").is_some()), "a member is held"),
-            (self.group(index).any(|one| one.past.rejected.contains(version)), "it is rejected"),
+        let is_allowed = |peer: &World| peer.annotation("allow").is_some();
+        let obstacles = [
+            (self.group(index).any(|peer| peer.annotation("hold").is_some()), "a member is held"),
+            (self.group(index).any(|peer| peer.past.rejected.contains(version)), "it is rejected"),
             (
                 member.annotation("range") == Some("^1") && !version.starts_with("1."),
                 "it is out of range",
@@ -308,22 +330,24 @@ impl Namespace {
             (self.peers(index).any(has_failed), "it has failed on a member"),
             (
                 self.peers(index)
-                    .any(|one| one.blocks(version) && !is_allowed(one) && !one.runs(version))
-                    && !self.peers(index).any(|one| one.runs(version))
-                    && !(member.named.is_some() && self.has_two_names(index, version)),
+                    .any(|peer| peer.blocks(version) && !is_allowed(peer) && !peer.runs(version))
+                    && !self.peers(index).any(|peer| peer.runs(version))
+                    && !(member.fixed_tag.is_some() && self.has_two_names(index, version)),
                 "a member has blocked it",
             ),
             (
-                self.peers(index).any(|one| {
-                    !one.has_had(version) && number_of(one.image()).as_deref() != Some(version)
+                self.peers(index).any(|peer| {
+                    !peer.has_had(version) && number_of(peer.image()).as_deref() != Some(version)
                 }),
                 "a member lacks the image",
             ),
             (self.peers(index).any(is_refused), "a member's write would be refused"),
         ];
-        if let Some((_, what)) = wrong.into_iter().find(|(is_wrong, _)| *is_wrong) {
+
+        if let Some((_, what)) = obstacles.into_iter().find(|(applies, _)| *applies) {
             return Err(what);
         }
+
         let has_begun = self.ledger.begun.get(&self.key(index, version));
         // A member that leaves its group takes its migration along.
         let has_migrated = member.group().is_none()
@@ -337,9 +361,10 @@ impl Namespace {
         {
             return Ok(());
         }
-        let approvals = || self.group(index).filter_map(|one| one.past.approved.get(version));
-        let is_proven = self.group(index).any(|one| one.past.updated_to.contains(version))
-            || member.past.ran.contains(version) && member.named.is_none();
+
+        let approvals = || self.group(index).filter_map(|peer| peer.past.approved.get(version));
+        let is_proven = self.group(index).any(|peer| peer.past.updated_to.contains(version))
+            || member.past.ran.contains(version) && member.fixed_tag.is_none();
         if self.is_frozen {
             Err("the namespace is frozen")
         } else if member.needs_approval(version) && approvals().next().is_none() {
@@ -359,11 +384,12 @@ impl Namespace {
         }
     }
 
-    /// Whether a rebuild has become a second Release, as it may if Belay could not know the first one.
+    /// Whether a rebuild has become a second Release, as it may if Belay could not know the first
+    /// one.
     fn has_two_names(&self, index: usize, version: &str) -> bool {
         let all = self.group(index).flat_map(World::releases);
         let names: BTreeSet<_> =
-            all.filter(|one| number(one).as_deref() == Some(version)).map(tag).collect();
+            all.filter(|release| number(release).as_deref() == Some(version)).map(tag).collect();
         self.ledger.unrecognised.contains(version) && names.len() > 1
     }
 
@@ -389,50 +415,53 @@ impl Namespace {
         Ok(())
     }
 
-    pub(crate) fn note_apply(&mut self, index: usize, intent: &Intent, kind: Kind) {
+    pub(crate) fn note_apply(&mut self, index: usize, intent: &Intent, kind: ApplyKind) {
         let member = &mut self.members[index];
         let Some(version) = member.release(&intent.release).and_then(number) else { return };
-        // What ran by accident is no way back.
+
+        // A version that ran by accident is no destination for a rollback.
         if let Some(newcomer) = member.past.newcomer.take()
             && newcomer != version
             && matches!(intent.reason, Reason::Restore | Reason::Repair)
         {
-            if member.named.is_none() {
-                member.past.line.retain(|ran| *ran != newcomer);
+            if member.fixed_tag.is_none() {
+                member.past.history.retain(|ran| *ran != newcomer);
             } else {
                 member.past.displaced.insert(newcomer);
             }
         }
         if intent.reason == Reason::Restore
-            && let Some(place) = member.past.line.iter().position(|ran| *ran == version)
+            && let Some(place) = member.past.history.iter().position(|ran| *ran == version)
         {
-            member.past.line.truncate(place + 1);
+            member.past.history.truncate(place + 1);
         }
+
         member.past.applied = Some((version.clone(), kind));
-        if kind == Kind::Update {
+        if kind == ApplyKind::Update {
             member.past.updated_to.insert(version.clone());
             let uid = member.deployment.uid();
             self.begin(index, &version).insert(uid);
         }
     }
 
-    /// Follows activations and verdicts, and checks requests for an approval.
+    /// Records activations and verdicts, and checks requests for an approval.
     fn note_release(
         &mut self,
         index: usize,
         name: &str,
         new: &ReleaseStatus,
     ) -> Result<(), String> {
-        let Some(version) = new.images.first().and_then(|one| number_of(&one.asked)) else {
+        let Some(version) = new.images.first().and_then(|image| number_of(&image.asked)) else {
             return Ok(());
         };
         let member = &self.members[index];
-        let is_twin = |one: &Release| {
+
+        let is_twin = |release: &Release| {
             // The other members do not see a Release that an update has replaced.
             let is_replaced =
-                last(one).is_some_and(|it| it.end_time.is_some()) && block(one).is_none();
-            one.metadata.name.as_deref() != Some(name)
-                && number(one).as_ref() == Some(&version)
+                last(release).is_some_and(|run| run.end_time.is_some()) && block(release).is_none();
+            release.metadata.name.as_deref() != Some(name)
+                && number(release).as_ref() == Some(&version)
                 && !(is_replaced && member.group().is_some())
         };
         let is_known = member.named_version().as_ref() == Some(&version)
@@ -440,37 +469,41 @@ impl Namespace {
         if is_known && member.releases().any(is_twin) {
             return Err(format!("a rebuild of {version} has become a Release of its own"));
         }
-        let old = member.release(name).and_then(|one| one.status.clone()).unwrap_or_default();
+
+        let old =
+            member.release(name).and_then(|release| release.status.clone()).unwrap_or_default();
         let is_requested =
             |status: &ReleaseStatus| find(&status.conditions, APPROVAL_REQUESTED).is_some();
-        let is_left = |one: &World| one.blocks(&version) && one.annotation("allow").is_none();
+        let is_left = |peer: &World| peer.blocks(&version) && peer.annotation("allow").is_none();
         if is_requested(new)
             && !is_requested(&old)
             && self.group(index).any(is_left)
-            && !self.group(index).any(|one| one.runs(&version))
+            && !self.group(index).any(|peer| peer.runs(&version))
         {
             return Err(format!(
                 "it asks for an approval of {version}, which a member has blocked"
             ));
         }
+
         let (before, after) = (old.activations.last(), new.activations.last());
-        if before.map(|one| one.ordinal) != after.map(|one| one.ordinal) {
+        if before.map(|run| run.ordinal) != after.map(|run| run.ordinal) {
             let was_active =
                 find(&old.conditions, "Active").is_some_and(|active| active.status == "True");
             self.note_activation(index, &version, was_active);
-            // Digests have no order, so the place of one is lost with its Release.
+            // Digests have no order, so a digest's place in the history is lost with its Release.
             let member = &mut self.members[index];
             let has_followed =
                 after.is_some_and(|run| run.initiator.as_deref() == Some("group shop"));
-            if has_followed && before.is_none() && member.named.is_some() {
-                member.past.line = vec![version.clone()];
+            if has_followed && before.is_none() && member.fixed_tag.is_some() {
+                member.past.history = vec![version.clone()];
             }
         }
+
         let member = &mut self.members[index];
         if verdict(after) == Some(Verdict::Healthy) && verdict(before) != verdict(after) {
             member.past.healthy = Some((version, member.now));
         } else if verdict(after) == Some(Verdict::Failed) && verdict(before).is_none() {
-            let reason = find(&new.conditions, "Healthy").map(|one| &*one.reason);
+            let reason = find(&new.conditions, "Healthy").map(|condition| &*condition.reason);
             if reason == Some("BakeUnstable") && member.waits_for_a_node() {
                 return Err(format!("{version} is blamed for a cluster without room"));
             }
@@ -479,50 +512,60 @@ impl Namespace {
     }
 
     fn note_activation(&mut self, index: usize, version: &str, is_judged_again: bool) {
-        self.members.iter_mut().for_each(|one| _ = one.past.left.remove(version));
+        self.members.iter_mut().for_each(|member| _ = member.past.left.remove(version));
         self.ledger.ran.insert(version.to_owned());
         let member = &mut self.members[index];
-        let has_blocked = member.past.line.last().and_then(|last| block(member.release_of(last)?));
+
+        let has_blocked =
+            member.past.history.last().and_then(|last| block(member.release_of(last)?));
         let has_blocked = has_blocked.is_some_and(|block| block.counts_at(at(member.now)));
-        let (has_no_order, past) = (member.named.is_some(), &mut member.past);
+        let has_no_order = member.fixed_tag.is_some();
+        let past = &mut member.past;
+
         let applied = past.applied.take().filter(|(applied, _)| applied == version);
-        if applied.is_none() && !past.line.iter().any(|ran| ran == version) {
+        if applied.is_none() && !past.history.iter().any(|ran| ran == version) {
             past.newcomer = Some(version.to_owned());
         } else {
             past.newcomer.take_if(|newcomer| newcomer != version);
         }
-        let kind = applied.map_or(Kind::Other, |(_, kind)| kind);
+        let kind = applied.map_or(ApplyKind::Other, |(_, kind)| kind);
         // A rollout that recovers is judged again without an apply.
-        past.is_update = kind == Kind::Update || (past.is_update && is_judged_again);
-        let place = past.line.iter().position(|one| one == version);
+        past.is_update = kind == ApplyKind::Update || (past.is_update && is_judged_again);
+
+        let place = past.history.iter().position(|entry| entry == version);
         let is_first = past.ran.insert(version.to_owned());
         past.displaced.remove(version);
         let left = match (kind, place) {
-            (Kind::Update, _) => {
+            (ApplyKind::Update, _) => {
                 past.approved.remove(version);
-                past.line.retain(|one| one != version);
+                past.history.retain(|entry| entry != version);
                 Vec::new()
             }
-            // Helm's reset and a recreated workload leave nothing behind.
-            (Kind::Other, Some(place)) if !has_blocked => {
-                past.displaced.extend(past.line[place + 1..].iter().cloned());
+            // Neither Helm's reset nor a recreated workload counts as a rollback.
+            (ApplyKind::Other, Some(place)) if !has_blocked => {
+                past.displaced.extend(past.history[place + 1..].iter().cloned());
                 past.healthy = None;
                 return;
             }
-            (_, Some(place)) => past.line.split_off(place),
-            (Kind::Rollback, None) if is_first => {
-                let is_left = |one: &mut String| has_no_order || **one > *version;
-                past.line.extract_if(.., is_left).collect()
+            (_, Some(place)) => past.history.split_off(place),
+            (ApplyKind::Rollback, None) if is_first => {
+                let is_left = |earlier: &mut String| has_no_order || **earlier > *version;
+                past.history.extract_if(.., is_left).collect()
             }
             (_, None) => Vec::new(),
         };
-        let left = left.into_iter().filter(|one| one != version && !past.displaced.contains(one));
-        past.left.extend(left.filter(|_| kind == Kind::Rollback));
-        past.line.push(version.to_owned());
+
+        if kind == ApplyKind::Rollback {
+            let left = left
+                .into_iter()
+                .filter(|earlier| earlier != version && !past.displaced.contains(earlier));
+            past.left.extend(left);
+        }
+        past.history.push(version.to_owned());
         past.healthy = None;
     }
 
-    /// A rollback that names no Release only goes back.
+    /// Checks that a Rollback without a named Release goes to an earlier version.
     fn check_destination(
         &self,
         index: usize,
@@ -535,35 +578,38 @@ impl Namespace {
         if has_started || !rollback.spec.to_release_ref.name.is_empty() {
             return Ok(());
         }
+
         let to = new.to_release_ref.as_ref().and_then(|to| number(member.release(&to.name)?));
         let Some(to) = to else { return Ok(()) };
-        let is_on_the_line = |one: &World| one.past.line.contains(&to);
-        let has_left = |one: &World| {
-            one.past.left.contains(&to) && (one.name() == member.name() || one.blocks(&to))
+        let is_in_history = |peer: &World| peer.past.history.contains(&to);
+        let has_left = |peer: &World| {
+            peer.past.left.contains(&to) && (peer.name() == member.name() || peer.blocks(&to))
         };
-        if self.group(index).any(has_left) || !self.group(index).any(is_on_the_line) {
+
+        if self.group(index).any(has_left) || !self.group(index).any(is_in_history) {
             return Err(format!(
                 "the Rollback {name} goes forward to {to}: {:?}",
-                member.past.line
+                member.past.history
             ));
         }
         Ok(())
     }
 
-    /// The proven version that ran before the running one, unless something speaks against it.
+    /// The proven version that ran before the running one, unless it was blocked, rolled back or
+    /// displaced.
     pub(crate) fn way_back(&self, index: usize) -> Option<&str> {
         let member = &self.members[index];
-        let [.., before, running] = &member.past.line[..] else { return None };
+        let [.., before, running] = &member.past.history[..] else { return None };
         let is_left = |world: &World| world.blocks(before) || world.past.left.contains(before);
         let is_way_back = member.active().and_then(number).as_ref() == Some(running)
-            && (member.named.is_some() || before < running)
+            && (member.fixed_tag.is_some() || before < running)
             && member.truth.proven.contains(before)
             && !member.past.displaced.contains(before)
             && !self.group(index).any(is_left);
         is_way_back.then_some(before)
     }
 
-    /// The Release that a rollback needs is never deleted.
+    /// Checks that the Release that a rollback needs is not deleted.
     fn check_cull(&mut self, index: usize, name: &str) -> Result<(), String> {
         let Some(version) = self.members[index].release(name).and_then(number) else {
             return Ok(());
@@ -573,6 +619,7 @@ impl Namespace {
         if self.members[index].releases().filter(has_version).count() > 1 {
             return Ok(());
         }
+
         if self.way_back(index) == Some(&version) {
             return Err(format!("{version}, the way back, is deleted"));
         }
@@ -580,11 +627,13 @@ impl Namespace {
         Ok(())
     }
 
+    /// Checks that a group does not stall for annotations that have differed for less than a
+    /// minute.
     fn check_alarms(&self, index: usize, status: &TargetStatus) -> Result<(), String> {
         let is_mismatch = |reason: &str| reason == "GroupMismatch";
         let member = &self.members[index];
         let begins = find(&status.conditions, "Stalled")
-            .is_some_and(|one| is_mismatch(&one.reason))
+            .is_some_and(|condition| is_mismatch(&condition.reason))
             && !member.condition("Stalled").is_some_and(|(_, reason)| is_mismatch(reason));
         let is_brief = self.ledger.differs_since.is_some_and(|since| member.now < since + 60);
         if begins && is_brief {
@@ -593,7 +642,7 @@ impl Namespace {
         Ok(())
     }
 
-    /// What must hold once nothing moves any more.
+    /// Checks what must hold once nothing changes any more.
     pub(crate) fn check_at_rest(&self, index: usize) -> Result<(), String> {
         let member = &self.members[index];
         member.check_rest()?;
@@ -601,13 +650,15 @@ impl Namespace {
             return Ok(());
         }
         self.check_truth_at_rest(index)?;
+
         let version = number_of(member.image());
         let is_ready = member.condition("Ready").is_some_and(|(status, _)| status == "True");
         if is_ready && member.has_lost_its_pin() {
             return Err(format!("{} is Ready, and no node can pull its image", member.name()));
         }
-        let other = self.peers(index).find(|one| number_of(one.image()) != version);
-        if let Some(other) = other.filter(|_| is_ready) {
+
+        let other = self.peers(index).find(|peer| number_of(peer.image()) != version);
+        if is_ready && let Some(other) = other {
             return Err(format!(
                 "{} is Ready, and {} runs {}",
                 member.name(),
@@ -615,28 +666,31 @@ impl Namespace {
                 other.image()
             ));
         }
-        let is_told = member.condition("Stalled").is_some()
+
+        let is_reported = member.condition("Stalled").is_some()
             || member.condition("Progressing") == Some(("True", "CouldNotFreeze"))
             || member.deployment.paused;
-        if let Some(standing) = self.standing(index).filter(|_| !is_told) {
-            return Err(format!("{} keeps the bare tag in place of {standing}", member.name()));
+        if !is_reported && let Some(expected_pin) = self.expected_pin(index) {
+            return Err(format!("{} keeps the bare tag in place of {expected_pin}", member.name()));
         }
-        let awaited = |one: &World| {
-            let status = &one.target()?.status;
-            let waits = |it: &&belay_api::target::CandidateStatus| {
-                it.known_gate() == Some(Gate::WaitingForGroup)
-                    && it
+
+        let awaited = |peer: &World| {
+            let status = &peer.target()?.status;
+            let waits = |candidate: &&belay_api::target::CandidateStatus| {
+                candidate.known_gate() == Some(Gate::WaitingForGroup)
+                    && candidate
                         .message
                         .as_ref()
                         .is_some_and(|text| text.ends_with(" yet") || text.ends_with("every gate"))
-                    && it.message.as_ref().is_some_and(|text| text.contains("cannot take"))
+                    && candidate.message.as_ref().is_some_and(|text| text.contains("cannot take"))
             };
             Some(status.candidates.iter().find(waits)?.tag.clone())
         };
+
         let own = awaited(member);
         let is_calm = self
             .group(index)
-            .all(|one| one.condition("Stalled").is_none() && one.active().is_some());
+            .all(|peer| peer.condition("Stalled").is_none() && peer.active().is_some());
         match self
             .peers(index)
             .filter_map(awaited)

@@ -13,7 +13,8 @@ use crate::{
     world::{Rng, World, image, number_of, value_mut},
 };
 
-/// The fewest and the most actions of a sequence. Short ones are easier to read when they fail.
+/// The smallest and the largest number of actions in a sequence. Short sequences are easier to read
+/// when they fail.
 const MOVES: (usize, usize) = (8, 40);
 /// The patch number says what the pods do: 3 cannot pull, 5 crashes and 7 never starts.
 const VERSIONS: [&str; 16] = [
@@ -101,7 +102,7 @@ impl Feature {
         Self::StatefulSet,
     ];
 
-    /// `other` comes later in [`Self::ALL`].
+    /// Whether two features cannot occur together. `other` comes later in [`Self::ALL`].
     pub(crate) fn excludes(self, other: Self) -> bool {
         matches!(
             (self, other),
@@ -126,15 +127,17 @@ pub(crate) struct Sequence {
     /// Draws the upgrades that a pipeline undoes.
     pub(crate) pipeline: Rng,
     approval: &'static str,
-    is_shown: bool,
-    /// Whether people, tools and faults also disturb single workloads, which often keeps all from moving.
+    is_verbose: bool,
+    /// Whether people, tools and faults also disturb single workloads, which often stops the whole
+    /// group.
     is_rough: bool,
     joined: u32,
 }
 
 impl Sequence {
-    /// A calm sequence has quick pods with probes, and only their images make them fail.
-    pub(crate) fn new(seed: u64, is_calm: bool, is_shown: bool) -> Self {
+    /// Draws a sequence's features. In a calm sequence, pods are quick, have probes, and fail only
+    /// because of their images.
+    pub(crate) fn new(seed: u64, is_calm: bool, is_verbose: bool) -> Self {
         let mut rng = Rng::new(seed);
         let mut features = BTreeSet::from([
             *rng.pick(&[Feature::GitHub, Feature::Tags, Feature::FixedTag, Feature::FixedTag]),
@@ -152,6 +155,7 @@ impl Sequence {
         if features.contains(&Feature::FixedTag) && rng.roll(4) == 0 {
             features.insert(Feature::RegistryDrops);
         }
+
         let is_rough = rng.roll(3) < if features.contains(&Feature::Alone) { 2 } else { 1 };
         let mut trouble = (!is_calm).then(|| Rng::new(!seed));
         let mut approval = "all";
@@ -168,53 +172,56 @@ impl Sequence {
                 approval = *rng.pick(&["all", "minor"]);
             }
         }
+
         let shop = Namespace::default();
         let pipeline = Rng::new(seed.rotate_left(32));
-        let mut this = Self {
+        let mut sequence = Self {
             shop,
             features,
             rng,
             trouble,
             pipeline,
             approval,
-            is_shown,
+            is_verbose,
             is_rough,
             joined: 0,
         };
-        let kind = if this.has(Feature::StatefulSet) {
+
+        let kind = if sequence.has(Feature::StatefulSet) {
             WorkloadKind::StatefulSet
         } else {
             WorkloadKind::Deployment
         };
-        this.add("web", kind);
-        if this.has(Feature::Group) {
-            this.add("jobs", WorkloadKind::Deployment);
-            if this.rng.roll(2) == 0 {
-                this.add("report", WorkloadKind::CronJob);
+        sequence.add("web", kind);
+        if sequence.has(Feature::Group) {
+            sequence.add("jobs", WorkloadKind::Deployment);
+            if sequence.rng.roll(2) == 0 {
+                sequence.add("report", WorkloadKind::CronJob);
             }
         }
-        this.shop.jobs.template = vec![this.shop.members[0].image().to_owned()];
-        this.show(|| format!("{:?}", this.features));
-        this
+
+        sequence.shop.jobs.template = vec![sequence.shop.members[0].image().to_owned()];
+        sequence.log(|| format!("{:?}", sequence.features));
+        sequence
     }
 
     fn has(&self, feature: Feature) -> bool {
         self.features.contains(&feature)
     }
 
-    fn show(&self, what: impl FnOnce() -> String) {
-        self.shop.members[0].show_all(what);
+    fn log(&self, what: impl FnOnce() -> String) {
+        self.shop.members[0].log_namespace(what);
     }
 
     /// Notes a feature that the sequence has reached.
     fn reach(&mut self, feature: Feature, index: usize) {
-        self.shop.members[index].show(|| format!("{feature:?}"));
+        self.shop.members[index].log(|| format!("{feature:?}"));
         self.features.insert(feature);
     }
 
-    /// The chart gains a workload.
+    /// Adds a workload to the chart.
     pub(crate) fn add(&mut self, name: &str, kind: WorkloadKind) {
-        let mut world = World::new(self.rng.next(), self.is_shown);
+        let mut world = World::new(self.rng.next(), self.is_verbose);
         (world.settings.migrations, world.settings.scaled_objects) = (true, true);
         world.settings.kinds = WorkloadKind::FOLLOWABLE.into();
         world.deployment.kind = kind;
@@ -228,24 +235,29 @@ impl Sequence {
             },
             stop_seconds: if self.has(Feature::SlowEnd) { 100 } else { 0 },
         };
+
         if self.has(Feature::LongBake) {
             world.annotate("bake", Some("5m"));
         }
         world.vary();
         world.annotate("target", Some(name));
+
         if self.has(Feature::FixedTag) {
             world.follow_fixed_tag();
-            world.habits.drops = self.has(Feature::RegistryDrops);
-            world.habits.keeps_indexes = !world.habits.drops && self.rng.roll(2) == 0;
-            // Only here, because polls of the running digest make a sequence slower.
+            world.cleanup.drops_old_digests = self.has(Feature::RegistryDrops);
+            world.cleanup.keeps_indexes = !world.cleanup.drops_old_digests && self.rng.roll(2) == 0;
+            // Enable polls of the running digest only where they matter, because they slow a
+            // sequence down.
             world.settings.windows.running_tag =
-                world.habits.drops.then(|| Duration::from_secs(12 * 3_600));
+                world.cleanup.drops_old_digests.then(|| Duration::from_secs(12 * 3_600));
         } else if self.has(Feature::Tags) {
             world.follow_tags();
         }
         if self.has(Feature::LowLimit) {
-            value_mut(&mut world.seen.neighbours).release_limit = ReleaseLimit::Set("3".to_owned());
+            value_mut(&mut world.observed.neighbours).release_limit =
+                ReleaseLimit::Set("3".to_owned());
         }
+
         let settings = [
             (Feature::Group, "group", "shop"),
             (Feature::Migration, "before", "migrate"),
@@ -256,6 +268,7 @@ impl Sequence {
         for (feature, key, value) in settings {
             world.annotate(key, self.has(feature).then_some(value));
         }
+
         if let Some(first) = self.shop.members.first() {
             world.install_beside(first);
         } else {
@@ -272,8 +285,10 @@ impl Sequence {
         if self.rng.roll(4) > 0 {
             self.shop.work(100 + self.slowness())?;
         }
+
         let moves = MOVES.0 + self.rng.roll(MOVES.1 - MOVES.0 + 1);
         (0..moves).try_for_each(|_| self.random_move())?;
+
         self.come_to_rest()?;
         self.have_accidents()?;
         self.mend()?;
@@ -287,6 +302,7 @@ impl Sequence {
             5 => self.shop.jobs.delete(),
             _ => {}
         }
+
         match self.rng.roll(if self.is_rough { 60 } else { 40 }) {
             0..=3 | 40..=43 => {
                 for _ in 0..=self.rng.roll(8) {
@@ -295,7 +311,7 @@ impl Sequence {
             }
             4 | 44 => {
                 let crash = *self.rng.pick(&[Crash::BeforeTheStep, Crash::AfterTheStep]);
-                self.shop.members[index].show(|| format!("crash {crash:?}"));
+                self.shop.members[index].log(|| format!("crash {crash:?}"));
                 self.shop.reconcile(index, crash)?;
             }
             5 | 45 => _ = self.shop.members[index].settle(),
@@ -303,7 +319,7 @@ impl Sequence {
             12 | 13 => {
                 let seconds =
                     *self.rng.pick(&[1, 5, 29, 31, 60, 61, 601, HOUR, 6 * HOUR, 25 * HOUR]);
-                self.show(|| format!("time passes: {seconds} s"));
+                self.log(|| format!("time passes: {seconds} s"));
                 self.shop.set_time(self.shop.now() + seconds);
             }
             14..=16 => self.push(index),
@@ -326,20 +342,22 @@ impl Sequence {
         delays.iter().filter(|(feature, _)| self.has(*feature)).map(|(_, delay)| delay).sum()
     }
 
-    /// In one of `odds` calls, something that is no version's fault happens, and ends again.
+    /// In one of `odds` calls, causes temporary trouble that is no version's fault.
     fn maybe_trouble(&mut self, odds: usize) -> Result<(), String> {
         let Some(rng) = &mut self.trouble else { return Ok(()) };
         if rng.roll(odds) != 0 {
             return Ok(());
         }
+
         let feature =
             *rng.pick(&[Feature::Outage, Feature::Outage, Feature::WrongSetting, Feature::Night]);
         let outage = *rng.pick(&[Outage::Crash, Outage::Crash, Outage::FailProbe]);
         let seconds = *rng.pick(&[20, 90, 120, 300, 1_500]);
         let index = rng.roll(self.shop.members.len());
+
         self.reach(feature, index);
         match feature {
-            Feature::Outage => self.shop.suffer(outage, seconds),
+            Feature::Outage => self.shop.have_outage(outage, seconds),
             Feature::WrongSetting => self.shop.mistype(index, seconds),
             _ => {
                 let replicas = self.shop.members[index].deployment.wanted;
@@ -357,26 +375,30 @@ impl Sequence {
     }
 
     fn push(&mut self, index: usize) {
-        // Mostly a higher version, as in life.
+        // Push a higher version most of the time, as real teams do.
         let highest = self.shop.members[0].pushed.keys().next_back().cloned().unwrap_or_default();
-        let higher: Vec<_> = VERSIONS.into_iter().filter(|one| **one > *highest).take(3).collect();
+        let higher: Vec<_> =
+            VERSIONS.into_iter().filter(|version| **version > *highest).take(3).collect();
         let is_higher = !higher.is_empty() && self.rng.roll(4) > 0;
         let version = *self.rng.pick(if is_higher { &higher } else { &VERSIONS[..] });
-        self.show(|| format!("{version} is pushed"));
+
+        self.log(|| format!("{version} is pushed"));
         if self.shop.ledger.unrecognised.contains(version) {
             self.shop.forget_unstored_rejection(version);
         }
+
         let lacking = (self.rng.roll(8) == 0).then_some(index);
-        for (at, member) in self.shop.members.iter_mut().enumerate() {
-            member.publish(version, lacking != Some(at));
+        for (position, member) in self.shop.members.iter_mut().enumerate() {
+            member.publish(version, lacking != Some(position));
         }
+
         let member = &mut self.shop.members[index];
         if self.rng.roll(10) == 0 && !member.has_run(version) {
             member.crashing.insert(image(version));
         }
     }
 
-    /// The team does what it takes to get the last push out.
+    /// Approves, migrates and waits as a team does to deploy its last push.
     fn ship(&mut self) -> Result<(), String> {
         self.shop.work(if self.has(Feature::MinAge) { MIN_AGE.1 + 10 } else { 10 })?;
         if self.has(Feature::Approval) || self.has(Feature::Window) {
@@ -393,9 +415,10 @@ impl Sequence {
         self.maybe_trouble(8)
     }
 
-    /// The writes of the plugin's verbs.
+    /// Makes the writes of a random verb of the plugin.
     fn run_verb(&mut self, index: usize) {
-        let (pick, flag) = (self.rng.roll(4), self.rng.roll(3) == 0);
+        let pick = self.rng.roll(4);
+        let flag = self.rng.roll(3) == 0;
         let verb = *self.rng.pick(&[
             Feature::Hold,
             Feature::Freeze,
@@ -411,6 +434,7 @@ impl Sequence {
             Feature::Rollback,
             Feature::Leave,
         ]);
+
         self.reach(verb, index);
         let member = &mut self.shop.members[index];
         match verb {
@@ -433,10 +457,12 @@ impl Sequence {
     }
 
     fn change_cluster(&mut self, index: usize) -> Result<(), String> {
-        let (is_group, is_fixed) = (self.has(Feature::Group), self.has(Feature::FixedTag));
+        let is_group = self.has(Feature::Group);
+        let is_fixed = self.has(Feature::FixedTag);
         let member = &mut self.shop.members[index];
         let versions: Vec<_> = member.pushed.keys().cloned().collect();
         let version = self.rng.pick(&versions).clone();
+
         match self.rng.roll(14) {
             0 | 1 if is_group && self.joined < 2 => {
                 self.joined += 1;
@@ -459,7 +485,10 @@ impl Sequence {
                 self.reach(Feature::Recreated, index);
             }
             6 if is_fixed => {
-                self.shop.members.iter_mut().for_each(|one| one.cached = Some(version.clone()));
+                self.shop
+                    .members
+                    .iter_mut()
+                    .for_each(|member| member.cached = Some(version.clone()));
                 self.reach(Feature::OldImageOnNode, index);
             }
             7 | 8 => {
@@ -468,7 +497,7 @@ impl Sequence {
                 self.reach(Feature::ChartAppliedAgain, index);
             }
             9 => {
-                self.shop.members.iter_mut().for_each(|one| one.delete_image(&version));
+                self.shop.members.iter_mut().for_each(|member| member.delete_image(&version));
                 self.reach(Feature::RegistryDeletes, index);
             }
             10 => {
@@ -498,7 +527,7 @@ impl Sequence {
     /// Helm changes the window of one member after the other, and the operator sees each write.
     fn upgrade_chart(&mut self) -> Result<(), String> {
         let window = self.shop.members[0].annotation("window").is_none().then_some(WINDOW);
-        self.show(|| format!("the chart's window becomes {window:?}"));
+        self.log(|| format!("the chart's window becomes {window:?}"));
         for index in 0..self.shop.members.len() {
             if self.shop.members[index].annotation("group").is_some() {
                 self.shop.members[index].annotate("window", window);
@@ -526,7 +555,8 @@ impl Sequence {
                 member.touch(true);
             }
             1 => {
-                let new = VERSIONS.into_iter().filter(|one| !member.pushed.contains_key(*one));
+                let new =
+                    VERSIONS.into_iter().filter(|version| !member.pushed.contains_key(*version));
                 member.unsigned = new.map(image).collect();
             }
             _ => self.shop.lift_refusals(),
@@ -535,37 +565,43 @@ impl Sequence {
 
     /// Only the operator and Kubernetes run, until neither has work left.
     fn come_to_rest(&mut self) -> Result<(), String> {
-        self.show(|| "now the namespace is left alone".to_owned());
+        self.log(|| "now the namespace is left alone".to_owned());
         self.shop.members.iter_mut().for_each(World::end_outages);
         for _ in 0..2 {
             self.shop.end_jobs(true);
             self.shop.work(10)?;
         }
-        // Longer than all of the operator's delays combined: a day after repeated reverts, and an hour
-        // for each missing image.
+
+        // Longer than all of the operator's delays combined: a day after repeated reverts, and an
+        // hour for each missing image.
         let mut last_write = self.shop.work(48 * HOUR)?;
-        // A version that cannot start is tried once a day, so there is rest only between two tries.
+        // A version that cannot start is tried once a day, so the operator is idle only between two
+        // tries.
         for hours in [5, 72, 5] {
             if last_write > self.shop.now() - HOUR {
                 last_write = self.shop.work(hours * HOUR)?;
             }
         }
-        let is_waiting = self.shop.members.iter().any(|one| one.annotation("window").is_some());
+
+        let is_waiting =
+            self.shop.members.iter().any(|member| member.annotation("window").is_some());
         if last_write > self.shop.now() - HOUR && !is_waiting {
             return Err("the operator still writes after five days".to_owned());
         }
-        // Nothing wakes a member when a window closes, or when the registry deletes an image that waits
-        // anyway, because nothing can start then.
+        // Nothing wakes a member when a window closes, or when the registry deletes an image that
+        // waits anyway, because nothing can start then.
         if is_waiting || self.has(Feature::RegistryDeletes) {
             self.shop.work(0)?;
         }
+
         let count = self.shop.members.len();
         (0..count).try_for_each(|index| self.shop.check_at_rest(index))?;
         for pass in 0..count.max(4) {
-            let old = self.shop.members[pass % count].target().map(|it| it.status.clone());
+            let old = self.shop.members[pass % count].target().map(|target| target.status.clone());
             let (effects, plan) = self.shop.reconcile(pass % count, Crash::Never)?;
             if effects.wrote {
-                let (old, new) = (format!("{old:#?}"), format!("{:#?}", plan.status));
+                let old = format!("{old:#?}");
+                let new = format!("{:#?}", plan.status);
                 let change = old.lines().zip(new.lines()).find(|(old, new)| old != new);
                 return Err(format!("a quiet pass wrote: {change:?} {:?}", plan.step));
             }
@@ -574,9 +610,10 @@ impl Sequence {
         Ok(())
     }
 
-    /// Whatever has happened, a team that removes the causes gets its next release to every member.
+    /// Removes the causes of all stalls, and checks that the next release then reaches every
+    /// member.
     fn mend(&mut self) -> Result<(), String> {
-        self.show(|| "now the team mends everything".to_owned());
+        self.log(|| "now the team mends everything".to_owned());
         self.shop.is_frozen = false;
         self.shop.lift_refusals();
         for index in 0..self.shop.members.len() {
@@ -585,12 +622,14 @@ impl Sequence {
             }
             self.shop.members[index].mend();
         }
+
         let range = (!self.has(Feature::FixedTag)).then_some(">=1");
         self.shop.annotate(SHARED[0], range);
         self.shop.publish(LAST_VERSION);
-        let is_done = |one: &World| {
-            number_of(one.image()).as_deref() == Some(LAST_VERSION)
-                && one.condition("Ready") == Some(("True", "Ready"))
+
+        let is_done = |member: &World| {
+            number_of(member.image()).as_deref() == Some(LAST_VERSION)
+                && member.condition("Ready") == Some(("True", "Ready"))
         };
         for seconds in [10, 150, 700, 150, 700, 25 * HOUR, 150, 700, 25 * HOUR, 150, 700] {
             self.shop.work(seconds)?;
@@ -603,11 +642,19 @@ impl Sequence {
                 self.shop.members[index].adopt();
             }
         }
-        let states =
-            self.shop.members.iter().map(|one| (one.image(), one.target().map(|it| &it.status)));
+
+        let states = self
+            .shop
+            .members
+            .iter()
+            .map(|member| (member.image(), member.target().map(|target| &target.status)));
         let states = states.map(|(image, status)| {
-            let ready = status.and_then(|it| it.conditions.first()).map(|it| &it.message);
-            let gate = status.and_then(|it| it.candidates.first()).map(|it| &it.message);
+            let ready = status
+                .and_then(|status| status.conditions.first())
+                .map(|condition| &condition.message);
+            let gate = status
+                .and_then(|status| status.candidates.first())
+                .map(|candidate| &candidate.message);
             (number_of(image), ready, gate)
         });
         Err(format!("the last release does not arrive: {:?}", states.collect::<Vec<_>>()))

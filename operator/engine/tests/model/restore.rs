@@ -25,8 +25,8 @@ fn backed_up() -> World {
 
 /// A restore creates an object without its status, and may add that in a second request.
 fn restore(world: &mut World, saved: &Release, keeps_status: bool) {
-    let all = value_mut(&mut world.seen.releases);
-    match all.iter_mut().find(|one| one.metadata.name == saved.metadata.name) {
+    let all = value_mut(&mut world.observed.releases);
+    match all.iter_mut().find(|existing| existing.metadata.name == saved.metadata.name) {
         Some(created) if keeps_status => Arc::make_mut(created).status.clone_from(&saved.status),
         Some(_) => {}
         None => all.push(Release { status: None, ..saved.clone() }.into()),
@@ -39,9 +39,9 @@ fn a_slow_restore_in_any_order_never_deploys_the_blocked_release() {
         let (mut world, mut rng) = (backed_up(), Rng::new(seed));
         let saved: Vec<Release> = world.releases().cloned().collect();
         let workload = world.deployment.clone();
-        value_mut(&mut world.seen.releases).clear();
-        value_mut(&mut world.seen.rollbacks).clear();
-        world.forget();
+        value_mut(&mut world.observed.releases).clear();
+        value_mut(&mut world.observed.rollbacks).clear();
+        world.forget_memory();
         world.recreate_workload();
         let restored = &mut world.deployment;
         (restored.containers, restored.release) = (workload.containers, workload.release);

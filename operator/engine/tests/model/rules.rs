@@ -57,28 +57,32 @@ impl World {
     /// An apply must set exactly the followed containers, each to an image of an accepted Release.
     pub(crate) fn check_images(&self, intent: &Intent) -> Result<&Release, &'static str> {
         let deployment = &self.deployment;
-        let named: Vec<_> = intent.images.iter().map(|one| &one.container).collect();
-        let all: Vec<_> = deployment.containers.iter().map(|part| &part.name).collect();
+        let named: Vec<_> = intent.images.iter().map(|intended| &intended.container).collect();
+        let all: Vec<_> = deployment.containers.iter().map(|container| &container.name).collect();
         if named != all {
             return Err("not exactly the followed containers");
         }
+
         let release = self.release(&intent.release).ok_or("an image without a Release")?;
         let images = release.status.as_ref().map(|status| status.images.as_slice());
         let images = images.unwrap_or_default();
-        let is_asked = |one: &belay_engine::plan::IntendedImage| {
-            let container = one.container.to_string();
+        let is_asked = |intended: &belay_engine::plan::IntendedImage| {
+            let container = intended.container.to_string();
             let known = images.iter().find(|known| known.container == container);
             let known = known.or(images.first());
             known.is_some_and(|known| {
                 // A digest is allowed only if the tag now points to another image.
                 let pinned = known.digest.as_ref().map(|digest| format!("{REPOSITORY}@{digest}"));
                 // Another index of the same manifests is allowed only in place of one that is gone.
-                let is_rebuild = version_in(&one.image)
-                    .is_some_and(|it| Some(it) == version_in(&known.asked))
-                    && (self.habits.drops || !self.was_deleted.is_empty());
-                known.asked == one.image || pinned.as_ref() == Some(&one.image) || is_rebuild
+                let is_rebuild = version_in(&intended.image)
+                    .is_some_and(|version| Some(version) == version_in(&known.asked))
+                    && (self.cleanup.drops_old_digests || !self.was_deleted.is_empty());
+                known.asked == intended.image
+                    || pinned.as_ref() == Some(&intended.image)
+                    || is_rebuild
             })
         };
+
         if !intent.images.iter().all(is_asked) {
             return Err("an image that its Release does not name");
         }
@@ -86,16 +90,18 @@ impl World {
     }
 
     fn check_apply(&self, intent: &Intent) -> Result<(), String> {
-        let wrong = |what: &str| Err(format!("{what}: {intent:?}"));
+        let violation = |what: &str| Err(format!("{what}: {intent:?}"));
         let release = match self.check_images(intent) {
             Ok(release) => release,
-            Err(what) => return wrong(what),
+            Err(what) => return violation(what),
         };
+
         let deployment = &self.deployment;
-        let owners = || deployment.containers.iter().flat_map(|part| part.owners.keys());
-        if owners().any(|one| one.starts_with("argocd")) {
-            return wrong("a GitOps controller owns the image");
+        let owners = || deployment.containers.iter().flat_map(|container| container.owners.keys());
+        if owners().any(|owner| owner.starts_with("argocd")) {
+            return violation("a GitOps controller owns the image");
         }
+
         let rollback = self.rollbacks().iter().find(|rollback| {
             rollback.status.as_ref().is_some_and(|status| {
                 !status.is_terminal()
@@ -105,35 +111,38 @@ impl World {
         });
         if let Some(attempt) = intent.attempt {
             if rollback.is_none() || !(1..=3).contains(&attempt) {
-                return wrong("an attempt that was not counted");
+                return violation("an attempt that was not counted");
             }
         } else {
             self.check_forward(intent, release)?;
         }
+
         // A pin may give the other containers the digest that a person has set in one.
-        let mut edited =
-            deployment.containers.iter().filter(|it| it.owners.contains_key("kubectl-edit"));
-        let agrees =
-            self.named.is_some() && edited.all(|part| part.image == intent.images[0].image);
+        let mut edited = deployment
+            .containers
+            .iter()
+            .filter(|container| container.owners.contains_key("kubectl-edit"));
+        let agrees = self.fixed_tag.is_some()
+            && edited.all(|container| container.image == intent.images[0].image);
         // The first image without Belay's annotation is also what `kubectl rollout undo` leaves.
         let is_like_undo = deployment.release.is_none() && self.runs("1.0.0");
         if intent.force && self.by_person == Some(Person::Edit) && !agrees && !is_like_undo {
             let by_user = rollback
                 .is_some_and(|rollback| rollback.spec.initiated_by.type_ == InitiatorType::User);
             if !by_user && self.annotation("adopt").is_none() {
-                return wrong("force against a person");
+                return violation("force against a person");
             }
         }
         Ok(())
     }
 
-    /// Checks an apply that is not part of a Rollback.
+    /// Checks an apply that is not container of a Rollback.
     fn check_forward(&self, intent: &Intent, release: &Release) -> Result<(), String> {
-        let wrong = |what: &str| Err(format!("{what}: {intent:?}"));
+        let violation = |what: &str| Err(format!("{what}: {intent:?}"));
         let deployment = &self.deployment;
         let image = intent.images[0].image.as_str();
-        let is_lower = |part: &crate::deployment::Part| {
-            let live = version_of(&part.image);
+        let is_lower = |container: &crate::deployment::Container| {
+            let live = version_of(&container.image);
             // A downgrade is allowed if it is the only way to leave a refused version.
             live.as_ref().zip(version_of(image)).is_some_and(|(live, new)| {
                 // A version that ran before it was published is named after its image's tag.
@@ -141,25 +150,29 @@ impl World {
                 new < *live && !names.iter().any(|name| self.is_refused(name, Some(live)))
             })
         };
-        if self.named.is_none() && deployment.containers.iter().all(is_lower) {
-            return wrong("a lower version without a Rollback");
+        if self.fixed_tag.is_none() && deployment.containers.iter().all(is_lower) {
+            return violation("a lower version without a Rollback");
         }
+
         if deployment.paused {
-            return wrong("a move of a paused workload");
+            return violation("a move of a paused workload");
         }
+
         let is_new = last(release).is_none() && !self.is_bare();
         let bare = origin(image);
-        let was_asked = [&bare, image].iter().any(|one| self.seen.images.contains_key(*one));
+        let was_asked =
+            [&bare, image].iter().any(|reference| self.observed.images.contains_key(*reference));
         if is_new && !self.registry.contains(&bare) && !was_asked {
-            return wrong("an image that the registry was not asked for");
+            return violation("an image that the registry was not asked for");
         }
+
         let is_rolling = deployment.observed_generation >= deployment.generation
             && deployment.replicas != deployment.updated
             && self.is_healthy_target();
         let is_failing =
             deployment.pods.iter().any(|pod| deployment.is_new(pod) && pod.cannot_run());
         if is_new && is_rolling && !is_failing && self.now < self.last_move() + 600 {
-            return wrong("a move in the middle of a rollout of others");
+            return violation("a move in the middle of a rollout of others");
         }
         self.check_blocks(intent, release)
     }
@@ -174,17 +187,21 @@ impl World {
 
     /// The last time that Kubernetes recorded progress of a rollout.
     fn last_move(&self) -> i64 {
-        let workload = self.seen.workload.value().and_then(Option::as_ref);
+        let workload = self.observed.workload.value().and_then(Option::as_ref);
         let progressing = workload.and_then(|workload| workload.rollout.progressing.as_ref());
         progressing
-            .filter(|one| one.reason == "ReplicaSetUpdated")
-            .and_then(|one| one.last_update)
+            .filter(|condition| condition.reason == "ReplicaSetUpdated")
+            .and_then(|condition| condition.last_update)
             .map_or(i64::MIN / 2, belay_engine::Timestamp::as_second)
     }
 
     pub(crate) fn is_refused(&self, tag: &str, version: Option<&Version>) -> bool {
         let pattern = TagPattern::default();
-        let published = self.github.iter().find(|one| one.tag == tag).and_then(|one| one.published);
+        let published = self
+            .github
+            .iter()
+            .find(|release| release.tag == tag)
+            .and_then(|release| release.published);
         let digest = VersionId::from(tag).is_digest().then(|| tag.to_owned());
         let rank = Rank { version: version.cloned(), published, digest };
         self.releases().filter_map(block).any(|block| {
@@ -200,6 +217,7 @@ impl World {
         if self.annotation("allow") == Some(tag) || tag == "main" {
             return Ok(());
         }
+
         let pattern = TagPattern::default();
         let version = pattern.version_of(tag).and_then(Version::parse);
         // Its group or a person may have taken it into the range of an earlier block.
@@ -209,6 +227,7 @@ impl World {
         if self.is_refused(tag, version.as_ref()) && !is_restored {
             return Err(format!("a blocked Release: {intent:?}"));
         }
+
         let is_over = block(release).is_some_and(|block| block.until.is_some());
         if verdict(last(release)) == Some(Verdict::Failed) && !is_over && !self.is_proven(release) {
             return Err(format!("a Release that failed and is not blocked: {intent:?}"));
@@ -216,7 +235,8 @@ impl World {
         Ok(())
     }
 
-    /// Whether it has been healthy, or was running before Belay came and never got a verdict then.
+    /// Whether a Release has been healthy, or was running before Belay came and got no verdict
+    /// then.
     fn is_proven(&self, release: &Release) -> bool {
         let Some(status) = &release.status else { return false };
         let is_baseline = status.previous_release.is_none()
@@ -253,25 +273,29 @@ impl World {
         if old.previous_release.is_some() && old.previous_release != new.previous_release {
             return Err("previousRelease changed".to_owned());
         }
-        for one in &old.activations {
-            let Some(now) = new.activations.iter().find(|now| now.ordinal == one.ordinal) else {
+
+        for earlier in &old.activations {
+            let Some(current) =
+                new.activations.iter().find(|current| current.ordinal == earlier.ordinal)
+            else {
                 return Err("an activation was lost".to_owned());
             };
-            if one.verdict.is_some() && one.verdict != now.verdict {
+            if earlier.verdict.is_some() && earlier.verdict != current.verdict {
                 return Err("a verdict changed".to_owned());
             }
-            if one.end_time.is_some() && one.end_time != now.end_time {
+            if earlier.end_time.is_some() && earlier.end_time != current.end_time {
                 return Err("an activation ended twice".to_owned());
             }
         }
+
         let healthy = Some(Verdict::Healthy);
         if verdict(new.activations.last()) == healthy && verdict(old.activations.last()) != healthy
         {
             let deployment = &self.deployment;
-            let is_live = deployment.containers.iter().all(|part| {
-                let name = part.name.to_string();
+            let is_live = deployment.containers.iter().all(|container| {
+                let name = container.name.to_string();
                 let image = new.images.iter().find(|image| image.container == name);
-                image.is_some_and(|image| image.stored.as_ref() == Some(&part.image))
+                image.is_some_and(|image| image.stored.as_ref() == Some(&container.image))
             });
             let is_rolled_out = deployment.observed_generation >= deployment.generation
                 && deployment.replicas == deployment.updated
@@ -298,10 +322,11 @@ impl World {
         if new.attempt_count.is_some_and(|count| !(1..=3).contains(&count)) {
             return Err("too many attempts".to_owned());
         }
+
         if is_system && old.start_time.is_none() && new.start_time.is_some() {
             let to = new.to_release_ref.as_ref().and_then(|to| self.release(&to.name));
-            // Without replicas a Release gets no verdict. Only the baseline, or the version that the
-            // rest of the group goes back to, is trusted then.
+            // Without replicas a Release gets no verdict. Only the baseline, or the version that
+            // the rest of the group goes back to, is trusted then.
             let is_trusted = is_follower
                 || to
                     .and_then(|to| to.status.as_ref())
@@ -311,6 +336,7 @@ impl World {
                 return Err("an automatic Rollback to what is not known to be healthy".to_owned());
             }
         }
+
         if old.to_release_ref.is_some() && new.to_release_ref != old.to_release_ref {
             return Err("a Rollback changed its aim".to_owned());
         }
@@ -338,8 +364,8 @@ impl World {
             |release: &&Release| last(release).is_some_and(|last| last.end_time.is_none());
         let mut open = self.releases().filter(is_open);
         match (open.next(), open.next()) {
-            (Some(one), Some(other)) => {
-                let names = [&one.metadata.name, &other.metadata.name];
+            (Some(first), Some(second)) => {
+                let names = [&first.metadata.name, &second.metadata.name];
                 Err(format!("two active Releases: {names:?}"))
             }
             _ => Ok(()),

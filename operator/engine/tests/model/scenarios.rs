@@ -61,11 +61,11 @@ pub(crate) fn ready(world: &World) -> String {
 
 fn gate(world: &World, tag: &str) -> Option<Gate> {
     let candidates = &world.target().unwrap().status.candidates;
-    candidates.iter().find(|one| one.tag == tag)?.known_gate()
+    candidates.iter().find(|candidate| candidate.tag == tag)?.known_gate()
 }
 
 pub(crate) fn verdict(world: &World, tag: &str) -> Option<Verdict> {
-    let release = world.releases().find(|one| one.config().revisions[0].id == tag)?;
+    let release = world.releases().find(|release| release.config().revisions[0].id == tag)?;
     release.status.as_ref()?.activations.last()?.verdict.as_ref()?.known()
 }
 
@@ -165,7 +165,7 @@ fn the_breaker_opens_after_two_rollbacks_in_a_day() {
 }
 
 #[test]
-fn with_on_failure_stop_it_stays_and_the_next_release_fixes_it() {
+fn with_on_failure_stop_a_failed_release_stays_until_the_next_one() {
     let mut world = world(&[("on-failure", "stop")]);
     work(&mut world, 100);
     world.publish("1.2.5", true);
@@ -208,7 +208,7 @@ fn with_a_range_a_missing_image_yields_after_an_hour() {
 }
 
 #[test]
-fn helm_is_answered_three_times_and_then_left_alone() {
+fn an_image_that_helm_puts_back_is_repaired_three_times_and_then_left_alone() {
     let mut world = world(&[]);
     work(&mut world, 100);
     world.publish("1.1.0", true);
@@ -322,7 +322,7 @@ fn a_moved_tag_is_not_applied() {
     work(&mut world, 100);
     world.annotate("allow", Some("v1.1.0"));
     world.moved.insert(image("1.1.0"));
-    world.seen.images.clear();
+    world.observed.images.clear();
     work(&mut world, 1_000);
     assert_eq!(gate(&world, "v1.1.0"), Some(Gate::TagMoved));
     assert_eq!(world.image(), image("1.0.0"));
@@ -338,7 +338,7 @@ fn a_workload_that_came_back_lower_gets_the_good_release_back() {
     let steps = work(&mut world, 200);
     assert!(steps.contains(&"step Apply"), "{steps:?}");
     assert_eq!(world.image(), image("1.1.0"));
-    let release = world.releases().find(|one| one.config().revisions[0].id == "v1.1.0");
+    let release = world.releases().find(|release| release.config().revisions[0].id == "v1.1.0");
     let conditions = release.unwrap().status.clone().unwrap().conditions;
     assert_eq!(find(&conditions, "Active").unwrap().reason, "Restored");
 }
@@ -359,7 +359,7 @@ fn an_automatic_rollback_asks_the_registry_and_survives_its_outage() {
             world.now = plan.wake.unwrap().as_second();
         }
     }
-    world.forget();
+    world.forget_memory();
     world.registry_is_down = true;
     let (_, plan) = world.reconcile(Crash::Never).unwrap();
     assert_eq!(plan.lookups, [Lookup::Image(image("1.0.0"))]);
@@ -405,13 +405,13 @@ fn a_workload_that_is_no_longer_followed_loses_its_record() {
 #[case(2)]
 #[case(3)]
 #[case(4)]
-fn what_could_not_be_read_moves_nothing(#[case] fact: u8) {
+fn a_failed_read_moves_nothing(#[case] fact: u8) {
     let mut world = world(&[]);
     work(&mut world, 100);
     world.publish("1.1.0", true);
     let now = at(world.now);
     world.show_workload();
-    let mut observed = world.seen.clone();
+    let mut observed = world.observed.clone();
     let why = "it could not be read".to_owned();
     match fact {
         0 => observed.workload = Fact::Unknown { why, read: now },

@@ -11,7 +11,7 @@ use self::{
     Serves::{New, Old},
 };
 use crate::{
-    kubelet::{Ailment, Application, Outage, WRONG_SETTING},
+    kubelet::{Application, LocalFault, Outage, WRONG_SETTING},
     namespace::{HOUR, Namespace},
     rules::block,
     scenarios::world,
@@ -41,7 +41,7 @@ enum Blocked {
     Never,
     Ended,
     Lasts,
-    /// It is not to blame, but another try would take the workload down.
+    /// The release is not to blame, but another try would take the workload down.
     AsksPerson,
 }
 
@@ -64,7 +64,7 @@ struct End(Serves, Blocked, usize);
     End(Old, Lasts, 1)
 )]
 #[case::calm_bake(calm_bake, Recreate, ANY_SIZE, EITHER, End(New, Never, 1), End(Old, Lasts, 1))]
-// Nothing later excuses a release that has done worse.
+// A release that has done worse than its predecessor stays blocked, whatever happens later.
 #[case::missed_probe(missed_probe, RollingUpdate, &[1], PROBE, End(New, Never, 1), End(Old, Lasts, 1))]
 #[case::missed_probe(missed_probe, RollingUpdate, &[2, 10], PROBE, End(New, Never, 0), End(Old, Lasts, 0))]
 #[case::missed_probe(missed_probe, Recreate, &[1], PROBE, End(New, Never, 2), End(Old, Lasts, 1))]
@@ -233,7 +233,7 @@ struct End(Serves, Blocked, usize);
     End(Old, AsksPerson, 1),
     End(Old, AsksPerson, 1)
 )]
-// A version that crashes is neither an excuse nor a way back.
+// A version that crashes neither excuses the release nor is a destination for a rollback.
 #[case::previous_crashes(
     previous_crashes,
     RollingUpdate,
@@ -250,7 +250,7 @@ struct End(Serves, Blocked, usize);
     End(New, Never, 1),
     End(Old, Lasts, 1)
 )]
-// A small minority of pods is no verdict.
+// A failure of a small minority of pods does not decide the verdict.
 #[case::busy_node(busy_node, RollingUpdate, &[10], PROBE, End(New, Never, 0), End(Old, Lasts, 1))]
 #[case::busy_node(busy_node, Recreate, &[10], PROBE, End(New, Never, 1), End(Old, Lasts, 1))]
 #[case::broken_node(broken_node, RollingUpdate, &[10], PROBE, End(New, Ended, 0), End(Old, Lasts, 1))]
@@ -356,13 +356,13 @@ fn later_pull_limit(play: &mut Play) {
     play.release();
     play.wait(300);
     play.set_env(1);
-    play.suffer(Ailment::PullLimit(image(NEW)), 1_800);
+    play.have_outage(LocalFault::PullLimit(image(NEW)), 1_800);
 }
 
 /// The old pods are unready from the release's start until a moment after its pods have gone.
 fn old_pods_suffer(play: &mut Play) {
     play.release();
-    play.web().ailments.push(Ailment::Image(image(OLD), Outage::FailProbe));
+    play.web().local_faults.push(LocalFault::Image(image(OLD), Outage::FailProbe));
     play.wait(120);
     // A rolling update keeps the release's pods while no other is ready, so a person removes them.
     while play.web().runs(OLD)
@@ -371,7 +371,7 @@ fn old_pods_suffer(play: &mut Play) {
         play.web().delete_pod(index);
     }
     play.wait(5);
-    play.web().ailments.pop();
+    play.web().local_faults.pop();
 }
 
 /// The database is away for less than a minute of the bake. A bad release fails afterwards.
@@ -438,7 +438,7 @@ fn typo_in_rollout(play: &mut Play) {
 fn sidecar(play: &mut Play) {
     play.publish();
     let now = play.shop.now();
-    play.suffer(Ailment::Sidecar { since: now }, 900);
+    play.have_outage(LocalFault::Sidecar { since: now }, 900);
 }
 
 /// A version in between has passed its bake and then begun to crash. The release is meant to fix
@@ -446,7 +446,7 @@ fn sidecar(play: &mut Play) {
 fn previous_crashes(play: &mut Play) {
     play.shop.publish("1.0.1");
     play.wait(BAKE + 30);
-    play.web().ailments.push(Ailment::Image(image("1.0.1"), Outage::Crash));
+    play.web().local_faults.push(LocalFault::Image(image("1.0.1"), Outage::Crash));
     play.wait(240);
     play.release();
 }
@@ -467,13 +467,13 @@ fn broken_node(play: &mut Play) {
 
 fn short_pull_limit(play: &mut Play) {
     play.publish();
-    play.suffer(Ailment::PullLimit(image(NEW)), 1_800);
+    play.have_outage(LocalFault::PullLimit(image(NEW)), 1_800);
 }
 
 /// It outlasts four tries.
 fn long_pull_limit(play: &mut Play) {
     play.publish();
-    play.suffer(Ailment::PullLimit(image(NEW)), 10 * HOUR);
+    play.have_outage(LocalFault::PullLimit(image(NEW)), 10 * HOUR);
 }
 
 /// One workload that is healthy on `OLD`.
@@ -541,23 +541,23 @@ impl Play {
     /// From now on, the pods of a bad release crash.
     fn reveal_fault(&mut self) {
         if self.is_bad {
-            self.web().ailments.push(Ailment::Image(image(NEW), Outage::Crash));
+            self.web().local_faults.push(LocalFault::Image(image(NEW), Outage::Crash));
         }
     }
 
-    fn suffer(&mut self, ailment: Ailment, seconds: i64) {
-        self.web().ailments.insert(0, ailment);
+    fn have_outage(&mut self, fault: LocalFault, seconds: i64) {
+        self.web().local_faults.insert(0, fault);
         self.wait(seconds);
-        self.web().ailments.remove(0);
+        self.web().local_faults.remove(0);
     }
 
     fn outage(&mut self, outage: Outage, seconds: i64) {
-        self.shop.suffer(outage, seconds).unwrap();
+        self.shop.have_outage(outage, seconds).unwrap();
     }
 
     fn one_pod_is_unready(&mut self, seconds: i64) {
         let name = self.web().deployment.pods[0].name.clone();
-        self.suffer(Ailment::Pod(name), seconds);
+        self.have_outage(LocalFault::Pod(name), seconds);
     }
 
     fn set_env(&mut self, env: u32) {

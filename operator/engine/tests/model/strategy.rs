@@ -36,7 +36,7 @@ impl Deployment {
     }
 
     pub(crate) fn note_revision(&mut self) {
-        let images = self.containers.iter().map(|part| part.image.clone()).collect();
+        let images = self.containers.iter().map(|container| container.image.clone()).collect();
         let template = Template { images, env: self.env };
         if self.rollouts.revisions.last() != Some(&template) {
             self.rollouts.revisions.push(template);

@@ -79,7 +79,7 @@ fn an_outage_during_the_bake_leaves_no_damage(
     #[case] seconds: i64,
 ) {
     let mut shop = Namespace::updating("1.1.0", Application { start_seconds: 2, ..application });
-    shop.suffer(outage, seconds).unwrap();
+    shop.have_outage(outage, seconds).unwrap();
     shop.expect_after(60, "1.0.0", "RolledBack");
     assert_eq!(block(shop.web().release_of("1.0.0").unwrap()), None);
     let blocked = shop.condition_of("1.1.0", "Blocked");
@@ -127,7 +127,7 @@ fn a_crash_loop_after_the_bake_is_never_ready(
     shop.web().outage = Some(Outage::Crash);
     shop.work(30).unwrap();
     for _ in 0..100 {
-        shop.web().forget();
+        shop.web().forget_memory();
         shop.expect_after(2, "1.1.0", "Failed");
     }
     assert!(shop.condition_of("1.1.0", "Available").starts_with("False"));
@@ -223,13 +223,13 @@ fn a_release_without_an_image_gives_way_to_a_later_latest() {
 #[test]
 fn a_digest_is_checked_again_once_its_tag_has_moved() {
     let mut shop = Namespace::with_waiting_digest("approval", "all");
-    shop.web().habits.drops = true;
+    shop.web().cleanup.drops_old_digests = true;
     shop.rebuild();
     shop.work(20).unwrap();
     shop.approve(0, 0, false);
     shop.work(0).unwrap();
     let web = shop.web();
-    assert!(web.image().ends_with(&web.named.as_ref().unwrap().digest), "{}", web.image());
+    assert!(web.image().ends_with(&web.fixed_tag.as_ref().unwrap().digest), "{}", web.image());
 }
 
 #[test]

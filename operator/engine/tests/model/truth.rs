@@ -1,8 +1,8 @@
-//! Holds Belay's verdicts against what the model knows: which images are bad, and what people did.
+//! Checks Belay's verdicts against what the model knows: which images are bad, and what people did.
 //!
-//! Once the trouble has ended, and without a person's help, a good version serves and the target
-//! says so. A lasting block has a bad image or a person behind it. A proven version is still a way
-//! back.
+//! Once the trouble has ended, a good version must serve without a person's help, and the target
+//! must say so. A lasting block must be caused by a bad image or by a person. A rollback must still
+//! be able to reach a proven version.
 //!
 //! A good version may keep a lasting block in three cases:
 //!
@@ -32,17 +32,18 @@ use crate::{
 /// What is true of the versions on one target.
 #[derive(Default)]
 pub(crate) struct Truth {
-    /// A pod has failed because of the image.
+    /// The versions whose image has made a pod fail.
     pub(crate) bad: BTreeSet<String>,
-    /// A person or a tool has taken the workload away from it on purpose.
+    /// The versions that a person or a tool has replaced on purpose.
     unwanted: BTreeSet<String>,
-    /// It has failed, and nothing has shown that its surroundings were the cause.
+    /// The versions that have failed, where nothing has shown that their surroundings were the
+    /// cause.
     uncompared: BTreeSet<String>,
-    /// It has failed again after such a failure.
+    /// The versions that have failed again after such a failure.
     blamed_before: BTreeSet<String>,
     /// The times at which Helm wrote an image that nobody wanted.
     pub(crate) accidents: BTreeSet<i64>,
-    /// It has passed a bake, and no update to it has failed since.
+    /// The versions that have passed a bake, and to which no update has failed since.
     pub(crate) proven: BTreeSet<String>,
     /// The running version, if somebody has mistyped a setting during its bake.
     mistyped: Option<String>,
@@ -51,7 +52,7 @@ pub(crate) struct Truth {
 }
 
 impl World {
-    /// Follows what the operator sees and writes.
+    /// Records and checks what the operator sees and writes.
     pub(crate) fn check_truth(&mut self, plan: &Plan) -> Result<(), String> {
         match &plan.step {
             Some(Step::ReleaseStatus { name, status, .. }) => self.note_verdict(name, status),
@@ -82,10 +83,12 @@ impl World {
         };
         let is_new_verdict = verdict(last(release)).is_none();
         let truth = &mut self.truth;
+
         let ended = run.end_time.as_ref().map(|end| end.0.as_second());
         if run.changed_by().is_some() && !ended.is_some_and(|end| truth.accidents.contains(&end)) {
             truth.unwanted.insert(version.clone());
         }
+
         let Some(verdict) = verdict(Some(run)) else { return Ok(()) };
         let was_mistyped = truth.mistyped.take().is_some_and(|mistyped| mistyped == version);
         if is_new_verdict && verdict == Verdict::Healthy {
@@ -111,18 +114,21 @@ impl World {
         let new = || deployment.pods.iter().filter(|pod| deployment.is_new(pod));
         let is_in_back_off = new().any(Pod::is_in_back_off);
         let Some(status) = &plan.status else { return Ok(()) };
-        let has_reason = |reason| status.conditions.iter().any(|found| found.reason == reason);
+        let has_reason =
+            |reason| status.conditions.iter().any(|condition| condition.reason == reason);
 
         let has_own_pods = deployment.pods.iter().any(|pod| pod.env != WRONG_SETTING);
         if has_reason("Baking") && deployment.env == WRONG_SETTING && has_own_pods {
             self.truth.mistyped = number_of(self.image());
         }
+
         let hangs = new().any(|pod| pod.troubled_since.is_some_and(|since| self.now > since + 700));
         if let Some(left) = self.rolled_back_from()
             && (is_in_back_off || hangs)
         {
             self.truth.uncompared.remove(&left);
         }
+
         let goes_on = self.truth.has_seen_crash_loop
             && new().any(|pod| pod.crashes > 3 && self.now < pod.started + 10);
         self.truth.has_seen_crash_loop = is_in_back_off || goes_on;
@@ -147,13 +153,13 @@ impl World {
             let to = status.to_release_ref.as_ref().and_then(|to| self.release(&to.name));
             to.and_then(last).map(|run| &run.start_time) <= status.start_time.as_ref()
                 && !to.and_then(number).is_some_and(|to| self.runs(&to))
-                && status.conditions.iter().any(|found| found.reason == "Failed")
+                && status.conditions.iter().any(|condition| condition.reason == "Failed")
         })
     }
 }
 
 impl Namespace {
-    /// What must hold once the trouble has ended and nothing moves any more.
+    /// Checks what must hold once the trouble has ended and nothing changes any more.
     pub(crate) fn check_truth_at_rest(&self, index: usize) -> Result<(), String> {
         let member = &self.members[index];
         let result = self.check_blocks(index).and_then(|()| self.check_service(index));
@@ -170,6 +176,7 @@ impl Namespace {
                     .iter()
                     .any(|versions| versions.contains(&version))
             };
+
             // A member that has followed its group back takes the block over when no other has it.
             let has_followed = member.rollbacks().iter().any(is_group_rollback);
             let has_cause = explains(member)
@@ -189,6 +196,7 @@ impl Namespace {
         if !member.is_observed() || deployment.paused || member.has_no_room {
             return Ok(());
         }
+
         let stall = member.condition("Stalled").map(|(_, reason)| reason);
         let is_split =
             self.peers(index).any(|peer| number_of(peer.image()) != number_of(member.image()));
@@ -199,6 +207,7 @@ impl Namespace {
         if deployment.serves() && is_alarmed {
             return Err(format!("every pod serves, and the alarm goes on: {stall:?}"));
         }
+
         let is_ready = member.condition("Ready").is_some_and(|(status, _)| status == "True");
         if is_ready && deployment.available < deployment.wanted {
             return Err("it is Ready, and its pods do not serve".to_owned());
@@ -207,15 +216,17 @@ impl Namespace {
         let Some(way_back) = self.way_back(index) else { return Ok(()) };
         // Another member's rollback from the running digest may have skipped this one on purpose.
         let running = number_of(member.image()).unwrap_or_default();
-        if member.named.is_some() && self.peers(index).any(|peer| peer.blocks(&running)) {
+        if member.fixed_tag.is_some() && self.peers(index).any(|peer| peer.blocks(&running)) {
             return Ok(());
         }
+
         let foreseen =
-            foresee_rollback(&member.seen, &member.settings, at(member.now), None, false);
+            foresee_rollback(&member.observed, &member.settings, at(member.now), None, false);
         let mut ways = foreseen?.ways.into_iter().filter_map(|name| number(member.release(&name)?));
         if !ways.any(|way| way == way_back) && stall != Some("ManagedByGitOps") {
             return Err(format!("the proven version {way_back} is no way back"));
         }
+
         let is_unproven = number_of(member.image())
             .is_some_and(|version| !member.truth.proven.contains(&version));
         let should_go_back =

@@ -20,17 +20,20 @@ use crate::{
 const REJECTED: &str = "belay.dev/rejected";
 
 impl World {
-    /// Changes an annotation of each Release that `is_meant`.
+    /// Changes an annotation of each Release that `is_selected`. An empty value removes it.
     fn annotate_releases(
         &mut self,
         key: &str,
-        is_meant: impl Fn(&Release) -> bool,
+        is_selected: impl Fn(&Release) -> bool,
         value: impl Fn(&Release, &str) -> String,
     ) {
         self.version += 1;
-        for release in value_mut(&mut self.seen.releases).iter_mut().filter(|one| is_meant(one)) {
+        for release in
+            value_mut(&mut self.observed.releases).iter_mut().filter(|release| is_selected(release))
+        {
             let old = release.metadata.annotations.as_ref().and_then(|all| all.get(key));
             let new = value(release, old.map_or("", String::as_str));
+
             let metadata = &mut Arc::make_mut(release).metadata;
             metadata.resource_version = Some(self.version.to_string());
             let all = metadata.annotations.get_or_insert_default();
@@ -44,14 +47,14 @@ impl World {
 
     /// `approve`, as far as it concerns this member.
     pub(crate) fn approve(&mut self, version: &str, now: bool, members: &[String]) {
-        self.show(|| format!("{version} is approved, now: {now}"));
-        let is_meant = |one: &Release| number(one).as_deref() == Some(version);
+        self.log(|| format!("{version} is approved, now: {now}"));
+        let is_selected = |release: &Release| number(release).as_deref() == Some(version);
         let prefix = self.settings.prefix.clone();
-        let approval = |one: &Release, _: &str| {
-            Approved { members: members.to_vec(), ..Approved::new(one, &prefix, "alice", now) }
+        let approval = |release: &Release, _: &str| {
+            Approved { members: members.to_vec(), ..Approved::new(release, &prefix, "alice", now) }
                 .to_annotation()
         };
-        self.annotate_releases("belay.dev/approved", is_meant, approval);
+        self.annotate_releases("belay.dev/approved", is_selected, approval);
         self.past.approved.insert(version.to_owned(), now);
     }
 
@@ -64,20 +67,24 @@ impl World {
         } else {
             self.rng.pick(&names).clone()
         };
+
         self.next += 1;
-        let own = format!("web-by-hand-{}", self.next);
+        let rollback_name = format!("web-by-hand-{}", self.next);
         let force = self.rng.roll(3) == 0;
         if let Some(to) = self.release(&name).filter(|_| self.next.is_multiple_of(4)) {
             let held = tag(to).to_owned();
             self.annotate("hold", Some(&held));
         }
-        self.request_rollback(&own, name, force);
+        self.request_rollback(&rollback_name, name, force);
     }
 
-    /// A user creates a Rollback. An empty `name` selects the latest healthy Release.
-    pub(crate) fn request_rollback(&mut self, own: &str, name: String, force: bool) {
-        let own = own.to_owned();
-        self.show(|| format!("a person creates the Rollback {own} to {name:?}, force: {force}"));
+    /// Creates a user's Rollback. An empty `name` selects the latest healthy Release.
+    pub(crate) fn request_rollback(&mut self, rollback_name: &str, name: String, force: bool) {
+        let rollback_name = rollback_name.to_owned();
+        self.log(|| {
+            format!("a person creates the Rollback {rollback_name} to {name:?}, force: {force}")
+        });
+
         let spec = RollbackSpec {
             to_release_ref: ToReleaseRef { target: self.name().to_owned(), name },
             reason: "because".to_owned(),
@@ -87,15 +94,16 @@ impl World {
             force,
             timeout: belay_api::rollback::DEFAULT_TIMEOUT,
         };
+
         let metadata = ObjectMeta {
-            name: Some(own.clone()),
-            uid: Some(own),
+            name: Some(rollback_name.clone()),
+            uid: Some(rollback_name),
             resource_version: Some("0".to_owned()),
             creation_timestamp: Some(Time(at(self.now))),
             ..ObjectMeta::default()
         };
         self.version += 1;
-        value_mut(&mut self.seen.rollbacks).push(Rollback { metadata, spec, status: None });
+        value_mut(&mut self.observed.rollbacks).push(Rollback { metadata, spec, status: None });
     }
 
     /// `adopt`, if somebody else owns the image.
@@ -104,11 +112,15 @@ impl World {
         if !matches!(stall, Some("ChangedByPerson" | "FieldConflict")) {
             return;
         }
-        let mut owners = self.deployment.containers.iter().filter_map(|part| {
-            Some(format!("{}={}", part.owners.keys().find(|one| *one != US)?, part.image))
+        let mut owners = self.deployment.containers.iter().filter_map(|container| {
+            Some(format!(
+                "{}={}",
+                container.owners.keys().find(|owner| *owner != US)?,
+                container.image
+            ))
         });
         let value = owners.next().unwrap_or_else(|| format!("unknown={}", self.image()));
-        self.show(|| format!("adopt {value}"));
+        self.log(|| format!("adopt {value}"));
         self.annotate("adopt", Some(&value));
     }
 
@@ -118,11 +130,11 @@ impl World {
             return self.annotate("repo", Some(&repo));
         }
         // The controller, not the plan, ends the pause of a workload that has left.
-        if self.keda.objects.iter().all(|one| one.claim.is_none()) {
+        if self.keda.objects.iter().all(|object| object.claim.is_none()) {
             self.former_repo = self.annotation("repo").map(str::to_owned);
-            for part in &mut self.deployment.containers {
-                part.owners.remove(US);
-                part.is_applied = false;
+            for container in &mut self.deployment.containers {
+                container.owners.remove(US);
+                container.is_applied = false;
             }
             self.deployment.release = None;
             self.deployment.release_by.clear();
@@ -131,11 +143,13 @@ impl World {
     }
 
     /// The versions that its status lists at one of these gates, best first.
-    fn candidates(&self, is_meant: impl Fn(Option<Gate>) -> bool) -> Vec<String> {
+    fn candidates(&self, is_selected: impl Fn(Option<Gate>) -> bool) -> Vec<String> {
         let all = self.target().into_iter().flat_map(|record| &record.status.candidates);
-        let all = all.filter(|one| is_meant(one.known_gate()));
-        all.filter_map(|one| self.pushed.keys().find(|it| self.tag_of(it) == one.tag).cloned())
-            .collect()
+        let all = all.filter(|candidate| is_selected(candidate.known_gate()));
+        all.filter_map(|candidate| {
+            self.pushed.keys().find(|version| self.tag_of(version) == candidate.tag).cloned()
+        })
+        .collect()
     }
 }
 
@@ -149,12 +163,14 @@ impl Namespace {
             )
         });
         let Some(version) = waiting.get(pick % waiting.len().max(1)) else { return };
+
         let mut behind = self.group_of(index);
-        let names: Vec<_> = behind.iter().map(|one| self.members[*one].name().to_owned()).collect();
-        behind.retain(|one| !self.members[*one].runs(version));
-        if behind.iter().all(|one| self.members[*one].release_of(version).is_some()) {
-            for one in behind {
-                self.members[one].approve(version, now, &names);
+        let names: Vec<_> =
+            behind.iter().map(|member| self.members[*member].name().to_owned()).collect();
+        behind.retain(|member| !self.members[*member].runs(version));
+        if behind.iter().all(|member| self.members[*member].release_of(version).is_some()) {
+            for member in behind {
+                self.members[member].approve(version, now, &names);
             }
         }
     }
@@ -163,15 +179,17 @@ impl Namespace {
         let all = self.members[index].candidates(|gate| gate != Some(Gate::Lower));
         let Some(version) = all.get(pick % all.len().max(1)) else { return };
         let group = self.group_of(index);
-        if group.iter().any(|one| self.members[*one].runs(version)) {
+        if group.iter().any(|member| self.members[*member].runs(version)) {
             return;
         }
+
         for index in group {
             let member = &mut self.members[index];
             let line = format!("{} by bob\n", member.tag_of(version));
-            let is_active = |one: &Release| last(one).is_some_and(|it| it.end_time.is_none());
+            let is_active =
+                |release: &Release| last(release).is_some_and(|run| run.end_time.is_none());
             if member.releases().any(is_active) {
-                member.show(|| format!("{version} is rejected"));
+                member.log(|| format!("{version} is rejected"));
                 member.annotate_releases(REJECTED, is_active, |_, old| format!("{old}{line}"));
                 member.past.rejected.insert(version.clone());
             }
@@ -183,8 +201,9 @@ impl Namespace {
         self.members[index].adopt();
         let Some(version) = version else { return };
         let tag = self.members[index].tag_of(version);
-        self.members[index].show(|| format!("allow {tag}"));
+        self.members[index].log(|| format!("allow {tag}"));
         self.members[index].annotate("allow", Some(&tag));
+
         for index in self.group_of(index) {
             let member = &mut self.members[index];
             let rest = |_: &Release, old: &str| old.replace(&format!("{tag} by bob\n"), "");

@@ -21,10 +21,10 @@ use belay_engine::{
 
 use crate::{
     deployment::Deployment,
-    digests::{Habits, version_in},
+    digests::{RegistryCleanup, version_in},
     jobs::Jobs,
     keda::{Keda, ScaledObject},
-    kubelet::{Ailment, Outage},
+    kubelet::{LocalFault, Outage},
     promises::Past,
     truth::Truth,
 };
@@ -34,7 +34,8 @@ pub(crate) const US: &str = "belay-operator";
 pub(crate) const START: i64 = 1_800_000_000;
 const MIRROR: &str = "mirror.local/acme/web";
 
-/// The image reference without mirror host or digest. For a fixed tag it is that of the digest's version.
+/// Returns the image reference without mirror host or digest. For a fixed tag, returns the image of
+/// the version that the digest encodes.
 pub(crate) fn origin(image: &str) -> String {
     if let Some(version) = version_in(image) {
         return format!("{REPOSITORY}:{version}");
@@ -85,9 +86,10 @@ impl Rng {
     }
 }
 
+/// One workload with its pods, its source, its registry and the operator that follows it.
 pub(crate) struct World {
     pub(crate) rng: Rng,
-    pub(crate) is_shown: bool,
+    pub(crate) is_verbose: bool,
     pub(crate) now: i64,
     pub(crate) version: u64,
     pub(crate) settings: Settings,
@@ -96,18 +98,19 @@ pub(crate) struct World {
     pub(crate) jobs: Jobs,
     /// The state that the operator observes, and its memory: registry responses and the last
     /// refusal.
-    pub(crate) seen: Observed,
+    pub(crate) observed: Observed,
     /// The workload's version that the watch delivered last.
     shown: u64,
     pub(crate) github: Vec<ListedVersion>,
     pub(crate) registry: BTreeSet<String>,
-    /// What the fixed tag names, if the workload follows one.
-    pub(crate) named: Option<Pin>,
-    pub(crate) habits: Habits,
+    /// The digest that the fixed tag points to, if the workload follows one.
+    pub(crate) fixed_tag: Option<Pin>,
+    pub(crate) cleanup: RegistryCleanup,
     /// When each version was first published.
     pub(crate) pushed: BTreeMap<String, i64>,
     pub(crate) was_deleted: BTreeSet<String>,
-    /// The version that a node has for the fixed tag, and starts without asking the registry.
+    /// The version that a node has cached for the fixed tag, and starts without asking the
+    /// registry.
     pub(crate) cached: Option<String>,
     /// Whether new pods find no node.
     pub(crate) has_no_room: bool,
@@ -116,9 +119,10 @@ pub(crate) struct World {
     pub(crate) past: Past,
     pub(crate) truth: Truth,
     pub(crate) outage: Option<Outage>,
-    /// The first that applies to a pod counts.
-    pub(crate) ailments: Vec<Ailment>,
-    /// How the other members last read it, and its [`Self::stored_version`] then.
+    /// Faults of single pods or images. Only the first that applies to a pod has an effect.
+    pub(crate) local_faults: Vec<LocalFault>,
+    /// The other members' last view of this workload, and its [`Self::stored_version`] at that
+    /// time.
     pub(crate) as_peer: Option<((u64, usize), Arc<Peer>)>,
     /// Images that crash in this workload, whatever their version says.
     pub(crate) crashing: BTreeSet<String>,
@@ -137,6 +141,7 @@ pub(crate) struct World {
     pub(crate) watches_pods: bool,
     /// How a user last changed the image.
     pub(crate) by_person: Option<Person>,
+    /// A counter that gives pods, Rollbacks and ScaledObjects their names and uids.
     pub(crate) next: u32,
     pub(crate) reconciles: u32,
     /// Counts the situations reached, to check the model's coverage.
@@ -158,22 +163,22 @@ fn known<T>(value: T) -> Fact<T> {
 }
 
 impl World {
-    pub(crate) fn new(seed: u64, is_shown: bool) -> Self {
+    pub(crate) fn new(seed: u64, is_verbose: bool) -> Self {
         let rng = Rng::new(seed);
         let deployment = Deployment::of(&[("app", &format!("{REPOSITORY}:1.0.0"))], START - 1000);
-        let forge = SourceAnswer::Found {
+        let source = SourceAnswer::Found {
             repository_id: Some(7),
             releases: Versions::default(),
             is_anonymous: false,
             is_low: false,
         };
-        let seen = Observed {
+        let observed = Observed {
             namespace: "shop".to_owned(),
             workload: known(None),
             target: known(None),
             releases: known(Vec::new()),
             rollbacks: known(Vec::new()),
-            source: known(forge),
+            source: known(source),
             source_read: None,
             images: BTreeMap::new(),
             pods: known(Vec::new()),
@@ -186,9 +191,10 @@ impl World {
             limitations: Limitations::default(),
             automation: Automation::default(),
         };
+
         let mut world = Self {
             rng,
-            is_shown,
+            is_verbose,
             now: START,
             version: 1,
             settings: Settings {
@@ -197,12 +203,12 @@ impl World {
             },
             deployment,
             keda: Keda::default(),
-            seen,
+            observed,
             shown: 0,
             github: Vec::new(),
             registry: BTreeSet::new(),
-            named: None,
-            habits: Habits::default(),
+            fixed_tag: None,
+            cleanup: RegistryCleanup::default(),
             pushed: BTreeMap::new(),
             was_deleted: BTreeSet::new(),
             cached: None,
@@ -211,7 +217,7 @@ impl World {
             past: Past::default(),
             truth: Truth::default(),
             outage: None,
-            ailments: Vec::new(),
+            local_faults: Vec::new(),
             as_peer: None,
             crashing: BTreeSet::new(),
             unsigned: BTreeSet::new(),
@@ -233,13 +239,13 @@ impl World {
     }
 
     pub(crate) fn scale_to(&mut self, wanted: i32) {
-        self.show(|| format!("scaled to {wanted}"));
+        self.log(|| format!("scaled to {wanted}"));
         self.deployment.wanted = wanted;
         self.was_scaled_to_zero |= wanted == 0;
         self.touch(true);
     }
 
-    /// KEDA scales the workload.
+    /// Lets KEDA scale the workload.
     pub(crate) fn scale(&mut self) {
         self.settings.scaled_objects = true;
         self.keda.objects = vec![ScaledObject::new("web", 1)];
@@ -256,21 +262,23 @@ impl World {
         let second = self.deployment.containers[0].clone();
         self.deployment
             .containers
-            .push(crate::deployment::Part { name: name.parse().unwrap(), ..second });
+            .push(crate::deployment::Container { name: name.parse().unwrap(), ..second });
         self.annotate("container", Some(&format!("app,{name}")));
     }
 
-    pub(crate) fn show(&self, what: impl FnOnce() -> String) {
-        self.show_all(|| format!("{:<8} {}", self.name(), what()));
+    /// Prints a line about this workload if a single seed is being run.
+    pub(crate) fn log(&self, what: impl FnOnce() -> String) {
+        self.log_namespace(|| format!("{:<8} {}", self.name(), what()));
     }
 
-    /// For what concerns the whole namespace.
-    pub(crate) fn show_all(&self, what: impl FnOnce() -> String) {
-        if self.is_shown {
+    /// Prints a line about the whole namespace if a single seed is being run.
+    pub(crate) fn log_namespace(&self, what: impl FnOnce() -> String) {
+        if self.is_verbose {
             println!("{:>7} {}", self.now - START, what());
         }
     }
 
+    /// Counts a situation that the sequence has reached.
     pub(crate) fn cover(&mut self, what: &str) {
         if let Some(count) = self.coverage.get_mut(what) {
             *count += 1;
@@ -280,14 +288,16 @@ impl World {
     }
 
     pub(crate) fn publish(&mut self, version: &str, has_image: bool) {
-        if self.named.is_some() {
+        if self.fixed_tag.is_some() {
             return self.push(version);
         }
+
         let is_registry = self.follows_registry();
         let tag = if is_registry { version.to_owned() } else { format!("v{version}") };
         if self.github.iter().any(|release| release.tag == tag) {
             return;
         }
+
         self.github.push(ListedVersion {
             tag: tag.into(),
             draft: false,
@@ -298,6 +308,7 @@ impl World {
             commit: None,
             pin: None,
         });
+
         self.pushed.insert(version.to_owned(), self.now);
         if has_image {
             self.registry.insert(format!("{REPOSITORY}:{version}"));
@@ -316,17 +327,19 @@ impl World {
         let read = at(self.now);
         if self.source_is_down {
             let why = "GitHub cannot be reached".to_owned();
-            self.seen.source = Fact::Unknown { why, read };
+            self.observed.source = Fact::Unknown { why, read };
             return;
         }
-        if let Some(pin) = self.named.clone() {
+
+        if let Some(pin) = self.fixed_tag.clone() {
             return self.show_digest(pin);
         }
         if self.follows_registry() {
             let tags = Versions { items: self.github.clone(), ..Versions::default() };
-            self.seen.source = Fact::known(SourceAnswer::tags(tags), read);
+            self.observed.source = Fact::known(SourceAnswer::tags(tags), read);
             return;
         }
+
         let latest = self.github.iter().max_by_key(|release| release.published);
         let releases = Versions {
             items: self.github.clone(),
@@ -339,7 +352,7 @@ impl World {
             is_anonymous: false,
             is_low: false,
         };
-        self.seen.source = Fact::known(found, read);
+        self.observed.source = Fact::known(found, read);
     }
 
     pub(crate) fn annotate(&mut self, name: &str, value: Option<&str>) {
@@ -348,7 +361,7 @@ impl World {
             Some(value) => self.deployment.annotations.insert(key, value.to_owned()),
             None => self.deployment.annotations.remove(&key),
         };
-        // Measured: changing an annotation increments a Deployment's generation.
+        // On a real API server, changing an annotation increments a Deployment's generation.
         self.touch(true);
     }
 
@@ -361,16 +374,17 @@ impl World {
         self.deployment.name()
     }
 
-    /// Only a followed workload is a member.
+    /// The workload's group. A workload that has left Belay has none.
     pub(crate) fn group(&self) -> Option<&str> {
         self.annotation("group").filter(|_| self.former_repo.is_none())
     }
 
-    /// Changes whenever one of its objects does.
+    /// A value that changes whenever one of the target's objects does.
     pub(crate) fn stored_version(&self) -> (u64, usize) {
         (self.version, self.releases().count())
     }
 
+    /// Records a write to the workload. A write to its spec also increments the generation.
     pub(crate) fn touch(&mut self, is_spec: bool) {
         self.version += 1;
         self.deployment.version = self.version;
@@ -385,10 +399,10 @@ impl World {
     pub(crate) fn write_some(&mut self, manager: &str, image: &str, which: fn(usize) -> bool) {
         let now = self.now;
         let mut changed = false;
-        for (index, part) in self.deployment.containers.iter_mut().enumerate() {
-            if which(index) && part.image != image {
-                image.clone_into(&mut part.image);
-                part.owners = BTreeMap::from([(manager.to_owned(), now)]);
+        for (index, container) in self.deployment.containers.iter_mut().enumerate() {
+            if which(index) && container.image != image {
+                image.clone_into(&mut container.image);
+                container.owners = BTreeMap::from([(manager.to_owned(), now)]);
                 changed = true;
             }
         }
@@ -403,23 +417,23 @@ impl World {
     }
 
     pub(crate) fn releases(&self) -> impl Iterator<Item = &Release> {
-        self.seen.releases.value().unwrap().iter().map(|one| &**one)
+        self.observed.releases.value().unwrap().iter().map(|release| &**release)
     }
 
     pub(crate) fn rollbacks(&self) -> &[Rollback] {
-        self.seen.rollbacks.value().unwrap()
+        self.observed.rollbacks.value().unwrap()
     }
 
     pub(crate) fn target(&self) -> Option<&TargetRecord> {
-        self.seen.target.value().unwrap().as_ref()
+        self.observed.target.value().unwrap().as_ref()
     }
 
     pub(crate) fn release(&self, name: &str) -> Option<&Release> {
-        self.releases().find(|one| one.metadata.name.as_deref() == Some(name))
+        self.releases().find(|release| release.metadata.name.as_deref() == Some(name))
     }
 
     pub(crate) fn rollback(&self, name: &str) -> Option<&Rollback> {
-        self.rollbacks().iter().find(|one| one.metadata.name.as_deref() == Some(name))
+        self.rollbacks().iter().find(|rollback| rollback.metadata.name.as_deref() == Some(name))
     }
 
     /// The operator's stores catch up with the workload.
@@ -427,10 +441,10 @@ impl World {
         if self.shown != self.deployment.version {
             self.shown = self.deployment.version;
             let workload = self.deployment.facts();
-            self.seen.workload = Fact::known(Some(workload), at(self.now));
+            self.observed.workload = Fact::known(Some(workload), at(self.now));
         }
-        self.seen.limitations.pods_pending = !self.watches_pods;
-        self.seen.pods = if self.watches_pods {
+        self.observed.limitations.pods_pending = !self.watches_pods;
+        self.observed.pods = if self.watches_pods {
             Fact::known(self.deployment.pod_facts(), at(self.now))
         } else {
             Fact::Unknown { why: String::new(), read: at(self.now) }

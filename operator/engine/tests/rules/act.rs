@@ -4,8 +4,8 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use belay_api::{Release, Rollback};
 use belay_engine::{
-    observed::{DryRun, Fact, Refusal, Refused, TargetRecord},
-    plan::{Intent, Lookup, Plan, RecordKind, Step, plan},
+    observed::{DryRun, Fact, ImageAnswer, Refusal, Refused, TargetRecord, WorkloadFacts},
+    plan::{IntendedImage, Intent, Lookup, Plan, RecordKind, Step, plan},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 
@@ -18,38 +18,19 @@ impl Case {
 
     /// Runs one reconcile. Returns its plan, and whether anything changed.
     pub(crate) fn reconcile(&mut self) -> (Plan, bool) {
-        let decided = self.plan();
-        let mut moved = false;
-        for lookup in &decided.lookups {
-            if let Lookup::DryRun { target, intent } = lookup {
-                if self.is_accepted(intent) {
-                    self.observed.automation.denied.retain(|old| old.release != intent.release);
-                    let dry_run = DryRun { intent: *intent.clone(), at: at(self.now) };
-                    self.observed.automation.dry_runs.insert(target.clone(), dry_run.into());
-                    self.observed
-                        .refused
-                        .take_if(|one| !matches!(one.cause, Refusal::Conflict { .. }));
-                }
-                moved = true;
-                continue;
-            }
-            let (Lookup::Image(image) | Lookup::Head(image)) = lookup else {
-                moved |= self.ask_outside(lookup) || self.poll_scaler();
-                continue;
-            };
-            let answer = self.registry.get(image).cloned();
-            let answer = answer.unwrap_or(belay_engine::observed::ImageAnswer::Missing);
-            let fact = Fact::known(answer, at(self.now));
-            let is_head = matches!(lookup, Lookup::Head(_));
-            let kept = if is_head { &mut self.observed.heads } else { &mut self.observed.images };
-            moved |= kept.insert(image.clone(), fact.clone()) != Some(fact);
+        let plan = self.plan();
+        let mut has_changed = false;
+        for lookup in &plan.lookups {
+            has_changed |= self.look_up(lookup);
         }
-        if let Some(step) = &decided.step {
-            self.event_reasons.extend(decided.notices.iter().map(|one| one.reason.clone()));
+
+        if let Some(step) = &plan.step {
+            self.record_events(&plan);
             self.act(step);
-            return (decided, true);
+            return (plan, true);
         }
-        if let Some(status) = &decided.status {
+
+        if let Some(status) = &plan.status {
             let Fact::Known { value: old, .. } = &mut self.observed.target else { panic!() };
             let record = TargetRecord {
                 uid: "uid-record".to_owned(),
@@ -58,26 +39,56 @@ impl Case {
             };
             if old.as_ref() != Some(&record) {
                 *old = Some(record);
-                self.event_reasons.extend(decided.notices.iter().map(|one| one.reason.clone()));
-                moved = true;
+                self.record_events(&plan);
+                has_changed = true;
             }
         }
-        if let Some(step @ Step::RecordSightings { .. }) =
-            decided.idle_step.as_ref().filter(|_| !moved)
-        {
+
+        if !has_changed && let Some(step @ Step::RecordSightings { .. }) = &plan.idle_step {
             self.act(step);
-            moved = true;
+            has_changed = true;
         }
-        (decided, moved)
+        (plan, has_changed)
+    }
+
+    /// Answers a lookup of the plan. Returns whether anything changed.
+    fn look_up(&mut self, lookup: &Lookup) -> bool {
+        match lookup {
+            Lookup::DryRun { target, intent } => {
+                if self.is_accepted(intent) {
+                    self.observed.automation.denied.retain(|old| old.release != intent.release);
+                    let dry_run = DryRun { intent: *intent.clone(), at: at(self.now) };
+                    self.observed.automation.dry_runs.insert(target.clone(), dry_run.into());
+                    self.observed
+                        .refused
+                        .take_if(|refused| !matches!(refused.cause, Refusal::Conflict { .. }));
+                }
+                true
+            }
+            Lookup::Image(image) | Lookup::Head(image) => {
+                let answer = self.registry.get(image).cloned().unwrap_or(ImageAnswer::Missing);
+                let fact = Fact::known(answer, at(self.now));
+
+                let is_head = matches!(lookup, Lookup::Head(_));
+                let cache =
+                    if is_head { &mut self.observed.heads } else { &mut self.observed.images };
+                cache.insert(image.clone(), fact.clone()) != Some(fact)
+            }
+            _ => self.ask_outside(lookup) || self.poll_scaler(),
+        }
+    }
+
+    fn record_events(&mut self, plan: &Plan) {
+        self.event_reasons.extend(plan.notices.iter().map(|notice| notice.reason.clone()));
     }
 
     /// Reconciles without advancing the clock, until nothing changes. Returns the steps.
     pub(crate) fn reconcile_until_idle(&mut self) -> Vec<Step> {
         let mut steps = Vec::new();
         for _ in 0..60 {
-            let (decided, moved) = self.reconcile();
-            steps.extend(decided.step);
-            if !moved {
+            let (plan, has_changed) = self.reconcile();
+            steps.extend(plan.step);
+            if !has_changed {
                 return steps;
             }
         }
@@ -100,7 +111,7 @@ impl Case {
         panic!("no rest: {steps:?}");
     }
 
-    /// Like `work`, and then makes the writes that can wait.
+    /// Like `work`, but also executes the steps that the operator takes only when it is idle.
     pub(crate) fn settle(&mut self, seconds: i64) -> Vec<Step> {
         let mut steps = Vec::new();
         for seconds in [0, seconds] {
@@ -115,7 +126,8 @@ impl Case {
         steps
     }
 
-    /// An update by somebody who then owns the annotations that it changes.
+    /// Changes the workload's annotations with an update, whose writer then owns those that
+    /// changed.
     pub(crate) fn annotate_workload(&mut self, changes: &BTreeMap<String, Option<String>>) {
         let workload = self.workload();
         for (key, value) in changes {
@@ -132,6 +144,7 @@ impl Case {
         self.changed();
     }
 
+    /// Builds the metadata that the API server gives a new object.
     fn metadata(&mut self, name: Option<&String>) -> ObjectMeta {
         self.version += 1;
         ObjectMeta {
@@ -144,17 +157,20 @@ impl Case {
     }
 
     pub(crate) fn named<'r>(all: &'r mut [Arc<Release>], wanted: &str) -> &'r mut Release {
-        let found = all.iter_mut().find(|one| one.metadata.name.as_deref() == Some(wanted));
-        Arc::make_mut(found.unwrap_or_else(|| panic!("there is no Release {wanted}")))
+        let release =
+            all.iter_mut().find(|release| release.metadata.name.as_deref() == Some(wanted));
+        Arc::make_mut(release.unwrap_or_else(|| panic!("there is no Release {wanted}")))
     }
 
     fn named_rollback<'r>(all: &'r mut [Rollback], wanted: &str) -> &'r mut Rollback {
-        all.iter_mut().find(|one| one.metadata.name.as_deref() == Some(wanted)).unwrap()
+        all.iter_mut().find(|rollback| rollback.metadata.name.as_deref() == Some(wanted)).unwrap()
     }
 
+    /// Executes one step of a plan.
     pub(crate) fn act(&mut self, step: &Step) {
         self.version += 1;
         let version = self.version.to_string();
+
         match step {
             Step::CreateRelease(release) => {
                 let metadata = self.metadata(release.metadata.name.as_ref());
@@ -208,8 +224,10 @@ impl Case {
             }
             Step::PolicyStatus { name, status, .. } => {
                 let mut policies = self.observed.automation.policies.iter_mut();
-                policies.find(|one| one.metadata.name.as_ref() == Some(name)).unwrap().status =
-                    Some(*status.clone());
+                policies
+                    .find(|policy| policy.metadata.name.as_ref() == Some(name))
+                    .unwrap()
+                    .status = Some(*status.clone());
             }
             Step::CreateAnalysisRun(run) => self.create_run(run),
             Step::WriteJob(write) => self.write_job(write),
@@ -237,10 +255,10 @@ impl Case {
                 rollback.metadata.resource_version = Some(version);
             }
             Step::DeleteRelease { name, .. } => {
-                self.releases().retain(|one| one.metadata.name.as_ref() != Some(name));
+                self.releases().retain(|release| release.metadata.name.as_ref() != Some(name));
             }
             Step::DeleteRollback { name, .. } => {
-                self.rollbacks().retain(|one| one.metadata.name.as_ref() != Some(name));
+                self.rollbacks().retain(|rollback| rollback.metadata.name.as_ref() != Some(name));
             }
             Step::DeletePod { name, .. } => {
                 let mut pods = self.observed.pods.value().unwrap().clone();
@@ -265,6 +283,7 @@ impl Case {
     fn is_accepted(&mut self, intent: &Intent) -> bool {
         let workload = self.workload().clone();
         self.observed.automation.dry_runs.clear();
+
         let unsigned = intent.images.iter().find(|image| self.unsigned.contains(&image.image));
         let denial = unsigned
             .map(|image| Refusal::Denied { message: format!("{} is unsigned", image.image) });
@@ -272,6 +291,7 @@ impl Case {
         else {
             return true;
         };
+
         let last = self.observed.refused.as_ref();
         let denied = &mut self.observed.automation.denied;
         self.observed.refused = Some(Refused::record(last, denied, intent, cause, at(self.now)));
@@ -285,19 +305,22 @@ impl Case {
         if !self.is_accepted(intent) {
             return;
         }
+
         self.observed.refused = None;
         self.observed.automation.denied.clear();
-        for one in &intent.images {
+        for intended in &intent.images {
             let containers = &mut self.workload().containers;
-            let container = containers.iter_mut().find(|live| live.live.name == one.container);
+            let container = containers.iter_mut().find(|live| live.live.name == intended.container);
             let container = container.unwrap();
-            container.live.image.clone_from(&one.image);
+            container.live.image.clone_from(&intended.image);
             container.held_by = vec![held_by(US, true, now)];
         }
+
         let workload = self.workload();
         workload.annotations.insert("belay.dev/release".to_owned(), intent.release.clone());
         workload.annotation_held_by = vec![held_by(US, true, now)];
         self.changed();
+
         match self.fate {
             Fate::Hangs => self.hang(),
             Fate::Succeeds => self.complete(),
@@ -306,20 +329,21 @@ impl Case {
 }
 
 /// The conflict that an unforced apply would get.
-fn conflict(workload: &belay_engine::observed::WorkloadFacts, intent: &Intent) -> Option<Refusal> {
-    let image = |one: &belay_engine::plan::IntendedImage| {
-        let container = workload.container(&one.container).unwrap();
-        (container.live.image != one.image).then(|| container.held_by.clone())
+fn conflict(workload: &WorkloadFacts, intent: &Intent) -> Option<Refusal> {
+    let owners_in_the_way = |intended: &IntendedImage| {
+        let container = workload.container(&intended.container).unwrap();
+        (container.live.image != intended.image).then(|| container.held_by.clone())
     };
-    let mut owners: Vec<_> = intent.images.iter().filter_map(image).flatten().collect();
+    let mut owners: Vec<_> = intent.images.iter().filter_map(owners_in_the_way).flatten().collect();
     let annotation = workload.annotations.get("belay.dev/release");
     if annotation.is_some_and(|value| *value != intent.release) {
         owners.extend(workload.annotation_held_by.clone());
     }
+
     let mut managers: Vec<_> = owners
         .into_iter()
-        .filter(|one| one.manager != US || !one.applies)
-        .map(|one| one.manager)
+        .filter(|holder| holder.manager != US || !holder.applies)
+        .map(|holder| holder.manager)
         .collect();
     managers.sort();
     managers.dedup();

@@ -41,9 +41,9 @@ fn templates_match_in_three_ways(
     case.release_mut("a").metadata.labels = from_value(labels).unwrap();
     case.record("a", key, value);
     let queries = with(case, &[]).analysis().templates.take().unwrap().queries;
-    let shown = queries
-        .iter()
-        .map(|one| format!("{}{}", if one.cluster_wide { "cluster " } else { "" }, one.selector));
+    let shown = queries.iter().map(|query| {
+        format!("{}{}", if query.cluster_wide { "cluster " } else { "" }, query.selector)
+    });
     assert_eq!(shown.collect::<Vec<_>>(), expected);
 }
 
@@ -80,8 +80,8 @@ fn a_run_is_owned_by_its_release_and_has_its_arguments_filled_in() {
 #[test]
 fn long_names_are_cut_and_stay_apart() {
     let mut case = with(Case::new(), &[&"x".repeat(252), &"x".repeat(253)]);
-    let [one, other] = &case.analysis().runs[..] else { panic!() };
-    assert!(one.name != other.name && one.name.len() == 63, "{one:?}");
+    let [first, other] = &case.analysis().runs[..] else { panic!() };
+    assert!(first.name != other.name && first.name.len() == 63, "{first:?}");
 }
 
 #[rstest]

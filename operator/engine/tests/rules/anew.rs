@@ -68,7 +68,7 @@ fn a_workload_that_came_back_no_lower_is_left(#[case] version: &str) {
     let now = case.now;
     case.workload().containers[0].held_by = vec![held_by("argocd-controller", true, now)];
 })]
-fn what_speaks_against_a_move_speaks_against_restoring(#[case] change: fn(&mut Case)) {
+fn a_gate_that_stops_an_update_also_stops_a_restore(#[case] change: fn(&mut Case)) {
     let mut case = recreated("1.0.0");
     change(&mut case);
     assert!(!writes_workload(&case.work(60)));
@@ -99,7 +99,7 @@ fn a_workload_that_came_back_with_the_same_image_is_judged_again() {
 }
 
 #[test]
-fn what_came_back_with_the_same_image_and_fails_is_left_in_place() {
+fn a_recreated_workload_that_fails_on_the_same_image_is_left_in_place() {
     let mut case = recreated("1.1.0");
     case.hang();
     assert!(!writes_workload(&case.work(HOUR)));
@@ -145,12 +145,15 @@ fn a_twin_gets_the_good_release_of_the_older_one() {
     assert_eq!(applies(&steps), [(image("1.1.0"), false), (image("1.1.0"), true)]);
     assert!(case.event_reasons.contains("Restored"));
     assert_eq!(case.block("v1.1.0"), None);
-    assert_eq!(case.last("v1.1.0").workload.map(|one| one.uid), Some("uid-new".to_owned()));
+    assert_eq!(
+        case.last("v1.1.0").workload.map(|workload| workload.uid),
+        Some("uid-new".to_owned())
+    );
     assert!(!writes_workload(&case.work(DAY)));
 }
 
 #[test]
-fn a_twin_whose_older_one_a_person_had_changed_is_not_that_persons() {
+fn a_twin_does_not_inherit_a_manual_change_of_the_older_workload() {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
     case.write("kubectl-edit", false, &image("edge"));
     case.work(10);

@@ -20,7 +20,13 @@ pub(crate) fn query(case: &mut Case) -> Option<Query> {
     let workload = case.workload().clone();
     let github = case.github().clone();
     let latest = |_: &_| github.get(github.latest.as_ref()?).cloned();
-    Query::of(&workload, releases.iter().map(|one| &**one), &case.settings, latest, at(case.now))
+    Query::of(
+        &workload,
+        releases.iter().map(|release| &**release),
+        &case.settings,
+        latest,
+        at(case.now),
+    )
 }
 
 fn tags(case: &mut Case) -> Vec<String> {
@@ -52,7 +58,7 @@ fn pages_are_listed_where_a_range_or_a_pattern_is_written(
 #[case::too_young("v1.2.0", "48h", true)]
 #[case::backport("v1.0.1", "0s", true)]
 #[case::other_product("chart-4.0.0", "0s", true)]
-fn recent_releases_are_listed_only_if_the_latest_does_not_settle_it(
+fn recent_releases_are_listed_only_if_the_latest_is_not_enough(
     #[case] latest: &str,
     #[case] min_age: &str,
     #[case] expected: bool,
@@ -65,7 +71,7 @@ fn recent_releases_are_listed_only_if_the_latest_does_not_settle_it(
 }
 
 #[test]
-fn what_is_not_followed_or_cannot_be_followed_asks_nothing() {
+fn an_unfollowed_or_misconfigured_workload_causes_no_query() {
     let mut case = Case::new();
     case.annotate(AnnotationKey::Bake, "soon");
     assert_eq!(ask(&mut case), None);
@@ -80,7 +86,7 @@ fn the_release_that_runs_is_asked_for() {
 }
 
 #[test]
-fn after_a_change_by_others_it_is_the_last_one_and_what_could_be_live() {
+fn after_a_foreign_change_the_last_release_and_the_possibly_live_ones_are_asked_for() {
     let mut case = Case::moved(HOUR, Some(60));
     case.write("kubectl-edit", false, &image("0.9.0"));
     // The request is the same before and after the end of the activation is recorded.
@@ -108,7 +114,7 @@ fn an_image_is_traced_back_to_the_releases_that_could_have_made_it(
     let pattern = pattern.parse().unwrap();
     let template = template.parse().unwrap();
     let found = belay_engine::version::possible_tags(image_tag, &pattern, &template);
-    let expected: BTreeSet<_> = expected.iter().map(|one| (*one).to_owned()).collect();
+    let expected: BTreeSet<_> = expected.iter().map(|text| (*text).to_owned()).collect();
     assert_eq!(found, expected);
 }
 
@@ -123,7 +129,7 @@ fn a_pattern_is_read_backwards_too(#[case] pattern: &str, #[case] expected: &[&s
 }
 
 #[test]
-fn what_runs_by_digest_has_no_tag_to_ask_for() {
+fn an_image_that_runs_by_digest_has_no_tag_to_ask_for() {
     let mut case = Case::bare("1.0.0");
     let digest = format!("ghcr.io/acme/web@sha256:{}", "a".repeat(64));
     case.workload().containers[0].live.image = digest;
@@ -143,7 +149,7 @@ fn releases_of_others_and_of_images_are_not_asked_for() {
 }
 
 #[test]
-fn a_hostile_history_does_not_make_it_ask_for_much() {
+fn a_hostile_history_keeps_the_query_small() {
     let mut case = Case::new();
     for number in 0..100 {
         case.has_run(&format!("v3.{number}.0"), -9 * DAY, Some(-8 * DAY), Some(Verdict::Healthy));

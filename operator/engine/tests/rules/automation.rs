@@ -14,6 +14,7 @@ use serde_json::{Value, from_value, json};
 
 use crate::case::{Case, at, name_of};
 
+/// The systems that the operator talks to besides Kubernetes and the registry.
 #[derive(Default)]
 pub(crate) struct Outside {
     /// Present if a pipeline deploys the target.
@@ -31,7 +32,7 @@ pub(crate) struct Outside {
 }
 
 impl Case {
-    /// A target that a pipeline has deployed these revisions to.
+    /// Builds a target that a pipeline has deployed these revisions to.
     pub(crate) fn pipeline(deployed: &[&str]) -> Self {
         let mut case = Self::bare("1.0.0");
         case.outside.drivers =
@@ -60,6 +61,7 @@ impl Case {
             });
             self.releases().push(from_value(release).unwrap());
         }
+
         self.release_mut(id)
             .metadata
             .annotations
@@ -71,7 +73,9 @@ impl Case {
     pub(crate) fn says(&mut self, tag: &str, kind: &str) -> (String, String) {
         let status = self.release_mut(tag).status.clone().unwrap_or_default();
         find(&status.conditions, kind)
-            .map(|one| (format!("{}/{}", one.status, one.reason), one.message.clone()))
+            .map(|condition| {
+                (format!("{}/{}", condition.status, condition.reason), condition.message.clone())
+            })
             .unwrap_or_default()
     }
 
@@ -79,7 +83,7 @@ impl Case {
     pub(crate) fn judge(&mut self, tag: &str, kind: &str, status: &str) {
         let condition = json!({ "type": kind, "status": status, "reason": "Tested", "message": "", "lastTransitionTime": at(self.now) });
         let conditions = &mut self.release_mut(tag).status.get_or_insert_default().conditions;
-        conditions.retain(|one| one.type_ != kind);
+        conditions.retain(|condition| condition.type_ != kind);
         conditions.push(from_value(condition).unwrap());
     }
 
@@ -99,8 +103,8 @@ impl Case {
     }
 
     pub(crate) fn create_run(&mut self, run: &Value) {
-        let (metadata, text) =
-            (&run["metadata"], |value: &Value| value.as_str().unwrap().to_owned());
+        let metadata = &run["metadata"];
+        let text = |value: &Value| value.as_str().unwrap().to_owned();
         self.analysis().runs.push(Run {
             name: text(&metadata["name"]),
             release: text(&metadata["ownerReferences"][0]["uid"]),
@@ -113,37 +117,45 @@ impl Case {
         self.outside.runs.push(run.clone());
     }
 
+    /// Answers a lookup of a migration, of templates or of a driver. Returns false for any other.
     pub(crate) fn ask_outside(&mut self, lookup: &Lookup) -> bool {
         match lookup {
             Lookup::Migration(query) => self.read_migration(query),
             Lookup::Templates(queries) => {
-                let found = self.outside.templates.clone();
-                self.analysis().templates =
-                    Some(Templates { queries: queries.clone(), found, bad_selector: None });
+                let templates = self.outside.templates.clone();
+                self.analysis().templates = Some(Templates {
+                    queries: queries.clone(),
+                    found: templates,
+                    bad_selector: None,
+                });
             }
             Lookup::Deployment(request) => {
                 let outside = &mut self.outside;
-                let says = |state: Option<State>| {
+                let answer_with = |state: Option<State>| {
                     Answer::new(state.unwrap_or(State::Pending), "so it goes")
                 };
                 let answer = if request.journal.is_some() {
                     outside.requests.push(*request.clone());
-                    let (id, url) = (request.attempt.to_string(), "https://ci.example".to_owned());
+                    let id = request.attempt.to_string();
+                    let url = "https://ci.example".to_owned();
                     Answer {
                         id: Some(id),
                         url: Some(url),
                         finished: outside.finished,
-                        ..says(outside.state)
+                        ..answer_with(outside.state)
                     }
                 } else {
-                    let (rollback, left_behind) =
-                        (request.rollback.clone(), "it may go on".to_owned());
-                    let journal = Journal { rollback, left_behind, ..Journal::default() };
+                    let journal = Journal {
+                        rollback: request.rollback.clone(),
+                        left_behind: "it may go on".to_owned(),
+                        ..Journal::default()
+                    };
                     Answer {
                         journal: outside.first_state.is_none().then_some(journal),
-                        ..says(outside.first_state)
+                        ..answer_with(outside.first_state)
                     }
                 };
+
                 let slot = match &mut outside.drivers {
                     Some(drivers) if request.is_probe() => &mut drivers.probe,
                     _ => &mut outside.answer,
@@ -155,11 +167,18 @@ impl Case {
         true
     }
 
+    /// Plans for a target that a pipeline deploys. Returns `None` for any other target.
     pub(crate) fn plan_pipeline(&self) -> Option<Plan> {
         let facts = PipelineFacts {
             drivers: self.outside.drivers.clone()?,
             namespace: "shop".to_owned(),
-            releases: self.observed.releases.value()?.iter().map(|one| (**one).clone()).collect(),
+            releases: self
+                .observed
+                .releases
+                .value()?
+                .iter()
+                .map(|release| (**release).clone())
+                .collect(),
             rollbacks: self.observed.rollbacks.value()?.clone(),
             automation: self.observed.automation.clone(),
             release_limit: self.observed.neighbours.value()?.release_limit.clone(),

@@ -68,7 +68,7 @@ fn availability_is_read_from_the_deployment(
 #[rstest]
 #[case::following(false, "True/Ready")]
 #[case::held(true, "Unknown/Held")]
-fn after_a_minute_the_target_is_not_ready_until_it_recovers(
+fn a_target_is_not_ready_after_a_minute_of_unavailability_until_it_recovers(
     #[case] held: bool,
     #[case] usual: &str,
 ) {
@@ -92,7 +92,11 @@ fn after_a_minute_the_target_is_not_ready_until_it_recovers(
 #[rstest]
 #[case::short_outages(0, 50, "True/Ready")]
 #[case::ready_for_a_moment(60, 300, "False/Failed")]
-fn flaps_are_not_written(#[case] first: i64, #[case] down: i64, #[case] expected: &str) {
+fn brief_losses_of_availability_are_not_written(
+    #[case] first: i64,
+    #[case] down: i64,
+    #[case] expected: &str,
+) {
     let mut case = baked();
     case.set_available(false);
     case.work(first);
@@ -106,7 +110,7 @@ fn flaps_are_not_written(#[case] first: i64, #[case] down: i64, #[case] expected
 }
 
 #[test]
-fn a_newer_release_still_rolls_out() {
+fn a_newer_release_rolls_out_to_an_unavailable_workload() {
     let mut case = baked();
     case.set_available(false);
     case.work(HOUR);
@@ -120,7 +124,7 @@ fn a_newer_release_still_rolls_out() {
 #[rstest]
 #[case::on_availability(on_unavailable(), "1.0.0")]
 #[case::default_trigger(json!({}), "1.1.0")]
-fn only_a_policy_that_asks_for_it_rolls_back(
+fn an_unavailable_workload_is_rolled_back_only_by_a_policy_that_asks_for_it(
     #[case] trigger: serde_json::Value,
     #[case] expected: &str,
 ) {

@@ -50,7 +50,8 @@ fn objects_of_the_first_version_keep_history_blocks_and_holds(
     {
         case.publish(release["tag_name"].as_str().unwrap());
     }
-    let active = case.releases().iter().find(|one| one.metadata.name == status.active).cloned();
+    let active =
+        case.releases().iter().find(|release| release.metadata.name == status.active).cloned();
     let Fact::Known { value: SourceAnswer::Found { repository_id, .. }, .. } =
         &mut case.observed.source
     else {
@@ -113,8 +114,8 @@ fn back_up(case: &mut Case) {
         }
     }
     assert_eq!(case.plan().idle_step, None);
-    case.releases().iter_mut().for_each(|one| Arc::make_mut(one).status = None);
-    case.rollbacks().iter_mut().for_each(|one| one.status = None);
+    case.releases().iter_mut().for_each(|release| Arc::make_mut(release).status = None);
+    case.rollbacks().iter_mut().for_each(|rollback| rollback.status = None);
     case.wait(DAY);
     let now = case.now;
     case.observed.target = Fact::known(None, at(now));

@@ -84,6 +84,7 @@ pub(crate) struct Case {
     pub(crate) refusals: Vec<belay_engine::observed::Refusal>,
     /// The images that admission denies.
     pub(crate) unsigned: BTreeSet<String>,
+    /// A counter that gives objects their uids and resource versions.
     pub(crate) version: u64,
     /// The reasons of all emitted events.
     pub(crate) event_reasons: BTreeSet<String>,
@@ -93,7 +94,8 @@ pub(crate) struct Case {
 }
 
 impl Case {
-    /// Two replicas of 1.0.0 that Belay applied a day ago, healthy since; GitHub has nothing newer.
+    /// Builds a target with two replicas of 1.0.0, which Belay applied a day ago and which has been
+    /// healthy since. GitHub has nothing newer.
     pub(crate) fn new() -> Self {
         let mut case = Self::bare("1.0.0");
         case.has_run("v1.0.0", -DAY, None, Some(Verdict::Healthy));
@@ -111,6 +113,7 @@ impl Case {
         case.mark_healthy("v1.1.0", healthy);
         case.run("v1.1.0", -seconds);
         case.publish("v1.1.0");
+
         if healthy.is_none() {
             case.hang();
         }
@@ -118,7 +121,7 @@ impl Case {
         case
     }
 
-    /// A workload of a version that Belay has never seen.
+    /// Builds a workload that runs `version` and that Belay has never seen.
     pub(crate) fn bare(version: &str) -> Self {
         let now = START;
         let annotations = BTreeMap::from([("belay.dev/repo".to_owned(), "acme/web".to_owned())]);
@@ -155,8 +158,9 @@ impl Case {
                 ..Facts::default()
             },
         };
+
         let releases = Versions::default();
-        let forge = SourceAnswer::Found {
+        let source = SourceAnswer::Found {
             repository_id: Some(7),
             releases,
             is_anonymous: false,
@@ -169,7 +173,7 @@ impl Case {
             target: Fact::known(None, read),
             releases: Fact::known(Vec::new(), read),
             rollbacks: Fact::known(Vec::new(), read),
-            source: Fact::known(forge, read),
+            source: Fact::known(source, read),
             source_read: None,
             images: BTreeMap::new(),
             pods: Fact::known(Vec::new(), read),
@@ -182,6 +186,7 @@ impl Case {
             limitations: Limitations::default(),
             automation: Automation::default(),
         };
+
         let mut case = Self {
             settings: Settings {
                 windows: Windows { running_tag: None, ..Windows::default() },
@@ -254,8 +259,8 @@ impl Case {
 
     /// Publishes a release and its image.
     pub(crate) fn publish(&mut self, tag: &str) {
-        let published =
-            Some(at(self.now - HOUR + i64::try_from(self.github().items.len()).unwrap()));
+        let earlier_releases = i64::try_from(self.github().items.len()).unwrap();
+        let published = Some(at(self.now - HOUR + earlier_releases));
         let release = ListedVersion {
             tag: tag.into(),
             draft: false,
@@ -294,7 +299,8 @@ impl Case {
         self.changed();
     }
 
-    /// Records a write to the workload. Measured: annotations also increment its generation.
+    /// Records a write to the workload. On a real API server, a change of its annotations also
+    /// increments its generation.
     pub(crate) fn changed(&mut self) {
         self.version += 1;
         let version = self.version.to_string();
@@ -334,7 +340,7 @@ impl Case {
         self.reconcile_until_idle();
     }
 
-    /// All pods are new and ready.
+    /// Finishes the rollout, so that all pods are new and ready.
     pub(crate) fn complete(&mut self) {
         if let Fact::Known { value: pods, .. } = &mut self.observed.pods {
             pods.retain(|pod| pod.ready);
@@ -349,7 +355,7 @@ impl Case {
         });
     }
 
-    /// New pods do not become ready.
+    /// Leaves the rollout stuck with a new pod that does not become ready.
     pub(crate) fn hang(&mut self) {
         let now = self.now;
         let rollout = &mut self.workload().rollout;
@@ -372,7 +378,8 @@ impl Case {
         verdict: Option<Verdict>,
     ) {
         let version = tag.trim_start_matches('v');
-        let (start, end) = (at(START + start), end.map(|end| at(START + end)));
+        let start = at(START + start);
+        let end = end.map(|end| at(START + end));
         let activation = |ordinal| Activation {
             ordinal,
             start_time: Time(start),
@@ -382,20 +389,25 @@ impl Case {
             message: None,
             workload: None,
         };
+
         let name = name_of(tag);
-        let known =
-            self.releases().iter_mut().find(|one| one.metadata.name.as_ref() == Some(&name));
-        if let Some(known) = known {
-            let activations = &mut Arc::make_mut(known).status.as_mut().unwrap().activations;
+        let existing = self
+            .releases()
+            .iter_mut()
+            .find(|release| release.metadata.name.as_ref() == Some(&name));
+        if let Some(existing) = existing {
+            let activations = &mut Arc::make_mut(existing).status.as_mut().unwrap().activations;
             let ordinal = activations.last().map_or(1, |last| last.ordinal + 1);
             activations.push(activation(ordinal));
             return;
         }
+
         let previous = self
             .releases()
             .iter()
-            .max_by_key(|one| one.status.as_ref().unwrap().activations[0].start_time.0)
-            .map(|one| one.metadata.name.clone().unwrap());
+            .max_by_key(|release| release.status.as_ref().unwrap().activations[0].start_time.0)
+            .map(|release| release.metadata.name.clone().unwrap());
+
         let condition = |kind: &str, status: &str, reason: &str| Condition {
             type_: kind.to_owned(),
             status: status.to_owned(),
@@ -417,6 +429,7 @@ impl Case {
             }],
             workload_ref: None,
         };
+
         let status = ReleaseStatus {
             signature: Some(config.signature().as_str().to_owned()),
             images: vec![ContainerImage {
@@ -434,6 +447,7 @@ impl Case {
             conditions: vec![condition("Active", active, reason.as_str())],
             ..ReleaseStatus::default()
         };
+
         self.version += 1;
         let metadata = ObjectMeta {
             name: Some(name),
@@ -458,8 +472,9 @@ impl Case {
             last_transition_time: Time(at(self.now - seconds)),
             observed_generation: None,
         };
+
         let conditions = &mut self.release_mut(tag).status.as_mut().unwrap().conditions;
-        conditions.retain(|one| one.type_ != "Healthy");
+        conditions.retain(|condition| condition.type_ != "Healthy");
         conditions.push(condition);
     }
 
@@ -474,30 +489,32 @@ impl Case {
         workload.containers[0].held_by = vec![held_by(US, true, time)];
     }
 
-    /// Creates a Rollback at the current time.
+    /// Creates a Rollback at the current time. An empty `to` lets the operator choose the Release.
     pub(crate) fn request_rollback(
         &mut self,
-        own: &str,
+        name: &str,
         to: &str,
-        who: InitiatorType,
+        initiator: InitiatorType,
     ) -> &mut RollbackSpec {
         self.version += 1;
         let metadata = ObjectMeta {
-            name: Some(own.to_owned()),
-            uid: Some(format!("uid-{own}")),
+            name: Some(name.to_owned()),
+            uid: Some(format!("uid-{name}")),
             resource_version: Some(self.version.to_string()),
             creation_timestamp: Some(Time(at(self.now))),
             ..ObjectMeta::default()
         };
+
         let spec = RollbackSpec {
             to_release_ref: ToReleaseRef { target: "web".to_owned(), name: to.to_owned() },
             reason: "because".to_owned(),
-            initiated_by: Initiator { principal: "alice".to_owned(), type_: who },
+            initiated_by: Initiator { principal: "alice".to_owned(), type_: initiator },
             driver: Driver::Native,
             deployment_options: BTreeMap::new(),
             force: false,
             timeout: DEFAULT_TIMEOUT,
         };
+
         self.rollbacks().push(Rollback { metadata, spec, status: None });
         &mut self.rollbacks().last_mut().unwrap().spec
     }

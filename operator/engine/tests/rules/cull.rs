@@ -52,7 +52,7 @@ fn deleted(steps: &[Step]) -> Vec<String> {
 #[case::negative(Some("-3"), 32, 2, true)]
 #[case::words(Some("few"), 32, 2, true)]
 #[case::huge(Some("99999999999999999999999"), 32, 2, true)]
-fn the_oldest_go_first_and_as_many_as_are_too_many(
+fn the_oldest_releases_beyond_the_limit_are_deleted(
     #[case] limit: Option<&str>,
     #[case] count: i64,
     #[case] gone: i64,
@@ -71,7 +71,7 @@ fn the_oldest_go_first_and_as_many_as_are_too_many(
 }
 
 #[test]
-fn age_is_that_of_the_last_activation() {
+fn the_age_of_a_release_counts_from_its_last_activation() {
     let mut case = many(4);
     case.has_run(&tag(0), -3 * HOUR, Some(-2 * HOUR), Some(Verdict::Healthy));
     case.limit_releases("3");
@@ -83,7 +83,7 @@ fn age_is_that_of_the_last_activation() {
 #[rstest]
 #[case::which_ended_first(true)]
 #[case::or_has_the_lower_version(false)]
-fn of_one_second_the_first_to_go_is_the_one(#[case] has_ends: bool) {
+fn releases_from_the_same_second_are_deleted_in_a_defined_order(#[case] has_ends: bool) {
     let mut case = many(9);
     let now = case.now;
     for number in 0..8 {
@@ -104,7 +104,7 @@ fn of_one_second_the_first_to_go_is_the_one(#[case] has_ends: bool) {
 }
 
 #[test]
-fn the_active_one_and_the_newest_healthy_one_are_never_culled() {
+fn the_active_release_and_the_newest_healthy_one_are_never_culled() {
     let mut case = many(5);
     case.limit_releases("1");
     // The active Release and its predecessor have both failed.
@@ -119,7 +119,7 @@ fn the_active_one_and_the_newest_healthy_one_are_never_culled() {
 }
 
 #[test]
-fn what_was_healthy_once_and_failed_since_is_not_the_newest_healthy_one() {
+fn a_release_that_failed_after_being_healthy_is_not_kept_as_the_newest_healthy_one() {
     let mut case = many(4);
     case.limit_releases("1");
     case.has_run(&tag(1), -3 * HOUR, Some(-2 * HOUR), Some(Verdict::Failed));
@@ -131,7 +131,7 @@ fn what_was_healthy_once_and_failed_since_is_not_the_newest_healthy_one() {
 }
 
 #[test]
-fn what_a_block_left_is_kept_until_something_above_it_runs() {
+fn a_blocked_release_is_kept_until_a_higher_one_runs() {
     let mut case = many(4);
     case.request_rollback("by-hand", &name_of(&tag(1)), User);
     case.work(HOUR);
@@ -150,7 +150,7 @@ fn what_a_block_left_is_kept_until_something_above_it_runs() {
 }
 
 #[test]
-fn what_a_waiting_rollback_names_is_kept() {
+fn the_destination_of_a_waiting_rollback_is_kept() {
     let mut case = many(6);
     case.limit_releases("2");
     case.workload().rollout.paused = true;
@@ -171,17 +171,17 @@ fn rejected(case: &mut Case, count: usize) {
 }
 
 #[test]
-fn ten_ended_rollbacks_are_kept_the_youngest_ones() {
+fn the_ten_newest_finished_rollbacks_are_kept() {
     let mut case = many(3);
     rejected(&mut case, 13);
     let names: Vec<_> =
-        case.rollbacks().iter().map(|one| one.metadata.name.clone().unwrap()).collect();
+        case.rollbacks().iter().map(|rollback| rollback.metadata.name.clone().unwrap()).collect();
     let expected: Vec<_> = (3..13).map(|number| format!("r{number:02}")).collect();
     assert_eq!(names, expected);
 }
 
 #[test]
-fn one_that_tells_how_the_active_release_came_does_not_keep_others() {
+fn the_rollback_to_the_active_release_is_kept_and_counts_towards_the_limit() {
     let mut case = many(3);
     case.request_rollback("a-first", "", User);
     case.work(HOUR);
@@ -191,7 +191,7 @@ fn one_that_tells_how_the_active_release_came_does_not_keep_others() {
 }
 
 #[test]
-fn those_that_the_breaker_counts_are_kept_for_a_day() {
+fn rollbacks_that_the_breaker_counts_are_kept_for_a_day() {
     let mut case = many(4);
     for number in 0..2 {
         case.request_rollback(&format!("s{number}"), "", System);
@@ -202,7 +202,9 @@ fn those_that_the_breaker_counts_are_kept_for_a_day() {
     case.annotate(belay_api::annotations::AnnotationKey::Allow, "v2.9.0");
     case.work(200);
     rejected(&mut case, 13);
-    assert!(case.rollbacks().iter().any(|one| one.metadata.name.as_deref() == Some("s0")));
+    assert!(
+        case.rollbacks().iter().any(|rollback| rollback.metadata.name.as_deref() == Some("s0"))
+    );
     case.publish("v2.9.1");
     case.work(100);
     assert_eq!(case.stalled().as_deref(), Some("BreakerOpen"));
@@ -211,7 +213,9 @@ fn those_that_the_breaker_counts_are_kept_for_a_day() {
         case.request_rollback(&format!("r{number}"), "web-0000000", User);
         case.work(10);
     }
-    assert!(case.rollbacks().iter().all(|one| one.metadata.name.as_deref() != Some("s0")));
+    assert!(
+        case.rollbacks().iter().all(|rollback| rollback.metadata.name.as_deref() != Some("s0"))
+    );
 }
 
 #[test]

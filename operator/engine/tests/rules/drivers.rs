@@ -48,7 +48,7 @@ fn a_rollback_ends_as_its_driver_says(
     let mut case = asked(Github, json!({}));
     case.outside.state = Some(state);
     case.work(14);
-    assert_eq!(case.outside.requests.iter().filter(|one| !one.withdraw).count(), 1);
+    assert_eq!(case.outside.requests.iter().filter(|request| !request.withdraw).count(), 1);
     case.work(DAY);
     let status = case.rollback("back").status.unwrap();
     assert_eq!(
@@ -84,7 +84,10 @@ fn a_crash_at_any_point_asks_for_the_same_deployment(#[values(Github, Argocd)] d
 #[case::the_pipeline_deploys_another(|case: &mut Case| case.deploy("c"), "Pending")]
 #[case::the_workflow_records_it(|case: &mut Case| case.deploy("1234567"), "Pending")]
 #[case::a_second_rollback_waits(|case: &mut Case| case.request_rollback("again", "", User).driver = Argocd, "Pending")]
-fn the_world_may_move_meanwhile(#[case] change: fn(&mut Case), #[case] outcome: &str) {
+fn a_change_during_a_driver_rollback_gives_the_expected_outcome(
+    #[case] change: fn(&mut Case),
+    #[case] outcome: &str,
+) {
     let mut case = asked(Github, json!({}));
     case.reconcile_until_idle();
     change(&mut case);
@@ -98,7 +101,7 @@ fn the_world_may_move_meanwhile(#[case] change: fn(&mut Case), #[case] outcome: 
 #[case::two_are(State::Refused, 15, "DeploymentFailed")]
 #[case::a_bad_token(State::Abandoned, 0, "DeploymentFailed")]
 #[case::an_outage(State::Pending, DAY, "DeadlineExceeded")]
-fn before_any_change_a_rollback_may_just_end(
+fn a_rollback_can_end_before_its_driver_has_changed_anything(
     #[case] state: State,
     #[case] seconds: i64,
     #[case] outcome: &str,
@@ -154,7 +157,7 @@ fn an_end_without_an_outcome_says_what_is_left_behind(#[case] change: fn(&mut Ca
 #[case(Github, json!({}), "github", "acme/bank", "lacks shop=acme/bank")]
 #[case(Argocd, json!({ "argocd_app_name": "../x" }), "git", "x", "not a valid name")]
 #[case(Argocd, json!({ "target_revision": "main" }), "git", "x", "target_revision is not one of")]
-fn what_cannot_be_deployed_is_rejected_without_a_call(
+fn a_release_that_cannot_be_deployed_is_rejected_without_a_call(
     #[case] driver: Driver,
     #[case] options: Value,
     #[case] kind: &str,
@@ -194,7 +197,7 @@ fn the_newest_final_status_on_github_decides(#[case] states: &[&str], #[case] ex
 }
 
 #[test]
-fn only_errors_that_may_pass_are_waited_out() {
+fn only_temporary_errors_are_retried() {
     let passes =
         |status: &u16| Answer::of_status("GET /", *status, &Value::Null).state == State::Pending;
     assert!(

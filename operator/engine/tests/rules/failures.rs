@@ -86,7 +86,7 @@ fn a_failure_is_blocked_then_rolled_back_once() {
 }
 
 #[test]
-fn on_failure_stop_leaves_it_in_place_and_blocks_it_alone() {
+fn on_failure_stop_keeps_the_failed_release_and_blocks_only_that_one() {
     let mut case = Case::new();
     case.annotate(AnnotationKey::OnFailure, "stop");
     fail(&mut case, "v1.1.0");
@@ -100,7 +100,7 @@ fn on_failure_stop_leaves_it_in_place_and_blocks_it_alone() {
 }
 
 #[test]
-fn without_a_release_to_go_to_it_stays() {
+fn a_failed_release_stays_if_there_is_none_to_roll_back_to() {
     let mut case = Case::bare("1.0.0");
     // The baseline never became healthy.
     case.work(10);
@@ -117,7 +117,7 @@ fn without_a_release_to_go_to_it_stays() {
 }
 
 #[test]
-fn all_between_is_refused_and_above_is_free() {
+fn a_block_refuses_skipped_versions_and_admits_higher_ones() {
     let mut case = Case::new();
     case.annotate(AnnotationKey::Range, "^1");
     fail(&mut case, "v1.5.0");
@@ -198,7 +198,7 @@ fn with_fail_fast_a_missing_image_blocks_for_good_whatever_ends_the_rollout(
 
 /// Another pod of the rollout has pulled the image, which proves that the image exists.
 #[test]
-fn what_one_pod_could_pull_is_blocked_for_a_while_only() {
+fn an_image_that_one_pod_could_pull_is_blocked_only_for_a_while() {
     let mut case = Case::new();
     case.annotate(AnnotationKey::Deadline, "60s");
     case.fate = Fate::Hangs;
@@ -277,7 +277,10 @@ fn about_to_go_back(registry: impl FnOnce(&mut Case)) -> Case {
     format!("ghcr.io/acme/web@{}", digest('a'))
 )]
 #[case::moved_and_gone(|case: &mut Case| case.serve("1.1.0", 'b'), image("1.0.0"))]
-fn the_image_to_go_back_to_is_looked_at(#[case] registry: fn(&mut Case), #[case] expected: String) {
+fn the_image_of_a_rollback_is_checked_in_the_registry(
+    #[case] registry: fn(&mut Case),
+    #[case] expected: String,
+) {
     let mut case = about_to_go_back(registry);
     assert_eq!(applies(&case.work(100)), [(expected, false)]);
 }
@@ -298,7 +301,7 @@ fn an_outage_of_the_registry_stops_no_rollback() {
 #[rstest]
 #[case::too_old_for_anything(-300)]
 #[case::from_before_the_failure(0)]
-fn what_the_registry_said_before_the_failure_is_not_good_enough(#[case] read: i64) {
+fn a_registry_answer_from_before_the_failure_is_not_reused(#[case] read: i64) {
     let mut case = about_to_go_back(|_| {});
     let answer = case.registry[&image("1.1.0")].clone();
     case.observed.images.insert(image("1.1.0"), Fact::known(answer, at(case.now + read)));
@@ -324,7 +327,7 @@ fn a_digest_that_was_there_before_the_failure_is_looked_for_again() {
 
 /// The clock that timestamps Rollbacks may be ahead of the one that timestamps registry responses.
 #[test]
-fn what_is_asked_now_is_never_too_old() {
+fn a_registry_answer_to_the_current_lookup_is_never_too_old() {
     let mut case = about_to_go_back(|_| {});
     case.wait(1);
     while case.rollbacks().is_empty() {
@@ -352,8 +355,8 @@ fn an_answer_lost_by_a_crash_is_asked_for_again_before_the_attempt() {
     let name = format!("{}-failed-1", name_of("v1.2.0"));
     let counted = |case: &mut Case| {
         let rollback =
-            case.rollbacks().iter().find(|one| one.metadata.name.as_ref() == Some(&name));
-        rollback.and_then(|one| one.status.as_ref()?.attempt_count).is_some()
+            case.rollbacks().iter().find(|rollback| rollback.metadata.name.as_ref() == Some(&name));
+        rollback.and_then(|rollback| rollback.status.as_ref()?.attempt_count).is_some()
     };
     while !counted(&mut case) {
         case.reconcile();
@@ -419,13 +422,13 @@ fn rollbacks_of_persons_do_not_open_the_breaker() {
 #[case::another_failed(&["v1.0.9"], "", None)]
 #[case::allowed(&["v1.1.0"], "v1.1.0", None)]
 #[case::another_allowed(&["v1.1.0"], "v1.0.9", Some(Gate::FailedElsewhere))]
-fn what_failed_on_another_target_is_not_started(
+fn a_release_that_failed_on_another_target_is_not_started(
     #[case] failed: &[&str],
     #[case] allow: &str,
     #[case] gate: Option<Gate>,
 ) {
     let mut case = Case::new();
-    case.neighbours().failed_elsewhere = failed.iter().map(|one| (*one).to_owned()).collect();
+    case.neighbours().failed_elsewhere = failed.iter().map(|name| (*name).to_owned()).collect();
     if !allow.is_empty() {
         case.annotate(AnnotationKey::Allow, allow);
     }
@@ -467,7 +470,7 @@ fn at_zero_replicas_a_release_is_active_and_the_next_one_may_come() {
 }
 
 #[test]
-fn scaled_to_zero_while_it_bakes_it_is_said_to_be_at_zero_at_once() {
+fn scaling_to_zero_during_the_bake_is_reported_at_once() {
     let mut case = Case::new();
     case.publish("v1.1.0");
     case.work(10);
@@ -507,8 +510,8 @@ fn a_block_that_is_over_is_shown_to_be_over() {
     case.work(59);
     let blocked = |case: &mut Case| {
         let conditions = case.release_mut("v1.1.0").status.clone().unwrap().conditions;
-        let one = belay_api::conditions::find(&conditions, "Blocked").cloned().unwrap();
-        (one.status, one.reason)
+        let blocked = belay_api::conditions::find(&conditions, "Blocked").cloned().unwrap();
+        (blocked.status, blocked.reason)
     };
     assert_eq!(blocked(&mut case).0, "True");
     let steps = case.work(1);

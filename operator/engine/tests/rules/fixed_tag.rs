@@ -26,7 +26,8 @@ pub(crate) fn version(letter: char) -> String {
 }
 
 impl Case {
-    /// A chart that says `main`, whose two pods run `a`. Belay has not looked yet.
+    /// Builds a workload whose chart names `main` and whose two pods run `a`, before Belay's first
+    /// reconcile.
     pub(crate) fn floating() -> Self {
         let mut case = Self::bare("main");
         case.annotate(AnnotationKey::Repo, &format!("oci://{}", image("main")));
@@ -35,7 +36,7 @@ impl Case {
         case
     }
 
-    /// The same, an hour after Belay has pinned it.
+    /// Builds the same workload an hour after Belay has pinned it.
     pub(crate) fn pinned() -> Self {
         let mut case = Self::floating();
         case.work(HOUR);
@@ -166,7 +167,7 @@ fn a_digest_that_fails_stays_blocked_and_the_next_push_deploys() {
     case.wait(DAY);
     case.poll();
     assert_eq!((case.live(), case.gate(&version('b'))), (pinned('a'), Some(Gate::Blocked)));
-    // Digits order nothing.
+    // The digits of a digest say nothing about its order.
     case.ship('0');
     assert_eq!(case.live(), pinned('0'));
     case.ship('b');
@@ -191,7 +192,7 @@ fn a_rollback_blocks_only_the_digest_that_it_leaves() {
 }
 
 #[test]
-fn a_return_needs_five_minutes_of_equal_answers() {
+fn a_tag_that_returns_to_an_earlier_digest_must_stay_there_for_five_minutes() {
     let mut case = Case::pinned();
     case.ship('b');
     for letter in "ab".chars().cycle().take(20) {
@@ -350,12 +351,13 @@ fn labels_tell_digests_apart(
     #[case] expected: Option<&str>,
 ) {
     let mut case = Case::pinned();
-    let [version_label, revision] = [version_label, revision].map(|it| Some(it.to_owned()));
+    let [version_label, revision] = [version_label, revision].map(|label| Some(label.to_owned()));
     case.push_with(
         'b',
         ImageDetails { version: version_label, revision, ..ImageDetails::default() },
     );
-    let event = news(&mut case, HOUR).into_iter().find(|one| one.kind == Kind::Succeeded).unwrap();
+    let event =
+        news(&mut case, HOUR).into_iter().find(|event| event.kind == Kind::Succeeded).unwrap();
     let shown = label(case.release_mut(&version('b')));
     assert_eq!(shown.as_deref().and_then(|all| all.split([' ', ',']).next()), expected);
     assert_eq!(event.to_label, shown);
@@ -382,7 +384,7 @@ fn containers_with_unrelated_digests_are_refused(#[case] other: &str) {
 #[case("digest", "false")]
 #[case("image-check", "skip")]
 #[case::a_typo_must_not_deploy("minage", "72h")]
-fn what_a_fixed_tag_cannot_do_is_refused(#[case] name: &str, #[case] value: &str) {
+fn settings_that_a_fixed_tag_does_not_support_are_refused(#[case] name: &str, #[case] value: &str) {
     let mut case = Case::floating();
     case.workload().annotations.insert(format!("belay.dev/{name}"), value.to_owned());
     assert!(!writes_workload(&case.work(HOUR)));

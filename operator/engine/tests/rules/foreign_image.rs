@@ -22,7 +22,7 @@ fn blocked(case: &mut Case, tag: &str) -> Option<BlockedReason> {
 }
 
 #[rstest]
-fn a_gitops_controller_is_never_answered(
+fn the_image_of_a_gitops_controller_is_never_overwritten(
     #[values(
         ("argocd-controller", true),
         ("argocd-application-controller", false),
@@ -45,7 +45,7 @@ fn a_gitops_controller_is_never_answered(
 }
 
 #[test]
-fn a_gitops_controller_that_owns_what_runs_is_told_before_anything_is_to_be_done() {
+fn a_gitops_controller_that_owns_the_image_is_reported_before_any_update() {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
     let now = case.now;
     case.workload().containers[0].held_by.push(held_by("argocd-controller", true, now));
@@ -102,7 +102,7 @@ fn an_earlier_release_put_back_by_a_tool_while_the_active_one_is_young_is_a_roll
 #[case::none_of_ours_and_young(OTHER, Some(60))]
 #[case::none_of_ours_and_long_healthy(OTHER, Some(2 * HOUR))]
 #[case::none_of_ours_and_not_healthy(OTHER, None)]
-fn anything_else_of_a_tool_is_put_right_after_a_while(
+fn any_other_image_from_a_tool_is_repaired_after_a_while(
     #[values(0, 1, 2, 3, 4)] tool: usize,
     #[case] version: &str,
     #[case] healthy: Option<i64>,
@@ -123,7 +123,7 @@ fn anything_else_of_a_tool_is_put_right_after_a_while(
 }
 
 #[test]
-fn what_a_tool_puts_above_ours_is_not_taken_back() {
+fn a_higher_version_from_a_tool_is_not_reverted() {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
     case.write("helm", true, &image("3.0.0"));
     let steps = case.work(2 * DAY);
@@ -165,7 +165,7 @@ fn a_refused_release_that_a_tool_puts_back_is_taken_away_again() {
 #[case::second(1, Some(120))]
 #[case::third(2, Some(240))]
 #[case::fourth(3, None)]
-fn each_answer_waits_twice_as_long_and_the_fourth_is_none(
+fn each_repair_waits_twice_as_long_and_there_is_no_fourth(
     #[case] before: i64,
     #[case] wait: Option<i64>,
 ) {
@@ -244,7 +244,7 @@ fn two_accidents_before_a_repair_lose_no_version() {
 
 /// All other field managers.
 #[rstest]
-fn a_person_is_respected(
+fn an_image_that_a_person_sets_stays(
     #[values(
         ("kubectl-edit", false),
         ("kubectl-set", false),
@@ -290,7 +290,7 @@ fn a_person_is_respected(
 #[rstest]
 #[case::another_value("kubectl-edit", "1.0.1")]
 #[case::another_manager("kubectl-set", OTHER)]
-fn leave_to_adopt_counts_for_that_manager_and_value_only(
+fn permission_to_adopt_covers_only_that_manager_and_value(
     #[case] manager: &str,
     #[case] version: &str,
 ) {
@@ -304,7 +304,7 @@ fn leave_to_adopt_counts_for_that_manager_and_value_only(
 }
 
 #[test]
-fn leave_to_adopt_is_used_once() {
+fn permission_to_adopt_is_used_once() {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
     case.write("kubectl-edit", false, &image(OTHER));
     let adopt = format!("kubectl-edit={}", image(OTHER));
@@ -352,7 +352,7 @@ fn an_undo_is_respected_and_the_target_keeps_following() {
 }
 
 #[test]
-fn an_undo_gives_leave_against_its_own_manager_only() {
+fn an_undo_permits_force_only_against_its_own_manager() {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
     case.undo("v1.0.0");
     case.work(HOUR);
@@ -409,7 +409,7 @@ fn a_hotfix_that_helm_sets_is_not_replaced_while_github_is_down() {
 }
 
 #[test]
-fn an_image_that_nobody_owns_is_a_persons() {
+fn an_image_that_nobody_owns_counts_as_a_manual_change() {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
     case.workload().containers[0].held_by.clear();
     case.workload().containers[0].live.image = image(OTHER);
@@ -443,7 +443,7 @@ fn lost_ownership_of_our_own_image_is_no_change() {
 }
 
 #[test]
-fn a_conflict_with_anyone_else_is_said_and_not_forced() {
+fn a_conflict_with_an_unknown_manager_is_reported_and_not_forced() {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
     case.publish("v1.2.0");
     case.refusals = vec![Refusal::Conflict { managers: vec!["auditor".to_owned()] }];
@@ -459,7 +459,7 @@ fn a_conflict_with_anyone_else_is_said_and_not_forced() {
 #[case::one_may_not(&["helm", "kubectl-edit"], false)]
 #[case::a_gitops_controller(&["helm", "argocd-controller"], false)]
 #[case::nobody(&[], false)]
-fn force_needs_leave_against_all_that_conflict(
+fn force_needs_permission_for_every_conflicting_manager(
     #[case] managers: &[&str],
     #[case] forced: bool,
     #[values(true, false)] share_the_image: bool,
@@ -468,15 +468,15 @@ fn force_needs_leave_against_all_that_conflict(
     let forced = forced || (!share_the_image && managers.contains(&"kubectl-edit"));
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
     let now = case.now;
-    let owners = managers.iter().filter(|one| !one.starts_with("argocd"));
-    let owners: Vec<_> = owners.map(|one| held_by(one, false, now)).collect();
+    let owners = managers.iter().filter(|manager| !manager.starts_with("argocd"));
+    let owners: Vec<_> = owners.map(|manager| held_by(manager, false, now)).collect();
     if share_the_image {
         case.workload().containers[0].held_by.extend(owners.clone());
     }
     case.workload().annotation_held_by.extend(owners);
     case.reconcile_until_idle();
     case.publish("v1.2.0");
-    let managers = managers.iter().map(|one| (*one).to_owned()).collect();
+    let managers = managers.iter().map(|manager| (*manager).to_owned()).collect();
     case.refusals = vec![Refusal::Conflict { managers }];
     let steps = case.work(HOUR);
     assert_eq!(applies(&steps).iter().any(|(_, forced)| *forced), forced, "{steps:?}");
@@ -516,7 +516,7 @@ fn a_change_in_mid_rollout_ends_it_at_once_without_a_rollback() {
 }
 
 #[test]
-fn what_failed_is_refused_even_if_its_image_is_changed_before_that_is_written() {
+fn a_failed_release_is_blocked_even_if_its_image_changes_first() {
     let mut case = Case::moved(700, None);
     // The operator records the verdict and crashes. Meanwhile Helm writes its own image.
     case.annotate(AnnotationKey::OnFailure, "stop");
@@ -565,7 +565,7 @@ fn an_accepted_version_stays_and_updates_go_on(#[case] version: &str, #[case] is
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
     accept(&mut case, version);
     assert!(!writes_workload(&case.work(HOUR)));
-    // A later upgrade outdates the mark.
+    // A later upgrade makes the mark obsolete.
     case.write("helm", false, &image(version));
     assert!(!writes_workload(&case.work(DAY)));
     assert_eq!(case.block("v1.1.0").is_some(), is_rollback);

@@ -19,7 +19,7 @@ fn changed() -> Case {
 }
 
 #[test]
-fn a_candidate_waits_until_it_is_complete() {
+fn a_candidate_waits_until_a_foreign_rollout_is_complete() {
     let mut case = changed();
     assert!(!writes_workload(&case.work(300)));
     assert_eq!(case.gate("v1.1.0"), Some(Gate::InFlight));
@@ -30,14 +30,14 @@ fn a_candidate_waits_until_it_is_complete() {
 }
 
 #[test]
-fn without_progress_for_the_deadline_a_newer_release_may_start() {
+fn a_newer_release_may_start_once_a_foreign_rollout_misses_its_deadline() {
     let mut case = changed();
     assert!(!writes_workload(&case.work(599)));
     assert!(writes_workload(&case.work(1)));
 }
 
 #[test]
-fn and_without_one_it_is_said_to_be_broken() {
+fn a_stuck_foreign_rollout_without_a_newer_release_is_reported_as_broken() {
     let mut case = Case::new();
     case.changed();
     case.hang();
@@ -50,7 +50,7 @@ fn and_without_one_it_is_said_to_be_broken() {
 }
 
 #[test]
-fn progress_starts_the_clock_anew() {
+fn progress_of_a_foreign_rollout_restarts_its_deadline() {
     let mut case = changed();
     case.work(500);
     // A pod was replaced.
@@ -63,7 +63,7 @@ fn progress_starts_the_clock_anew() {
 }
 
 #[test]
-fn a_condition_of_an_earlier_rollout_is_no_clock() {
+fn a_condition_of_an_earlier_rollout_does_not_start_the_deadline() {
     let mut case = changed();
     // The template has changed, but the condition still reports a rollout that completed a month
     // ago.

@@ -13,7 +13,7 @@ use crate::{
 };
 
 #[test]
-fn at_rest_there_is_nothing_to_do() {
+fn an_up_to_date_target_needs_no_step() {
     let mut case = Case::new();
     assert_eq!(case.work(30 * DAY), []);
     assert_eq!(case.reason("Ready").as_deref(), Some("Ready"));
@@ -52,9 +52,10 @@ fn all_containers_move_in_one_apply() {
     let Some(Step::Apply(intent)) = steps.iter().find(|step| matches!(step, Step::Apply(_))) else {
         panic!("{steps:?}")
     };
-    let moved: Vec<_> = intent.images.iter().map(|one| one.container.to_string()).collect();
+    let moved: Vec<_> =
+        intent.images.iter().map(|intended| intended.container.to_string()).collect();
     assert_eq!(moved, ["app", "worker"]);
-    assert!(intent.images.iter().all(|one| one.image == image("1.1.0")));
+    assert!(intent.images.iter().all(|intended| intended.image == image("1.1.0")));
     assert_eq!(case.verdict("v1.1.0"), Some(belay_api::gates::Verdict::Healthy));
 }
 
@@ -187,7 +188,10 @@ fn what_runs_is_compared_by_its_release_and_not_by_its_tag() {
 #[rstest]
 #[case::other_id(8, Some("RepositoryReplaced"))]
 #[case::same_id(7, None)]
-fn another_repository_under_the_old_name_stops(#[case] id: i64, #[case] expected: Option<&str>) {
+fn another_repository_under_the_old_name_stops_updates(
+    #[case] id: i64,
+    #[case] expected: Option<&str>,
+) {
     let mut case = Case::new();
     case.publish("v1.1.0");
     let Fact::Known { value: SourceAnswer::Found { repository_id, .. }, .. } =
@@ -204,7 +208,7 @@ fn another_repository_under_the_old_name_stops(#[case] id: i64, #[case] expected
 #[case::not_found(SourceAnswer::NotFound, Some("RepositoryNotFound"), "Stalled")]
 #[case::not_allowed(SourceAnswer::NotAllowed, Some("NotAllowed"), "Stalled")]
 #[case::throttled(SourceAnswer::Throttled { until: at(1_800_010_000) }, None, "Unknown")]
-fn what_github_says_is_shown_and_moves_nothing(
+fn a_github_error_is_shown_and_moves_nothing(
     #[case] forge: SourceAnswer,
     #[case] stalled: Option<&str>,
     #[case] ready: &str,
@@ -432,7 +436,7 @@ fn an_activation_begins_with_its_apply_however_late_it_is_seen() {
 #[rstest]
 #[case::never_moved(Case::bare("1.0.0"), true)]
 #[case::moved(Case::moved(10, None), false)]
-fn only_an_adoption_may_be_put_off(#[case] mut case: Case, #[case] is_adoption: bool) {
+fn only_an_adoption_may_be_postponed(#[case] mut case: Case, #[case] is_adoption: bool) {
     case.hang();
     case.work(1);
     let plan = case.plan();

@@ -1,4 +1,4 @@
-//! What the operator makes of an upgrade with `belay`, and of its rollback.
+//! How the operator reacts to an upgrade with `belay`, and to the rollback of that upgrade.
 
 use belay_api::{annotations::AnnotationKey, rollback::InitiatorType};
 use belay_workload::{UpgradeMark, UpgradeStart};
@@ -67,8 +67,8 @@ fn play(case: &mut Case, events: &[Event]) {
     }
 }
 
-/// Belay updated from 1.0.0 to 1.1.0 two minutes ago. `blocked` is the version that a rollback on
-/// purpose leaves.
+/// Belay updated from 1.0.0 to 1.1.0 two minutes ago. `blocked` is the version that a deliberate
+/// rollback blocks.
 #[rstest]
 #[case::undone(&[Upgrade(""), Helm("1.1.0"), Helm("1.0.0")], "1.1.0", None)]
 #[case::undone_late(&[Upgrade("--atomic"), Wait(1_800), Helm("1.0.0")], "1.1.0", None)]

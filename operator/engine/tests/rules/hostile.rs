@@ -189,15 +189,15 @@ fn check_status(status: &TargetStatus) -> Result<(), TestCaseError> {
         prop_assert!(is_short(candidate.message.as_ref(), limits::ITEM_MESSAGE));
     }
     prop_assert!(status.blocked.len() <= limits::BLOCKS);
-    prop_assert!(status.blocked.iter().all(|one| is_short(Some(&one.from), limits::TAG)));
-    prop_assert!(status.blocked.iter().all(|one| is_short(one.to.as_ref(), limits::TAG)));
+    prop_assert!(status.blocked.iter().all(|block| is_short(Some(&block.from), limits::TAG)));
+    prop_assert!(status.blocked.iter().all(|block| is_short(block.to.as_ref(), limits::TAG)));
     prop_assert!(status.reverts.len() <= limits::REVERTS);
     prop_assert!(is_short(status.hold.as_ref(), limits::TAG));
     let current = status.current.as_ref();
-    prop_assert!(is_short(current.and_then(|one| one.image.as_ref()), limits::IMAGE));
+    prop_assert!(is_short(current.and_then(|current| current.image.as_ref()), limits::IMAGE));
     let wanted = status.wanted.as_ref();
-    prop_assert!(is_short(wanted.and_then(|one| one.image.as_ref()), limits::IMAGE));
-    prop_assert!(is_short(wanted.and_then(|one| one.tag.as_ref()), limits::TAG));
+    prop_assert!(is_short(wanted.and_then(|wanted| wanted.image.as_ref()), limits::IMAGE));
+    prop_assert!(is_short(wanted.and_then(|wanted| wanted.tag.as_ref()), limits::TAG));
     Ok(())
 }
 
@@ -210,8 +210,11 @@ fn check(plan: &Plan, now: Timestamp) -> Result<(), TestCaseError> {
     }
     if let Some(Step::Apply(intent)) = &plan.step {
         prop_assert!(!intent.images.is_empty() && !intent.release.is_empty());
-        for one in &intent.images {
-            prop_assert!(one.image.parse::<belay_engine::image::ImageRef>().is_ok(), "{one:?}");
+        for intended in &intent.images {
+            prop_assert!(
+                intended.image.parse::<belay_engine::image::ImageRef>().is_ok(),
+                "{intended:?}"
+            );
         }
     }
     let is_idle = plan.step.is_none() && plan.lookups.is_empty();
@@ -224,7 +227,7 @@ fn check(plan: &Plan, now: Timestamp) -> Result<(), TestCaseError> {
 
 thread_local! {
     static SITUATIONS: Vec<Value> =
-        situations().iter().map(|one| serde_json::to_value(one).unwrap()).collect();
+        situations().iter().map(|situation| serde_json::to_value(situation).unwrap()).collect();
 }
 
 /// Uses a fixed seed, so that no run fails by chance. `PROPTEST_RNG_SEED` selects other cases, and
@@ -243,7 +246,7 @@ proptest! {
     #![proptest_config(config())]
 
     #[test]
-    fn hostile_facts_come_to_a_plan(
+    fn hostile_facts_still_give_a_valid_plan(
         situation in any::<Index>(),
         corruptions in vec(any::<(Index, Index, bool)>(), 1..8),
         later in prop_oneof![Just(0_i64), Just(61), Just(700), Just(100_000), Just(-50_000)],
@@ -251,9 +254,9 @@ proptest! {
         let document = SITUATIONS.with(|all| situation.get(all).clone());
         let mut observed: Observed = serde_json::from_value(document.clone()).unwrap();
         let mut document = document;
-        for one in &corruptions {
+        for corruption in &corruptions {
             let mut next = document.clone();
-            corrupt(&mut next, one);
+            corrupt(&mut next, corruption);
             // Skip changes that do not deserialize.
             if let Ok(read) = serde_json::from_value(next.clone()) {
                 document = next;
@@ -268,7 +271,7 @@ proptest! {
     }
 
     #[test]
-    fn hostile_annotations_come_to_a_plan(
+    fn hostile_annotations_still_give_a_valid_plan(
         written in vec((any::<Index>(), "\\PC{0,40}"), 1..6),
         image in "\\PC{0,30}|[a-z./:@-]{0,60}",
         now in prop_oneof![Just(at(-62_135_596_800)), Just(Timestamp::MAX), Just(at(1_800_000_000))],
@@ -287,7 +290,7 @@ proptest! {
 }
 
 #[test]
-fn the_ends_of_time_come_to_a_plan() {
+fn extreme_timestamps_still_give_a_valid_plan() {
     for observed in situations() {
         for now in [Timestamp::MIN, Timestamp::MAX] {
             let decided = plan(&observed, &Settings::default(), now);

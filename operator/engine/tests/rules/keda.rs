@@ -59,6 +59,7 @@ impl Case {
         case
     }
 
+    /// Lets KEDA scale the workload through the ScaledObject `web`.
     pub(crate) fn scale(&mut self) {
         self.settings.scaled_objects = true;
         self.keda.objects.push(scaled_object("web"));
@@ -107,6 +108,7 @@ impl Case {
             release: release.to_owned(),
             since: at(since),
         };
+
         let object = self.object();
         object.pauses = vec![PauseKey {
             kind: PauseKind::ScaleIn,
@@ -122,7 +124,8 @@ impl Case {
     pub(crate) fn show_claims(&mut self) {
         for object in &mut self.keda.objects {
             let mode = mode_of(object);
-            let (uid, version) = (object.uid.clone(), object.resource_version.clone());
+            let uid = object.uid.clone();
+            let version = object.resource_version.clone();
             if let Some(facts) = &mut object.claim {
                 (facts.mode, facts.uid, facts.resource_version) = (mode, uid, version);
             }
@@ -140,13 +143,15 @@ impl Case {
                 keda_acts(object, self.keda.is_old);
             }
         }
-        let found = self.keda.objects.iter().find(|one| Some(&one.name) == name.as_ref());
-        let fact = match (&self.keda.unreadable, found) {
+
+        let object = self.keda.objects.iter().find(|object| Some(&object.name) == name.as_ref());
+        let fact = match (&self.keda.unreadable, object) {
             (Some(why), _) => Fact::Unknown { why: why.clone(), read: now },
             _ if self.keda.is_absent => Fact::known(Scaler::NoKeda, now),
             (None, None) => Fact::known(Scaler::Missing, now),
             (None, Some(facts)) => Fact::known(Scaler::Found(Box::new(facts.clone())), now),
         };
+
         let is_new = self.observed.scaler.as_ref() != Some(&fact);
         self.observed.scaler = Some(fact);
         is_new
@@ -157,6 +162,7 @@ impl Case {
         if self.is_refused(&intent.scaled_object, false) {
             return;
         }
+
         let version = self.version.to_string();
         let object = self.find_object(&intent.scaled_object, &intent.from);
         let kind = PauseKind::of(intent.mode).unwrap();
@@ -173,6 +179,7 @@ impl Case {
                 is_others: false,
             }),
         }
+
         object.resource_version = version;
         let claim = Some(intent.claim.clone());
         object.claim = Some(facts_of(object, claim, Some(intent.expires.as_second())));
@@ -184,6 +191,7 @@ impl Case {
         if self.is_refused(name, true) {
             return;
         }
+
         let version = self.version.to_string();
         let object = self.find_object(name, from);
         release_keys(object, None);
@@ -194,7 +202,7 @@ impl Case {
 
     pub(crate) fn remove_pause(&mut self, name: &str, marks: &[String]) {
         self.observed.scaler = None;
-        let object = self.keda.objects.iter_mut().find(|one| one.name == name).unwrap();
+        let object = self.keda.objects.iter_mut().find(|object| object.name == name).unwrap();
         let facts = object.claim.as_mut().unwrap();
         facts.marks.retain(|mark| !marks.contains(mark));
         object.pauses.clear();
@@ -207,6 +215,7 @@ impl Case {
             self.observed.pause_refused = None;
             return false;
         };
+
         let times = self.observed.pause_refused.as_ref().map_or(1, |old| old.times + 1);
         self.observed.pause_refused = Some(PauseRefused {
             scaled_object: name.to_owned(),
@@ -219,12 +228,12 @@ impl Case {
     }
 
     fn find_object(&mut self, name: &str, from: &Precondition) -> &mut ScalerFacts {
-        let object = self.keda.objects.iter_mut().find(|one| one.name == name).unwrap();
-        let now = Precondition {
+        let object = self.keda.objects.iter_mut().find(|object| object.name == name).unwrap();
+        let current = Precondition {
             uid: object.uid.clone(),
             resource_version: object.resource_version.clone(),
         };
-        assert_eq!(*from, now);
+        assert_eq!(*from, current);
         object
     }
 
@@ -265,19 +274,21 @@ fn mode_of(object: &ScalerFacts) -> Option<PauseMode> {
     scale_in.or_else(|| is_there(PauseKind::Paused).then_some(PauseMode::Full))
 }
 
-/// KEDA and the HPA controller do all that the annotations ask for.
+/// Lets KEDA and the HPA controller do everything that the annotations ask for.
 fn keda_acts(object: &mut ScalerFacts, is_old: bool) {
     let has = |kind| object.pauses.iter().any(|key| key.kind == kind && key.value != "false");
     let is_full = has(PauseKind::Paused) || has(PauseKind::Replicas);
-    let holds = has(PauseKind::ScaleIn);
-    object.is_paused = is_full || holds;
-    let policy = if holds { Some("Disabled".to_owned()) } else { object.scale_down.clone() };
-    let numbers = (!is_old).then_some(2);
+    let pauses_scale_in = has(PauseKind::ScaleIn);
+    object.is_paused = is_full || pauses_scale_in;
+
+    let policy =
+        if pauses_scale_in { Some("Disabled".to_owned()) } else { object.scale_down.clone() };
+    let generation = (!is_old).then_some(2);
     object.hpa = (!is_full).then_some(HpaFacts {
         min_replicas: Some(1),
         scale_down: policy,
-        generation: numbers,
-        observed_generation: numbers,
+        generation,
+        observed_generation: generation,
     });
 }
 

@@ -138,7 +138,7 @@ fn a_failure_blocks_the_release_and_each_allow_gives_one_more_try() {
 }
 
 #[rstest]
-fn no_crash_or_deletion_starts_it_twice(#[values(false, true)] deletes: bool) {
+fn no_crash_or_deletion_starts_a_migration_twice(#[values(false, true)] deletes: bool) {
     for passes in 0..16 {
         let mut case = Case::with_migration();
         for _ in 0..passes {
@@ -231,7 +231,7 @@ fn the_next_migration_waits_for_the_pod_of_a_deleted_job() {
 }
 
 #[test]
-fn an_image_of_the_migration_s_own_must_exist_too() {
+fn the_own_image_of_a_migration_must_exist_too() {
     let mut case = Case::with_migration();
     case.jobs.own_image = Some("ghcr.io/acme/sql:1.0.0");
     case.work(100);

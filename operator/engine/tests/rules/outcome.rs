@@ -14,9 +14,10 @@ impl Case {
 
     pub(crate) fn has_release(&mut self, tag: &str) -> bool {
         let name = name_of(tag);
-        self.releases().iter().any(|one| one.metadata.name.as_ref() == Some(&name))
+        self.releases().iter().any(|release| release.metadata.name.as_ref() == Some(&name))
     }
 
+    /// The last activation of a Release.
     pub(crate) fn last(&mut self, tag: &str) -> Activation {
         self.release_mut(tag).status.clone().unwrap().activations.pop().unwrap()
     }
@@ -37,13 +38,15 @@ impl Case {
         annotations.insert("belay.dev/blocked".to_owned(), value);
     }
 
+    /// The image that the workload's first container names.
     pub(crate) fn live(&mut self) -> String {
         self.workload().containers[0].live.image.clone()
     }
 
+    /// The reason and the message of a condition of the ReleaseTarget.
     pub(crate) fn condition(&mut self, kind: &str) -> Option<(String, String)> {
-        let one = find(&self.status().conditions, kind)?;
-        Some((one.reason.clone(), one.message.clone()))
+        let condition = find(&self.status().conditions, kind)?;
+        Some((condition.reason.clone(), condition.message.clone()))
     }
 
     /// The reason of a condition of the ReleaseTarget.
@@ -61,18 +64,23 @@ impl Case {
 
     pub(crate) fn gate(&mut self, tag: &str) -> Option<Gate> {
         let candidates = &self.status().candidates;
-        let one = candidates.iter().find(|one| one.tag == tag);
-        one.unwrap_or_else(|| panic!("{tag} is no candidate: {candidates:?}")).known_gate()
+        let candidate = candidates.iter().find(|candidate| candidate.tag == tag);
+        candidate.unwrap_or_else(|| panic!("{tag} is no candidate: {candidates:?}")).known_gate()
     }
 
     pub(crate) fn rollback(&mut self, name: &str) -> Rollback {
-        let found = self.rollbacks().iter().find(|one| one.metadata.name.as_deref() == Some(name));
-        found.unwrap_or_else(|| panic!("there is no Rollback {name}")).clone()
+        let rollback = self
+            .rollbacks()
+            .iter()
+            .find(|rollback| rollback.metadata.name.as_deref() == Some(name));
+        rollback.unwrap_or_else(|| panic!("there is no Rollback {name}")).clone()
     }
 
     /// The outcome of a Rollback, which may still be running.
     pub(crate) fn outcome(&mut self, name: &str) -> String {
         let status = self.rollback(name).status.unwrap_or_default();
-        find(&status.conditions, "Succeeded").map(|one| one.reason.clone()).unwrap_or_default()
+        find(&status.conditions, "Succeeded")
+            .map(|condition| condition.reason.clone())
+            .unwrap_or_default()
     }
 }

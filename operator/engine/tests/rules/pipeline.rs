@@ -116,7 +116,10 @@ fn the_oldest_are_culled_at_the_limit(#[case] limit: &str, #[case] kept: &str) {
     case.limit_releases(limit);
     case.reconcile_until_idle();
     assert_eq!(
-        case.releases().iter().map(|one| &*one.config().revisions[0].id).collect::<String>(),
+        case.releases()
+            .iter()
+            .map(|release| &*release.config().revisions[0].id)
+            .collect::<String>(),
         kept
     );
 }
@@ -152,7 +155,7 @@ fn a_rollback_goes_to_the_latest_healthy_release_or_where_it_says(
 }
 
 #[test]
-fn the_oldest_is_the_one_whose_deployment_ended_first() {
+fn the_oldest_release_is_the_one_whose_deployment_ended_first() {
     let mut case = Case::pipeline(&[]);
     for (id, end) in [("c", 30), ("b", 20), ("a", 10)] {
         case.wait(60);

@@ -17,12 +17,12 @@ fn asks(case: &mut Case) -> bool {
 }
 
 #[test]
-fn at_rest_they_are_not() {
+fn pods_are_not_watched_at_rest() {
     assert!(!Case::new().plan().pods);
 }
 
 #[test]
-fn from_the_apply_to_the_verdict_they_are() {
+fn pods_are_watched_from_the_apply_to_the_verdict() {
     let mut case = Case::new();
     case.publish("v1.1.0");
     while case.live() != image("1.1.0") {
@@ -42,7 +42,7 @@ fn from_the_apply_to_the_verdict_they_are() {
 }
 
 #[test]
-fn the_apply_itself_asks_for_them() {
+fn the_reconcile_that_applies_an_image_starts_the_pod_watch() {
     let mut case = Case::new();
     case.publish("v1.1.0");
     let applies = loop {
@@ -56,7 +56,7 @@ fn the_apply_itself_asks_for_them() {
 }
 
 #[test]
-fn a_baseline_bakes_under_watch() {
+fn pods_are_watched_while_a_baseline_bakes() {
     let mut case = Case::bare("1.0.0");
     assert!(asks(&mut case));
     case.work(30);
@@ -66,7 +66,7 @@ fn a_baseline_bakes_under_watch() {
 }
 
 #[test]
-fn a_rollback_that_waits_is_under_way() {
+fn pods_are_watched_while_a_rollback_waits() {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
     case.workload().rollout.paused = true;
     case.request_rollback("by-hand", "", User);
@@ -75,7 +75,7 @@ fn a_rollback_that_waits_is_under_way() {
 }
 
 #[test]
-fn what_cannot_be_read_for_a_moment_does_not_close_the_watch() {
+fn a_briefly_failed_read_does_not_close_the_pod_watch() {
     let mut case = Case::new();
     case.fate = Fate::Hangs;
     case.publish("v1.1.0");
@@ -88,7 +88,7 @@ fn what_cannot_be_read_for_a_moment_does_not_close_the_watch() {
 }
 
 #[test]
-fn during_another_tools_rollout_they_are() {
+fn pods_are_watched_during_a_foreign_rollout() {
     let mut case = Case::new();
     case.hang();
     case.reconcile_until_idle();

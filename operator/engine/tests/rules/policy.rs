@@ -42,8 +42,8 @@ impl Case {
             .automation
             .policies
             .iter()
-            .filter_map(|one| find(&one.status.as_ref()?.conditions, kind));
-        all.map(|one| format!("{}/{}", one.status, one.reason)).collect()
+            .filter_map(|release| find(&release.status.as_ref()?.conditions, kind));
+        all.map(|condition| format!("{}/{}", condition.status, condition.reason)).collect()
     }
 }
 
@@ -63,7 +63,7 @@ fn pipeline(state: State) -> Case {
 #[case::unknown(true, "Smoke", "Unknown", ARMED)]
 #[case::absent(true, "Other", "False", ARMED)]
 #[case::disabled(false, "Smoke", "False", "False/SetByUser")]
-fn it_fires_once_and_only_on_its_trigger(
+fn a_policy_fires_once_and_only_on_its_trigger(
     #[case] enabled: bool,
     #[case] kind: &str,
     #[case] status: &str,
@@ -79,7 +79,7 @@ fn it_fires_once_and_only_on_its_trigger(
 }
 
 #[test]
-fn its_rollback_follows_the_template() {
+fn the_rollback_of_a_policy_follows_its_template() {
     let mut case = pipeline(State::Succeeded);
     case.judge("b", "Smoke", "False");
     case.reconcile_until_idle();
@@ -105,7 +105,10 @@ fn its_rollback_follows_the_template() {
 #[case::recovered("True", ARMED)]
 #[case::unknown("Unknown", LATCHED)]
 #[case::failed_too("False", LATCHED)]
-fn only_a_later_release_that_recovers_arms_it_again(#[case] status: &str, #[case] state: &str) {
+fn only_a_later_release_that_recovers_arms_a_policy_again(
+    #[case] status: &str,
+    #[case] state: &str,
+) {
     let mut case = followed();
     case.judge("v1.1.0", "Smoke", "False");
     case.work(HOUR);
@@ -119,7 +122,7 @@ fn only_a_later_release_that_recovers_arms_it_again(#[case] status: &str, #[case
 }
 
 #[test]
-fn it_stays_latched_without_an_active_release_until_it_is_switched_off_and_on() {
+fn a_policy_stays_latched_without_an_active_release_until_it_is_switched_off_and_on() {
     let mut case = pipeline(State::Succeeded);
     case.judge("b", "Smoke", "False");
     case.reconcile_until_idle();
@@ -144,7 +147,7 @@ fn a_failed_rollout_is_rolled_back_once_whatever_on_failure_says(
 }
 
 #[test]
-fn it_leaves_a_release_alone_that_a_person_has_tried_to_roll_back() {
+fn a_policy_leaves_a_release_alone_that_a_person_has_tried_to_roll_back() {
     let mut case = pipeline(State::Abandoned);
     case.request_rollback("by-hand", "", InitiatorType::User).driver = Driver::Github;
     case.judge("b", "Smoke", "False");
@@ -179,7 +182,7 @@ fn two_policies_both_say_why_neither_acts_until_one_is_deleted() {
 }
 
 #[test]
-fn without_a_way_back_it_says_so_and_fires_when_there_is_one() {
+fn a_policy_without_a_rollback_destination_says_so_and_fires_once_it_has_one() {
     let mut case = pipeline(State::Succeeded);
     case.judge("a", "Healthy", "False");
     case.judge("b", "Smoke", "False");
@@ -220,7 +223,7 @@ impl Case {
 #[case::no_consent(|case: &mut Case| case.outside.drivers.as_mut().unwrap().github = Some(vec![]), "lacks shop=acme/web")]
 #[case::bad_option(|case: &mut Case| case.template_spec().driver = Some(Driver::Argocd), "environment is not one of")]
 #[case::refused(|case: &mut Case| case.outside.first_state = Some(State::Refused), "so it goes")]
-fn what_would_reject_its_rollback_is_reported_at_once_and_does_not_use_it_up(
+fn a_policy_reports_at_once_what_would_reject_its_rollback_and_stays_armed(
     #[case] spoil: fn(&mut Case),
     #[case] words: &str,
 ) {
@@ -258,7 +261,7 @@ fn a_server_that_is_away_is_reported_and_the_policy_still_fires() {
 #[case::analysis_is_off(None, "analysis is off")]
 #[case::another_purpose(Some(("health", json!({}))), "no analysis template applies to b")]
 #[case::skipped(Some(("rollback", json!({ "templates": [{}] }))), "is skipped")]
-fn it_says_that_nothing_writes_its_condition_until_a_template_does(
+fn a_policy_says_that_nothing_writes_its_condition_until_a_template_does(
     #[case] template: Option<(&str, Value)>,
     #[case] words: &str,
 ) {
@@ -273,7 +276,7 @@ fn it_says_that_nothing_writes_its_condition_until_a_template_does(
 }
 
 #[test]
-fn with_nothing_to_watch_it_still_fires_if_a_test_writes_the_condition() {
+fn a_policy_with_nothing_to_watch_still_fires_if_a_test_writes_the_condition() {
     let mut case = Case::pipeline(&["a", "b"]).with_policy("RollbackRequired", "True");
     assert_eq!(case.policies("Automated"), ["False/NothingToWatch"]);
     case.judge("b", "RollbackRequired", "True");

@@ -19,7 +19,7 @@ fn waiting(case: &mut Case) -> Option<WaitReason> {
 fn lacking(platforms: &[&str]) -> ImageAnswer {
     ImageAnswer::Present {
         digest: Some(digest('a')),
-        missing_platforms: platforms.iter().map(|one| (*one).to_owned()).collect(),
+        missing_platforms: platforms.iter().map(|platform| (*platform).to_owned()).collect(),
         built: None,
         details: None,
     }
@@ -66,7 +66,7 @@ fn denied(secret: Option<&str>) -> ImageAnswer {
     None,
     None
 )]
-fn an_answer_is_a_gate(
+fn each_registry_answer_gives_its_gate(
     #[case] answer: ImageAnswer,
     #[case] gate: Gate,
     #[case] message: &str,
@@ -139,7 +139,7 @@ fn a_host_is_not_asked_before_the_time_it_named() {
 }
 
 #[test]
-fn an_old_answer_is_not_good_enough() {
+fn an_old_registry_answer_does_not_permit_an_update() {
     let mut case = Case::new();
     case.publish("v1.1.0");
     let answer = case.registry[&image("1.1.0")].clone();
@@ -179,7 +179,7 @@ fn with_a_range_a_missing_image_yields_after_an_hour_and_is_looked_at_again() {
 }
 
 #[test]
-fn what_yields_is_above_what_runs_or_nothing_moves() {
+fn a_missing_image_yields_only_to_a_version_above_the_running_one() {
     let mut case = Case::new();
     case.annotate(AnnotationKey::Range, "^1");
     case.publish("v0.9.0");
@@ -212,7 +212,7 @@ fn a_tag_that_names_another_image_than_before_is_not_applied() {
 }
 
 #[test]
-fn where_it_may_be_skipped_the_registry_is_not_asked() {
+fn the_registry_is_not_asked_if_the_image_check_is_off() {
     let mut case = Case::new();
     case.settings.image_check_skip = true;
     case.annotate(AnnotationKey::ImageCheck, "skip");
@@ -223,7 +223,7 @@ fn where_it_may_be_skipped_the_registry_is_not_asked() {
 }
 
 #[test]
-fn without_a_digest_none_is_written() {
+fn no_digest_is_written_unless_it_is_asked_for() {
     let mut case = Case::new();
     case.annotate(AnnotationKey::Digest, "true");
     case.publish("v1.1.0");

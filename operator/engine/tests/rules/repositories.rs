@@ -49,7 +49,7 @@ impl Case {
     }
 
     fn both(&mut self) -> Vec<String> {
-        self.workload().containers.iter().map(|one| one.live.image.clone()).collect()
+        self.workload().containers.iter().map(|container| container.live.image.clone()).collect()
     }
 }
 
@@ -57,7 +57,7 @@ impl Case {
 #[case::the_same_tag("1.0.0", "1.1.0", None)]
 #[case::a_variant("1.0.0-alpine", "1.1.0-alpine", None)]
 #[case::with_the_image_annotation("1.0.0", "1.1.0", Some("ghcr.io/acme/web"))]
-fn all_move_together_once_all_images_exist(
+fn all_containers_move_together_once_all_images_exist(
     #[case] old: &str,
     #[case] new: &str,
     #[case] annotation: Option<&str>,
@@ -76,7 +76,7 @@ fn all_move_together_once_all_images_exist(
 }
 
 #[test]
-fn each_is_pinned_to_its_own_digest_and_both_go_back() {
+fn each_container_is_pinned_to_its_own_digest_and_both_roll_back() {
     let mut case = Case::with_assets("1.0.0");
     case.annotate(AnnotationKey::Digest, "true");
     case.serve_assets("1.1.0", 'c');
@@ -99,7 +99,7 @@ fn a_sidecar_with_versions_of_its_own_is_not_given_the_releases_tag() {
 }
 
 #[test]
-fn images_that_a_person_set_in_both_can_be_adopted() {
+fn images_that_a_person_set_in_both_containers_can_be_adopted() {
     let mut case = Case::with_assets("1.0.0");
     case.write("kubectl-set", false, &image("1.0.1"));
     let second = &mut case.workload().containers[1];

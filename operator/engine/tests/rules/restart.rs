@@ -30,7 +30,7 @@ fn a_block_that_was_written_without_github_gets_its_times_once_github_is_known()
 }
 
 #[test]
-fn what_was_said_of_pods_stands_while_they_are_not_known() {
+fn the_last_report_about_pods_stays_while_they_are_unknown() {
     let mut case = Case::new();
     case.fate = Fate::Hangs;
     case.publish("v1.1.0");

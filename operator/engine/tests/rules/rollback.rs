@@ -55,7 +55,7 @@ pub(crate) fn history() -> Case {
 #[case::active_and_forced("v1.3.0", true, Err(Rejection::AlreadyActive))]
 #[case::unknown("v9.9.9", false, Err(Rejection::ReleaseNotFound))]
 #[case::unknown_and_forced("v9.9.9", true, Err(Rejection::ReleaseNotFound))]
-fn a_rollback_goes_where_it_may(
+fn a_rollback_goes_only_to_a_permitted_release(
     #[case] to: &str,
     #[case] force: bool,
     #[case] expected: Result<&str, Rejection>,
@@ -90,7 +90,7 @@ fn a_rollback_goes_where_it_may(
 }
 
 #[test]
-fn a_release_of_another_target_is_not_gone_to() {
+fn a_rollback_to_a_release_of_another_target_is_rejected() {
     let mut case = history();
     let mut other = case.release_mut("v1.2.0").clone();
     other.metadata.name = Some("api-1234567".to_owned());
@@ -102,7 +102,7 @@ fn a_release_of_another_target_is_not_gone_to() {
 }
 
 #[test]
-fn a_release_of_another_repository_is_not_gone_to_even_by_force() {
+fn a_rollback_to_a_release_of_another_repository_is_rejected_even_with_force() {
     let mut case = history();
     let images = &mut case.release_mut("v1.2.0").status.as_mut().unwrap().images;
     images[0].asked = "ghcr.io/evil/web:1.2.0".to_owned();
@@ -170,7 +170,7 @@ fn after_a_move_to_another_registry_a_rollback_goes_to_the_copy(
     },
     true
 )]
-fn a_release_on_another_host_is_gone_to_only_if_that_is_permitted(
+fn a_rollback_to_a_release_on_another_host_needs_permission(
     #[values(true, false)] force: bool,
     #[case] change: fn(&mut Case),
     #[case] is_refused: bool,
@@ -193,7 +193,7 @@ fn a_release_on_another_host_is_gone_to_only_if_that_is_permitted(
 #[rstest]
 #[case::not_forced(false)]
 #[case::forced(true)]
-fn a_blocked_release_is_gone_to_by_force_only(#[case] force: bool) {
+fn a_rollback_to_a_blocked_release_needs_force(#[case] force: bool) {
     let mut case = history();
     case.request_rollback("first", &name_of("v1.0.0"), User);
     case.work(200);
@@ -209,7 +209,7 @@ fn a_blocked_release_is_gone_to_by_force_only(#[case] force: bool) {
 }
 
 #[test]
-fn an_empty_name_follows_the_chain_and_not_the_calendar() {
+fn a_rollback_without_a_destination_follows_the_previous_releases_and_not_their_dates() {
     let mut case = history();
     // 1.0.0 was active again after 1.2.0, but 1.3.0 came from 1.2.0.
     case.has_run("v1.0.0", -DAY, Some(-DAY + HOUR), Some(Verdict::Healthy));
@@ -220,13 +220,13 @@ fn an_empty_name_follows_the_chain_and_not_the_calendar() {
 #[test]
 fn a_deleted_release_is_passed_over() {
     let mut case = history();
-    case.releases().retain(|one| one.metadata.name != Some(name_of("v1.2.0")));
+    case.releases().retain(|release| release.metadata.name != Some(name_of("v1.2.0")));
     case.request_rollback(OWN, "", User);
     assert_eq!(applies(&case.work(200)), [(image("1.0.0"), false)]);
 }
 
 #[test]
-fn with_nothing_to_go_to_it_is_rejected() {
+fn a_rollback_with_no_release_to_go_to_is_rejected() {
     let mut case = Case::new();
     case.request_rollback(OWN, "", User);
     assert_eq!(case.work(100).len(), 1);
@@ -244,7 +244,7 @@ fn other_drivers_are_refused_for_a_followed_target(#[case] driver: Driver) {
 }
 
 #[test]
-fn the_driver_that_does_nothing_succeeds_under_its_own_id() {
+fn the_noop_driver_succeeds_under_its_own_id() {
     let mut case = history();
     case.request_rollback(OWN, "", User).driver = Driver::Noop;
     assert!(!writes_workload(&case.work(100)));
@@ -254,7 +254,7 @@ fn the_driver_that_does_nothing_succeeds_under_its_own_id() {
 }
 
 #[test]
-fn what_a_gitops_controller_owns_is_rejected() {
+fn a_rollback_of_an_image_that_a_gitops_controller_owns_is_rejected() {
     let mut case = history();
     let now = case.now;
     case.workload().containers[0].held_by.push(held_by("argocd-controller", true, now));
@@ -266,7 +266,7 @@ fn what_a_gitops_controller_owns_is_rejected() {
 // --- Order.
 
 #[test]
-fn the_older_one_goes_first_and_the_other_then() {
+fn two_rollbacks_run_in_the_order_of_their_creation() {
     let mut case = history();
     case.request_rollback("zz", &name_of("v1.2.0"), User);
     case.wait(1);
@@ -276,7 +276,7 @@ fn the_older_one_goes_first_and_the_other_then() {
 }
 
 #[test]
-fn of_two_of_one_moment_the_name_decides() {
+fn two_rollbacks_from_the_same_second_run_in_the_order_of_their_names() {
     let mut case = history();
     case.request_rollback("zz", &name_of("v1.2.0"), User);
     case.request_rollback("aa", &name_of("v1.0.0"), User);
@@ -284,7 +284,7 @@ fn of_two_of_one_moment_the_name_decides() {
 }
 
 #[test]
-fn one_that_has_begun_is_not_overtaken() {
+fn a_rollback_that_has_begun_is_not_overtaken() {
     let mut case = history();
     case.fate = Fate::Hangs;
     case.request_rollback("zz", &name_of("v1.2.0"), User);
@@ -295,7 +295,7 @@ fn one_that_has_begun_is_not_overtaken() {
 }
 
 #[test]
-fn a_person_pre_empts_a_forward_move() {
+fn a_manual_rollback_preempts_an_update() {
     let mut case = history();
     case.fate = Fate::Hangs;
     case.publish("v1.4.0");
@@ -310,7 +310,7 @@ fn a_person_pre_empts_a_forward_move() {
 }
 
 #[test]
-fn a_person_pre_empts_a_system_rollback() {
+fn a_manual_rollback_preempts_a_system_rollback() {
     let mut case = history();
     case.fate = Fate::Hangs;
     case.request_rollback("system", "", System);
@@ -324,7 +324,7 @@ fn a_person_pre_empts_a_system_rollback() {
 }
 
 #[test]
-fn what_was_left_is_blocked_before_the_image_goes() {
+fn the_release_that_a_rollback_leaves_is_blocked_before_the_image_changes() {
     let mut case = history();
     case.request_rollback(OWN, &name_of("v1.0.0"), User);
     while case.live() == image("1.3.0") {
@@ -349,7 +349,7 @@ fn what_was_left_is_blocked_before_the_image_goes() {
 #[case::held_since_before(-10, true)]
 #[case::held_since_that_moment(0, true)]
 #[case::held_since_later(10, false)]
-fn it_is_forced_against_who_held_the_image_when_it_was_created(
+fn a_rollback_is_forced_only_against_managers_from_before_its_creation(
     #[case] written: i64,
     #[case] forced: bool,
 ) {
@@ -423,7 +423,7 @@ fn a_refusal_that_stays_is_not_tried_again() {
 }
 
 #[test]
-fn after_a_failed_rollback_what_is_above_the_block_is_free() {
+fn a_failed_rollback_admits_releases_above_its_block() {
     let mut case = history();
     case.refusals = vec![Refusal::Denied { message: "policy: no".to_owned() }];
     case.request_rollback(OWN, "", User);

@@ -10,7 +10,7 @@ use crate::{
 };
 
 #[test]
-fn it_must_end_in_time() {
+fn a_rollback_fails_when_its_timeout_expires() {
     let mut case = history();
     case.fate = Fate::Hangs;
     case.request_rollback(OWN, "", User).timeout = seconds(120);
@@ -27,7 +27,7 @@ fn it_must_end_in_time() {
 #[rstest]
 #[case::above_what_was_left("v1.4.0", true)]
 #[case::refused("v1.2.5", false)]
-fn one_that_did_not_end_in_time_admits_what_is_above_its_block_at_once(
+fn a_timed_out_rollback_admits_releases_above_its_block_at_once(
     #[case] tag: &str,
     #[case] starts: bool,
 ) {
@@ -50,7 +50,7 @@ fn one_that_did_not_end_in_time_admits_what_is_above_its_block_at_once(
 }
 
 #[test]
-fn while_the_workload_is_paused_it_waits_without_an_attempt() {
+fn a_rollback_waits_without_an_attempt_while_the_workload_is_paused() {
     let mut case = history();
     case.workload().rollout.paused = true;
     case.request_rollback(OWN, "", User);
@@ -63,7 +63,7 @@ fn while_the_workload_is_paused_it_waits_without_an_attempt() {
 }
 
 #[test]
-fn a_change_by_others_meanwhile_ends_it() {
+fn a_foreign_image_change_ends_a_running_rollback() {
     let mut case = history();
     case.fate = Fate::Hangs;
     case.request_rollback(OWN, "", User);
@@ -75,7 +75,7 @@ fn a_change_by_others_meanwhile_ends_it() {
 }
 
 #[test]
-fn what_was_gone_to_fails_and_nothing_more_is_tried() {
+fn no_further_rollback_follows_when_the_destination_fails() {
     let mut case = history();
     case.fate = Fate::Hangs;
     case.request_rollback(OWN, "", User);
@@ -86,7 +86,7 @@ fn what_was_gone_to_fails_and_nothing_more_is_tried() {
 }
 
 #[test]
-fn an_ended_one_never_changes() {
+fn a_finished_rollback_never_changes() {
     let mut case = history();
     case.request_rollback(OWN, "", User);
     case.work(200);

@@ -68,7 +68,10 @@ fn an_image_waits_the_full_time_whatever_date_it_claims(#[values(false, true)] r
 #[case::pushed_again(2 * DAY, 'c')]
 #[case::pushed_again_at_the_last_moment(3 * DAY - 1, 'c')]
 #[case::the_record_is_lost(2 * DAY, 'b')]
-fn the_clock_starts_again(#[case] after: i64, #[case] letter: char) {
+fn the_minimum_age_restarts_after_a_new_digest_or_a_lost_status(
+    #[case] after: i64,
+    #[case] letter: char,
+) {
     let mut case = patient();
     case.offer("1.1.0", 'b');
     case.list_for(after);

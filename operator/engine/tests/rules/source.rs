@@ -24,7 +24,7 @@ fn fail(case: &mut Case, answer: Result<SourceAnswer, &str>) -> Fact<SourceAnswe
 #[case::throttled(Ok(SourceAnswer::Throttled { until: at(1_800_003_000) }), "rate-limiting", false)]
 #[case::revoked(Ok(SourceAnswer::Denied { is_anonymous: false, status: 401 }), "401", true)]
 #[case::deleted(Ok(SourceAnswer::NotFound), "no repository", true)]
-fn a_failure_is_shown_at_once_and_stalls_if_it_lasts(
+fn a_source_failure_is_shown_at_once_and_stalls_the_target_if_it_lasts(
     #[case] answer: Result<SourceAnswer, &str>,
     #[case] words: &str,
     #[case] is_refusal: bool,
@@ -45,7 +45,7 @@ fn a_failure_is_shown_at_once_and_stalls_if_it_lasts(
     case.work(600);
     assert_eq!(*case.status(), stalled, "nothing is written while it lasts");
 
-    // A restart ends no stall, and does not lose the time.
+    // A restart does not end the stall, and does not forget when it began.
     fail(&mut case, Err("no answer yet"));
     case.observed.source_read = None;
     case.work(DAY);
@@ -59,7 +59,7 @@ fn a_failure_is_shown_at_once_and_stalls_if_it_lasts(
 }
 
 #[test]
-fn failures_with_a_list_between_them_do_not_add_up() {
+fn source_failures_with_a_success_between_them_do_not_add_up() {
     let mut case = Case::new();
     for _ in 0..3 {
         let good = fail(&mut case, Err("timeout"));

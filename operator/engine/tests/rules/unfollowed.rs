@@ -37,7 +37,7 @@ fn end(rollback: &Rollback) -> RollbackStatus {
 #[case::noop(Driver::Noop, "DeploymentSucceeded", None)]
 #[case::github(Driver::Github, "Rejected", Some(Rejection::NotAllowed))]
 #[case::argocd(Driver::Argocd, "Rejected", Some(Rejection::NotAllowed))]
-fn it_ends_in_words_that_say_why(
+fn a_rollback_without_a_workload_ends_and_says_why(
     #[case] driver: Driver,
     #[case] outcome: &str,
     #[case] rejection: Option<Rejection>,
@@ -53,7 +53,7 @@ fn it_ends_in_words_that_say_why(
 }
 
 #[test]
-fn one_that_had_begun_has_failed() {
+fn a_started_rollback_fails_when_its_workload_is_gone() {
     let mut rollback = rollback(Driver::Native);
     rollback.status =
         Some(RollbackStatus { start_time: Some(Time(at(1))), ..RollbackStatus::default() });
@@ -63,7 +63,7 @@ fn one_that_had_begun_has_failed() {
 }
 
 #[test]
-fn one_that_has_ended_stays_as_it_is() {
+fn a_finished_rollback_without_a_workload_stays_unchanged() {
     let mut rollback = rollback(Driver::Native);
     rollback.status = Some(end(&rollback));
     assert_eq!(step(&rollback), None);

@@ -99,7 +99,7 @@ fn a_rollback_does_not_block_a_later_hotfix(#[case] age: i64, #[case] is_taken: 
     case.fate = Fate::Hangs;
     case.work(100);
     assert_eq!(case.live(), image("1.2.0"));
-    case.github().items.retain(|one| one.tag != "v1.0.1");
+    case.github().items.retain(|release| release.tag != "v1.0.1");
     case.fate = Fate::Succeeds;
     case.work(HOUR);
     assert_eq!(case.live(), good);
@@ -108,7 +108,10 @@ fn a_rollback_does_not_block_a_later_hotfix(#[case] age: i64, #[case] is_taken: 
 #[rstest]
 #[case::plain("1.0.0", None)]
 #[case::in_doubt("1.0.0-4f1c9a2", Some("unclear"))]
-fn only_the_plain_form_has_no_note(#[case] running: &str, #[case] expected: Option<&str>) {
+fn every_tag_form_but_the_plain_one_gets_a_note(
+    #[case] running: &str,
+    #[case] expected: Option<&str>,
+) {
     let mut case = Case::bare(running);
     case.reconcile_until_idle();
     let note = find(&case.status().conditions, "TagFormDerived");
@@ -118,7 +121,7 @@ fn only_the_plain_form_has_no_note(#[case] running: &str, #[case] expected: Opti
 #[rstest]
 #[case::derived(None, true)]
 #[case::switched_off(Some("false"), false)]
-fn a_pinned_variant_stays_one(#[case] annotation: Option<&str>, #[case] is_pinned: bool) {
+fn a_pinned_image_keeps_its_variant(#[case] annotation: Option<&str>, #[case] is_pinned: bool) {
     let mut case = Case::bare(&format!("1.0.0-slim@{}", digest('c')));
     if let Some(value) = annotation {
         case.annotate(AnnotationKey::Digest, value);

@@ -1,4 +1,4 @@
-//! A rollback goes to something that works.
+//! A rollback must go to an image that still exists and has worked.
 
 use belay_api::{annotations::AnnotationKey, rollback::InitiatorType, target::Gate};
 use belay_engine::{

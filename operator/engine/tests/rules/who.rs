@@ -36,7 +36,7 @@ fn a_target_of_another_living_operator_is_left_alone_but_for_an_event() {
 }
 
 #[test]
-fn not_even_bad_configuration_is_said_in_anothers_record() {
+fn bad_configuration_is_not_written_to_the_target_of_another_operator() {
     let mut case = of_another(true);
     case.annotate(AnnotationKey::Bake, "soon");
     let Plan { step, status, notices, .. } = case.plan();
@@ -58,14 +58,14 @@ fn a_target_is_taken_over_and_that_is_written_first(#[case] held: bool, #[case] 
     }
     let decided = case.plan();
     assert_eq!(decided.step, None);
-    assert!(decided.notices.iter().any(|one| one.reason == "TakenOver"));
+    assert!(decided.notices.iter().any(|notice| notice.reason == "TakenOver"));
     let status = decided.status.unwrap();
     assert_eq!(status.instance.as_deref(), Some("belay/belay-operator"));
     assert_eq!(applies(&case.work(100)), [(image("1.1.0"), false)]);
 }
 
 #[test]
-fn leave_to_adopt_an_instance_names_it() {
+fn permission_to_adopt_from_an_instance_must_name_it() {
     let mut case = of_another(true);
     case.annotate(AnnotationKey::Adopt, "instance=other/third");
     assert_eq!((case.plan().step, case.plan().status), (None, None));
@@ -86,7 +86,7 @@ fn a_second_workload_of_a_target_says_so_by_an_event() {
 }
 
 #[test]
-fn nothing_is_done_before_it_is_written_whose_target_it_is() {
+fn nothing_is_done_before_the_owner_of_the_target_is_recorded() {
     let mut case = Case::bare("1.0.0");
     let first = case.plan();
     assert_eq!(first.step, None);
@@ -293,7 +293,7 @@ fn the_record_of_another_workload_stays() {
 #[rstest]
 #[case::gone(true)]
 #[case::going(false)]
-fn a_workload_that_goes_is_left(#[case] is_gone: bool) {
+fn a_workload_that_is_being_deleted_is_left_alone(#[case] is_gone: bool) {
     let mut case = Case::new();
     case.publish("v1.1.0");
     case.workload().deleting = true;

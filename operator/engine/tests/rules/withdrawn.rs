@@ -58,7 +58,7 @@ fn delete(case: &mut Case, image: &str) {
 #[case::fixed_tag(Case::pinned(), |case: &mut Case| {
     case.observed.source = Fact::known(SourceAnswer::NotFound, at(case.now));
 }, "the tag oci://")]
-fn it_is_told_once_and_nothing_moves(
+fn a_withdrawn_release_is_announced_once_and_nothing_moves(
     #[case] mut case: Case,
     #[case] withdraw: fn(&mut Case),
     #[case] words: &str,
@@ -71,9 +71,9 @@ fn it_is_told_once_and_nothing_moves(
     let mut events = news(&mut case, 2 * HOUR);
     case.forget_registry();
     events.extend(news(&mut case, DAY));
-    events.retain(|one| one.kind == Kind::Withdrawn);
+    events.retain(|event| event.kind == Kind::Withdrawn);
     let [event] = &events[..] else { panic!("{events:?}") };
-    // The fixed tags have only ever run one digest, so they have no way back.
+    // The fixed tags have only ever run one digest, so there is nothing to roll back to.
     let verb = match (live.contains(":main@"), case.reason("Held")) {
         (false, _) => "rollback",
         (true, Some(_)) => "resume",
@@ -106,7 +106,10 @@ fn it_is_told_once_and_nothing_moves(
     case.annotate(AnnotationKey::Hold, "true");
     case.push('b');
 })]
-fn nothing_else_counts(#[case] mut case: Case, #[case] change: fn(&mut Case)) {
+fn other_changes_at_the_source_do_not_count_as_a_withdrawal(
+    #[case] mut case: Case,
+    #[case] change: fn(&mut Case),
+) {
     case.check_hourly();
     case.work(DAY);
     change(&mut case);

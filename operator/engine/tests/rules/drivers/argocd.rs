@@ -122,7 +122,7 @@ use Stage::{Patched, Sent, Withdrawing};
 #[case::not_under_a_running_sync(Withdrawing, OURS, "Running 1234567 belay", false, "Pending")]
 #[case::succeeded_after_all(Withdrawing, OURS, "Succeeded 1234567 auto", true, "Succeeded")]
 #[case::anothers_change_stays(Withdrawing, "c", "", false, "Abandoned")]
-fn the_revision_that_was_synced_decides(
+fn the_synced_revision_decides_the_outcome(
     #[case] stage: Stage,
     #[case] revision: &str,
     #[case] last: &str,
@@ -156,7 +156,7 @@ fn the_revision_that_was_synced_decides(
 #[case::switched_off(json!({ "prune": true, "enabled": false }), false, "Sync prune=false")]
 #[case::down_to_nothing(json!({ "prune": true }), true, "Refused")]
 #[case::may_be_empty(json!({ "prune": true, "allowEmpty": true }), true, "Sync prune=true")]
-fn it_prunes_only_as_automatic_sync_would(
+fn the_driver_prunes_only_as_automatic_sync_would(
     #[case] automated: Value,
     #[case] is_empty: bool,
     #[case] expected: &str,
@@ -189,14 +189,18 @@ fn all_sources_that_the_release_names_go_back_or_none(
     match next(&mut request("acme/web", &more), &application(&spec)) {
         Action::Patch(body, _) => {
             let patch: Vec<Value> = serde_json::from_str(body["patch"].as_str().unwrap()).unwrap();
-            let writes =
-                patch.iter().enumerate().filter(|(_, one)| one["op"] != "test").map(|(at, one)| {
-                    assert_eq!(patch[at - 1]["path"], one["path"], "each write is guarded");
-                    let path = one["path"].as_str().unwrap().trim_start_matches("/spec/sources/");
+            let writes = patch
+                .iter()
+                .enumerate()
+                .filter(|(_, operation)| operation["op"] != "test")
+                .map(|(at, operation)| {
+                    assert_eq!(patch[at - 1]["path"], operation["path"], "each write is guarded");
+                    let path =
+                        operation["path"].as_str().unwrap().trim_start_matches("/spec/sources/");
                     format!(
                         "{}={}",
                         path.trim_end_matches("/targetRevision"),
-                        one["value"].as_str().unwrap()
+                        operation["value"].as_str().unwrap()
                     )
                 });
             assert_eq!(writes.collect::<Vec<_>>().join(" "), expected);

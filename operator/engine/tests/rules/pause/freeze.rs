@@ -63,7 +63,7 @@ fn every_way_of_applying_an_image_is_paused(
     case.complete();
     case.changed();
 })]
-fn nothing_is_paused(#[case] change: fn(&mut Case)) {
+fn a_rollout_that_needs_no_pause_gets_none(#[case] change: fn(&mut Case)) {
     let mut case = Case::scaled();
     change(&mut case);
     case.publish("v1.1.0");
@@ -77,7 +77,7 @@ fn nothing_is_paused(#[case] change: fn(&mut Case)) {
 #[case::when_held(|case: &mut Case| case.annotate(AnnotationKey::Hold, "true"))]
 #[case::when_the_workload_is_paused(|case: &mut Case| case.workload().rollout.paused = true)]
 #[case::when_the_registry_lacks_the_image(|case: &mut Case| case.registry.clear())]
-fn what_is_not_applied_is_not_paused(#[case] change: fn(&mut Case)) {
+fn no_pause_is_claimed_for_an_image_that_is_not_applied(#[case] change: fn(&mut Case)) {
     let mut case = Case::scaled();
     case.publish("v1.1.0");
     change(&mut case);
@@ -120,7 +120,7 @@ fn while_the_pause_is_awaited_the_status_says_so() {
 }
 
 #[test]
-fn a_reading_proves_nothing_after_ten_seconds() {
+fn a_reading_older_than_ten_seconds_proves_no_pause() {
     let mut case = Case::scaled();
     case.fate = Fate::Hangs;
     case.keda.is_down = true;
@@ -162,7 +162,10 @@ fn somebody_elses_pause_serves_and_stays(
 #[case::one_that_says_no(PauseKind::Paused, "false")]
 #[case::one_that_says_no_in_go(PauseKind::Paused, "F")]
 #[case::scale_out(PauseKind::ScaleOut, "true")]
-fn what_does_not_hold_scale_in_is_no_pause(#[case] kind: PauseKind, #[case] value: &str) {
+fn an_annotation_that_does_not_stop_scale_in_is_no_pause(
+    #[case] kind: PauseKind,
+    #[case] value: &str,
+) {
     let mut case = Case::scaled();
     case.set_foreign_pause(kind, value);
     case.publish("v1.1.0");
@@ -240,7 +243,7 @@ fn another_mode_is_another_claim_with_its_own_proof() {
 }
 
 #[test]
-fn one_that_is_taken_away_meanwhile_is_claimed_again() {
+fn a_pause_that_is_removed_before_the_apply_is_claimed_again() {
     let mut case = Case::scaled();
     case.fate = Fate::Hangs;
     case.keda.is_down = true;

@@ -16,7 +16,7 @@ use crate::{
 const OURS: [(PauseKind, bool, bool); 1] = [(PauseKind::ScaleIn, true, false)];
 
 #[test]
-fn it_is_renewed_at_half() {
+fn a_claim_is_renewed_after_half_its_lifetime() {
     let mut case = rolling();
     case.annotate(AnnotationKey::Deadline, "2h");
     let start = case.now;
@@ -45,7 +45,7 @@ fn it_is_renewed_at_half() {
     case.object().uid = "uid-anew".to_owned();
     case.show_claims();
 })]
-fn what_is_taken_away_in_mid_rollout_is_claimed_again(#[case] take: fn(&mut Case)) {
+fn a_pause_that_is_removed_in_mid_rollout_is_claimed_again(#[case] take: fn(&mut Case)) {
     let mut case = rolling();
     case.wait(60);
     take(&mut case);
@@ -60,7 +60,7 @@ fn what_is_taken_away_in_mid_rollout_is_claimed_again(#[case] take: fn(&mut Case
 }
 
 #[test]
-fn what_is_claimed_again_is_told_once_each_time() {
+fn each_lost_pause_is_reported_once() {
     let mut case = rolling();
     let mut event_count = 0;
     for _ in 0..3 {
@@ -68,14 +68,15 @@ fn what_is_claimed_again_is_told_once_each_time() {
         case.strip_pauses();
         for _ in 0..10 {
             let (decided, _) = case.reconcile();
-            event_count += decided.notices.iter().filter(|one| one.reason == "PauseLost").count();
+            event_count +=
+                decided.notices.iter().filter(|notice| notice.reason == "PauseLost").count();
         }
     }
     assert_eq!(event_count, 3);
 }
 
 #[test]
-fn somebody_who_says_no_in_mid_rollout_is_not_fought() {
+fn a_pause_that_somebody_turns_off_in_mid_rollout_is_not_claimed_again() {
     let mut case = rolling();
     case.wait(60);
     case.set_foreign_pause(PauseKind::ScaleIn, "false");
@@ -100,7 +101,7 @@ fn somebody_elses_pause_in_mid_rollout_serves() {
 }
 
 #[test]
-fn the_mode_may_be_changed_in_mid_rollout() {
+fn the_pause_mode_may_change_in_mid_rollout() {
     let mut case = rolling();
     case.wait(60);
     case.annotate(AnnotationKey::Pause, "full");
@@ -131,7 +132,7 @@ fn the_mode_may_be_changed_in_mid_rollout() {
     case.complete();
     case.changed();
 })]
-fn it_is_dropped(#[case] change: fn(&mut Case)) {
+fn a_pause_is_dropped_once_the_rollout_no_longer_needs_it(#[case] change: fn(&mut Case)) {
     let mut case = rolling();
     case.wait(60);
     change(&mut case);
@@ -145,7 +146,7 @@ fn it_is_dropped(#[case] change: fn(&mut Case)) {
 }
 
 #[test]
-fn success_is_recorded_before_it_is_dropped() {
+fn success_is_recorded_before_the_pause_is_dropped() {
     let mut case = rolling();
     case.complete();
     case.changed();
@@ -156,7 +157,7 @@ fn success_is_recorded_before_it_is_dropped() {
 }
 
 #[test]
-fn when_somebody_changes_the_image_it_goes_in_the_next_mutation() {
+fn a_foreign_image_change_drops_the_pause_in_the_next_write() {
     let mut case = rolling();
     case.wait(60);
     case.write("kubectl-edit", false, &image("1.0.0"));
@@ -203,7 +204,7 @@ fn one_claim_spans_a_failed_rollout_and_its_rollback() {
 }
 
 #[test]
-fn a_rollback_that_fails_drops_it_too() {
+fn a_failed_rollback_drops_the_pause() {
     let mut case = rolling();
     let steps = brief(&case.work(2_000));
     assert_eq!(steps[..2], ["rollback", "apply 1.0.0"]);
@@ -214,9 +215,9 @@ fn a_rollback_that_fails_drops_it_too() {
 
 #[rstest]
 #[case::as_asked(|case: &mut Case| case.annotate(AnnotationKey::OnFailure, "stop"))]
-#[case::with_nowhere_to_go(|case: &mut Case| case.releases().retain(|one|
-    one.metadata.name != Some(name_of("v1.0.0"))))]
-fn a_failure_that_stays_in_place_drops_it(#[case] change: fn(&mut Case)) {
+#[case::with_nowhere_to_go(|case: &mut Case| case.releases().retain(|release|
+    release.metadata.name != Some(name_of("v1.0.0"))))]
+fn a_failure_without_a_rollback_drops_the_pause(#[case] change: fn(&mut Case)) {
     let mut case = rolling();
     change(&mut case);
     let steps = brief(&case.work(3_000));
@@ -225,7 +226,7 @@ fn a_failure_that_stays_in_place_drops_it(#[case] change: fn(&mut Case)) {
 }
 
 #[test]
-fn a_persons_rollback_in_mid_rollout_keeps_it() {
+fn a_manual_rollback_in_mid_rollout_keeps_the_pause() {
     let mut case = rolling();
     case.request_rollback("by-hand", "", InitiatorType::User);
     let steps = case.reconcile_until_idle();
@@ -256,7 +257,7 @@ fn a_rollback_of_a_paused_workload_waits_without_a_pause() {
 #[case::a_hold(|case: &mut Case| case.annotate(AnnotationKey::Hold, "true"))]
 #[case::the_limit_of_rollouts(|case: &mut Case| case.neighbours().rollouts_elsewhere = 10)]
 #[case::its_end(|case: &mut Case| {
-    case.github().items.retain(|one| one.tag == "v1.0.0");
+    case.github().items.retain(|release| release.tag == "v1.0.0");
     case.github().latest = Some("v1.0.0".to_owned());
 })]
 #[case::a_repository_that_is_gone(|case: &mut Case|
@@ -273,7 +274,7 @@ fn a_claim_for_what_is_not_applied_after_all_is_dropped(#[case] change: fn(&mut 
 }
 
 #[test]
-fn an_apply_that_is_denied_drops_it_and_one_that_failed_keeps_it() {
+fn a_denied_apply_drops_the_pause_and_a_failed_one_keeps_it() {
     for (refusal, expected) in [
         (Refusal::Denied { message: "no".to_owned() }, &["apply 1.1.0", "drop"][..]),
         (Refusal::Failed { message: "no".to_owned() }, &["apply 1.1.0"]),
@@ -308,7 +309,7 @@ fn until_github_has_answered_a_claim_for_a_candidate_is_kept_for_a_minute() {
 }
 
 #[test]
-fn a_drop_that_is_refused_stands_in_nobodys_way() {
+fn a_refused_drop_blocks_nothing_else() {
     let mut case = rolling();
     case.keda.refusals = vec![Refusal::Denied { message: "no".to_owned() }; 3];
     case.fate = Fate::Succeeds;
@@ -329,7 +330,7 @@ fn a_drop_that_is_refused_stands_in_nobodys_way() {
 }
 
 #[test]
-fn two_targets_with_one_scaled_object_do_not_share_it() {
+fn two_targets_do_not_share_the_pause_of_one_scaled_object() {
     let mut case = Case::scaled();
     case.neighbours().scaled_object_of = Some("Deployment/old".to_owned());
     case.publish("v1.1.0");

@@ -35,7 +35,7 @@ fn a_claim_that_is_not_live_is_dropped(
 }
 
 #[test]
-fn one_that_nobody_can_read_is_dropped_if_our_manager_wrote_it() {
+fn an_unreadable_claim_is_dropped_if_our_manager_wrote_it() {
     let mut case = Case::scaled();
     let now = case.now;
     case.claimed(INSTANCE, "web", "x", now, now + 900);
@@ -51,12 +51,12 @@ fn one_that_nobody_can_read_is_dropped_if_our_manager_wrote_it() {
 }
 
 #[test]
-fn one_on_another_scaled_object_is_dropped_even_in_mid_rollout() {
+fn a_claim_on_another_scaled_object_is_dropped_even_in_mid_rollout() {
     let mut case = super::rolling();
     case.keda.objects.push(scaled_object("other"));
     case.annotate(AnnotationKey::ScaledObject, "other");
     assert_eq!(brief(&case.reconcile_until_idle()), ["drop", "claim scale-in"]);
-    let claimed: Vec<_> = case.observed.claims.iter().map(|one| &one.scaled_object).collect();
+    let claimed: Vec<_> = case.observed.claims.iter().map(|claim| &claim.scaled_object).collect();
     assert_eq!(claimed, ["other"]);
 }
 
@@ -78,7 +78,7 @@ fn a_younger_twin_drops_nothing() {
 }
 
 #[test]
-fn what_is_not_known_drops_nothing() {
+fn no_claim_is_dropped_while_facts_are_unknown() {
     let mut case = Case::scaled();
     let now = case.now;
     case.claimed(INSTANCE, "web", "x", now, now + 900);
@@ -142,7 +142,7 @@ fn claim(instance: &str) -> Claim {
 #[case::marked(None, None, false, &["x/by"], "remove")]
 #[case::marked_and_ours(Some(claim(INSTANCE)), Some(2_000), true, &["x/by"], "drop")]
 #[case::marked_and_anothers(Some(claim("ops/other")), Some(2_000), true, &["x/by"], "")]
-fn of_a_target_that_no_workload_has(
+fn a_claim_for_a_target_without_a_workload_is_cleaned_up_when_due(
     #[case] claim: Option<Claim>,
     #[case] expires: Option<i64>,
     #[case] has_key: bool,
@@ -167,7 +167,7 @@ fn of_a_target_that_no_workload_has(
 }
 
 #[test]
-fn what_was_recorded_before_there_were_pauses_can_still_be_replayed() {
+fn a_debug_page_from_before_pauses_existed_still_replays() {
     let mut case = Case::new();
     case.publish("v1.1.0");
     let mut facts = serde_json::to_value(&case.observed).unwrap();

@@ -23,7 +23,7 @@ fn refused(drops: usize) -> Case {
 }
 
 #[test]
-fn it_is_told_once_with_its_cause_until_it_is_gone() {
+fn an_overdue_pause_is_reported_once_with_its_cause_until_it_is_gone() {
     let mut case = refused(8);
     let ends = case.now + CLAIM_SECONDS;
     case.work(CLAIM_SECONDS - 1);
@@ -38,7 +38,8 @@ fn it_is_told_once_with_its_cause_until_it_is_gone() {
     for _ in 0..20 {
         case.wait(1);
         let (decided, _) = case.reconcile();
-        event_count += decided.notices.iter().filter(|one| one.reason == "PauseOverdue").count();
+        event_count +=
+            decided.notices.iter().filter(|notice| notice.reason == "PauseOverdue").count();
     }
     assert_eq!(event_count, 1);
     // An overdue pause does not affect readiness.
@@ -53,7 +54,7 @@ fn it_is_told_once_with_its_cause_until_it_is_gone() {
 #[case::before_its_time(refused(2), 600)]
 #[case::dropped_in_time(refused(2), CLAIM_SECONDS + 1)]
 #[case::renewed_in_time(rolling(), 599)]
-fn nothing_is_told(#[case] mut case: Case, #[case] seconds: i64) {
+fn a_pause_that_is_not_overdue_is_not_reported(#[case] mut case: Case, #[case] seconds: i64) {
     case.work(seconds);
     assert_eq!(case.reason("PauseOverdue"), None);
     assert!(!case.event_reasons.contains("PauseOverdue"));
@@ -63,7 +64,10 @@ fn nothing_is_told(#[case] mut case: Case, #[case] seconds: i64) {
 #[rstest]
 #[case::dropped(1, None)]
 #[case::refused(3, Some("and it cannot be dropped: no"))]
-fn an_operator_that_starts_tries_before_it_tells(#[case] drops: usize, #[case] told: Option<&str>) {
+fn a_restarted_operator_tries_the_drop_before_it_reports_an_overdue_pause(
+    #[case] drops: usize,
+    #[case] told: Option<&str>,
+) {
     let mut case = refused(drops);
     case.reconcile_until_idle();
     assert_eq!(case.pauses().len(), 1);
@@ -71,10 +75,11 @@ fn an_operator_that_starts_tries_before_it_tells(#[case] drops: usize, #[case] t
     let mut messages = Vec::new();
     for _ in 0..20 {
         let (decided, _) = case.reconcile();
-        messages.extend(decided.notices.into_iter().filter(|one| one.reason == "PauseOverdue"));
+        messages
+            .extend(decided.notices.into_iter().filter(|notice| notice.reason == "PauseOverdue"));
     }
     let causes: Vec<_> =
-        messages.iter().map(|one| one.message.split_once(", ").unwrap().1).collect();
+        messages.iter().map(|notice| notice.message.split_once(", ").unwrap().1).collect();
     assert_eq!(causes, Vec::from_iter(told));
 }
 

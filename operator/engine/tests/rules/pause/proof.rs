@@ -29,7 +29,7 @@ const OFF: Option<&str> = Some("Disabled");
 #[case::but_it_must_have_been_by_now(Some(hpa(OFF, None, None)), true, 2, true)]
 #[case::it_cannot_scale_in(Some(HpaFacts { min_replicas: Some(50), ..hpa(OFF, None, None) }), true, 0, true)]
 #[case::not_disabled_on_an_old_server(Some(hpa(None, None, None)), true, 2, false)]
-fn scale_in(
+fn the_apply_waits_for_proof_of_a_scale_in_pause(
     #[case] hpa: Option<HpaFacts>,
     #[case] is_paused: bool,
     #[case] later: i64,
@@ -47,7 +47,11 @@ fn scale_in(
 #[case::the_hpa_lives_on(Some(hpa(None, Some(1), Some(1))), true, false)]
 #[case::held_by_a_pause_of_scale_in(Some(hpa(OFF, Some(2), Some(2))), true, false)]
 #[case::not_reported(None, false, false)]
-fn in_full(#[case] hpa: Option<HpaFacts>, #[case] is_paused: bool, #[case] is_proven: bool) {
+fn the_apply_waits_for_proof_of_a_full_pause(
+    #[case] hpa: Option<HpaFacts>,
+    #[case] is_paused: bool,
+    #[case] is_proven: bool,
+) {
     let is_applied = is_applied("full", 0, |object| {
         object.hpa = hpa;
         object.is_paused = is_paused;
@@ -69,7 +73,7 @@ fn is_applied(mode: &str, later: i64, change: impl FnOnce(&mut ScalerFacts)) -> 
 }
 
 #[test]
-fn the_annotation_must_still_be_there() {
+fn a_pause_is_proven_only_while_its_annotation_exists() {
     let mut case = Case::scaled();
     case.publish("v1.1.0");
     case.reconcile();
@@ -88,7 +92,7 @@ fn the_annotation_must_still_be_there() {
 }
 
 #[test]
-fn on_a_server_that_does_not_say_what_was_seen_it_takes_two_seconds() {
+fn a_pause_is_proven_after_two_seconds_on_a_server_without_observed_generations() {
     let mut case = Case::scaled();
     case.keda.is_old = true;
     case.fate = Fate::Hangs;

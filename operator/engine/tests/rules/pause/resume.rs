@@ -65,7 +65,7 @@ fn the_bake_starts_when_autoscaling_has_resumed() {
 }
 
 #[test]
-fn without_proof_it_starts_after_half_a_minute_and_says_so_until_there_is() {
+fn the_bake_starts_after_half_a_minute_without_proof_of_resuming_and_says_so() {
     let mut case = dropped();
     case.work(30);
     assert!(is_baking(&mut case));
@@ -102,7 +102,7 @@ fn without_proof_it_starts_after_half_a_minute_and_says_so_until_there_is() {
 #[case::made_anew_and_not_seen(None, Some((None, Some(1), None)), false)]
 #[case::no_hpa(None, None, false)]
 #[case::on_an_old_server(None, Some((None, None, None)), true)]
-fn what_proves_it(
+fn the_hpa_proves_that_autoscaling_has_resumed(
     #[case] spec: Option<&str>,
     #[case] hpa: Option<(Option<&str>, Option<i64>, Option<i64>)>,
     #[case] is_proven: bool,
@@ -129,7 +129,7 @@ fn what_proves_it(
 #[case::it_scales_something_else(|case: &mut Case| case.object().scales_name = "api".to_owned())]
 #[case::it_is_not_named_any_more(|case: &mut Case| case.strip(AnnotationKey::ScaledObject))]
 #[case::nothing_is_to_be_paused(|case: &mut Case| case.annotate(AnnotationKey::Pause, "none"))]
-fn there_is_nothing_to_prove(#[case] change: fn(&mut Case)) {
+fn the_bake_starts_at_once_if_there_is_no_resuming_to_prove(#[case] change: fn(&mut Case)) {
     let mut case = dropped();
     change(&mut case);
     case.wait(1);
@@ -142,7 +142,7 @@ fn there_is_nothing_to_prove(#[case] change: fn(&mut Case)) {
 
 /// A Rollback's rollout is paused, baked and checked in the same way.
 #[test]
-fn after_a_failure_and_its_rollback_it_is_proven_too() {
+fn resuming_is_also_checked_after_a_rollback() {
     let mut case = rolling();
     case.fate = Fate::Succeeds;
     case.work(599);
@@ -164,7 +164,7 @@ fn after_a_failure_and_its_rollback_it_is_proven_too() {
 }
 
 #[test]
-fn at_zero_replicas_there_is_nothing_to_prove() {
+fn resuming_needs_no_proof_at_zero_replicas() {
     let mut case = dropped();
     let rollout = &mut case.workload().rollout;
     (rollout.wanted, rollout.replicas, rollout.updated, rollout.available) = (0, 0, 0, 0);
@@ -175,7 +175,7 @@ fn at_zero_replicas_there_is_nothing_to_prove() {
 }
 
 #[test]
-fn a_rollout_that_was_not_paused_proves_nothing() {
+fn a_rollout_that_was_not_paused_needs_no_proof_of_resuming() {
     let mut case = Case::scaled();
     case.keda.unreadable = Some("forbidden".to_owned());
     case.publish("v1.1.0");
@@ -185,7 +185,7 @@ fn a_rollout_that_was_not_paused_proves_nothing() {
 }
 
 #[test]
-fn a_restart_forgets_nothing_of_it() {
+fn the_wait_for_resuming_survives_an_operator_restart() {
     let mut case = dropped();
     case.observed.scaler = None;
     assert!(!is_baking(&mut case));
@@ -199,7 +199,7 @@ fn a_restart_forgets_nothing_of_it() {
 }
 
 #[test]
-fn the_wait_is_no_unstable_bake() {
+fn the_wait_for_resuming_does_not_count_as_an_unstable_bake() {
     let mut case = rolling();
     case.annotate(AnnotationKey::Bake, "5s");
     case.annotate(AnnotationKey::Deadline, "1s");
@@ -212,7 +212,7 @@ fn the_wait_is_no_unstable_bake() {
 }
 
 #[test]
-fn another_object_of_that_name_is_looked_at_as_it_is() {
+fn a_replaced_scaled_object_is_judged_by_its_own_state() {
     let mut case = dropped();
     case.keda.objects = vec![scaled_object("web")];
     case.object().uid = "uid-anew".to_owned();

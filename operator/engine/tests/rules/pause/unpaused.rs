@@ -51,7 +51,7 @@ fn failed() -> Refusal {
 #[case::somebody_says_no(|case: &mut Case| case.set_foreign_pause(PauseKind::ScaleIn, "false"),
     "somebody else has set autoscaling.keda.sh/paused-scale-in to \"false\" on the ScaledObject \
      web", 0)]
-fn what_hinders_a_pause(
+fn a_rollout_that_cannot_be_paused_waits_or_continues_and_says_why(
     #[case] hinder: fn(&mut Case),
     #[case] sentence: &str,
     #[case] waits: i64,
@@ -101,7 +101,7 @@ fn what_hinders_a_pause(
     |case: &mut Case| case.keda.is_down = false)]
 #[case::it_is_permitted_later(|case: &mut Case| case.keda.unreadable = Some("no".to_owned()),
     |case: &mut Case| case.keda.unreadable = None)]
-fn what_waits_goes_on_when_the_pause_is_proven(
+fn a_waiting_rollout_continues_when_the_pause_is_proven(
     #[case] hinder: fn(&mut Case),
     #[case] mend: fn(&mut Case),
 ) {
@@ -120,7 +120,7 @@ fn what_waits_goes_on_when_the_pause_is_proven(
 }
 
 #[test]
-fn what_waits_goes_on_when_the_annotation_is_removed() {
+fn a_waiting_rollout_continues_when_the_annotation_is_removed() {
     let mut case = Case::scaled();
     case.annotate(AnnotationKey::Pause, "scale-in");
     case.keda.is_absent = true;
@@ -132,7 +132,7 @@ fn what_waits_goes_on_when_the_annotation_is_removed() {
 }
 
 #[test]
-fn a_rollout_that_goes_on_says_so_as_long_as_it_lasts() {
+fn an_unpaused_rollout_is_noted_as_long_as_it_lasts() {
     let mut case = Case::scaled();
     case.keda.is_absent = true;
     case.publish("v1.1.0");
@@ -149,14 +149,15 @@ fn a_rollout_that_goes_on_says_so_as_long_as_it_lasts() {
 }
 
 #[test]
-fn it_is_said_before_the_image_is_applied_and_told_once() {
+fn an_unpaused_rollout_is_noted_before_the_apply_and_announced_once() {
     let mut case = Case::scaled();
     case.keda.is_absent = true;
     case.publish("v1.1.0");
     let mut event_count = 0;
     for _ in 0..20 {
         let (decided, _) = case.reconcile();
-        event_count += decided.notices.iter().filter(|one| one.reason == "RolledUnpaused").count();
+        event_count +=
+            decided.notices.iter().filter(|notice| notice.reason == "RolledUnpaused").count();
         if case.live() == image("1.1.0") {
             break;
         }
@@ -166,7 +167,7 @@ fn it_is_said_before_the_image_is_applied_and_told_once() {
 }
 
 #[test]
-fn the_claim_stays_and_may_take_hold_later() {
+fn the_claim_of_an_unpaused_rollout_stays_and_may_take_effect_later() {
     let mut case = Case::scaled();
     case.keda.is_down = true;
     case.fate = Fate::Hangs;
@@ -181,7 +182,7 @@ fn the_claim_stays_and_may_take_hold_later() {
 }
 
 #[test]
-fn what_is_missing_in_mid_rollout_is_looked_at_now_and_then() {
+fn a_missing_scaled_object_is_looked_up_again_during_the_rollout() {
     let mut case = Case::scaled();
     case.keda.is_absent = true;
     case.fate = Fate::Hangs;

@@ -1,4 +1,5 @@
-//! Generated repositories. The generator knows each tag's variant and scheme; Belay has only its text.
+//! Tests with generated repositories. The generator knows each tag's variant and scheme, while
+//! Belay sees only the tag's text.
 
 use proptest::{
     prelude::*,
@@ -32,7 +33,7 @@ impl Family {
     }
 }
 
-/// The words start with `q` or `z`, so that no list of Belay's has them.
+/// The words start with `q` or `z`, so that none is in Belay's lists of known words.
 fn variants() -> impl Strategy<Value = Vec<String>> {
     ("-[qz][g-p]{2,5}[-.]?", 1..30_u32, 1..9_u32, "-[qz][g-p]{2,5}").prop_map(
         |(word, number, more, other)| {
@@ -71,7 +72,7 @@ proptest! {
         let mut tags = vec![(own.clone(), 8, own.tag(8, &commits[0]))];
         for (scheme, variant, step, commit) in &others {
             let family = family(*scheme, *variant);
-            if !tags.iter().any(|(one, at, _)| (one, at) == (&family, step)) {
+            if !tags.iter().any(|(known_family, at, _)| (known_family, at) == (&family, step)) {
                 tags.push((family.clone(), *step, family.tag(*step, commit)));
             }
         }
@@ -80,12 +81,12 @@ proptest! {
         for pushed in [None, Some((new.clone(), 24, new.tag(24, &commits[1])))] {
             tags.extend(pushed.clone());
             list_only(&mut case, &tags.iter().map(|(.., tag)| tag.as_str()).collect::<Vec<_>>());
-            let highest = tags.iter().filter(|one| one.0 == own).max_by_key(|one| one.1).unwrap();
+            let highest = tags.iter().filter(|entry| entry.0 == own).max_by_key(|entry| entry.1).unwrap();
             prop_assert_eq!(case.live(), image(&highest.2));
             if let Some((_, _, tag)) = pushed.filter(|(family, ..)| *family != own) {
                 let candidates = case.status().candidates.clone();
-                let named = candidates.iter().find(|one| one.tag == tag);
-                prop_assert!(named.is_some_and(|one| one.message.is_some()), "{tag} {candidates:#?}");
+                let named = candidates.iter().find(|candidate| candidate.tag == tag);
+                prop_assert!(named.is_some_and(|candidate| candidate.message.is_some()), "{tag} {candidates:#?}");
                 prop_assert!(case.reason("NextReleaseUnclear").is_some());
             }
         }

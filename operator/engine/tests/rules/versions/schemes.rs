@@ -10,10 +10,10 @@ use crate::{
     case::{Case, HOUR, at, image},
 };
 
-/// Each row is `releases | images | tag-template`, oldest first; `=` stands for images that are named
-/// like the releases. Releases that are joined by `,` are published together, and the last one is
-/// marked as the latest. A row with a template must not move without it. The commit of the nth
-/// release is `c0ffeen…`.
+/// Each row is `releases | images | tag-template`, oldest first; `=` stands for images that are
+/// named like the releases. Releases that are joined by `,` are published together, and the last
+/// one is marked as the latest. A row with a template must not move without it. The commit of the
+/// nth release is `c0ffeen…`.
 const SCHEMES: &str = "
     v3.1.0 v3.2.0 v3.10.0    | 3.1.0 3.2.0 3.10.0
     v3.1.0 v3.2.0 v4.0.0     | =
@@ -62,7 +62,7 @@ fn publish(case: &mut Case, source: &mut Vec<ListedVersion>, tags: &str) {
     for tag in tags.split(',').filter(|tag| !tag.is_empty()) {
         case.wait(1);
         let commit = Some(format!("c0ffee{:a<34}", source.len()));
-        source.retain(|one| one.tag != tag);
+        source.retain(|version| version.tag != tag);
         let published = Some(at(case.now));
         source.push(ListedVersion { tag: tag.into(), published, commit, ..Default::default() });
     }
@@ -73,12 +73,12 @@ fn publish(case: &mut Case, source: &mut Vec<ListedVersion>, tags: &str) {
             Versions { items, latest: tag.map(|tag| tag.to_string()), truncated: false };
         let wants = ask(case).unwrap().wants;
         let is_listed = wants.recent || (wants.backport && is_backport(&latest, source));
-        let is_read = |one: &&ListedVersion| {
-            is_listed || wants.tags.contains(one.tag.as_str()) || one.tag == latest.tag
+        let is_read = |version: &&ListedVersion| {
+            is_listed || wants.tags.contains(version.tag.as_str()) || version.tag == latest.tag
         };
-        let read = |one: &ListedVersion| ListedVersion {
-            commit: one.commit.clone().filter(|_| wants.commits),
-            ..one.clone()
+        let read = |version: &ListedVersion| ListedVersion {
+            commit: version.commit.clone().filter(|_| wants.commits),
+            ..version.clone()
         };
         case.github().items = source.iter().filter(is_read).map(read).collect();
         case.work(HOUR / 4);

@@ -315,7 +315,7 @@ fn an_old_image_waits_while_the_running_ones_date_cannot_be_read() {
 }
 
 #[rstest]
-fn charts_hold_nothing_back(#[values(1, 40)] count: usize) {
+fn chart_tags_hold_no_image_back(#[values(1, 40)] count: usize) {
     let mut case = following("1.2.2", &[("range", "^1")]);
     let charts: Vec<_> = (0..count).map(|patch| format!("1.5.{patch}")).collect();
     for tag in &charts {
@@ -349,7 +349,10 @@ fn a_target_that_changes_from_github_to_tags_keeps_its_history() {
 #[case::no_rule(&[], "belay.dev/range")]
 #[case::commit(&[("range", "^1"), ("tag-template", "{version}-{commit}")], "no commits")]
 #[case::no_host(&[("repo", "oci://acme/web")], "oci://HOST/PATH")]
-fn what_tags_cannot_do_is_refused(#[case] annotations: &[(&str, &str)], #[case] words: &str) {
+fn settings_that_registry_tags_do_not_support_are_refused(
+    #[case] annotations: &[(&str, &str)],
+    #[case] words: &str,
+) {
     let mut case = following("1.6.0", annotations);
     case.reconcile_until_idle();
     assert_eq!(query(&mut case), None);
