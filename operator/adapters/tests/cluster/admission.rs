@@ -51,7 +51,7 @@ async fn with_policy(bed: &Bed, spec: &Value) -> Result<()> {
 const NEXT: [&str; 1] = ["app=r.example/web:2"];
 
 #[tokio::test]
-async fn a_policy_that_says_no_is_quoted() -> Result<()> {
+async fn a_refusal_by_an_admission_policy_is_quoted() -> Result<()> {
     let bed = Bed::new().await?;
     bed.deploy(&web()).await?;
     let spec = json!({ "validations": [

@@ -37,7 +37,7 @@ fn rest(deployment: &Deployment) -> Result<Value> {
 }
 
 #[tokio::test]
-async fn it_moves_all_images_and_the_annotation_in_one_generation_and_touches_nothing_else()
+async fn an_apply_moves_all_images_and_the_annotation_in_one_generation_and_touches_nothing_else()
 -> Result<()> {
     let bed = Bed::new().await?;
     let before = bed.deploy(&web()).await?;
@@ -46,7 +46,10 @@ async fn it_moves_all_images_and_the_annotation_in_one_generation_and_touches_no
     let expected = ["init:migrate=r.example/web:2", "app=r.example/web:2", "log=r.example/log:5"];
     assert_eq!(images(&after), expected);
     assert_eq!(release_of(&after), Some("web-1234567"));
-    assert_eq!(after.metadata.generation, before.metadata.generation.map(|it| it + 1));
+    assert_eq!(
+        after.metadata.generation,
+        before.metadata.generation.map(|generation| generation + 1)
+    );
     assert_eq!(rest(&after)?, rest(&before)?);
 
     let ownership = Ownership::decode(&after.metadata.managed_fields.unwrap_or_default());
@@ -71,7 +74,7 @@ async fn it_moves_all_images_and_the_annotation_in_one_generation_and_touches_no
 }
 
 #[tokio::test]
-async fn the_same_again_writes_nothing() -> Result<()> {
+async fn a_repeated_apply_writes_nothing() -> Result<()> {
     let bed = Bed::new().await?;
     bed.deploy(&web()).await?;
     applied(&bed, bed.apply(&NEXT, true).await?).await?;
@@ -83,7 +86,7 @@ async fn the_same_again_writes_nothing() -> Result<()> {
 }
 
 #[tokio::test]
-async fn unforced_it_names_the_managers_in_the_way_and_changes_nothing() -> Result<()> {
+async fn an_unforced_apply_names_the_conflicting_managers_and_changes_nothing() -> Result<()> {
     let bed = Bed::new().await?;
     bed.deploy(&web()).await?;
     let migrate = json!({ "spec": { "template": { "spec": { "initContainers": [
@@ -107,15 +110,16 @@ async fn an_image_of_the_same_value_needs_no_force() -> Result<()> {
     let (after, surprise) = applied(&bed, bed.apply(&SAME, false).await?).await?;
     assert_eq!(surprise, None);
     let facts = crate::bed::facts(&after);
-    let app = facts.containers.iter().find(|it| it.live.name.name == "app");
-    let holders: Vec<_> = app.into_iter().flat_map(|it| &it.held_by).collect();
-    let holders: Vec<_> = holders.iter().map(|it| (it.manager.as_str(), it.applies)).collect();
+    let app = facts.containers.iter().find(|container| container.live.name.name == "app");
+    let holders: Vec<_> = app.into_iter().flat_map(|container| &container.held_by).collect();
+    let holders: Vec<_> =
+        holders.iter().map(|holder| (holder.manager.as_str(), holder.applies)).collect();
     assert_eq!(holders, [(OPERATOR, true), ("helm", false)]);
     Ok(())
 }
 
 #[tokio::test]
-async fn what_has_changed_since_it_was_read_is_left_alone_even_by_force() -> Result<()> {
+async fn a_workload_that_changed_since_it_was_read_is_left_alone_even_by_force() -> Result<()> {
     let bed = Bed::new().await?;
     bed.deploy(&web()).await?;
     let stale = bed.facts().await?;
@@ -132,7 +136,7 @@ async fn what_has_changed_since_it_was_read_is_left_alone_even_by_force() -> Res
 }
 
 #[tokio::test]
-async fn a_workload_made_anew_is_not_the_one_that_was_decided_about() -> Result<()> {
+async fn an_apply_does_not_write_to_a_recreated_workload() -> Result<()> {
     let bed = Bed::new().await?;
     bed.deploy(&web()).await?;
     let first = bed.facts().await?;
@@ -173,7 +177,7 @@ async fn a_workload_that_is_gone_is_not_made_again() -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_right_to_patch_is_enough_and_needed() -> Result<()> {
+async fn an_apply_needs_only_the_right_to_patch() -> Result<()> {
     let bed = Bed::new().await?;
     bed.deploy(&web()).await?;
     let facts = bed.facts().await?;

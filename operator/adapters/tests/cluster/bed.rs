@@ -91,7 +91,7 @@ impl Bed {
             let conditions = deployment.status.iter().flat_map(|status| &status.conditions);
             let is_complete = conditions
                 .flatten()
-                .any(|one| one.reason.as_deref() == Some("NewReplicaSetAvailable"));
+                .any(|condition| condition.reason.as_deref() == Some("NewReplicaSetAvailable"));
             let rests = seen == deployment.metadata.generation && (has_pods || is_complete);
             if rests { Ok(deployment) } else { Err(format!("{:?}", deployment.status)) }
         };

@@ -69,8 +69,8 @@ async fn a_standby_takes_the_lease_once_it_is_given_back() -> Result<()> {
 }
 
 #[tokio::test]
-async fn an_instance_that_ends_without_a_word_is_held_until_its_lease_has_not_changed_for_long()
--> Result<()> {
+async fn a_crashed_instance_counts_as_alive_until_its_lease_has_long_been_unchanged() -> Result<()>
+{
     let bed = Bed::new().await?;
     let instance = format!("{}/op", bed.namespace);
     let election = start(&bed, "pod-1", Duration::from_secs(1));

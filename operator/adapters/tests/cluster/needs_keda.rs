@@ -145,7 +145,10 @@ async fn a_claim_is_read_as_it_was_written_and_dropped_without_a_trace() -> Resu
     let found = paused.claim(PauseMode::ScaleIn).await?;
     ensure!(found.claim.as_ref().is_some_and(|claim| claim.release == "web-1234567"), "{found:?}");
     assert_eq!(found.mode, Some(PauseMode::ScaleIn));
-    assert_eq!(found.expires.map(|it| it.to_string()).as_deref(), Some("2026-01-01T00:25:00Z"));
+    assert_eq!(
+        found.expires.map(|expires| expires.to_string()).as_deref(),
+        Some("2026-01-01T00:25:00Z")
+    );
     let facts = paused.facts().await?;
     assert_eq!(facts.claim.as_ref(), Some(&found));
     assert_eq!(facts.pauses, [pause(PauseKind::ScaleIn, true, false)]);
@@ -186,7 +189,7 @@ async fn a_pause_that_a_person_applied_first_stays_when_ours_is_dropped() -> Res
 }
 
 #[tokio::test]
-async fn what_a_person_patches_after_us_is_theirs_once_it_differs() -> Result<()> {
+async fn a_pause_that_a_person_patches_to_another_value_becomes_theirs() -> Result<()> {
     let paused = Paused::new().await?;
     paused.claim(PauseMode::ScaleIn).await?;
     // A plain patch with the same value changes nothing, so it gains no ownership.
@@ -195,7 +198,7 @@ async fn what_a_person_patches_after_us_is_theirs_once_it_differs() -> Result<()
     // A different value takes ownership. A claim then fails, and the error names the new owner.
     paused.annotate(SCALE_IN, Some("false")).await?;
     let facts = paused.facts().await?;
-    ensure!(facts.pauses.iter().all(|one| !one.is_ours && one.is_others), "{facts:?}");
+    ensure!(facts.pauses.iter().all(|pause| !pause.is_ours && pause.is_others), "{facts:?}");
     ensure!(
         facts.claim.is_some_and(|claim| claim.mode.is_none()),
         "still our claim, without a pause"
@@ -291,7 +294,7 @@ async fn the_hpa_that_the_status_names_is_read_with_it() -> Result<()> {
 }
 
 #[tokio::test]
-async fn what_may_not_be_read_or_written_is_not_absent() -> Result<()> {
+async fn a_forbidden_scaled_object_is_not_reported_as_absent() -> Result<()> {
     let paused = Paused::new().await?;
     let access = paused.bed.with_rights(&[("get", "keda.sh/scaledobjects")]).await?;
     let client = client(&access)?;
@@ -319,8 +322,12 @@ async fn all_claims_of_a_namespace_are_found_at_once() -> Result<()> {
     assert_eq!(of().await?, []);
     paused.claim(PauseMode::ScaleIn).await?;
     let found = of().await?;
-    let [one] = found.as_slice() else { anyhow::bail!("{found:?}") };
-    ensure!(one.is_owned && one.left_over.is_empty() && one.namespace == paused.bed.namespace);
+    let [claimed] = found.as_slice() else { anyhow::bail!("{found:?}") };
+    ensure!(
+        claimed.is_owned
+            && claimed.left_over.is_empty()
+            && claimed.namespace == paused.bed.namespace
+    );
     // Another manager applies the object as it was read, and so becomes a co-owner.
     let mut theirs = scaled_object();
     theirs["metadata"]["annotations"][OWNER] =
@@ -328,10 +335,10 @@ async fn all_claims_of_a_namespace_are_found_at_once() -> Result<()> {
     paused.apply("helm", &theirs).await?;
     paused.drop_pause().await?;
     let found = of().await?;
-    let [one] = found.as_slice() else { anyhow::bail!("{found:?}") };
-    assert_eq!((one.is_owned, one.left_over.as_slice()), (false, &[OWNER.to_owned()][..]));
+    let [claimed] = found.as_slice() else { anyhow::bail!("{found:?}") };
+    assert_eq!((claimed.is_owned, claimed.left_over.as_slice()), (false, &[OWNER.to_owned()][..]));
     let from = from(&paused.object().await?);
-    paused.bed.writer.remove_annotations(paused.place(), NAME, &from, &one.left_over).await?;
+    paused.bed.writer.remove_annotations(paused.place(), NAME, &from, &claimed.left_over).await?;
     assert_eq!(of().await?, []);
     Ok(())
 }

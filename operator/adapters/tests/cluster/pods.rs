@@ -79,7 +79,8 @@ fn are_new_and_ready(pods: &[PodFacts]) -> bool {
 
 fn has_failing_new_one(pods: &[PodFacts]) -> bool {
     let waits = |pod: &PodFacts| {
-        let mut reasons = pod.containers.iter().filter_map(|it| it.waiting.as_deref());
+        let mut reasons =
+            pod.containers.iter().filter_map(|container| container.waiting.as_deref());
         reasons.any(|reason| reason == "ImagePullBackOff")
     };
     let (new, old): (Vec<_>, Vec<_>) = pods.iter().partition(|pod| pod.is_new);
@@ -95,7 +96,7 @@ async fn apply(bed: &Bed, image: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn new_pods_are_told_from_old_ones_there_and_back() -> Result<()> {
+async fn new_pods_are_told_from_old_ones_in_a_rollout_and_its_rollback() -> Result<()> {
     let bed = Bed::new().await?;
     let (_kubelet, deployment) = deployed(&bed).await?;
     let watched = Watched::open(&bed.client, &deployment)?;
@@ -125,7 +126,7 @@ async fn right_after_an_apply_no_old_pod_counts_as_new() -> Result<()> {
     let mut after = deployment.clone();
     let pod = after.spec.as_mut().and_then(|spec| spec.template.spec.as_mut());
     pod.context("no template")?.containers[0].image = Some(BAD.to_owned());
-    after.metadata.generation = after.metadata.generation.map(|it| it + 1);
+    after.metadata.generation = after.metadata.generation.map(|generation| generation + 1);
     let known = watched.watch.facts(&facts(&after));
     let pods = known.value().context("not known")?;
     assert_eq!(pods.iter().map(|pod| pod.is_new).collect::<Vec<_>>(), [false, false]);

@@ -99,7 +99,7 @@ async fn notices_become_events_of_the_workload() -> Result<()> {
         .into_iter()
         .map(|event| {
             let count = event.series.map_or(1, |series| series.count);
-            let uid = event.regarding.and_then(|it| it.uid).unwrap_or_default();
+            let uid = event.regarding.and_then(|object| object.uid).unwrap_or_default();
             (event.note.unwrap_or_default(), event.type_.unwrap_or_default(), count, uid)
         })
         .collect();

@@ -21,7 +21,7 @@ fn status(hold: &str) -> TargetStatus {
 }
 
 #[tokio::test]
-async fn it_is_made_for_its_workload_and_goes_with_it() -> Result<()> {
+async fn a_release_target_is_created_for_its_workload_and_deleted_with_it() -> Result<()> {
     let bed = Bed::new().await?;
     bed.deploy(&web()).await?;
     let workload = bed.facts().await?;
@@ -41,7 +41,7 @@ async fn it_is_made_for_its_workload_and_goes_with_it() -> Result<()> {
 }
 
 #[tokio::test]
-async fn one_of_another_workload_becomes_this_workloads() -> Result<()> {
+async fn the_release_target_of_another_workload_gets_the_new_owner() -> Result<()> {
     let bed = Bed::new().await?;
     bed.deploy(&web()).await?;
     let workload = bed.facts().await?;
@@ -67,7 +67,9 @@ enum Seen {
 #[case::an_earlier_version(Seen::AnEarlierVersion)]
 #[case::another_object(Seen::AnotherObject)]
 #[tokio::test]
-async fn it_is_written_only_as_it_was_seen(#[case] seen: Seen) -> Result<()> {
+async fn a_release_target_is_written_only_if_unchanged_since_it_was_read(
+    #[case] seen: Seen,
+) -> Result<()> {
     let bed = Bed::new().await?;
     bed.deploy(&web()).await?;
     let workload = bed.facts().await?;
@@ -91,7 +93,7 @@ async fn it_is_written_only_as_it_was_seen(#[case] seen: Seen) -> Result<()> {
 }
 
 #[tokio::test]
-async fn it_is_deleted_by_its_uid() -> Result<()> {
+async fn a_release_target_is_deleted_by_its_uid() -> Result<()> {
     let bed = Bed::new().await?;
     bed.deploy(&web()).await?;
     let workload = bed.facts().await?;

@@ -36,12 +36,12 @@ impl World {
     }
 
     fn tokens(&self) -> usize {
-        self.github.log().count(|it| it.method == "POST")
+        self.github.log().count(|request| request.method == "POST")
     }
 }
 
 #[tokio::test]
-async fn one_token_serves_all_requests_also_those_at_a_time() {
+async fn one_token_serves_all_requests_even_concurrent_ones() {
     let world = World::new();
     let client = Arc::new(world.client());
     let asking: Vec<_> = (0..8)
@@ -58,7 +58,7 @@ async fn one_token_serves_all_requests_also_those_at_a_time() {
     let log = world.github.log();
     let path = format!("/app/installations/{}/access_tokens", world.installation);
     assert_eq!(log.requests()[0].path, path);
-    assert_eq!(log.count(|it| it.method == "GET"), 8);
+    assert_eq!(log.count(|request| request.method == "GET"), 8);
 }
 
 #[tokio::test]
@@ -107,7 +107,11 @@ async fn an_enterprise_server_gives_tokens_below_its_path() {
     let client = Client::new(Settings { base, ..settings }).unwrap();
     assert_eq!(word(&latest(&client).await), "fresh v1.0.0");
     let log = world.github.log();
-    assert!(log.requests().iter().all(|it| it.path.starts_with("/api/v3/")), "{}", log.summary());
+    assert!(
+        log.requests().iter().all(|request| request.path.starts_with("/api/v3/")),
+        "{}",
+        log.summary()
+    );
 }
 
 #[tokio::test]
@@ -127,7 +131,7 @@ async fn a_suspended_installation_is_denied_and_asks_for_nothing_else() {
 #[case::garbage(Reply::Garbage, "unreadable")]
 #[case::huge(Reply::Padded { bytes: 10 << 20 }, "too-large")]
 #[tokio::test]
-async fn a_token_that_is_not_given_is_told_as_what_it_is(
+async fn a_refused_token_request_is_reported_with_its_cause(
     #[case] reply: Reply,
     #[case] expected: &str,
 ) {
@@ -162,7 +166,7 @@ async fn the_apps_own_quota_is_not_the_installations() {
 }
 
 #[tokio::test]
-async fn a_key_that_is_none_asks_nothing_and_is_not_printed() {
+async fn an_invalid_key_sends_no_request_and_is_not_printed() {
     let world = World::new();
     let key_file = world.folder.path().join("key.pem");
     let client = world.client();

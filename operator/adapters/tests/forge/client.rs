@@ -17,7 +17,7 @@ async fn the_second_answer_is_a_304_with_the_value_of_the_first() {
     answers.push(word(&latest(&client).await));
     assert_eq!(*answers, ["fresh v1.0.0", "unchanged v1.0.0", "fresh v1.1.0"]);
     let log = github.log();
-    let statuses: Vec<_> = log.requests().iter().map(|it| it.status).collect();
+    let statuses: Vec<_> = log.requests().iter().map(|request| request.status).collect();
     assert_eq!(statuses, [Some(200), Some(304), Some(200)], "{}", log.summary());
 }
 
@@ -99,7 +99,7 @@ async fn a_page_tells_whether_another_follows_also_when_it_is_unchanged() {
 }
 
 #[tokio::test]
-async fn what_is_remembered_is_bounded() {
+async fn the_response_cache_is_bounded() {
     let github = github();
     let settings = settings(&github, Credential::Anonymous);
     let client =

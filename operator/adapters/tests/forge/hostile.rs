@@ -69,7 +69,7 @@ async fn wrong_types_are_an_error_and_never_a_release(#[case] body: &str, #[case
     "v".repeat(100_000)
 ))]
 #[tokio::test]
-async fn a_text_that_is_made_to_hurt_is_only_unreadable(#[case] body: String) {
+async fn a_hostile_body_is_reported_as_unreadable(#[case] body: String) {
     let github = github();
     let reply = Reply::Answer { status: 200, headers: Vec::new(), body };
     github.script(Matching::any(), Times::Always, reply).unwrap();

@@ -111,7 +111,7 @@ async fn a_limit_of_one_credential_is_not_anothers() {
 }
 
 #[tokio::test]
-async fn requests_at_a_time_are_few() {
+async fn concurrent_requests_are_limited() {
     let github = github();
     github.script(Matching::any(), Times::Always, Reply::Hang).unwrap();
     let settings = Settings { concurrency: 2, ..settings(&github, Credential::Anonymous) };

@@ -79,8 +79,8 @@ fn listed() -> Wants {
 
 fn shows(tag: &str) -> impl Fn(&View) -> bool {
     move |view| {
-        let latest = view.reading.latest.as_ref().and_then(|it| it.as_ref().ok());
-        latest.is_some_and(|it| it.as_ref().is_some_and(|release| release.tag == tag))
+        let latest = view.reading.latest.as_ref().and_then(|result| result.as_ref().ok());
+        latest.is_some_and(|newest| newest.as_ref().is_some_and(|release| release.tag == tag))
     }
 }
 
@@ -110,7 +110,7 @@ async fn one_reading_serves_all_followers_and_is_repeated() {
     .unwrap();
     let totals = running.poller.totals();
     let log = github.log();
-    let asked = log.count(|it| it.path.ends_with("/latest"));
+    let asked = log.count(|request| request.path.ends_with("/latest"));
     assert!(asked as u64 <= totals.readings + 1, "{} for {totals:?}", log.summary());
     assert!(totals.not_modified + 4 >= totals.readings, "{totals:?}");
     let changes = running.changes.lock().unwrap().clone();
@@ -191,7 +191,7 @@ async fn what_is_wanted_while_a_reading_is_under_way_does_not_wait_for_the_next(
     running.follow("b", REPO, listed());
     let view = running.until("the list", REPO, |view| view.reading.list.is_some()).await;
     let is_limited = matches!(view.reading.list, Some(Err(Unknown::Throttled { .. })));
-    let asked = github.log().count(|it| it.path.ends_with("/releases"));
+    let asked = github.log().count(|request| request.path.ends_with("/releases"));
     assert_eq!((is_limited, asked == 0), (meets_a_limit, meets_a_limit));
 }
 
@@ -248,7 +248,7 @@ async fn a_repository_that_nobody_follows_is_not_read() {
     .await
     .unwrap();
     let log = github.log().since(mark);
-    assert!(log.requests().iter().all(|it| !it.path.contains(REPO)), "{}", log.summary());
+    assert!(log.requests().iter().all(|request| !request.path.contains(REPO)), "{}", log.summary());
 }
 
 #[tokio::test]
@@ -277,7 +277,7 @@ async fn a_limit_stops_all_repositories_and_is_no_answer() {
 }
 
 #[tokio::test]
-async fn without_a_credential_it_asks_rarely() {
+async fn the_poller_asks_rarely_without_a_credential() {
     let github = github();
     let running = Running::with(forge(&github));
     running.follow("a", REPO, latest());

@@ -7,7 +7,7 @@ use rstest::rstest;
 use crate::support::{REPO, forge, github, slug};
 
 fn latest_and(tags: &[&str]) -> Wants {
-    let tags = tags.iter().map(|it| (*it).to_owned()).collect();
+    let tags = tags.iter().map(|tag| (*tag).to_owned()).collect();
     Wants { latest: true, tags, ..Wants::default() }
 }
 
@@ -20,7 +20,7 @@ async fn read(forge: &Forge) -> PollResult {
 }
 
 fn latest(reading: &PollResult) -> Result<Option<String>, Unknown> {
-    reading.latest.clone().unwrap().map(|it| it.map(|release| release.tag.to_string()))
+    reading.latest.clone().unwrap().map(|latest| latest.map(|release| release.tag.to_string()))
 }
 
 #[tokio::test]
@@ -165,7 +165,7 @@ async fn no_release_is_not_the_same_as_no_repository() {
 #[case::closed(Reply::Close)]
 #[case::garbage(Reply::Garbage)]
 #[tokio::test]
-async fn what_fails_is_never_told_as_nothing(
+async fn a_failed_read_is_never_reported_as_absent(
     #[case] reply: Reply,
     #[values("*", "*/releases/latest", "/repos/acme/web")] path: &str,
 ) {
@@ -241,7 +241,7 @@ async fn pages_are_as_large_as_the_bound_allows(
     let mut asked: Vec<_> = log
         .requests()
         .iter()
-        .filter_map(|it| it.query.strip_prefix("per_page=")?.split('&').next())
+        .filter_map(|request| request.query.strip_prefix("per_page=")?.split('&').next())
         .collect();
     asked.dedup();
     assert_eq!(asked, sizes);
@@ -250,7 +250,9 @@ async fn pages_are_as_large_as_the_bound_allows(
     let again = forge.read(&slug(REPO), &listed()).await;
     assert_eq!(again.requests.all, again.requests.not_modified, "{}", github.log().summary());
     let good = format!("per_page={}", sizes.last().unwrap());
-    assert!(github.log().since(mark).requests().iter().all(|it| it.query.starts_with(&good)));
+    assert!(
+        github.log().since(mark).requests().iter().all(|request| request.query.starts_with(&good))
+    );
 }
 
 #[tokio::test]

@@ -105,7 +105,7 @@ impl Tag for ReleaseBody {
 
 impl Tag for Vec<ReleaseBody> {
     fn tag(&self) -> String {
-        self.iter().map(|it| it.0.tag.as_str()).collect::<Vec<_>>().join(" ")
+        self.iter().map(|entry| entry.0.tag.as_str()).collect::<Vec<_>>().join(" ")
     }
 }
 

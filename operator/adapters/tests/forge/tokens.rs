@@ -20,11 +20,12 @@ async fn a_token_that_is_rotated_is_used_from_the_next_request_on() {
     let [fresh, unchanged] = ["fresh v1.0.0", "unchanged v1.0.0"];
     assert_eq!(answers, [fresh, unchanged, fresh, unchanged]);
     let log = github.log();
-    let who: Vec<_> = log.requests().iter().map(|it| it.credential.to_string()).collect();
+    let who: Vec<_> = log.requests().iter().map(|request| request.credential.to_string()).collect();
     assert_eq!(who, ["token old", "token old", "token new", "token new"]);
     // Which of the two the client sends depends on how old the release is by now.
-    let validators = (log.requests().iter())
-        .map(|it| values(it, "if-none-match").len() + values(it, "if-modified-since").len());
+    let validators = (log.requests().iter()).map(|request| {
+        values(request, "if-none-match").len() + values(request, "if-modified-since").len()
+    });
     assert_eq!(validators.collect::<Vec<_>>(), [0, 1, 0, 1], "a validator belongs to its token");
 }
 

@@ -77,7 +77,7 @@ fn until(trouble: &RegistryError, start: Timestamp) -> i64 {
 #[case::nothing(429, &[], "", 60)]
 #[case::unavailable(503, &[("retry-after", "7")], "", 7)]
 #[tokio::test]
-async fn a_host_that_asks_for_patience_is_not_called_before(
+async fn a_host_is_not_called_before_its_retry_after(
     #[case] status: u16,
     #[case] headers: &'static [(&str, &str)],
     #[case] body: &'static str,
@@ -153,7 +153,7 @@ async fn without_a_digest_the_manifest_is_read_once_and_hashed(
 #[case::other_json(r#"{"message":"hello"}"#)]
 #[case::a_list("[]")]
 #[tokio::test]
-async fn whoever_answers_everything_with_200_is_no_registry(#[case] body: &'static str) {
+async fn a_server_that_answers_everything_with_200_is_no_registry(#[case] body: &'static str) {
     let fake = Fake::start(move |_| answer(200, &[], body)).await;
     assert_eq!(word(&fake.head(None).await), "unreadable Manifest");
     assert_eq!(fake.lines().len(), 2);

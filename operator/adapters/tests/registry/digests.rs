@@ -73,7 +73,10 @@ async fn only_verified_and_short_labels_are_read(
     let (digest, access) = access(fake.head(None).await);
     match (fake.client().details(&fake.image(), &digest, &access).await, expected) {
         (Ok(details), Ok(expected)) => {
-            assert_eq!((details.version.map(|it| it.len()), details.revision.as_deref()), expected);
+            assert_eq!(
+                (details.version.map(|version| version.len()), details.revision.as_deref()),
+                expected
+            );
         }
         (Err(error), Err(words)) => assert!(error.to_string().contains(words), "{error}"),
         (other, _) => panic!("{other:?}"),

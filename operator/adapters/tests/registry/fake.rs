@@ -91,7 +91,7 @@ impl Trap {
 
 /// Names under `.test` resolve to this machine, as they could in an attacker's DNS zone.
 pub(crate) fn settings(allowed: &[&str]) -> Settings {
-    let hosts = HostPolicy::new(allowed.iter().map(|it| it.parse().unwrap()));
+    let hosts = HostPolicy::new(allowed.iter().map(|host| host.parse().unwrap()));
     Settings {
         lookup: Lookup::of(|name| async move {
             assert_eq!(name.rsplit('.').next(), Some("test"), "{name} is resolved for real");
@@ -189,7 +189,7 @@ pub(crate) async fn highest(client: &Registry, image: &Image, pod: &[PullCredent
     let credentials = Credentials { pod: pod.to_vec(), as_operator: false };
     match client.tags(image, credentials, &[TagFilter::default()]).await.unwrap().found {
         Ok(Some(mut lists)) => {
-            let tags = lists.remove(0).items.into_iter().map(|one| one.tag.to_string());
+            let tags = lists.remove(0).items.into_iter().map(|listed| listed.tag.to_string());
             tags.max_by_key(|tag| Version::find(tag)).unwrap_or_else(|| "empty".to_owned())
         }
         Ok(None) => "missing".to_owned(),

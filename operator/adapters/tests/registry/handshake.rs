@@ -43,7 +43,7 @@ async fn a_registry_that_demands_nothing_is_asked_once() {
 }
 
 #[tokio::test]
-async fn a_token_is_fetched_for_nobody_where_there_is_no_credential() {
+async fn an_anonymous_token_is_fetched_without_a_credential() {
     let fake = Fake::start(with_tokens).await;
     assert_eq!(word(&fake.head(None).await), format!("found {DIGEST}"));
     assert_eq!(fake.lines(), [HEAD, "GET /token", &format!("{HEAD} Bearer t-")]);
@@ -61,13 +61,13 @@ async fn two_tenants_on_one_repository_never_share() {
         assert_eq!(word(&head), format!("found {DIGEST}"));
     }
     let tokens: Vec<_> = fake.lines().into_iter().filter(|line| line.contains("Bearer")).collect();
-    let expected = ["t-bob", "t-eve", "t-", "t-bob"].map(|it| format!("{HEAD} Bearer {it}"));
+    let expected = ["t-bob", "t-eve", "t-", "t-bob"].map(|token| format!("{HEAD} Bearer {token}"));
     assert_eq!(tokens, expected);
     let asked: Vec<_> =
         fake.lines().into_iter().filter(|line| line.starts_with("GET /token")).collect();
     let (bob, eve) = (basic("bob", "hunter2"), basic("eve", "letmein"));
-    let expected =
-        [bob.as_str(), &eve, "", &bob].map(|it| format!("GET /token {it}").trim_end().to_owned());
+    let expected = [bob.as_str(), &eve, "", &bob]
+        .map(|login| format!("GET /token {login}").trim_end().to_owned());
     assert_eq!(asked, expected);
 }
 
@@ -107,7 +107,7 @@ async fn a_demand_that_is_not_understood_is_a_refusal(#[case] challenge: &'stati
 #[case(302, "upstream Token 302")]
 #[case(429, "throttled Token true")]
 #[tokio::test]
-async fn after_a_token_that_is_refused_nothing_follows(
+async fn no_request_follows_a_refused_token(
     #[case] status: u16,
     #[case] expected: &str,
     #[values(true, false)] has_credential: bool,
@@ -131,7 +131,7 @@ async fn after_a_token_that_is_refused_nothing_follows(
 #[case(r#"{"token":"a\nb"}"#)]
 #[case("<html>")]
 #[tokio::test]
-async fn an_answer_without_a_token_is_no_reason_to_go_on_without(#[case] body: &'static str) {
+async fn a_token_response_without_a_token_ends_the_check(#[case] body: &'static str) {
     let fake = Fake::start(move |seen| match seen.path.as_str() {
         "/token" => answer(200, &[], body),
         _ => with_tokens(seen),
@@ -234,7 +234,7 @@ async fn a_failure_does_not_lead_to_the_next_credential(
 }
 
 #[tokio::test]
-async fn no_secret_is_in_any_word_about_a_failure() {
+async fn no_error_message_contains_a_secret() {
     let fake = Fake::start(|seen| match seen.path.as_str() {
         "/token" => answer(200, &[], r#"{"token":"sesame"}"#),
         _ if seen.auth.is_empty() => with_tokens(seen),

@@ -31,7 +31,7 @@ async fn an_image_on_this_machine_is_not_asked_for(#[case] host: &str) {
 #[rstest]
 #[case::unspecified("0.0.0.0:PORT")]
 #[tokio::test]
-async fn neither_is_one_at_the_unspecified_address(#[case] host: &str) {
+async fn an_image_at_the_unspecified_address_is_not_asked_for(#[case] host: &str) {
     let trap = Trap::new().await;
     let host = host.replace("PORT", &trap.address().port().to_string());
     let client = Registry::new(settings(&[])).unwrap();
@@ -100,7 +100,7 @@ async fn a_redirect_is_followed_without_the_credential() {
         demands("Basic")
     })
     .await;
-    let named = [fake.address, other.address].map(|it| format!("http://{it}"));
+    let named = [fake.address, other.address].map(|address| format!("http://{address}"));
     let client = Registry::new(settings(&named.each_ref().map(String::as_str))).unwrap();
     let head = client.head(&fake.image(), Some(&bob())).await;
     assert_eq!(word(&head), format!("found {DIGEST}"));
@@ -119,7 +119,7 @@ async fn a_registry_cannot_name_the_chat_server_as_its_token_server(
     let chat = Fake::start(|_| answer(200, &[], "{}")).await;
     let challenge = format!(r#"Bearer realm="http://{}/api/session""#, chat.address);
     let fake = Fake::start(move |_| demands(&challenge)).await;
-    let named = [fake.address, chat.address].map(|it| format!("http://{it}"));
+    let named = [fake.address, chat.address].map(|address| format!("http://{address}"));
     let (mut settings, folder) = (settings(&[&named[0], &named[1]]), tempfile::tempdir().unwrap());
     let registries = is_registry.then(|| chat.address.to_string().parse().unwrap());
     let file = folder.path().join("url");
@@ -141,7 +141,7 @@ async fn a_circle_of_redirects_ends() {
 }
 
 #[tokio::test]
-async fn a_host_that_is_named_for_tls_is_not_asked_without() {
+async fn a_host_that_is_allowed_with_tls_is_not_asked_without_tls() {
     let fake = Fake::start(|_| found()).await;
     let client = Registry::new(settings(&[&fake.address.to_string()])).unwrap();
     assert_eq!(word(&client.head(&fake.image(), None).await), "transport");

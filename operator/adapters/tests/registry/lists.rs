@@ -1,5 +1,5 @@
-//! Lists of tags as real registries serve them, and from servers that misbehave. Each model of a real
-//! registry says where its behaviour is described.
+//! Lists of tags as real registries serve them, and from servers that misbehave. Each model of a
+//! real registry says where its behaviour is described.
 
 use std::{
     io::Write as _,
@@ -38,7 +38,8 @@ fn tags(numbers: impl Iterator<Item = usize>) -> Vec<String> {
     numbers.map(|number| format!("1.0.{number}")).collect()
 }
 
-/// Serves `count` tags in pages of at most `most`, with links to `link`. `HOST` stands for its own.
+/// Serves `count` tags in pages of at most `most`, with links to `link`. `HOST` stands for the
+/// server's own address.
 fn paged(seen: &Seen, count: usize, most: usize, link: Option<&str>) -> Response<Body> {
     if seen.path != PATH {
         return answer(404, &[], "");
@@ -53,11 +54,12 @@ fn paged(seen: &Seen, count: usize, most: usize, link: Option<&str>) -> Response
     answer(200, &headers, &json!({ "tags": tags(start..end) }).to_string())
 }
 
-/// One page, cut at `n` or 10,000 images, of which the first `untagged` have no tag.
-/// github.com/google/go-containerregistry/pull/1645
+/// Serves one page as Google's registry does. It is cut at `n` or 10,000 images, of which the first
+/// `untagged` have no tag. See github.com/google/go-containerregistry/pull/1645.
 fn google(seen: &Seen, count: usize, untagged: usize) -> Response<Body> {
     let shown = count.min(size(seen)).min(10_000);
-    let images: Map<_, _> = (0..shown).map(|it| (format!("sha256:{it}"), Value::Null)).collect();
+    let images: Map<_, _> =
+        (0..shown).map(|number| (format!("sha256:{number}"), Value::Null)).collect();
     let body = json!({ "child": [], "manifest": images, "tags": tags(untagged..shown) });
     answer(200, &[], &body.to_string())
 }
@@ -88,7 +90,7 @@ fn then(seen: &Seen, second: Response<Body>) -> Response<Body> {
 fn hundred_megabytes() -> Response<Body> {
     let chunk = Bytes::from("\"1.2.3\",".repeat(12_500));
     let chunks = [Bytes::from("{\"tags\":[")].into_iter().chain(std::iter::repeat_n(chunk, 1_000));
-    Response::new(StreamBody::new(stream::iter(chunks.map(|one| Ok(Frame::data(one))))).boxed())
+    Response::new(StreamBody::new(stream::iter(chunks.map(|chunk| Ok(Frame::data(chunk))))).boxed())
 }
 
 fn endless(seen: &Seen, padding: usize) -> Response<Body> {
@@ -114,26 +116,26 @@ fn endless(seen: &Seen, padding: usize) -> Response<Body> {
 #[case::too_many_bytes(|seen: &Seen| endless(seen, 3 << 20), "longer than", 11)]
 #[case::one_huge_page(|_: &Seen| hundred_megabytes(), "too large", 1)]
 // github.com/renovatebot/renovate/issues/15030
-#[case::artifactory(|it: &Seen| paged(it, 2_500, 1_000, Some("/v2/web/tags/list")), "1.0.2499", 3)]
+#[case::artifactory(|request: &Seen| paged(request, 2_500, 1_000, Some("/v2/web/tags/list")), "1.0.2499", 3)]
 // github.com/sonatype/nexus-public/issues/1011
 #[case::nexus_with_its_own_path(
-    |it: &Seen| paged(it, 2_500, 1_000, Some("http://HOST/repository/hub/v2/acme/web/tags/list")),
+    |request: &Seen| paged(request, 2_500, 1_000, Some("http://HOST/repository/hub/v2/acme/web/tags/list")),
     "1.0.2499", 3
 )]
 // github.com/fluxcd/image-reflector-controller/issues/343
 #[case::nexus_under_another_address(
-    |it: &Seen| paged(it, 2_500, 1_000, Some("https://nexus.test/v2/acme/web/tags/list")),
+    |request: &Seen| paged(request, 2_500, 1_000, Some("https://nexus.test/v2/acme/web/tags/list")),
     "1.0.2499", 3
 )]
 // github.com/sonatype/nexus-public/issues/117
-#[case::nexus_group_without_links(|it: &Seen| paged(it, 2_500, 1_000, None), "1.0.2499", 3)]
-#[case::only_n_is_obeyed(|it: &Seen| numbered(size(it).min(1_200)), "1.0.1199", 3)]
-#[case::google_small(|it: &Seen| google(it, 999, 0), "1.0.998", 1)]
-#[case::google_large(|it: &Seen| google(it, 2_000, 0), "1.0.1999", 2)]
-#[case::google_mostly_untagged(|it: &Seen| google(it, 2_000, 990), "1.0.1999", 2)]
-#[case::google_cut(|it: &Seen| google(it, 10_500, 9_000), "incomplete", 2)]
-#[case::compressed(|it: &Seen| gzipped(it, 0), "1.0.7", 1)]
-#[case::compressed_and_huge(|it: &Seen| gzipped(it, 9 << 20), "too large", 1)]
+#[case::nexus_group_without_links(|request: &Seen| paged(request, 2_500, 1_000, None), "1.0.2499", 3)]
+#[case::only_n_is_obeyed(|request: &Seen| numbered(size(request).min(1_200)), "1.0.1199", 3)]
+#[case::google_small(|request: &Seen| google(request, 999, 0), "1.0.998", 1)]
+#[case::google_large(|request: &Seen| google(request, 2_000, 0), "1.0.1999", 2)]
+#[case::google_mostly_untagged(|request: &Seen| google(request, 2_000, 990), "1.0.1999", 2)]
+#[case::google_cut(|request: &Seen| google(request, 10_500, 9_000), "incomplete", 2)]
+#[case::compressed(|request: &Seen| gzipped(request, 0), "1.0.7", 1)]
+#[case::compressed_and_huge(|request: &Seen| gzipped(request, 9 << 20), "too large", 1)]
 #[tokio::test]
 async fn a_list_is_whole_or_unknown(
     #[case] script: fn(&Seen) -> Response<Body>,

@@ -1,5 +1,5 @@
-//! Tests the operator's registry client against mocks, for behaviour that a real registry cannot produce
-//! on demand.
+//! Tests the operator's registry client against mocks, for behaviour that a real registry cannot
+//! produce on demand.
 
 #![expect(
     clippy::unwrap_used,

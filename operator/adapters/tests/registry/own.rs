@@ -1,4 +1,5 @@
-//! The operator's own credentials, and the proxy. Every name resolves to loopback, and the clock is the cloud's.
+//! The operator's own credentials, and the proxy. Every name resolves to loopback, and the mock
+//! cloud controls the clock.
 
 use std::{net::Ipv4Addr, sync::Arc, time::Duration};
 

@@ -1,4 +1,5 @@
-//! The platforms and dates of images, and artifacts that are none. Content is trusted only if it matches its digest.
+//! The platforms and dates of images, and artifacts that are not images. Content is trusted only if
+//! it matches its digest.
 
 use belay_adapters::registry::{Access, Content, RegistryError};
 use data_encoding::HEXLOWER;
@@ -76,7 +77,7 @@ async fn a_single_image_has_the_platform_of_its_configuration() {
 #[case::no_manifest("{}".to_owned(), "", "unreadable Manifest")]
 #[case::wrong_types(r#"{"schemaVersion":2,"manifests":"x"}"#.to_owned(), "", "unreadable Manifest")]
 #[tokio::test]
-async fn what_does_not_fit_is_not_believed(
+async fn an_inconsistent_image_is_not_believed(
     #[case] manifest: String,
     #[case] blob: &'static str,
     #[case] expected: &str,
@@ -115,7 +116,7 @@ async fn a_blob_elsewhere_is_fetched_without_the_token_and_only_where_that_may_b
         manifest(seen)
     })
     .await;
-    let named = [fake.address, store.address].map(|it| format!("http://{it}"));
+    let named = [fake.address, store.address].map(|address| format!("http://{address}"));
     let settings = settings(&named.each_ref().map(String::as_str));
     let client = belay_adapters::registry::Registry::new(settings).unwrap();
     let (digest, access) = access(client.head(&fake.image(), Some(&bob())).await);
@@ -160,7 +161,7 @@ const DATED: &str =
 #[case::flux("application/vnd.cncf.flux.config.v1+json", "{}".to_owned(), 200, "is_chart: false")]
 #[case::empty("application/vnd.oci.empty.v1+json", "{}".to_owned(), 200, "is_chart: false")]
 #[tokio::test]
-async fn the_configuration_says_what_it_is_and_when_it_was_built(
+async fn the_configuration_gives_the_content_type_and_build_time(
     #[case] kind: &str,
     #[case] config: String,
     #[case] status: u16,
@@ -183,7 +184,9 @@ async fn the_configuration_says_what_it_is_and_when_it_was_built(
     let (digest, access) = access(client.head(&image, None).await);
     let content = client.content(&image, &digest, &access, true).await;
     let found = match &content {
-        Ok(Content::Image { built, .. }) => built.map_or("no date".to_owned(), |it| it.to_string()),
+        Ok(Content::Image { built, .. }) => {
+            built.map_or("no date".to_owned(), |time| time.to_string())
+        }
         Ok(other) => format!("{other:?}"),
         Err(error) => error.to_string(),
     };

@@ -28,7 +28,7 @@ fn with_token(seen: &Seen) -> Response<Body> {
     _ => answer(404, &[], ""),
 }), "pull-eve")]
 #[tokio::test]
-async fn the_image_is_found(
+async fn an_image_is_found_despite_each_quirk_of_its_registry(
     #[case] quirk: fn(&Seen) -> Option<Response<Body>>,
     #[case] secret: &str,
 ) {
