@@ -209,7 +209,7 @@ fn an_empty_status_is_an_empty_object() {
 
 /// Server-side apply takes ownership of every field in the body, even an empty one.
 #[test]
-fn what_is_not_set_is_not_written() {
+fn unset_fields_are_not_serialized() {
     fn without_optional<T: Serialize + DeserializeOwned>(object: &Value, status: &Value) {
         let mut object = object.clone();
         object["status"] = status.clone();

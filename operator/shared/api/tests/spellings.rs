@@ -20,7 +20,7 @@ fn words<T: NamedValue>() -> BTreeSet<&'static str> {
 
 /// Scripts and alerts match these values, so they must not change.
 #[test]
-fn every_released_word_is_there() {
+fn every_released_spelling_still_exists() {
     let tables: [(&str, BTreeSet<&str>, &[&str]); 13] = [
         (
             "Ready of a Release",
