@@ -29,7 +29,7 @@ async fn a_slow_request_is_given_up(#[case] sent: &str) {
 }
 
 #[tokio::test]
-async fn a_connection_ends_whatever_it_waits_for() {
+async fn a_connection_times_out_whatever_it_waits_for() {
     let bounds = Bounds { connection: Duration::from_millis(100), ..Bounds::default() };
     let server = Server::health(bounds).await;
     let mut client = server.connect().await;
@@ -61,7 +61,7 @@ async fn a_long_path_is_refused() {
 #[case("GET /healthz HTTP/1.1\r\ncontent-length: x\r\n\r\n")]
 #[case("\u{16}\u{3}\u{1}\u{2}")]
 #[tokio::test]
-async fn what_is_no_http_does_no_harm(#[case] sent: &str) {
+async fn input_that_is_not_http_does_no_harm(#[case] sent: &str) {
     let server = Server::health(SHORT_BOUNDS).await;
     let mut client = server.connect().await;
     client.send(sent).await;
@@ -88,7 +88,7 @@ async fn a_second_request_needs_a_second_connection() {
 }
 
 #[tokio::test]
-async fn those_who_hold_connections_for_nothing_make_room() {
+async fn the_oldest_idle_connections_are_closed_to_make_room() {
     let bounds = Bounds { head: TIMEOUT * 10, connection: TIMEOUT * 10, connections: 8 };
     let server = Server::health(bounds).await;
     let mut idle = Vec::new();
@@ -105,14 +105,14 @@ async fn those_who_hold_connections_for_nothing_make_room() {
 }
 
 #[tokio::test]
-async fn many_at_once_are_all_answered() {
+async fn many_concurrent_requests_are_all_answered() {
     let server = Server::health(Bounds { connections: 256, ..Bounds::default() }).await;
     let answers = futures::future::join_all((0..200).map(|_| server.get("/metrics"))).await;
     assert!(answers.iter().all(|answer| answer.status == 200));
 }
 
 #[tokio::test]
-async fn it_stops_with_connections_open() {
+async fn the_server_stops_although_connections_are_open() {
     let server = Server::health(Bounds::default()).await;
     let address = server.address;
     let mut client = server.connect().await;

@@ -81,7 +81,7 @@ async fn a_large_page_comes_whole() {
 #[case("/debug/pprof")]
 #[case("/metrics")]
 #[tokio::test]
-async fn what_is_not_there_is_told_in_the_same_words(#[case] path: &str) {
+async fn all_missing_pages_get_the_same_answer(#[case] path: &str) {
     let server = Server::admin(Access::Loopback).await;
     let answer = server.get(path).await;
     assert_eq!((answer.status, answer.body.as_str()), (404, "not found\n"));

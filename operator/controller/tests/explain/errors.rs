@@ -12,7 +12,7 @@ use crate::support::{REPO, failure, github};
 #[case::no_token(&[REPO, "--github-token-file", "/nowhere"], "\"/nowhere\"")]
 #[case::no_ca(&[REPO, "--github-ca-file", "/nowhere"], "--github-ca-file from \"/nowhere\"")]
 #[case::scaled_object(&[REPO, "--scaledobject", "web"], "not supported by this version")]
-fn nothing_is_explained(#[case] words: &[&str], #[case] expected: &str) {
+fn a_failure_prints_an_error_and_exits_with_1(#[case] words: &[&str], #[case] expected: &str) {
     let (text, code) = failure(&github(&["v1.0.0"]), words);
     assert!(text.starts_with("error: ") && text.contains(expected), "{text}");
     assert_eq!(code, Some(1), "{text}");
@@ -37,7 +37,7 @@ fn a_limit_says_when_it_ends() {
 }
 
 #[test]
-fn a_failing_github_is_no_empty_one() {
+fn a_github_failure_is_not_reported_as_an_empty_repository() {
     use belay_testkit::github::{Matching, Reply, Times};
 
     let github = github(&["v1.0.0"]);

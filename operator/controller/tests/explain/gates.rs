@@ -48,7 +48,7 @@ fn each_candidate_has_its_gate(
 }
 
 #[test]
-fn the_table_is_for_people() {
+fn the_default_output_is_a_readable_table() {
     let github = github(&["v1.0.0", "v1.1.0"]);
     let text = table(&github, &[REPO, "--running", "1.0.0", "--range", "^1"]);
     let id = github.repository_id(REPO).unwrap();
@@ -75,7 +75,7 @@ fn a_date_is_compared_where_there_is_no_version() {
 }
 
 #[test]
-fn only_the_best_are_listed_and_that_is_said() {
+fn only_the_best_candidates_are_listed_and_the_output_says_so() {
     let tags: Vec<_> = (0..15).map(|number| format!("v1.{number}.0")).collect();
     let github = github(&tags.iter().map(String::as_str).collect::<Vec<_>>());
     let text = table(&github, &[REPO, "--range", "^1"]);
@@ -94,7 +94,7 @@ fn a_repository_without_releases_has_no_candidate() {
 }
 
 #[test]
-fn a_token_shows_what_is_private() {
+fn a_token_gives_access_to_a_private_repository() {
     let github = github(&[]);
     github.create_private_repository("acme/secret").unwrap();
     github.publish("acme/secret", NewRelease::new("v1.0.0")).unwrap();
@@ -120,7 +120,7 @@ fn a_renamed_repository_is_told() {
 }
 
 #[test]
-fn what_a_terminal_obeys_is_not_printed() {
+fn control_characters_are_not_printed() {
     use belay_testkit::github::{Matching, Reply, Times};
 
     let github = github(&["v1.0.0"]);

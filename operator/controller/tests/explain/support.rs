@@ -45,9 +45,9 @@ pub(crate) fn json(github: &GitHub, words: &[&str]) -> Value {
 /// The candidates as `tag gate`, and the chosen tag.
 pub(crate) fn candidates(explained: &Value) -> (Vec<String>, Option<&str>) {
     let candidates = explained["candidates"].as_array().unwrap();
-    let word = |one: &Value| {
-        let gate = one["gate"].as_str().unwrap_or("free");
-        format!("{} {gate}", one["tag"].as_str().unwrap())
+    let word = |candidate: &Value| {
+        let gate = candidate["gate"].as_str().unwrap_or("free");
+        format!("{} {gate}", candidate["tag"].as_str().unwrap())
     };
     (candidates.iter().map(word).collect(), explained["chosen"].as_str())
 }

@@ -72,7 +72,7 @@ fn the_plan_is_printed_and_compared(
 }
 
 #[test]
-fn what_is_no_debug_file_is_an_error() {
+fn a_file_that_is_no_debug_page_is_an_error() {
     let output = replay("not found\n");
     assert_eq!(output.status.code(), Some(1));
     let text = String::from_utf8(output.stderr).unwrap();

@@ -79,7 +79,7 @@ async fn get(address: SocketAddr, path: &str) -> (u16, String) {
 }
 
 #[tokio::test]
-async fn without_an_api_server_it_lives_and_is_not_ready() {
+async fn the_operator_is_live_but_not_ready_without_an_api_server() {
     let program = Program::start();
     assert_eq!(get(program.health, "/healthz").await, (200, "ok\n".to_owned()));
     let (status, why) = get(program.health, "/readyz").await;
@@ -96,7 +96,7 @@ async fn without_an_api_server_it_lives_and_is_not_ready() {
 /// Container runtimes start the process with a low soft limit and a high hard limit.
 #[cfg(target_os = "linux")]
 #[test]
-fn it_takes_as_many_open_files_as_it_may_have() {
+fn the_operator_raises_its_open_file_limit_to_the_hard_limit() {
     let mut shell = Command::new("/bin/sh");
     shell.args(["-c", "ulimit -Sn 256; ulimit -Hn 700; exec \"$0\" \"$@\""]);
     shell.arg(env!("CARGO_BIN_EXE_belay-operator"));
@@ -110,7 +110,7 @@ fn it_takes_as_many_open_files_as_it_may_have() {
 #[rstest]
 #[case(Signal::TERM, "SIGTERM")]
 #[case(Signal::INT, "SIGINT")]
-fn a_signal_ends_it_in_good_order(#[case] signal: Signal, #[case] name: &str) {
+fn a_signal_stops_the_operator_cleanly(#[case] signal: Signal, #[case] name: &str) {
     let mut program = Program::start();
     program.signal(signal);
     let status = program.child.wait().unwrap();
