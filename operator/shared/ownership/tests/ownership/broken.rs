@@ -43,7 +43,7 @@ fn said(broken: &Value) -> String {
 #[case::a_value_that_is_no_object(json!({ "f:spec": true }), "a value in fieldsV1 is not an object")]
 #[case::a_value_that_is_a_number(json!({ "f:spec": { "f:replicas": 3 } }), "a value in fieldsV1 is not an object")]
 #[case::a_value_that_is_a_list(json!({ "f:spec": [] }), "a value in fieldsV1 is not an object")]
-fn these_fields_are_undecodable(#[case] fields: Value, #[case] expected: &str) {
+fn malformed_fields_are_undecodable(#[case] fields: Value, #[case] expected: &str) {
     assert_eq!(said(&entry("broken/U", fields)), format!("broken: {expected}"));
 }
 
@@ -64,7 +64,7 @@ fn changed(field: &str, value: Value) -> Value {
 #[case::an_entry_that_is_a_text(json!("helm"), "(no manager): the entry is not an object")]
 #[case::an_entry_that_is_a_list(json!([[]]), "(no manager): the entry is not an object")]
 #[case::an_empty_entry(json!({}), "(no manager): fieldsType is missing")]
-fn these_entries_are_undecodable(#[case] entry: Value, #[case] expected: &str) {
+fn malformed_entries_are_undecodable(#[case] entry: Value, #[case] expected: &str) {
     assert_eq!(said(&entry), expected);
 }
 
@@ -74,7 +74,7 @@ fn these_entries_are_undecodable(#[case] entry: Value, #[case] expected: &str) {
 #[case::a_time_that_is_none(changed("time", json!("yesterday")))]
 #[case::a_time_that_is_no_text(changed("time", json!(3)))]
 #[case::a_field_that_is_not_known(changed("colour", json!({ "f:": [1] })))]
-fn these_entries_are_read(#[case] entry: Value) {
+fn unusual_but_valid_entries_are_read(#[case] entry: Value) {
     let ownership = owned(&json!([entry, good()]));
     assert_eq!(ownership.undecodable(), []);
     assert_eq!(ownership.entries().len(), 2);
@@ -91,7 +91,7 @@ fn a_problem_deep_down_takes_the_whole_entry() {
 #[case::null(json!(null), 0)]
 #[case::no_entries(json!([]), 0)]
 #[case::the_marker_that_clears_them(json!([{}]), 1)]
-fn no_managed_fields(#[case] entries: Value, #[case] undecodable: usize) {
+fn absent_managed_fields_give_no_entries(#[case] entries: Value, #[case] undecodable: usize) {
     let ownership = owned(&entries);
     assert_eq!(ownership.undecodable().len(), undecodable);
     assert_eq!(ownership.has_entries(), undecodable > 0);
@@ -101,7 +101,7 @@ fn no_managed_fields(#[case] entries: Value, #[case] undecodable: usize) {
 #[case::a_text(json!("[]"))]
 #[case::an_object(json!({ "managedFields": [] }))]
 #[case::a_number(json!(3))]
-fn what_is_no_list_is_refused(#[case] entries: Value) {
+fn managed_fields_that_are_not_a_list_are_refused(#[case] entries: Value) {
     assert!(matches!(Ownership::from_value(&entries), Err(ReadError::NotAList)));
     let json = entries.to_string();
     assert!(matches!(Ownership::from_json(json.as_bytes()), Err(ReadError::NotAList)));
@@ -115,7 +115,7 @@ fn what_is_no_list_is_refused(#[case] entries: Value) {
 #[case::a_key_that_is_no_text(b"[{\"fieldsV1\":{\"f:\xc3\x28\":{}}}]")]
 #[case::half_a_surrogate(br#"[{"manager":"\ud800"}]"#)]
 #[case::a_nul(b"[\0]")]
-fn what_is_no_json_is_refused(#[case] json: &[u8]) {
+fn invalid_json_is_refused(#[case] json: &[u8]) {
     assert!(matches!(Ownership::from_json(json), Err(ReadError::Json(_))));
 }
 
@@ -155,7 +155,7 @@ fn an_entry_as_deep_as_may_be_is_read() {
 #[case::in_a_list("[".repeat(10_000) + &"]".repeat(10_000))]
 #[case::in_an_unknown_element(format!(r#"{{"x:":{}}}"#, nested(10_000)))]
 #[case::in_a_dot(format!(r#"{{".":{}}}"#, nested(10_000)))]
-fn what_is_skipped_may_be_nested_as_it_likes(#[case] fields: String) {
+fn a_skipped_value_may_be_nested_to_any_depth(#[case] fields: String) {
     let json = format!("[{},{}]", entry_of_text(&fields), good());
     let ownership = Ownership::from_json(json.as_bytes()).unwrap();
     assert_eq!(ownership.at(&FieldPath::image("containers", "app")).state, State::Owned);
@@ -226,7 +226,7 @@ fn many_entries_share_one_limit() {
 }
 
 #[test]
-fn entries_without_end_are_counted() {
+fn entries_beyond_the_limit_are_counted() {
     let entries = vec![entry("a/U", json!({})); MAX_ENTRIES + 5];
     let ownership = owned(&json!(entries));
     let [bad] = ownership.undecodable() else { panic!("{:?}", ownership.undecodable()) };

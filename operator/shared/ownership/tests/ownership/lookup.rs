@@ -214,7 +214,11 @@ fn port(number: u16, protocol: &str, fields: &str) -> Value {
     ".spec.template.spec.imagePullSecrets[name=\"s\"].name owned: \
      via .spec.template.spec.imagePullSecrets[name=\"s\"] kubelet-like/U"
 )]
-fn one_path(#[case] entries: Value, #[case] query: &str, #[case] expected: &str) {
+fn a_lookup_of_one_path_names_its_owners(
+    #[case] entries: Value,
+    #[case] query: &str,
+    #[case] expected: &str,
+) {
     assert_eq!(ask(&entries, query, None), [expected]);
 }
 
@@ -411,7 +415,7 @@ fn an_unknown_list_is_atomic_until_somebody_owns_an_item() {
 #[case::somebody_else("helm", false, differs(&["release (Apply)"], true))]
 #[case::perhaps_in_the_broken_entry("release", true, Expectation::Undecided { undecodable: 1 })]
 #[case::somebody_else_for_certain("helm", true, differs(&["release (Apply)"], true))]
-fn the_expected_owner(
+fn the_owners_are_compared_with_the_expected_one(
     #[case] expected: ExpectedOwner,
     #[case] with_broken: bool,
     #[case] expectation: Expectation,

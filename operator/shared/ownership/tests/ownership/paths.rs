@@ -92,7 +92,7 @@ fn a_path_is_read(#[case] text: &str, #[case] printed: &str) {
 #[case::a_name_after_a_bracket("a[0]b", PathProblem::Unexpected, 4)]
 #[case::a_space_inside("a b", PathProblem::Unexpected, 2)]
 #[case::a_backslash_at_the_end("a\\", PathProblem::NoName, 2)]
-fn what_is_no_path_is_told_where_and_why(
+fn an_invalid_path_is_refused_with_position_and_reason(
     #[case] text: &str,
     #[case] problem: PathProblem,
     #[case] at: usize,

@@ -170,19 +170,19 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_survived(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn no_bytes_cause_a_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         fuzzing::fuzz(&bytes);
     }
 
     #[test]
     fn bytes_and_values_are_read_alike(entries in entries(), query in query()) {
         let value = json!(entries);
-        let one = Ownership::from_value(&value).unwrap();
+        let first = Ownership::from_value(&value).unwrap();
         let other = Ownership::from_json(value.to_string().as_bytes()).unwrap();
-        prop_assert_eq!(one.undecodable(), other.undecodable());
+        prop_assert_eq!(first.undecodable(), other.undecodable());
         let query = query.parse().unwrap();
-        let (one, other) = (one.lookup(&query, None), other.lookup(&query, None));
-        prop_assert_eq!(notation::lines(&one), notation::lines(&other));
+        let (first, other) = (first.lookup(&query, None), other.lookup(&query, None));
+        prop_assert_eq!(notation::lines(&first), notation::lines(&other));
     }
 
     #[test]
