@@ -137,7 +137,7 @@ fn every_annotation_is_read() {
 #[case::hold_true(&[("hold", "true")], |s: &TargetSettings| s.hold == Some(Hold::Here))]
 #[case::hold_false(&[("hold", "false")], |s: &TargetSettings| s.hold.is_none())]
 #[case::skip(&[("image-check", "skip")], |s: &TargetSettings| s.image_check == ImageCheck::Skip)]
-fn values_mean_what_they_say(
+fn annotation_values_are_parsed_as_written(
     #[case] annotations: &[(&str, &str)],
     #[case] holds: fn(&TargetSettings) -> bool,
 ) {
@@ -313,7 +313,9 @@ fn of_several_containers_some_must_be_named_and_each_once(
     annotations.extend(value.map(|value| ("container", value)));
     match read_with(&annotations, &pod, None, ALL) {
         ParsedAnnotations::Problems(problems) => {
-            assert!(!is_valid && problems.iter().all(|one| one.key == "belay.dev/container"));
+            assert!(
+                !is_valid && problems.iter().all(|problem| problem.key == "belay.dev/container")
+            );
         }
         reading => assert!(is_valid, "{reading}"),
     }
@@ -335,7 +337,7 @@ fn the_digest_needs_the_registry() {
 #[rstest]
 #[case("scaledobject", "web", "not supported by this version of Belay")]
 #[case("image-check", "skip", "this operator is not configured to permit skip")]
-fn what_this_operator_cannot_do_is_refused(
+fn settings_that_this_operator_does_not_support_are_refused(
     #[case] name: &str,
     #[case] value: &str,
     #[case] expected: &str,
@@ -352,7 +354,7 @@ fn a_workload_without_repo_is_not_followed_whatever_else_it_says() {
 }
 
 #[test]
-fn names_that_mean_nothing_are_reported_and_hinder_nothing() {
+fn unknown_annotation_names_are_reported_and_hinder_nothing() {
     let annotations = [("repo", "acme/web"), ("tag-patern", "x"), ("release", "web-c4c1645")];
     let reading = read_with(&annotations, &[("app", "web:1")], None, ALL);
     let ParsedAnnotations::Followed { unknown, .. } = reading else { panic!("{reading}") };
