@@ -66,8 +66,8 @@ fn container(index: usize, style: &Style, indent: usize) -> String {
             Shape::Null => format!("image: {gap}"),
             _ => format!("image:{gap} {image}"),
         };
-        let (one, two) = if style.image_first { (image, name) } else { (name, image) };
-        return format!("{{{gap}{one},{gap} tty: true, {two}{gap}}}\n");
+        let (first, two) = if style.image_first { (image, name) } else { (name, image) };
+        return format!("{{{gap}{first},{gap} tty: true, {two}{gap}}}\n");
     }
     let comment = if style.comment { " # image: no, 'no'" } else { "" };
     let pad = " ".repeat(indent);
@@ -80,8 +80,8 @@ fn container(index: usize, style: &Style, indent: usize) -> String {
         Shape::Explicit => format!("? image\n{pad}:{gap} {image}{comment}\n"),
     };
     let name = format!("name: c{index}{comment}\n");
-    let (one, two) = if style.image_first { (image, name) } else { (name, image) };
-    format!("{one}{pad}# between\n{pad}{two}{pad}args: [a, 'b', \"image: x\"]{comment}\n")
+    let (first, two) = if style.image_first { (image, name) } else { (name, image) };
+    format!("{first}{pad}# between\n{pad}{two}{pad}args: [a, 'b', \"image: x\"]{comment}\n")
 }
 
 fn manifest(styles: &[Style], deep: usize, crlf: bool, newline: bool) -> String {
