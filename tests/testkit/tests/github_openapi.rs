@@ -35,7 +35,8 @@ fn validate(schema: Value, body: &Value) -> Result<(), String> {
     schemas.validate(body, index).map_err(|error| format!("{error:#}"))
 }
 
-/// Checks a response against the description or, if it is undocumented, against GitHub's error format.
+/// Checks a response against the description or, if it is undocumented, against GitHub's error
+/// format.
 fn check(info: &RouteInfo, answer: &Answer) -> Result<(), String> {
     let empty = |answer: &Answer| match answer.body.as_slice() {
         [] => Ok(()),

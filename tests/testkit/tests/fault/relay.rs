@@ -79,7 +79,7 @@ async fn where_nobody_listens_the_connection_breaks() {
 }
 
 #[tokio::test]
-async fn what_is_no_host_is_refused() {
+async fn an_invalid_host_is_refused() {
     let refused = Relay::start(&FaultPlan::new(), "http://github").await.unwrap_err();
     assert_eq!(refused.to_string(), "could not make a client for a relay to http://github");
 }

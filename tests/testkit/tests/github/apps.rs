@@ -116,8 +116,11 @@ async fn an_app_finds_its_installations() {
     );
     let list = world.get("/app/installations", &jwt).await.json();
     assert_eq!(list[0]["id"], world.installation);
-    let one = world.get("/repos/acme/web/installation", &jwt).await.json();
-    assert_eq!((&one["id"], &one["account"]["login"]), (&list[0]["id"], &"acme".into()));
+    let installation = world.get("/repos/acme/web/installation", &jwt).await.json();
+    assert_eq!(
+        (&installation["id"], &installation["account"]["login"]),
+        (&list[0]["id"], &"acme".into())
+    );
     assert_eq!(world.get("/repos/other/web/installation", &jwt).await.status, 404);
     assert_eq!(world.get("/repos/acme/web/releases", &jwt).await.status, 403);
 }
@@ -219,10 +222,11 @@ async fn the_log_names_credentials_and_never_shows_them() {
         world.get("/repos/acme/web", secret).await;
     }
     let log = world.github.log();
-    let kinds: Vec<_> = log.requests().iter().map(|it| it.credential.to_string()).collect();
+    let kinds: Vec<_> =
+        log.requests().iter().map(|request| request.credential.to_string()).collect();
     let first = format!("installation {}, token 1", world.installation);
     assert_eq!(kinds, ["app belay", first.as_str(), "token ci", "rejected bearer"]);
-    let headers = log.requests().iter().map(|it| it.header("authorization").unwrap());
+    let headers = log.requests().iter().map(|request| request.header("authorization").unwrap());
     assert_eq!(headers.collect::<Vec<_>>(), kinds);
     let text = format!("{log:?}");
     for secret in [installation.as_str(), &personal, "nonsense", "eyJ"] {

@@ -98,8 +98,12 @@ async fn lists_are_newest_first_and_filtered(#[case] query: &str, #[case] expect
         assert_eq!(world.post("", &body).await.status, 201);
     }
     let list = world.get(query).await;
-    let text = |it: &Value| {
-        format!("{} {}", it["ref"].as_str().unwrap(), it["environment"].as_str().unwrap())
+    let text = |deployment: &Value| {
+        format!(
+            "{} {}",
+            deployment["ref"].as_str().unwrap(),
+            deployment["environment"].as_str().unwrap()
+        )
     };
     let found: Vec<_> = list.as_array().unwrap().iter().map(text).collect();
     assert_eq!(found, expected);
@@ -201,8 +205,8 @@ async fn statuses_are_newest_first_and_of_githubs_states() {
         assert_eq!(world.state(id).await.as_deref(), Some(state.name()));
     }
     assert_eq!(world.get(&path).await.as_array().unwrap().len(), DeploymentState::ALL.len());
-    let one = world.get(&path).await[0].clone();
-    assert_eq!(world.get(&format!("{path}/{}", one["id"])).await, one);
+    let status = world.get(&path).await[0].clone();
+    assert_eq!(world.get(&format!("{path}/{}", status["id"])).await, status);
     for wrong in [json!({}), json!({ "state": "done" }), json!({ "state": 1 })] {
         assert_eq!(world.post(&path, &wrong).await.status, 422, "{wrong}");
     }
@@ -234,7 +238,7 @@ async fn a_success_makes_prior_deployments_inactive(
 }
 
 #[tokio::test]
-async fn only_those_who_may_write_deploy() {
+async fn only_users_with_write_access_can_deploy() {
     let world = World::new();
     let reader = world.github.create_token("reader", &Rights::read([REPO])).unwrap();
     let body = json!({ "ref": "main" });

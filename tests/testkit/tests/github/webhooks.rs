@@ -88,17 +88,17 @@ async fn a_delivery_keeps_its_id_and_another_one_has_another() {
     let github = github();
     let receiver = GitHub::start().await.unwrap();
     let url = format!("{}/webhook", receiver.base_url());
-    let one = github.webhook(&published()).unwrap();
+    let first = github.webhook(&published()).unwrap();
     let two = github.webhook(&published()).unwrap();
-    for webhook in [&one, &one, &two] {
+    for webhook in [&first, &first, &two] {
         webhook.deliver(&url).await.unwrap();
     }
     let log = receiver.log();
     let ids: Vec<_> =
-        log.requests().iter().map(|it| it.header("x-github-delivery").unwrap()).collect();
-    assert_eq!(ids, [one.delivery(), one.delivery(), two.delivery()]);
-    assert_ne!(one.delivery(), two.delivery());
-    let parts: Vec<_> = one.delivery().split('-').map(str::len).collect();
+        log.requests().iter().map(|request| request.header("x-github-delivery").unwrap()).collect();
+    assert_eq!(ids, [first.delivery(), first.delivery(), two.delivery()]);
+    assert_ne!(first.delivery(), two.delivery());
+    let parts: Vec<_> = first.delivery().split('-').map(str::len).collect();
     assert_eq!(parts, [8, 4, 4, 4, 12]);
 }
 
