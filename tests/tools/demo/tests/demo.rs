@@ -52,8 +52,8 @@ async fn object_names(cluster: &Cluster) -> Result<String> {
     Ok(cluster.tool(Binary::Kubectl)?.args(["get", kinds, "--output=name"]).ok().await?)
 }
 
-/// Waits until the cluster has the same objects as before. The API server removes a CRD's APIService some
-/// time after the CRD.
+/// Waits until the cluster has the same objects as before. The API server removes a CRD's
+/// APIService some time after the CRD.
 async fn becomes(cluster: &Cluster, before: &str) -> Result<()> {
     wait::until("the cluster to be as before", wait::SOON, || async {
         let now = object_names(cluster).await?;
@@ -159,14 +159,14 @@ impl Shown {
 }
 
 #[test]
-fn on_its_own_cluster_it_shows_what_the_recording_does() -> Result<()> {
+fn the_demo_on_its_own_cluster_matches_the_recording() -> Result<()> {
     let output = Command::new(env!("CARGO_BIN_EXE_demo")).args(["--record", "--check"]).output()?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     Ok(())
 }
 
 #[tokio::test]
-async fn on_a_cluster_that_stands_all_is_shown_and_nothing_is_left() -> Result<()> {
+async fn the_demo_on_an_existing_cluster_shows_everything_and_leaves_nothing() -> Result<()> {
     let standing = Standing::up()?;
     let place = Place::read(&standing.kubeconfig)?;
     let cluster = Cluster::attach(&place, Components::from_env()?)?;
@@ -193,7 +193,7 @@ async fn on_a_cluster_that_stands_all_is_shown_and_nothing_is_left() -> Result<(
 }
 
 #[tokio::test]
-async fn an_interrupted_demo_leaves_nothing_either() -> Result<()> {
+async fn an_interrupted_demo_leaves_nothing_behind() -> Result<()> {
     let cluster = Cluster::start(Options::default()).await?;
     let before = object_names(&cluster).await?;
     let demo = Shown::start(demo(&cluster.admin_kubeconfig(), &["--yes"]))?;
@@ -210,7 +210,7 @@ async fn an_interrupted_demo_leaves_nothing_either() -> Result<()> {
 }
 
 #[tokio::test]
-async fn without_a_terminal_it_wants_yes_and_changes_nothing() -> Result<()> {
+async fn the_demo_without_a_terminal_needs_the_yes_flag_and_changes_nothing() -> Result<()> {
     let cluster = Cluster::start(Options::server_alone()).await?;
     let before = object_names(&cluster).await?;
     let output = demo(&cluster.admin_kubeconfig(), &[]).output()?;
@@ -222,7 +222,7 @@ async fn without_a_terminal_it_wants_yes_and_changes_nothing() -> Result<()> {
 }
 
 #[tokio::test]
-async fn who_says_no_keeps_the_cluster_as_it_is() -> Result<()> {
+async fn declining_the_demo_leaves_the_cluster_unchanged() -> Result<()> {
     let cluster = Cluster::start(Options::server_alone()).await?;
     let before = object_names(&cluster).await?;
     let mut pair = Pair::open(40, 120)?;
@@ -256,7 +256,7 @@ fn deployment(name: &str, mut metadata: Value) -> Result<Deployment> {
 }
 
 #[tokio::test]
-async fn where_it_could_spoil_something_it_does_not_begin() -> Result<()> {
+async fn the_demo_refuses_to_start_where_it_could_do_damage() -> Result<()> {
     let cluster = Cluster::start(Options::server_alone()).await?;
     let refusal = || -> Result<String> {
         let output = demo(&cluster.admin_kubeconfig(), &["--yes"]).output()?;
