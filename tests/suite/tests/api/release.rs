@@ -247,7 +247,7 @@ fn second(revision: &Value) -> Value {
 #[case::annotations(json!({ "metadata": { "annotations": { "belay.dev/active": "true" } } }))]
 #[case::labels(json!({ "metadata": { "labels": { "team": "shop" } } }))]
 #[tokio::test]
-async fn of_a_release_one_may_change(#[case] patch: Value) -> Result<()> {
+async fn the_mutable_fields_of_a_release_can_change(#[case] patch: Value) -> Result<()> {
     let bed = Bed::get().await?;
     let created = bed.create(&release(), Write::Kept).await?;
     let name = created["metadata"]["name"].as_str().context("no name")?;
@@ -287,7 +287,7 @@ const NEITHER: &str = "revisions can be neither added nor removed";
 #[case::the_container_removed(json!({ "config": { "workloadRef": { "container": null } } }), "config.workloadRef", "is immutable")]
 #[case::all_of_it(json!({ "config": null }), "config", "Required value")]
 #[tokio::test]
-async fn of_a_release_one_may_not_change(
+async fn the_immutable_fields_of_a_release_cannot_change(
     #[case] patch: Value,
     #[case] field: &str,
     #[case] says: &str,
@@ -310,7 +310,7 @@ async fn a_workload_cannot_be_added_to_a_release_later() -> Result<()> {
 }
 
 #[tokio::test]
-async fn creating_the_same_release_again_meets_the_first() -> Result<()> {
+async fn creating_the_same_release_again_conflicts_with_the_first() -> Result<()> {
     let bed = Bed::get().await?;
     let release = release();
     bed.create(&release, Write::Kept).await?;

@@ -197,7 +197,7 @@ async fn an_unknown_field_is_refused(#[case] pointer: &str, #[case] field: &str)
 #[case::the_release(json!({ "name": "other-4f1c0a9" }))]
 #[case::the_release_removed(json!({ "name": null }))]
 #[tokio::test]
-async fn where_a_rollback_goes_cannot_change(#[case] change: Value) -> Result<()> {
+async fn the_destination_of_a_rollback_cannot_change(#[case] change: Value) -> Result<()> {
     let bed = Bed::get().await?;
     let created = bed.create(&rollback(), Write::Kept).await?;
     let name = created["metadata"]["name"].as_str().context("no name")?;
@@ -218,7 +218,7 @@ async fn a_release_cannot_be_named_later() -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_rest_of_a_rollback_can_change() -> Result<()> {
+async fn the_other_fields_of_a_rollback_can_change() -> Result<()> {
     let bed = Bed::get().await?;
     let created = bed.create(&rollback(), Write::Kept).await?;
     let name = created["metadata"]["name"].as_str().context("no name")?;

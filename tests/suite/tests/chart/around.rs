@@ -21,7 +21,7 @@ async fn everything() -> Result<Vec<Value>> {
     render(Binary::Helm4, &values).await
 }
 
-fn one<'o>(objects: &'o [Value], kind: &'o str) -> Result<&'o Value> {
+fn object_of_kind<'o>(objects: &'o [Value], kind: &'o str) -> Result<&'o Value> {
     of_kind(objects, kind).next().with_context(|| format!("no {kind}"))
 }
 
@@ -53,7 +53,7 @@ fn ensure_sound(expression: &str) -> Result<()> {
 #[tokio::test]
 async fn alerts_ask_for_metrics_that_there_are() -> Result<()> {
     let objects = everything().await?;
-    let rules = &one(&objects, "PrometheusRule")?["spec"]["groups"][0]["rules"];
+    let rules = &object_of_kind(&objects, "PrometheusRule")?["spec"]["groups"][0]["rules"];
     for rule in rules.as_array().context("no rules")? {
         let used = metrics(rule["expr"].as_str().context("no expression")?);
         let exists = |name: &&str| ALL.iter().any(|known| known.name == *name);
@@ -64,8 +64,8 @@ async fn alerts_ask_for_metrics_that_there_are() -> Result<()> {
 
 /// An alert on an event would resolve while the target is still stuck.
 #[tokio::test]
-async fn what_stands_still_is_told_until_it_moves() -> Result<()> {
-    let rules = one(&everything().await?, "PrometheusRule")?.to_string();
+async fn the_alert_for_a_stalled_target_lasts_until_it_moves() -> Result<()> {
+    let rules = object_of_kind(&everything().await?, "PrometheusRule")?.to_string();
     for reason in [StalledReason::TugOfWar, StalledReason::BreakerOpen] {
         let asked = format!(r#"(belay_target_info{{stalled=\"{reason}\"}})"#);
         ensure!(rules.contains(&asked), "{asked} is not in {rules}");
@@ -78,13 +78,13 @@ async fn what_stands_still_is_told_until_it_moves() -> Result<()> {
 #[case("1h30m", 7200)]
 #[case("24h", 88_200)]
 #[tokio::test]
-async fn polls_may_be_as_rare_as_asked_for(
+async fn the_alerts_allow_for_a_long_poll_interval(
     #[case] interval: &str,
     #[case] seconds: u32,
 ) -> Result<()> {
     let values = json!({ "pollInterval": interval, "prometheusRule": { "install": true } });
     let objects = render(Binary::Helm4, &values).await?;
-    let rules = one(&objects, "PrometheusRule")?.to_string();
+    let rules = object_of_kind(&objects, "PrometheusRule")?.to_string();
     ensure!(rules.contains(&format!(" > time() - {seconds}\"")), "{rules}");
     Ok(())
 }
@@ -92,8 +92,9 @@ async fn polls_may_be_as_rare_as_asked_for(
 #[tokio::test]
 async fn the_dashboard_asks_for_metrics_that_there_are() -> Result<()> {
     let objects = everything().await?;
-    let text =
-        one(&objects, "ConfigMap")?["data"]["belay.json"].as_str().context("no dashboard")?;
+    let text = object_of_kind(&objects, "ConfigMap")?["data"]["belay.json"]
+        .as_str()
+        .context("no dashboard")?;
     let dashboard: Value = serde_json::from_str(text)?;
     let panels = dashboard["panels"].as_array().context("no panels")?;
     ensure!(panels.len() > 10, "{} panels", panels.len());
@@ -116,7 +117,8 @@ fn selects(object: &Value, labels: &Value) -> Result<bool> {
 #[tokio::test]
 async fn prometheus_finds_the_operator_by_its_service() -> Result<()> {
     let objects = everything().await?;
-    let (monitor, service) = (one(&objects, "ServiceMonitor")?, one(&objects, "Service")?);
+    let (monitor, service) =
+        (object_of_kind(&objects, "ServiceMonitor")?, object_of_kind(&objects, "Service")?);
     let labels = &service["metadata"]["labels"];
     ensure!(selects(labels, &monitor["spec"]["selector"]["matchLabels"])?, "{monitor}");
     let template = &deployment(&objects)?["spec"]["template"];
@@ -135,7 +137,7 @@ async fn prometheus_finds_the_operator_by_its_service() -> Result<()> {
 #[tokio::test]
 async fn the_network_policy_leaves_the_named_ports_and_names() -> Result<()> {
     let objects = everything().await?;
-    let policy = &one(&objects, "NetworkPolicy")?["spec"];
+    let policy = &object_of_kind(&objects, "NetworkPolicy")?["spec"];
     let ports = |rules: &Value| -> Vec<String> {
         let rules = rules.as_array().into_iter().flatten();
         let ports = rules.flat_map(|rule| rule["ports"].as_array().into_iter().flatten());
@@ -150,14 +152,14 @@ async fn the_network_policy_leaves_the_named_ports_and_names() -> Result<()> {
     assert_eq!(policy["policyTypes"], json!(["Ingress", "Egress"]));
     // The uninstall hook calls the API server too.
     for kind in ["Deployment", "Job"] {
-        let labels = &one(&objects, kind)?["spec"]["template"]["metadata"]["labels"];
+        let labels = &object_of_kind(&objects, kind)?["spec"]["template"]["metadata"]["labels"];
         ensure!(selects(labels, &policy["podSelector"]["matchLabels"])?, "{kind}");
     }
     Ok(())
 }
 
 #[tokio::test]
-async fn without_a_word_there_is_none_of_it() -> Result<()> {
+async fn no_optional_object_is_rendered_by_default() -> Result<()> {
     let objects = render(Binary::Helm4, &json!({})).await?;
     let kinds = ["ServiceMonitor", "PrometheusRule", "ConfigMap", "NetworkPolicy", "Service"];
     for kind in kinds {

@@ -1,4 +1,5 @@
-//! The chart as a company installs it: two replicas for the whole cluster, a GitHub App, ECR by IRSA, and a proxy.
+//! The chart as a company installs it: two replicas for the whole cluster, a GitHub App, ECR by
+//! IRSA, and a proxy.
 
 use anyhow::{Context as _, Result};
 use belay_components::Binary;

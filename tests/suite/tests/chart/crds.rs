@@ -21,7 +21,7 @@ use crate::bed::{of_kind, render};
 #[case::default_prefix("belay.dev")]
 #[case::other_prefix("release.example.com")]
 #[tokio::test]
-async fn they_are_those_of_the_operator(#[case] prefix: &str) -> Result<()> {
+async fn the_crds_of_the_chart_match_those_of_the_operator(#[case] prefix: &str) -> Result<()> {
     let prefix: AnnotationPrefix = prefix.parse()?;
     let objects = render(Binary::Helm4, &json!({ "annotationPrefix": prefix })).await?;
     let mut found = Vec::new();
@@ -30,8 +30,8 @@ async fn they_are_those_of_the_operator(#[case] prefix: &str) -> Result<()> {
         let annotations = crd["metadata"]["annotations"].as_object_mut().context("annotations")?;
         let policy = annotations.remove("helm.sh/resource-policy");
         ensure!(policy == Some(json!("keep")), "{policy:?}");
-        let labels = crd["metadata"].as_object_mut().and_then(|it| it.remove("labels"));
-        ensure!(labels.is_some_and(|it| it["app.kubernetes.io/name"] == "belay"));
+        let labels = crd["metadata"].as_object_mut().and_then(|metadata| metadata.remove("labels"));
+        ensure!(labels.is_some_and(|labels| labels["app.kubernetes.io/name"] == "belay"));
         found.push(serde_json::from_value::<CustomResourceDefinition>(crd)?);
     }
     let mut wanted = crd::all(&prefix);
@@ -45,10 +45,10 @@ async fn they_are_those_of_the_operator(#[case] prefix: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn they_can_be_left_out() -> Result<()> {
+async fn the_crds_can_be_left_out() -> Result<()> {
     let objects = render(Binary::Helm4, &json!({ "crds": { "install": false } })).await?;
     ensure!(of_kind(&objects, "CustomResourceDefinition").count() == 0);
-    let is_hook = |one: &&Value| one["metadata"]["annotations"]["helm.sh/hook"].is_string();
+    let is_hook = |object: &&Value| object["metadata"]["annotations"]["helm.sh/hook"].is_string();
     let (hooks, rest): (Vec<_>, Vec<_>) = objects.iter().partition(is_hook);
     ensure!(rest.len() == 10, "{} objects", rest.len());
     ensure!(hooks.len() == 6, "{} of hooks", hooks.len());
@@ -73,7 +73,7 @@ pub(crate) async fn crds(cluster: &Cluster) -> Result<Vec<(String, Option<String
 
 /// Needs its own cluster, because CRDs are cluster-scoped.
 #[tokio::test]
-async fn they_and_their_objects_survive_helm() -> Result<()> {
+async fn the_crds_and_their_objects_survive_an_uninstall() -> Result<()> {
     let cluster = Cluster::start(Options::server_alone()).await?;
     let kubectl = |words: &[&str]| anyhow::Ok(cluster.tool(Binary::Kubectl)?.args(words));
     install(&cluster, Binary::Helm3, "belay", &[]).await?.ok()?;

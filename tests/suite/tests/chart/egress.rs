@@ -29,6 +29,6 @@ async fn the_network_policy_opens_the_ports_of_named_servers(
     let objects = render(Binary::Helm4, &values).await?;
     let policy = of_kind(&objects, "NetworkPolicy").next().context("no NetworkPolicy")?;
     let ports = policy["spec"]["egress"][0]["ports"].as_array().context("no ports")?;
-    assert_eq!(ports.iter().map(|one| one["port"].clone()).collect::<Value>(), json!(expected));
+    assert_eq!(ports.iter().map(|port| port["port"].clone()).collect::<Value>(), json!(expected));
     Ok(())
 }

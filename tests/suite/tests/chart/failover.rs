@@ -20,7 +20,8 @@ fn send(company: &Company, replica: &str, signal: Signal) -> Result<()> {
     Ok(kill_process(Pid::from_raw(id.try_into()?).context("no process")?, signal)?)
 }
 
-/// Signals the leader once it has applied v1.1.0, and lets the standby finish. Returns the old leader.
+/// Signals the leader once it has applied v1.1.0, and lets the standby finish. Returns the old
+/// leader.
 async fn interrupt(company: &Company, signal: Signal) -> Result<String> {
     let (shop, first) = (&company.shop, company.leader().await?);
     shop.publish("v1.1.0")?;

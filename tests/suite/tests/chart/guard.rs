@@ -1,4 +1,5 @@
-//! `helmGuard`: which writes the API server refuses, and that the post-renderer repairs each refusal.
+//! `helmGuard`: which writes the API server refuses, and that the post-renderer repairs each
+//! refusal.
 
 use anyhow::{Result, ensure};
 use belay_components::Binary;
@@ -133,10 +134,12 @@ async fn doctor_says_whether_a_workload_is_guarded() -> Result<()> {
             doctor.args(["doctor", subject, "--output=json", "--namespace", &bed.namespace]);
             let output = doctor.env("KUBECONFIG", bed.world.cluster.admin_kubeconfig()).output();
             let findings: Vec<Value> = serde_json::from_slice(&output.await?.stdout)?;
-            let about_guard = findings.iter().filter(|one| one["guard"].is_string());
-            let found: Vec<_> = about_guard.map(|one| [&one["guard"], &one["level"]]).collect();
+            let about_guard = findings.iter().filter(|finding| finding["guard"].is_string());
+            let found: Vec<_> =
+                about_guard.map(|finding| [&finding["guard"], &finding["level"]]).collect();
             assert_eq!(found, [[mode, level]], "{findings:#?}");
-            let asks_for_the_flag = |one: &Value| one["fix"].to_string().contains("post-renderer");
+            let asks_for_the_flag =
+                |finding: &Value| finding["fix"].to_string().contains("post-renderer");
             assert_eq!(findings.iter().any(asks_for_the_flag), mode != "deny", "{findings:#?}");
         }
     }
@@ -156,7 +159,8 @@ async fn only_helms_change_of_an_image_that_belay_keeps_is_refused() -> Result<(
     let not_updated = json!({ "belay.dev/repo": "a/b" });
     let (by_digest, other_namespace) =
         (format!("app=host:5000/web:2@{DIGEST}"), format!("app=host:5000/web:1 -n {elsewhere}"));
-    // The annotations and the creator of a Deployment, the writer of a change, the change, and whether it is refused.
+    // Each case gives the annotations and the creator of a Deployment, the writer of a change, the
+    // change, and whether it is refused.
     let rows = [
         (&updated, "helm", "helm", "app=host:5000/web:1", true),
         (&updated, "helm", "helm", "app=host:5000/web", true),
@@ -288,8 +292,8 @@ async fn the_annotations_that_helm_writes_count() -> Result<()> {
         json!({ "belay.dev/release": "r" }),
         json!({ "belay.dev/release": "r", "belay.dev/repo": "a/b", "belay.dev/container": "other" }),
     );
-    // Who set `repo`; the annotations of the workload and its pods, and the tag, that Helm writes; and
-    // whether that is refused. A replacement also removes `release`.
+    // Each case gives who set `repo`, what Helm writes (the annotations of the workload and its
+    // pods, and the tag), and whether that is refused. A replacement also removes `release`.
     let rows = [
         ("helm", &patched, &none, "1", false),
         ("helm", &none, &none, "1", false),
@@ -321,11 +325,11 @@ async fn the_annotations_that_helm_writes_count() -> Result<()> {
 
 #[rstest]
 #[tokio::test]
-async fn it_warns_where_the_other_policies_are_and_names_a_missing_api(
+async fn the_guard_warns_by_default_where_policies_exist_and_names_a_missing_api(
     #[values(Binary::Helm3, Binary::Helm4)] helm: Binary,
 ) -> Result<()> {
     let guards = |objects: &[Value]| {
-        let names = objects.iter().filter_map(|one| one["metadata"]["name"].as_str());
+        let names = objects.iter().filter_map(|object| object["metadata"]["name"].as_str());
         names.filter(|name| name.ends_with(".helm-guard")).count()
     };
     let policies = json!({ "install": true });

@@ -102,7 +102,7 @@ async fn helm_waits_until_the_program_is_ready_and_the_pod_tells_its_end(
     let installation = Installation::new(values(&bed, Scope::Namespace)).helm(helm);
     let operator = HostedOperator::install(cluster, &bed.namespace, installation).await?;
     let deployments = bed.deployments();
-    // Helm has waited, so this is already true.
+    // Helm has waited for the operator, so this is already true.
     let found = deployments.get(OPERATOR).await?.status.unwrap_or_default();
     ensure!(found.available_replicas == Some(1), "{found:?}");
     let pods: Api<Pod> = Api::namespaced(bed.client.clone(), &bed.namespace);
@@ -161,10 +161,13 @@ async fn a_release_is_rolled_with_the_rights_of_the_chart(#[case] scope: Scope) 
     wait::until("an event about web", wait::SOON, || async {
         let list = events.list(&about).await.map_err(|error| error.to_string())?;
         let ours = list.items.iter().any(|event| {
-            [&event.reporting_component, &event.source.as_ref().and_then(|it| it.component.clone())]
-                .into_iter()
-                .flatten()
-                .any(|component| component.contains("belay"))
+            [
+                &event.reporting_component,
+                &event.source.as_ref().and_then(|source| source.component.clone()),
+            ]
+            .into_iter()
+            .flatten()
+            .any(|component| component.contains("belay"))
         });
         if ours { Ok(()) } else { Err(format!("{} events, none of Belay's", list.items.len())) }
     })
@@ -180,7 +183,8 @@ async fn a_release_is_rolled_with_the_rights_of_the_chart(#[case] scope: Scope) 
     Ok(())
 }
 
-/// Whether the lines that name a Release show its creation, its apply and its status, in that order.
+/// Whether the lines that name a Release show its creation, its apply and its status, in that
+/// order.
 fn follow_rollout(logs: &str, namespace: &str, release: &str) -> bool {
     let span = format!(
         r#"reconcile{{namespace="{namespace}" target="web" workload="Deployment/web" release="{release}""#

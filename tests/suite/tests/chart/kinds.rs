@@ -52,8 +52,8 @@ mod exhaustive {
             let tool = cluster.tool(Binary::Kubectl)?.args(["-n", &bed.namespace]);
             anyhow::Ok(tool.args(words.split(' ')))
         };
-        let followed = |one: Workload| {
-            one.annotation("belay.dev/repo", "acme/db").annotation("belay.dev/release", "r")
+        let followed = |workload: Workload| {
+            workload.annotation("belay.dev/repo", "acme/db").annotation("belay.dev/release", "r")
         };
         let set = |name, tag| Workload::stateful_set(name).image("app", &format!("db:{tag}"));
         let cron = |name| followed(Workload::job(name).image("app", "db:1").scheduled());

@@ -56,7 +56,7 @@ macro_rules! of_web {
 
 const FAILED: &str = of_web!("belay_rollback_last_failure_timestamp_seconds", "");
 const BROKEN: &str = of_web!("belay_target_info", r#"stalled="Broken""#);
-/// In place of a namespace: the alert names the target of these series.
+/// Stands in place of a namespace, and means that the alert names the target of these series.
 const WEB: &str = "shop/web";
 
 /// Series with one sample a minute, and the alerts that fire in minute 50, each with its namespace.
@@ -163,7 +163,7 @@ async fn each_rule_fires_for_its_own_trouble_and_no_other() -> Result<()> {
     let descriptions = rules.iter().filter_map(|rule| rule["annotations"]["description"].as_str());
     for command in descriptions
         .flat_map(|text| text.split('`'))
-        .filter_map(|it| it.strip_prefix("kubectl release "))
+        .filter_map(|span| span.strip_prefix("kubectl release "))
     {
         let command = format!("release {}", filled(command));
         <kubectl_release::cli::Cli as clap::Parser>::try_parse_from(command.split(' '))?;

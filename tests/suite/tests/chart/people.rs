@@ -94,7 +94,7 @@ fn user(namespace: &str, role: &str) -> String {
 }
 
 #[tokio::test]
-async fn those_who_view_see_and_those_who_edit_roll_back_where_that_is_granted() -> Result<()> {
+async fn viewers_can_read_and_editors_can_roll_back_where_that_is_granted() -> Result<()> {
     let cluster = bed::cluster().await?;
     let people = People::new(cluster).await?;
     let helm = |verb: &'static str, values: &'static str| {
@@ -131,7 +131,7 @@ async fn those_who_view_see_and_those_who_edit_roll_back_where_that_is_granted()
     &["dev"]
 )]
 #[tokio::test]
-async fn the_groups_that_are_bound(
+async fn the_chart_binds_the_expected_groups(
     #[case] helm: Binary,
     #[case] options: &str,
     #[case] expected: &[&str],

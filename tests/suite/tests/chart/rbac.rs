@@ -140,16 +140,20 @@ async fn nothing_that_runs_is_ever_created_updated_or_deleted() -> Result<()> {
                 ensure!(!all.contains('*'), "a rule for everything: {rule}");
                 ensure!(rule.get("nonResourceURLs").is_none(), "{rule}");
                 let workloads = ["apps", "batch", "autoscaling", "keda.sh"].iter().any(|group| {
-                    rule["apiGroups"].as_array().is_some_and(|it| it.contains(&json!(group)))
+                    rule["apiGroups"]
+                        .as_array()
+                        .is_some_and(|groups| groups.contains(&json!(group)))
                 });
                 let pods = ["pods", "replicationcontrollers", "services", "configmaps", "secrets"]
                     .iter()
                     .any(|name| {
-                        rule["resources"].as_array().is_some_and(|it| it.contains(&json!(name)))
+                        rule["resources"]
+                            .as_array()
+                            .is_some_and(|resources| resources.contains(&json!(name)))
                     });
                 let changes =
                     ["create", "update", "delete", "deletecollection"].iter().any(|verb| {
-                        rule["verbs"].as_array().is_some_and(|it| it.contains(&json!(verb)))
+                        rule["verbs"].as_array().is_some_and(|verbs| verbs.contains(&json!(verb)))
                     });
                 ensure!(!(changes && (workloads || pods)), "{rule}");
             }

@@ -226,7 +226,7 @@ async fn install(
 }
 
 #[tokio::test]
-async fn with_scope_cluster_the_operator_may_do_this_and_nothing_else() -> Result<()> {
+async fn with_scope_cluster_the_operator_has_exactly_the_listed_rights() -> Result<()> {
     let installed = Installed::with(json!({ "annotationPrefix": bed::OTHER_PREFIX })).await?;
     installed.expect(&installed.namespace, &[FOLLOWED, NODES, OWN_LEASE]).await?;
     installed.expect("default", &[FOLLOWED, NODES]).await?;
@@ -234,7 +234,7 @@ async fn with_scope_cluster_the_operator_may_do_this_and_nothing_else() -> Resul
 }
 
 #[tokio::test]
-async fn with_scope_namespace_the_operator_may_do_this_and_nothing_else() -> Result<()> {
+async fn with_scope_namespace_the_operator_has_exactly_the_listed_rights() -> Result<()> {
     let installed = Installed::with(json!({ "scope": "namespace" })).await?;
     installed.expect(&installed.namespace, &[FOLLOWED, NODES, OWN_LEASE, PULL_SECRETS]).await?;
     installed.expect("default", &[NODES]).await?;
@@ -245,7 +245,7 @@ async fn with_scope_namespace_the_operator_may_do_this_and_nothing_else() -> Res
 #[case::cluster("cluster")]
 #[case::namespace("namespace")]
 #[tokio::test]
-async fn names_limit_what_can_be_limited(#[case] scope: &str) -> Result<()> {
+async fn rules_are_limited_to_resource_names_where_possible(#[case] scope: &str) -> Result<()> {
     let values = json!({ "scope": scope, "annotationPrefix": bed::OTHER_PREFIX });
     let installed = Installed::with(values).await?;
     let own = installed.namespace.clone();
@@ -313,7 +313,8 @@ pub(crate) async fn owner_of(cluster: &Cluster, namespace: &str) -> Result<std::
     bindings.patch("owner", &PatchParams::apply(FIELD_MANAGER), &Patch::Apply(binding)).await?;
     let kubeconfig = cluster.write_kubeconfig(&name, &access)?;
     let can = || async {
-        let tool = cluster.tool_as(Binary::Kubectl, &kubeconfig).map_err(|it| it.to_string())?;
+        let tool =
+            cluster.tool_as(Binary::Kubectl, &kubeconfig).map_err(|error| error.to_string())?;
         let tool = tool.args(["-n", namespace, "auth", "can-i", "create", "roles"]);
         tool.ok().await.map(drop).map_err(|error| error.to_string())
     };

@@ -146,7 +146,7 @@ async fn needs_pod_the_guard_closes_after_an_accepted_image(#[case] way: Way) ->
     story.says(&format!("upgrade web CHART BELAY {ACCEPT} --set=tag=1.3.0")).await?;
     story.runs("1.3.0").await?;
     story.update("1.3.1").await?;
-    // The update itself has removed the mark, as that of an earlier operator would.
+    // The update itself has removed the mark, as an update by an earlier operator would.
     assert_eq!(story.annotation("helm-upgrade").await?, "");
 
     // That revision has the accepted image.

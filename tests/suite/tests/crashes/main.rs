@@ -72,7 +72,7 @@ async fn exhaustive_an_operator_that_ends_differently_is_noticed() -> Result<()>
     let wanted = &[Breach::Objects, Breach::End];
     let report =
         Enumeration { cut_settings, wanted, ..Enumeration::of(&ROLL, settings()) }.run().await?;
-    ensure!(report.findings.iter().any(|one| wanted.contains(&one.what)), "{report}");
+    ensure!(report.findings.iter().any(|finding| wanted.contains(&finding.what)), "{report}");
     Ok(())
 }
 

@@ -19,7 +19,7 @@ use super::session::top;
 fn code_of_the_operator() -> Result<String> {
     let mut code = String::new();
     let mut folders = Vec::from(
-        ["engine", "adapters", "controller"].map(|one| top("operator").join(one).join("src")),
+        ["engine", "adapters", "controller"].map(|folder| top("operator").join(folder).join("src")),
     );
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(folder)? {

@@ -1,5 +1,5 @@
-//! The recipes of `helm.md`, with the real tools. Each installs a release, then upgrades it after the
-//! operator has changed the image, and then with another tag, whose warning its user must see.
+//! The recipes of `helm.md`, with the real tools. Each installs a release, then upgrades it after
+//! the operator has changed the image, and then with another tag, whose warning its user must see.
 
 use std::fs;
 

@@ -211,8 +211,9 @@ mod exhaustive {
             wait::until(&format!("{name} to say {words:?}"), wait::SOON, || {
                 let status = targets.of(name).unwrap_or_default().status;
                 let ready = find(&status.conditions, "Ready");
-                let says =
-                    ready.is_some_and(|one| one.status == "Unknown" && one.message.contains(words));
+                let says = ready.is_some_and(|ready| {
+                    ready.status == "Unknown" && ready.message.contains(words)
+                });
                 std::future::ready(if says { Ok(()) } else { Err(format!("{ready:?}")) })
             })
             .await?;

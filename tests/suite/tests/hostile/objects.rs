@@ -131,7 +131,7 @@ async fn a_release_that_somebody_else_has_made_is_taken_for_what_it_is() -> Resu
     bed.wait_for_condition("stolen", "Stalled", "ReleaseNameTaken").await?;
     bed.wait("v1.1.0 of blocked to be refused", || async {
         let status = targets.of("blocked").unwrap_or_default().status;
-        let candidate = status.candidates.iter().find(|one| one.tag == "v1.1.0");
+        let candidate = status.candidates.iter().find(|candidate| candidate.tag == "v1.1.0");
         let gate = candidate.and_then(belay_api::target::CandidateStatus::known_gate);
         ensure!(gate == Some(Gate::Blocked), "{status:?}");
         Ok(())
@@ -241,7 +241,7 @@ async fn a_status_that_somebody_else_has_written_moves_nothing() -> Result<()> {
             && condition(&status.conditions, "Stalled").is_none();
         ensure!(is_right, "{status:?}");
         let release = bed.releases().get(name_of(&made)).await?.status.unwrap_or_default();
-        let active = condition(&release.conditions, "Active").map(|one| one.status.clone());
+        let active = condition(&release.conditions, "Active").map(|active| active.status.clone());
         ensure!(active.as_deref() != Some("True"), "{release:?}");
         Ok(())
     })
@@ -328,8 +328,9 @@ async fn rollbacks_with_odd_content_end_and_say_why() -> Result<()> {
     }
     bed.wait("the crowd to be gone but for ten", || async {
         let left = bed.rollbacks().list(&ListParams::default()).await?.items;
-        let open =
-            left.iter().filter(|one| !one.status.as_ref().is_some_and(RollbackStatus::is_terminal));
+        let open = left
+            .iter()
+            .filter(|rollback| !rollback.status.as_ref().is_some_and(RollbackStatus::is_terminal));
         let (open, left) = (open.count(), left.len());
         ensure!(open == 0 && left <= 10, "{left}, {open} of them have not ended");
         Ok(())

@@ -140,10 +140,10 @@ async fn kept_back(targets: &Targets, name: &str, words: &str) -> Result<()> {
         if words == NOT_PERMITTED { Gate::RegistryDenied } else { Gate::RegistryUnavailable };
     wait::until(&format!("{name} to be kept back: {words:?}"), wait::SOON, || {
         let status = targets.of(name).unwrap_or_default().status;
-        let candidate = status.candidates.iter().find(|one| one.tag == "v1.1.0");
-        let is_it = candidate.is_some_and(|one| {
-            let at = one.known_gate();
-            at == Some(gate) && one.message.as_ref().is_some_and(|text| text.contains(words))
+        let candidate = status.candidates.iter().find(|candidate| candidate.tag == "v1.1.0");
+        let is_it = candidate.is_some_and(|candidate| {
+            let at = candidate.known_gate();
+            at == Some(gate) && candidate.message.as_ref().is_some_and(|text| text.contains(words))
         });
         std::future::ready(if is_it { Ok(()) } else { Err(format!("{candidate:?}")) })
     })

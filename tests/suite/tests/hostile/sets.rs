@@ -1,5 +1,6 @@
 //! Hostile annotations on the real API server. The operator names the wrong keys of each bad set,
-//! never calls a good one invalid, and rolls a neighbour meanwhile. The engine's tests have the values.
+//! never calls a good one invalid, and rolls a neighbour meanwhile. The engine's tests have the
+//! values.
 
 use anyhow::{Context as _, Result, ensure};
 use belay_operator::admin::Inspect as _;
@@ -12,8 +13,8 @@ use crate::{neighbours::Neighbours, panics, targets::Targets};
 
 /// The API server's limit on the total size of an object's annotations, keys included.
 const MAX_ANNOTATION_BYTES: usize = 256 * 1024;
-/// A set needs 9 to 13 reconciles, with its share of the neighbour's. An operator that reconciles in a
-/// loop needs hundreds.
+/// A set needs 9 to 13 reconciles, including its share of those for the neighbour. An operator that
+/// reconciles in a loop needs hundreds.
 const RECONCILES_PER_SET: usize = 25;
 /// The API server accepts all of these. `HOST` stands for the test bed's registry.
 const ODD_IMAGES: [&str; 10] = [

@@ -61,7 +61,8 @@ impl Targets {
     pub(crate) fn is_healthy(&self, name: &str, tag: &str) -> Result<(), String> {
         let Some(Reported { status, .. }) = self.of(name) else { return Err("nothing".to_owned()) };
         let current = status.current.as_ref().and_then(|current| current.tag.as_deref());
-        let is_ready = find(&status.conditions, "Ready").is_some_and(|one| one.status == "True");
+        let is_ready =
+            find(&status.conditions, "Ready").is_some_and(|ready| ready.status == "True");
         if is_ready && current == Some(tag) { Ok(()) } else { Err(format!("{status:?}")) }
     }
 

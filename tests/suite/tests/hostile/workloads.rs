@@ -12,7 +12,7 @@ use serde_json::json;
 
 use crate::{neighbours::Neighbours, panics, targets::Targets};
 
-/// Containers of a crowd.
+/// How many containers the largest Deployment has.
 const CROWD: usize = 50;
 
 /// A Deployment with many containers of the bed's image.
@@ -68,7 +68,10 @@ async fn deployments_of_odd_shapes_are_moved_or_said_why_not() -> Result<()> {
     let moved = bed.deployments().get("every").await?;
     let pod = moved.spec.and_then(|spec| spec.template.spec).context("no pod template")?;
     let image = bed.image("1.1.0");
-    ensure!(pod.containers.iter().all(|one| one.image.as_ref() == Some(&image)), "not all moved");
+    ensure!(
+        pod.containers.iter().all(|container| container.image.as_ref() == Some(&image)),
+        "not all moved"
+    );
     bed.wait_for_condition("which", "Stalled", "InvalidConfig").await?;
     targets.healthy("ownerless", "1.1.0").await?;
     let events: Api<Event> = Api::namespaced(bed.client.clone(), &bed.namespace);

@@ -109,8 +109,8 @@ impl Scene {
     pub(crate) async fn live(&self, list: &str, container: &str) -> Result<String> {
         let object = self.object().await?;
         let all = object.pointer(&format!("/spec/template/spec/{list}")).and_then(Value::as_array);
-        let one = all.into_iter().flatten().find(|one| one["name"] == container);
-        let image = one.and_then(|one| one["image"].as_str()).context("no such container")?;
+        let named = all.into_iter().flatten().find(|entry| entry["name"] == container);
+        let image = named.and_then(|entry| entry["image"].as_str()).context("no such container")?;
         Ok(image.to_owned())
     }
 

@@ -29,7 +29,7 @@ async fn a_pause_while_keda_is_dead_has_no_effect_until_it_is_back() -> Result<(
 }
 
 #[tokio::test]
-async fn a_restart_while_all_is_paused_changes_nothing() -> Result<()> {
+async fn a_keda_restart_during_a_full_pause_changes_nothing() -> Result<()> {
     let scene = Scene::at(35).await?;
     scene.claim(WEB, MANAGER, Some((FULL, "true"))).await?;
     scene.until_stopped(WEB).await?;
@@ -56,7 +56,7 @@ async fn a_drop_while_keda_is_dead_takes_effect_when_it_is_back(#[case] key: &st
     scene.claim(WEB, MANAGER, Some((key, "true"))).await?;
     scene.until_held(WEB, key).await?;
     // A scale-in pause reaches the HPA before the ScaledObject's status.
-    scene.log.first(0, SCALED, "Paused", |one| paused(one) == "True").await?;
+    scene.log.first(0, SCALED, "Paused", |change| paused(change) == "True").await?;
     scene.keda.kill();
     let at = scene.claim(WEB, MANAGER, None).await?;
     let before = scene.objects().get(WEB).await?.metadata.resource_version;
@@ -71,7 +71,7 @@ async fn a_drop_while_keda_is_dead_takes_effect_when_it_is_back(#[case] key: &st
     scene.until_resumed(WEB).await?;
     scene.until_replicas(WEB, 1).await?;
     // An older status from before the outage may already say so, and then KEDA writes nothing more.
-    scene.log.first(at - 1, SCALED, "not Paused", |one| paused(one) == "False").await?;
+    scene.log.first(at - 1, SCALED, "not Paused", |change| paused(change) == "False").await?;
     Ok(())
 }
 
@@ -84,7 +84,7 @@ async fn a_paused_object_is_deleted_with_its_hpa(#[case] key: &str) -> Result<()
     scene.claim(WEB, MANAGER, Some((key, "true"))).await?;
     scene.until_held(WEB, key).await?;
     scene.objects().delete(WEB, &DeleteParams::default()).await?;
-    scene.log.first(0, SCALED, "gone", |one| one.gone).await?;
+    scene.log.first(0, SCALED, "gone", |change| change.gone).await?;
     wait::until("the HPA to be gone", wait::SOON, || async {
         match scene.hpa(WEB).await {
             Ok(None) => Ok(()),
@@ -110,6 +110,6 @@ async fn an_object_that_is_deleted_while_keda_is_dead_stays_until_it_is_back() -
     // The object is still writable, so a claim on it can be dropped.
     scene.claim(WEB, MANAGER, None).await?;
     scene.keda.start_again().await?;
-    scene.log.first(0, SCALED, "gone", |one| one.gone).await?;
+    scene.log.first(0, SCALED, "gone", |change| change.gone).await?;
     Ok(())
 }

@@ -9,22 +9,23 @@ use crate::scene::{HPA, SCALED, Scene, WEB, is_observed, paused, policy};
 async fn a_pause_of_scale_in_is_in_the_hpa_before_keda_says_so() -> Result<()> {
     let scene = Scene::at(35).await?;
     let at = scene.claim(WEB, MANAGER, Some((SCALE_IN, "true"))).await?;
-    let disabled = scene.log.first(at, HPA, "Disabled", |one| policy(one) == "Disabled").await?;
-    let told = scene.log.first(at, SCALED, "Paused", |one| paused(one) == "True").await?;
+    let disabled =
+        scene.log.first(at, HPA, "Disabled", |change| policy(change) == "Disabled").await?;
+    let told = scene.log.first(at, SCALED, "Paused", |change| paused(change) == "True").await?;
     assert!(disabled.version < told.version, "{disabled:?}\n{told:?}");
     scene
         .log
-        .first(at, HPA, "seen by its controller", |one| {
-            policy(one) == "Disabled" && is_observed(one)
+        .first(at, HPA, "seen by its controller", |change| {
+            policy(change) == "Disabled" && is_observed(change)
         })
         .await?;
-    let was_gone = scene.log.after(at, HPA.0, HPA.1)?.iter().any(|one| one.gone);
+    let was_gone = scene.log.after(at, HPA.0, HPA.1)?.iter().any(|change| change.gone);
     assert!(!was_gone, "the HPA was deleted");
     // Once the pause is dropped, the HPA scales in again.
     let at = scene.claim(WEB, MANAGER, None).await?;
-    let free = |one: &_| policy(one) != "Disabled" && is_observed(one);
+    let free = |change: &_| policy(change) != "Disabled" && is_observed(change);
     scene.log.first(at, HPA, "free and seen by its controller", free).await?;
-    scene.log.first(at, SCALED, "not Paused", |one| paused(one) == "False").await?;
+    scene.log.first(at, SCALED, "not Paused", |change| paused(change) == "False").await?;
     scene.metric(WEB, 5);
     scene.until_replicas(WEB, 1).await
 }
@@ -33,8 +34,8 @@ async fn a_pause_of_scale_in_is_in_the_hpa_before_keda_says_so() -> Result<()> {
 async fn a_full_pause_is_told_before_the_hpa_is_gone() -> Result<()> {
     let scene = Scene::at(35).await?;
     let at = scene.claim(WEB, MANAGER, Some((FULL, "true"))).await?;
-    let told = scene.log.first(at, SCALED, "Paused", |one| paused(one) == "True").await?;
-    let gone = scene.log.first(at, HPA, "gone", |one| one.gone).await?;
+    let told = scene.log.first(at, SCALED, "Paused", |change| paused(change) == "True").await?;
+    let gone = scene.log.first(at, HPA, "gone", |change| change.gone).await?;
     assert!(told.version < gone.version, "{told:?}\n{gone:?}");
     Ok(())
 }
@@ -48,17 +49,18 @@ async fn after_a_full_pause_the_hpa_tells_the_truth_and_the_condition_may_flap()
         scene.claim(WEB, MANAGER, Some((FULL, "true"))).await?;
         scene.until_stopped(WEB).await?;
         let at = scene.claim(WEB, MANAGER, None).await?;
-        let free = |one: &_| policy(one) != "Disabled" && is_observed(one);
+        let free = |change: &_| policy(change) != "Disabled" && is_observed(change);
         let resumed = scene.log.first(at, HPA, "seen by its controller", free).await?;
         // After a few more syncs, both controllers have settled.
         scene.passes(WEB).await?;
-        let end = scene.log.first(at, SCALED, "not Paused", |one| paused(one) == "False").await?;
+        let end =
+            scene.log.first(at, SCALED, "not Paused", |change| paused(change) == "False").await?;
         ensure!(end.version > at, "{end:?}");
         let later = scene.log.after(resumed.version, HPA.0, HPA.1)?;
-        let broken = later.iter().find(|one| one.gone || policy(one) == "Disabled");
+        let broken = later.iter().find(|change| change.gone || policy(change) == "Disabled");
         ensure!(broken.is_none(), "after it had resumed: {broken:?}");
         let last = scene.log.after(at, SCALED.0, SCALED.1)?;
-        ensure!(last.last().is_some_and(|one| paused(one) == "False"), "{last:?}");
+        ensure!(last.last().is_some_and(|change| paused(change) == "False"), "{last:?}");
     }
     Ok(())
 }
@@ -68,11 +70,11 @@ async fn from_scale_in_to_full_the_condition_says_nothing() -> Result<()> {
     let scene = Scene::at(35).await?;
     let first = scene.claim(WEB, MANAGER, Some((SCALE_IN, "true"))).await?;
     scene.until_frozen(WEB).await?;
-    scene.log.first(first, SCALED, "Paused", |one| paused(one) == "True").await?;
+    scene.log.first(first, SCALED, "Paused", |change| paused(change) == "True").await?;
     let at = scene.claim(WEB, MANAGER, Some((FULL, "true"))).await?;
-    let gone = scene.log.first(at, HPA, "gone", |one| one.gone).await?;
+    let gone = scene.log.first(at, HPA, "gone", |change| change.gone).await?;
     // Usually already with the write of the claim.
-    let told = scene.log.first(at - 1, SCALED, "Paused", |one| paused(one) == "True").await?;
+    let told = scene.log.first(at - 1, SCALED, "Paused", |change| paused(change) == "True").await?;
     assert!(told.version < gone.version, "{told:?}\n{gone:?}");
     Ok(())
 }

@@ -65,7 +65,7 @@ async fn a_human_pause_after_ours_survives_only_by_apply(
 }
 
 #[tokio::test]
-async fn who_removes_a_shared_key_removes_it_for_both() -> Result<()> {
+async fn removing_a_shared_key_removes_it_for_both_managers() -> Result<()> {
     let scene = Scene::at(5).await?;
     Person::Applies.pauses(&scene).await?;
     scene.claim(WEB, MANAGER, Some((SCALE_IN, "true"))).await?;

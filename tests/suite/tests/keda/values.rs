@@ -71,13 +71,13 @@ async fn paused_replicas_pauses_whatever_else_is_said() -> Result<()> {
 async fn a_pause_of_scale_out_holds_no_scale_in_still() -> Result<()> {
     let scene = Scene::at(35).await?;
     let at = scene.annotate(WEB, SCALE_OUT, json!("true")).await?;
-    scene.log.first(at, SCALED, "Paused", |one| paused(one) == "True").await?;
-    let up = |one: &belay_suite::keda::Change| {
-        one.object["spec"]["behavior"]["scaleUp"]["selectPolicy"] == "Disabled"
+    scene.log.first(at, SCALED, "Paused", |change| paused(change) == "True").await?;
+    let up = |change: &belay_suite::keda::Change| {
+        change.object["spec"]["behavior"]["scaleUp"]["selectPolicy"] == "Disabled"
     };
     scene.log.first(at, HPA, "scale-out disabled", up).await?;
     let all = scene.log.after(at, Kind::Hpa, HPA.1)?;
-    assert!(all.iter().all(|one| policy(one) != "Disabled"), "{all:?}");
+    assert!(all.iter().all(|change| policy(change) != "Disabled"), "{all:?}");
     scene.metric(WEB, 5);
     scene.until_replicas(WEB, 1).await
 }

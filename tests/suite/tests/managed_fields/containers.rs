@@ -13,7 +13,8 @@ fn side() -> Value {
     json!({ "name": "side", "image": "b:1" })
 }
 
-/// T12: helm's Deployment with two containers, and a variable that a third party added to `app`.
+/// Builds a Deployment of Helm with two containers, and a variable that a third party added to
+/// `app`.
 async fn patched() -> Result<Scene> {
     let mut body = chart(app("a:1"));
     containers(&mut body)?.push(side());

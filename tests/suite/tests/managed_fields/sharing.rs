@@ -15,8 +15,8 @@ async fn sole_owner() -> Result<Scene> {
     Ok(web)
 }
 
-/// T7 removes a field that is not required. A Deployment requires the image, so the API server
-/// rejects the apply, and giving up the image cannot delete it.
+/// An apply that gives up a field normally removes it. A Deployment requires the image, so the API
+/// server rejects the apply, and giving up the image cannot delete it.
 #[tokio::test]
 async fn t07_the_sole_owner_cannot_let_the_image_go() -> Result<()> {
     let web = sole_owner().await?;
@@ -79,7 +79,7 @@ async fn t09_an_entry_of_client_side_apply_keeps_the_field() -> Result<()> {
     Ok(())
 }
 
-/// T15 removes the image where nothing requires it; see T7.
+/// An empty list would remove the image if nothing required it.
 #[tokio::test]
 async fn t15_an_empty_list_of_containers_is_refused_too() -> Result<()> {
     let web = sole_owner().await?;

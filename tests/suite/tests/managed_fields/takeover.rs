@@ -6,21 +6,21 @@ use serde_json::json;
 
 use crate::scene::{Outcome::Applied, Scene, app, app_of, chart, chart_with, conflict, image};
 
-/// T1: a Deployment of Helm 3, and the release manager beside it with the same image.
+/// Builds a Deployment of Helm 3, whose image the release manager co-owns with the same value.
 async fn co_owned() -> Result<Scene> {
     let web = Scene::created_by("helm", chart_with("a:1")).await?;
     assert_eq!(web.apply("release", image("a:1")).await?, Applied);
     Ok(web)
 }
 
-/// T2: the release manager has taken the image by force.
+/// Builds a Deployment whose image the release manager has taken by force.
 async fn taken() -> Result<Scene> {
     let web = co_owned().await?;
     assert_eq!(web.force("release", image("a:2")).await?, Applied);
     Ok(web)
 }
 
-/// T5: a Deployment of Helm 4, its image taken by force.
+/// Builds a Deployment of Helm 4 whose image was taken by force.
 async fn taken_from_helm_4() -> Result<Scene> {
     let web = Scene::applied_by("helm", chart_with("a:1")).await?;
     assert_eq!(web.force("release", image("a:2")).await?, Applied);
@@ -69,7 +69,7 @@ async fn t03_an_update_takes_the_image_back_without_an_error() -> Result<()> {
 }
 
 #[tokio::test]
-async fn t04_after_that_the_release_manager_meets_a_conflict() -> Result<()> {
+async fn t04_the_release_manager_meets_a_conflict_after_an_update_took_the_image() -> Result<()> {
     let web = taken().await?;
     web.update("helm", |object| {
         app_of(object)?["image"] = json!("a:1");

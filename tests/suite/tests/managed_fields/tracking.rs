@@ -26,7 +26,7 @@ async fn a_key_field_that_is_left_out_stands_in_the_entry() -> Result<()> {
 }
 
 #[tokio::test]
-async fn wholes_are_owned_as_the_table_says() -> Result<()> {
+async fn atomic_fields_are_owned_as_the_table_says() -> Result<()> {
     let mut body = chart(json!({
         "name": "app", "image": "a:1", "command": ["/a"],
         "env": [{ "name": "IP", "valueFrom": { "fieldRef": { "fieldPath": "status.podIP" } } }],

@@ -56,7 +56,7 @@ pub(crate) fn probe(variable: &str) -> Value {
     })
 }
 
-/// Creates the folder through which a test troubles running pods.
+/// Creates the folder in which a test puts files that make running pods fail.
 pub(crate) fn flags(node: &RealNode) -> Result<PathBuf> {
     let flags = node.cluster.run().folder().join("flags");
     fs::create_dir(&flags)?;
@@ -176,9 +176,10 @@ impl<'n> App<'n> {
         let releases: Api<Release> = Api::namespaced(self.client.clone(), &self.namespace);
         let look = || async {
             let all = releases.list(&ListParams::default()).await?;
-            let release = all.into_iter().find(|one| one.config().revisions[0].id == TAG);
-            let conditions = release.and_then(|one| one.status).unwrap_or_default().conditions;
-            let found = find(&conditions, kind).filter(|one| holds(one));
+            let release = all.into_iter().find(|release| release.config().revisions[0].id == TAG);
+            let conditions =
+                release.and_then(|release| release.status).unwrap_or_default().conditions;
+            let found = find(&conditions, kind).filter(|condition| holds(condition));
             found.cloned().ok_or_else(|| anyhow!("{conditions:?}"))
         };
         Ok(wait::until(&format!("{kind} of {TAG}"), TIMEOUT, look).await?)
@@ -192,12 +193,12 @@ impl<'n> App<'n> {
 
     pub(crate) async fn ready(&self, reason: &str) -> Result<()> {
         let is_so = |status: &TargetStatus| {
-            find(&status.conditions, "Ready").is_some_and(|one| one.reason == reason)
+            find(&status.conditions, "Ready").is_some_and(|ready| ready.reason == reason)
         };
         self.status(&format!("the target to be {reason}"), is_so).await
     }
 
-    /// Waits until the target's status is so.
+    /// Waits until the target's status satisfies the predicate.
     pub(crate) async fn status(
         &self,
         what: &str,
@@ -232,20 +233,21 @@ impl<'n> App<'n> {
     pub(crate) fn record(&self, scenario: &Scenario) -> Result<()> {
         self.log.without_gap()?;
         let mut all = self.log.seen();
-        all.sort_by_key(|one| one.version);
+        all.sort_by_key(|observation| observation.version);
         let (mut seen, mut images) = (Vec::new(), Vec::new());
-        for one in all {
-            if let Raw::Object { kind: Kind::Deployment, object, .. } = &one.what {
-                let applied = applied(object, one.at).context("a Deployment without an image")?;
+        for observation in all {
+            if let Raw::Object { kind: Kind::Deployment, object, .. } = &observation.what {
+                let applied =
+                    applied(object, observation.at).context("a Deployment without an image")?;
                 if images.last() != Some(&applied.image) {
                     if images.contains(&applied.image) {
                         break;
                     }
                     images.push(applied.image.clone());
-                    seen.push(Seen { what: Raw::Applied(applied), ..one });
+                    seen.push(Seen { what: Raw::Applied(applied), ..observation });
                 }
             }
-            seen.push(one);
+            seen.push(observation);
         }
         let head = Head {
             scenario: scenario.name.to_owned(),
@@ -260,7 +262,7 @@ impl<'n> App<'n> {
 fn applied(deployment: &Value, seen: Timestamp) -> Option<Applied> {
     let managers = deployment["metadata"]["managedFields"].as_array()?;
     let entry =
-        managers.iter().find(|one| one["manager"] == "belay-operator").or(managers.first())?;
+        managers.iter().find(|entry| entry["manager"] == "belay-operator").or(managers.first())?;
     Some(Applied {
         by: entry["manager"].as_str()?.to_owned(),
         image: deployment["spec"]["template"]["spec"]["containers"][0]["image"]

@@ -145,8 +145,8 @@ pub(crate) async fn play_fixed_tag(node: &RealNode, images: &Images<'_>) -> Resu
     shop.settles_on(&push("fifth").await?, None).await
 }
 
-/// A week of a team with a fixed tag, an approval and a closed window. The group gains a member while a push
-/// waits, and that push crashes.
+/// A week of a team with a fixed tag, an approval and a closed window. The group gains a member
+/// while a push waits, and that push crashes.
 pub(crate) async fn play_incident(node: &RealNode, images: &Images<'_>) -> Result<()> {
     let image = format!("{REGISTRY}/{REPOSITORY}:main");
     let mut shop = Application::new(node, format!("repo=oci://{image},image={image}")).await?;
@@ -280,7 +280,7 @@ impl<'n> Application<'n> {
                 let name = target.metadata.name.unwrap_or_default();
                 let status = target.status.unwrap_or_default();
                 let is_ready =
-                    find(&status.conditions, "Ready").is_some_and(|one| one.status == "True");
+                    find(&status.conditions, "Ready").is_some_and(|ready| ready.status == "True");
                 let has_block = blocked.is_none_or(|(target, tag)| {
                     target != name || status.blocked.iter().any(|block| block.from == tag)
                 });

@@ -27,7 +27,7 @@ pub(crate) async fn play(node: &RealNode, images: &Images<'_>, operator: &str) -
     };
     let runs = async |tag: &str| {
         let is_current = |status: &TargetStatus| {
-            status.current.iter().any(|one| one.tag.as_deref() == Some(tag))
+            status.current.iter().any(|current| current.tag.as_deref() == Some(tag))
         };
         app.status(&format!("{tag} to run"), is_current).await
     };

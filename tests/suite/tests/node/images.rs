@@ -61,7 +61,7 @@ impl<'n> Images<'n> {
         Ok(chart)
     }
 
-    /// Pushes an application that meets `fate`. The pod's probes read `LIVE` and `READY`.
+    /// Pushes an application that behaves as `fate` says. The pod's probes read `LIVE` and `READY`.
     pub(crate) async fn application(&self, repository: &str, tag: &str, fate: Fate) -> Result<()> {
         let script = match fate {
             Fate::CrashLoop => r"printf 'no such\ttable\n\033[2J' > /dev/termination-log; exit 1",
@@ -84,8 +84,8 @@ impl<'n> Images<'n> {
         self.push(repository, tag, &config, layer).await.map(drop)
     }
 
-    /// Pushes an application whose argument names its role. The role `failing` exits with 1. Returns its
-    /// digest.
+    /// Pushes an application whose argument names its role. The role `failing` exits with 1.
+    /// Returns its digest.
     pub(crate) async fn with_roles(
         &self,
         repository: &str,

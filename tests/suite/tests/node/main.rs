@@ -224,14 +224,14 @@ async fn play(node: &RealNode, images: &Images<'_>, scenario: &Scenario) -> Resu
     }
     app.release(images, scenario.fate, scenario.deadline()).await?;
     if scenario.name == "evicted" {
-        app.condition("Healthy", |one| one.reason == "Baking").await?;
+        app.condition("Healthy", |healthy| healthy.reason == "Baking").await?;
         // The old pod may still be listed, and be gone a moment later.
         let mut pods = app.pods().list(&ListParams::default()).await?.into_iter();
         let pod = pods.find(|pod| pod.metadata.deletion_timestamp.is_none());
         let name = pod.and_then(|pod| pod.metadata.name).context("no pod to evict")?;
         app.pods().evict(&name, &EvictParams::default()).await?;
     }
-    let verdict = app.condition("Healthy", |one| one.status != "Unknown").await?;
+    let verdict = app.condition("Healthy", |healthy| healthy.status != "Unknown").await?;
     println!("{}: {} {}", scenario.name, verdict.reason, verdict.message);
     if std::env::var_os("BELAY_RECORD").is_some() {
         app.record(scenario)?;
@@ -240,7 +240,7 @@ async fn play(node: &RealNode, images: &Images<'_>, scenario: &Scenario) -> Resu
         app.plugin_until("status", 0, "Ready").await?;
         return scenario.check(&verdict.reason, &verdict.message, false);
     }
-    let blocked = app.condition("Blocked", |one| one.status == "True").await?;
+    let blocked = app.condition("Blocked", |blocked| blocked.status == "True").await?;
     scenario.check(&verdict.reason, &verdict.message, blocked.reason == "BlockedTemporarily")?;
     app.rolled_back().await?;
     for verb in ["status", "why", "history"] {
@@ -251,7 +251,8 @@ async fn play(node: &RealNode, images: &Images<'_>, scenario: &Scenario) -> Resu
     Ok(())
 }
 
-/// The strategy allows its one pod to be unavailable, so the Deployment stays `Available` throughout.
+/// The strategy allows its one pod to be unavailable, so the Deployment stays `Available`
+/// throughout.
 async fn crash_after_the_bake(node: &RealNode, images: &Images<'_>) -> Result<()> {
     let flags = app::flags(node)?;
     let app = App::install(node, images, AFTER_THE_BAKE, |spec| {

@@ -112,7 +112,7 @@ async fn an_image_that_admission_rewrites_is_written_once() -> Result<()> {
     assert_eq!((&image.asked, image.stored.as_ref()), (&bed.image("1.1.0"), Some(&stored)));
     let note = Note::ChangedByAdmission.as_str();
     let message = wait_for_target(&bed, "web", note, |status| {
-        condition(&status.conditions, note).map(|one| one.message.clone())
+        condition(&status.conditions, note).map(|condition| condition.message.clone())
     })
     .await?;
     assert!(message.contains(&stored) && message.contains(&bed.image("1.1.0")), "{message}");

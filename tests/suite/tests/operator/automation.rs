@@ -1,4 +1,5 @@
-//! Policies and analysis on the real API server. What Argo Rollouts writes is replayed from a recording.
+//! Policies and analysis on the real API server. What Argo Rollouts writes is replayed from a
+//! recording.
 
 use anyhow::{Context as _, Result, ensure};
 use belay_adapters::cluster::AnalysisRun;

@@ -35,7 +35,7 @@ async fn images(bed: &Bed) -> Result<Vec<String>> {
     let pod = live(bed, "web").await?["spec"]["template"]["spec"].take();
     let lists = [&pod["initContainers"], &pod["containers"]];
     let all = lists.into_iter().filter_map(Value::as_array).flatten();
-    Ok(all.filter_map(|one| one["image"].as_str()).map(ToOwned::to_owned).collect())
+    Ok(all.filter_map(|container| container["image"].as_str()).map(ToOwned::to_owned).collect())
 }
 
 #[tokio::test]
@@ -83,7 +83,7 @@ async fn a_container_of_the_repository_that_is_left_out_is_said() -> Result<()> 
     assert_eq!(images(&bed).await?, expected);
     let name = belay_api::NamedValue::as_str(Note::ContainerLeftOut);
     let message = wait_for_target(&bed, "web", name, |status| {
-        condition(&status.conditions, name).map(|one| one.message.clone())
+        condition(&status.conditions, name).map(|condition| condition.message.clone())
     })
     .await?;
     assert!(message.contains("worker") && message.contains("init:migrate"), "{message}");
@@ -142,7 +142,7 @@ async fn of_two_workloads_with_one_target_the_older_keeps_it() -> Result<()> {
     polls(&bed, 4).await?;
     assert_eq!(bed.live("a-web").await?, bed.image("1.0.0"));
     let status = target(&bed, "web").await?;
-    assert_eq!(status.workload.map(|one| one.name), Some("web".to_owned()));
+    assert_eq!(status.workload.map(|workload| workload.name), Some("web".to_owned()));
     assert_eq!(events(&bed, "DuplicateTarget").await?.len(), 1, "said once");
     // The younger workload takes over, and its image does not count as a rollback.
     bed.deployments().delete("web", &DeleteParams::default()).await?;
@@ -156,7 +156,7 @@ async fn of_two_workloads_with_one_target_the_older_keeps_it() -> Result<()> {
     wait_for_release(&bed, "web", "v1.1.0", ("Active", "True", "Restored")).await?;
     let release = bed.wait_for_healthy("web", "v1.1.0").await?;
     let blocked = condition(&release.status.unwrap_or_default().conditions, "Blocked")
-        .map(|one| one.status.clone());
+        .map(|blocked| blocked.status.clone());
     assert_ne!(blocked.as_deref(), Some("True"));
     operator.stop().await
 }
@@ -177,7 +177,7 @@ async fn a_target_that_is_no_name_does_not_touch_who_has_the_workloads_name() ->
     bed.wait_for_healthy("web", "v1.1.0").await?;
     assert_eq!(events(&bed, "InvalidConfig").await?.len(), 1);
     let status = target(&bed, "web").await?;
-    assert_eq!(status.workload.map(|one| one.name), Some("shop".to_owned()));
+    assert_eq!(status.workload.map(|workload| workload.name), Some("shop".to_owned()));
     assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
     operator.stop().await
 }

@@ -1,6 +1,7 @@
 //! When a Rollback ends, the active Release is the one that its backend runs.
 //!
-//! The Argo CD here gives the answers in `recordings/argocd.json`, which `needs_argo::cd` compares with the real one's.
+//! The Argo CD here gives the answers in `recordings/argocd.json`, which `needs_argo::cd` compares
+//! with the real one's.
 
 use std::{
     collections::HashMap,
@@ -70,7 +71,8 @@ impl Default for Application {
     }
 }
 
-/// An Argo CD on which every Application runs `v2` at first, and consents to the target of its name.
+/// A mock Argo CD. Every Application runs `v2` at first, and permits rollbacks by the target with
+/// its name.
 struct Scripted {
     url: String,
     applications: Arc<Mutex<HashMap<String, Application>>>,
@@ -87,29 +89,29 @@ impl Scripted {
                 path.next().unwrap_or_default(),
                 all.lock().unwrap_or_else(PoisonError::into_inner),
             );
-            let one = all.entry(name.to_owned()).or_default();
+            let application = all.entry(name.to_owned()).or_default();
             let body: Value = serde_json::from_slice(body).unwrap_or_default();
             let answer = match (&head.method, path.next()) {
-                (&Method::GET, Some(_)) => one.windows,
-                (&Method::GET, None) => one.read,
-                (&Method::PATCH, _) if one.patch == "patched" => {
+                (&Method::GET, Some(_)) => application.windows,
+                (&Method::GET, None) => application.read,
+                (&Method::PATCH, _) if application.patch == "patched" => {
                     let is_undo =
                         body["patch"].as_str().is_some_and(|patch| patch.ends_with(r#""v2"}]"#));
-                    one.read = if is_undo { "before" } else { "patched" };
-                    one.read
+                    application.read = if is_undo { "before" } else { "patched" };
+                    application.read
                 }
-                (&Method::PATCH, _) => one.patch,
-                _ if one.sync == "syncing" => {
+                (&Method::PATCH, _) => application.patch,
+                _ if application.sync == "syncing" => {
                     body["infos"][0]["value"]
                         .as_str()
                         .unwrap_or_default()
-                        .clone_into(&mut one.mark);
-                    one.read = one.after_sync;
-                    one.sync
+                        .clone_into(&mut application.mark);
+                    application.read = application.after_sync;
+                    application.sync
                 }
-                _ => one.sync,
+                _ => application.sync,
             };
-            let text = recorded[answer]["body"].to_string().replace(MARK, &one.mark);
+            let text = recorded[answer]["body"].to_string().replace(MARK, &application.mark);
             Response::builder()
                 .status(&*recorded[answer]["status"].to_string())
                 .body(text.replace(&format!("{NAMESPACE}/web"), &format!("{namespace}/{name}")))
@@ -123,7 +125,8 @@ impl Scripted {
     }
 }
 
-/// A pipeline has deployed `v1` and then `v2` from `source`, and somebody rolls back. The Rollback is named like the target.
+/// A pipeline has deployed `v1` and then `v2` from `source`, and somebody rolls back. The Rollback
+/// is named like the target.
 pub(crate) async fn roll_back(
     bed: &Bed,
     target: &str,
@@ -197,8 +200,8 @@ pub(crate) fn writes(relay: &Backend, target: &str) -> Vec<Method> {
     taken.calls().iter().filter_map(method).collect()
 }
 
-/// Plays one Rollback undisturbed, and then one for each fault at each of its calls, up to the `polls`
-/// that follow its last write in any case.
+/// Plays one Rollback without faults, and then one for each fault at each of its calls. Of the
+/// calls after its last write, only the `polls` that always happen get faults.
 pub(crate) async fn under_every_fault(
     relay: &Backend,
     polls: usize,
@@ -253,10 +256,10 @@ fn deploys_all(bed: &Bed, github: &str) -> Result<Wiring> {
 }
 
 #[rstest]
-#[case::window(|one: &mut Application| one.windows = "window closed", "a sync window forbids")]
-#[case::exhaustive_window_after_the_patch(|one: &mut Application| one.sync = "sync in a window", "blocked by sync window")]
-#[case::exhaustive_git_away(|one: &mut Application| one.patch = "patch without git", "repository not accessible")]
-#[case::git_away_after_the_patch(|one: &mut Application| one.sync = "sync without git", "400")]
+#[case::window(|application: &mut Application| application.windows = "window closed", "a sync window forbids")]
+#[case::exhaustive_window_after_the_patch(|application: &mut Application| application.sync = "sync in a window", "blocked by sync window")]
+#[case::exhaustive_git_away(|application: &mut Application| application.patch = "patch without git", "repository not accessible")]
+#[case::git_away_after_the_patch(|application: &mut Application| application.sync = "sync without git", "400")]
 #[tokio::test]
 async fn an_obstacle_is_waited_out_or_the_application_is_left_as_it_was(
     #[case] obstacle: fn(&mut Application),
@@ -271,10 +274,14 @@ async fn an_obstacle_is_waited_out_or_the_application_is_left_as_it_was(
     }
     says(&bed, "patient", words).await?;
     ended(&bed, "hasty", "DeadlineExceeded").await?;
-    assert_eq!(server.of("hasty", |one| one.read), "before");
+    assert_eq!(server.of("hasty", |application| application.read), "before");
     is_active(&bed, "hasty", "v2").await?;
-    server.of("patient", |one| {
-        *one = Application { read: one.read, after_sync: "self-healed", ..Application::default() }
+    server.of("patient", |application| {
+        *application = Application {
+            read: application.read,
+            after_sync: "self-healed",
+            ..Application::default()
+        }
     });
     succeeds_at_once(&bed, "patient").await?;
     operator.stop().await
@@ -290,7 +297,7 @@ async fn a_renamed_repository_is_followed_if_its_new_name_is_allowed() -> Result
     roll_back(&bed, "moved", "acme/web", Driver::Github, 600).await?;
     ended(&bed, "moved", "DeploymentFailed").await?;
     says(&bed, "moved", "acme/web is now bank/web").await?;
-    assert_eq!(bed.github.log().count(|one| one.method == "POST"), 0);
+    assert_eq!(bed.github.log().count(|request| request.method == "POST"), 0);
     bed.github.rename_repository("bank/web", "acme/site")?;
     roll_back(&bed, "renamed", "acme/web", Driver::Github, 600).await?;
     let id =
@@ -305,7 +312,7 @@ async fn a_renamed_repository_is_followed_if_its_new_name_is_allowed() -> Result
 async fn a_policy_says_by_day_what_it_lacks() -> Result<()> {
     let bed = Bed::new("by-day").await?;
     let server = Scripted::start(&bed)?;
-    server.of("web", |one| one.read = "absent");
+    server.of("web", |application| application.read = "absent");
     let operator = Running::start(&bed, drivers(&bed, &server.url)?)?;
     deploy(&bed).await?;
     policy(&bed, json!({})).await?;
@@ -313,9 +320,9 @@ async fn a_policy_says_by_day_what_it_lacks() -> Result<()> {
     let patch = r#"--patch={"spec":{"rollbackTemplate":{"spec":{"driver":"argocd"}}}}"#;
     kubectl(&bed, &["patch", "arbp/guard", "--type=merge", patch]).await?;
     shows(&bed, "why web", "lacks the annotation belay.dev/moved-by").await?;
-    server.of("web", |one| one.read = "before");
+    server.of("web", |application| application.read = "before");
     shows(&bed, "why web", "nothing writes RollbackRequired: analysis is off").await?;
-    assert_eq!(server.of("web", |one| one.read), "before", "a probe only reads");
+    assert_eq!(server.of("web", |application| application.read), "before", "a probe only reads");
     operator.stop().await
 }
 
@@ -469,7 +476,7 @@ mod exhaustive {
         under_every_fault(&relay, 1, async |target| {
             roll_back(&bed, target, "acme/web", Driver::Argocd, 600).await?;
             succeeds_at_once(&bed, target).await?;
-            ensure!(server.of(target, |one| one.read) == "synced");
+            ensure!(server.of(target, |application| application.read) == "synced");
             Ok(())
         })
         .await?;

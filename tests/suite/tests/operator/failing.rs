@@ -35,7 +35,7 @@ async fn a_release_that_failed_on_one_target_is_not_started_on_the_next() -> Res
 }
 
 #[tokio::test]
-async fn so_many_rollouts_at_once_as_are_permitted() -> Result<()> {
+async fn concurrent_rollouts_stay_within_the_limit() -> Result<()> {
     let bed = Bed::new("limit").await?;
     bed.release("v1.0.0").await?;
     let slow = |name: &str| bed.workload(name, "1.0.0").pod_annotation("testbed/start", "2s");
@@ -56,7 +56,7 @@ async fn so_many_rollouts_at_once_as_are_permitted() -> Result<()> {
         let targets = bed.targets().list(&ListParams::default()).await?.items;
         let waiting = targets.iter().filter(|target| {
             let waiting = target.status.as_ref().and_then(|status| status.waiting.as_ref());
-            waiting.and_then(|one| one.reason.known()) == Some(WaitReason::ConcurrencyLimit)
+            waiting.and_then(|waiting| waiting.reason.known()) == Some(WaitReason::ConcurrencyLimit)
         });
         has_waited.fetch_or(waiting.count() > 0, Ordering::Relaxed);
         let healthy = releases.iter().filter(|release| is_healthy(release, "v1.1.0")).count();
@@ -75,7 +75,7 @@ fn is_rolling(release: &Release) -> bool {
 
 fn is_healthy(release: &Release, tag: &str) -> bool {
     let conditions = release.status.clone().unwrap_or_default().conditions;
-    release.config().revisions.iter().any(|one| one.id == tag)
+    release.config().revisions.iter().any(|revision| revision.id == tag)
         && reason(&conditions, "Healthy") == "Baked"
 }
 

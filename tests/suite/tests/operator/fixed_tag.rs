@@ -1,4 +1,5 @@
-//! Targets that follow the digest of a tag in a real registry, and a pipeline that waits for its push.
+//! Targets that follow the digest of a tag in a real registry, and a pipeline that waits for its
+//! push.
 
 use anyhow::{Result, ensure};
 use belay_suite::operator::{Bed, Running, Wiring, condition};
@@ -36,7 +37,7 @@ async fn a_pipeline_learns_what_became_of_its_push_and_a_person_goes_back_by_lab
     let (shown, second, second_name) = push("build-2").await?;
     let status = release(&bed, "web", &second_name).await?.status.unwrap_or_default();
     let healthy = condition(&status.conditions, "Healthy");
-    ensure!(healthy.is_some_and(|one| one.status == "True"), "{shown}");
+    ensure!(healthy.is_some_and(|healthy| healthy.status == "True"), "{shown}");
     assert_eq!(bed.live("web").await?, bed.image(&format!("main@{second}")));
     let (shown, third, _) = push("build-3-crash-loop").await?;
     ensure!(shown.contains(&third) && shown.contains("failed"), "{shown}");
@@ -129,9 +130,11 @@ mod exhaustive {
 
         let (before, begun) = (plan.look(<[_]>::len), Instant::now());
         let calls = || {
-            plan.look(|all| all[before..].iter().map(|one| one.id.to_string()).collect::<Vec<_>>())
+            plan.look(|all| {
+                all[before..].iter().map(|call| call.id.to_string()).collect::<Vec<_>>()
+            })
         };
-        // The same digest under the tag again is no push.
+        // Tagging the same digest again does not count as a push.
         bed.push_main("full").await?;
         bed.wait("two polls", || async {
             (0..100).for_each(|_| operator.handle.hint(&Hint::Registry(None)));
@@ -139,7 +142,7 @@ mod exhaustive {
             Ok(())
         })
         .await?;
-        let is_head = |one: &String| one.contains("HEAD") && one.contains("/manifests/main");
+        let is_head = |call: &String| call.contains("HEAD") && call.contains("/manifests/main");
         ensure!(calls().len() == 4 && calls().iter().all(is_head), "{:?}", calls());
         assert!(begun.elapsed() >= Duration::from_secs(4));
 

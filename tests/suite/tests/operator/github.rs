@@ -64,8 +64,12 @@ async fn while_github_asks_for_patience_it_is_not_asked() -> Result<()> {
     assert_eq!(budget, Some(ForgeBudget::Exhausted), "{forge:?}");
     bed.wait_for_image("web", &bed.image("1.1.0")).await?;
     let log = bed.github.log();
-    let next =
-        log.requests().iter().skip_while(|one| one.status != Some(403)).nth(1).map(|one| one.at);
+    let next = log
+        .requests()
+        .iter()
+        .skip_while(|request| request.status != Some(403))
+        .nth(1)
+        .map(|request| request.at);
     // GitHub's clock has whole seconds.
     let early = jiff::SignedDuration::from_secs(1);
     assert!(next.is_some_and(|next| next + early >= until.0), "{next:?} and {until:?}");

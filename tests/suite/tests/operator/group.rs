@@ -34,7 +34,7 @@ async fn good_then_bad_release(bed: &Bed, group: Option<&str>) -> Result<()> {
     bed.release("v1.2.0").await?;
     let holder = if group.is_some() { "WaitingForGroup" } else { "" };
     wait_for_target(bed, "web", "v1.2.0 to wait for the group, or to run", |status| {
-        let best = status.candidates.iter().find(|one| one.tag == "v1.2.0")?;
+        let best = status.candidates.iter().find(|candidate| candidate.tag == "v1.2.0")?;
         let gate = best.gate.as_ref()?.as_str();
         (gate == holder || holder.is_empty() && gate == "Lower").then_some(())
     })

@@ -26,7 +26,7 @@ async fn an_observed_target_is_only_written_about() -> Result<()> {
     polls(&bed, 4).await?;
     assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
     let others = writes(&plan)
-        .filter(|call| call.id.resource().is_none_or(|it| it.resource != "releasetargets"));
+        .filter(|call| call.id.resource().is_none_or(|path| path.resource != "releasetargets"));
     assert_eq!(others.calls(), [], "{others}");
     bed.annotate("web", "mode", json!("apply")).await?;
     bed.wait_for_image("web", &bed.image("1.1.0")).await?;

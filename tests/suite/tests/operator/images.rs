@@ -102,7 +102,7 @@ async fn a_refused_credential_is_named_by_its_secret() -> Result<()> {
     let message = denied.message.unwrap_or_default();
     assert!(message.contains("pull-bob") && !message.contains("hunter2"), "{message}");
     // Each check gets the challenge, sends the credential, and makes no further request.
-    let asked: Vec<String> = registry.asked().into_iter().map(|it| it.auth).collect();
+    let asked: Vec<String> = registry.asked().into_iter().map(|request| request.auth).collect();
     assert!(asked.len() >= 2, "{asked:?}");
     for check in asked.chunks_exact(2) {
         assert_eq!(check, [String::new(), basic()], "{asked:?}");
@@ -128,7 +128,7 @@ async fn a_pull_secret_of_another_namespace_is_never_used() -> Result<()> {
     gated(&bed, "web", "v1.1.0", Gate::RegistryDenied).await?;
     polls(&bed, 4).await?;
     let asked = registry.asked().split_off(before);
-    assert!(asked.iter().all(|it| it.auth.is_empty()), "{asked:?}");
+    assert!(asked.iter().all(|request| request.auth.is_empty()), "{asked:?}");
     assert_eq!(bed.live("web").await?, registry.image("1.0.0"));
     ours.stop().await
 }
@@ -173,7 +173,7 @@ async fn a_huge_index_costs_few_requests(
     bed.publish("v1.1.0")?;
     if let Some(cause) = cause {
         let waits = gated(&bed, "web", "v1.1.0", Gate::RegistryUnavailable).await?;
-        assert!(waits.message.as_ref().is_some_and(|it| it.contains(cause)), "{waits:?}");
+        assert!(waits.message.as_ref().is_some_and(|message| message.contains(cause)), "{waits:?}");
     } else {
         bed.wait_for_image("web", &registry.image("1.1.0")).await?;
     }

@@ -107,7 +107,7 @@ async fn a_target_of_an_operator_without_a_lease_is_taken_over() -> Result<()> {
 
 /// Of two running operators, one follows the target and the other reports that. They do not fight.
 #[tokio::test]
-async fn of_two_operators_one_follows() -> Result<()> {
+async fn only_one_of_two_operators_follows_a_target() -> Result<()> {
     let bed = Bed::new("two").await?;
     bed.release("v1.0.0").await?;
     bed.create(&bed.web("1.0.0"), "helm").await?;

@@ -74,7 +74,7 @@ async fn an_ordered_stateful_set_rolls_and_returns_from_a_broken_release() -> Re
     wait_until_rolled_back(&bed).await?;
     assert_pods(&bed, "1.1.0", 2).await?;
     wait_for_event(&bed, "PodDeleted", &["db-1"]).await?;
-    ensure!(events(&bed, "PodDeleted").await?.iter().all(|one| !one.contains("db-0")));
+    ensure!(events(&bed, "PodDeleted").await?.iter().all(|event| !event.contains("db-0")));
     operator.stop().await
 }
 
@@ -102,7 +102,7 @@ mod exhaustive {
     #[case::a_person_runs_the_command(false)]
     #[case::the_next_operator_may_delete(true)]
     #[tokio::test(flavor = "multi_thread")]
-    async fn without_the_permission_it_stalls_with_the_command(
+    async fn a_stateful_set_stalls_and_names_the_command_if_pods_may_not_be_deleted(
         #[case] restarts: bool,
     ) -> Result<()> {
         let bed = Bed::new("stuck").await?;

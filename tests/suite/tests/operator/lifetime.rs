@@ -68,7 +68,8 @@ async fn a_renamed_target_leaves_no_record_under_its_former_name() -> Result<()>
     operator.stop().await
 }
 
-/// `helm uninstall`, `helm install`: the chart's old image comes back, and with it an older version.
+/// `helm uninstall`, `helm install`: the chart's old image comes back, and with it an older
+/// version.
 #[tokio::test]
 async fn a_workload_that_comes_back_with_an_older_version_is_restored() -> Result<()> {
     let bed = Bed::new("restored").await?;
@@ -90,13 +91,13 @@ async fn a_workload_that_comes_back_with_an_older_version_is_restored() -> Resul
     assert!(old.end_time.is_some(), "{old:?}");
     bed.wait_for_healthy("web", "v1.1.0").await?;
     // A downgrade would have left a block.
-    let blocked = condition(&before.conditions, "Blocked").map(|one| one.status.clone());
+    let blocked = condition(&before.conditions, "Blocked").map(|blocked| blocked.status.clone());
     assert_ne!(blocked.as_deref(), Some("True"));
     operator.stop().await
 }
 
 #[tokio::test]
-async fn a_workload_that_is_deleted_in_mid_rollout_ends_it() -> Result<()> {
+async fn deleting_a_workload_ends_its_rollout() -> Result<()> {
     let bed = Bed::new("deleted").await?;
     let plan = FaultPlan::new();
     let wiring = Wiring { client: Some(traced(&bed, &plan)?), ..wired(|_| {}) };
@@ -116,7 +117,7 @@ async fn a_workload_that_is_deleted_in_mid_rollout_ends_it() -> Result<()> {
 
 /// The operator does not retry a write that is rejected because the namespace is terminating.
 #[tokio::test]
-async fn a_namespace_that_is_deleted_takes_all_with_it() -> Result<()> {
+async fn deleting_a_namespace_removes_all_its_records() -> Result<()> {
     let bed = Bed::new("nsgone").await?;
     let plan = FaultPlan::new();
     let client = Some(traced(&bed, &plan)?);
@@ -136,7 +137,7 @@ async fn a_namespace_that_is_deleted_takes_all_with_it() -> Result<()> {
     let inside = || {
         let is_inside = |call: &Call| {
             let resource = call.id.resource();
-            resource.and_then(|it| it.namespace.as_ref()) == Some(&bed.namespace)
+            resource.and_then(|resource| resource.namespace.as_ref()) == Some(&bed.namespace)
         };
         writes(&plan).filter(is_inside).to_string()
     };
@@ -159,7 +160,7 @@ async fn a_namespace_that_is_deleted_takes_all_with_it() -> Result<()> {
 
 /// Helm 3 and others recreate a Deployment whose selector has changed: same name, other uid.
 #[tokio::test]
-async fn a_workload_that_was_replaced_is_another_one() -> Result<()> {
+async fn a_replaced_workload_is_treated_as_a_new_one() -> Result<()> {
     let bed = Bed::new("replaced").await?;
     let operator = following_to(&bed, Wiring::default(), &["v1.1.0"]).await?;
     let before = bed.deployments().get("web").await?.metadata.uid;
@@ -173,7 +174,7 @@ async fn a_workload_that_was_replaced_is_another_one() -> Result<()> {
     assert_eq!(bed.deployments().get("web").await?.metadata.uid, uid);
     // The same image on other pods: it is judged again.
     let again = wait_for_activation(&bed, "web", "v1.1.0", 2).await?;
-    assert_eq!(again.workload.map(|one| one.uid), uid);
+    assert_eq!(again.workload.map(|workload| workload.uid), uid);
     wait_for_release(&bed, "web", "v1.1.0", ("Healthy", "True", "Baked")).await?;
     roll(&bed, "v1.2.0").await?;
     let status = bed.targets().get("web").await?;

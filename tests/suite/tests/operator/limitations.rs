@@ -25,7 +25,7 @@ async fn pods_that_may_not_be_watched_are_listed_and_that_is_said_while_it_is_so
     wait_for_activation(&bed, "web", "v1.1.0+never-ready", 1).await?;
     let note = Note::PodsListed.as_str();
     let message = wait_for_target(&bed, "web", note, |status| {
-        condition(&status.conditions, note).map(|one| one.message.clone())
+        condition(&status.conditions, note).map(|condition| condition.message.clone())
     })
     .await?;
     assert!(message.contains("no right to watch pods"), "{message}");

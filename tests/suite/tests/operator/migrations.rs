@@ -1,5 +1,5 @@
-//! Migrations with the real Job controller. The scripted kubelet ends a migration's pod at once, and
-//! fails it if one of its images has a bad fate.
+//! Migrations with the real Job controller. The scripted kubelet ends a migration's pod at once,
+//! and fails it if one of its images has a bad fate.
 
 use anyhow::{Result, ensure};
 use belay_api::target::Gate;
@@ -226,7 +226,7 @@ mod exhaustive {
     }
 
     #[tokio::test]
-    async fn the_next_migration_starts_once_a_deleted_job_s_pod_is_gone() -> Result<()> {
+    async fn the_next_migration_starts_once_the_pod_of_a_deleted_job_is_gone() -> Result<()> {
         let bed = Bed::new("overlap").await?;
         let slow = |job: Workload| {
             job.pod_annotation("testbed/start", "1h").pod_annotation("testbed/stop", "1h")

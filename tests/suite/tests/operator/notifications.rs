@@ -35,7 +35,8 @@ impl Webhook {
         Ok(Wiring { notify: Some(settings), ..Wiring::default() })
     }
 
-    /// Waits for an event in a message whose signature the receiver has verified, and pastes its command.
+    /// Waits for an event in a message whose signature the receiver has verified, and pastes its
+    /// command.
     pub(crate) async fn heard(&self, bed: &Bed, kind: &str) -> Result<Value> {
         let event = bed
             .wait(kind, || async {
@@ -86,7 +87,7 @@ mod exhaustive {
         let event = webhook.heard(&bed, "target.stalled").await?;
         assert!(event["cause"].to_string().contains("<!channel>"), "{event}");
         let kinds: Vec<_> =
-            webhook.receiver.events().iter().map(|one| one["type"].clone()).collect();
+            webhook.receiver.events().iter().map(|event| event["type"].clone()).collect();
         assert_eq!(
             kinds,
             [

@@ -48,7 +48,7 @@ mod exhaustive {
 
     #[rstest]
     #[tokio::test]
-    async fn of_github(
+    async fn a_github_outage_stalls_the_target_and_is_announced(
         #[values(Fault::Revoked, Fault::Throttled, Fault::Deleted)] fault: Fault,
     ) -> Result<()> {
         let (bed, webhook) = (Bed::new("outagegithub").await?, Webhook::start()?);
@@ -77,7 +77,7 @@ mod exhaustive {
 
     #[rstest]
     #[tokio::test]
-    async fn of_a_registry(
+    async fn a_registry_outage_stalls_the_target_and_is_announced(
         #[values(Fault::Revoked, Fault::Throttled, Fault::Deleted)] fault: Fault,
     ) -> Result<()> {
         let (bed, webhook) = (Bed::new("outagetags").await?, Webhook::start()?);

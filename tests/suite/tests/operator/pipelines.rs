@@ -103,7 +103,10 @@ async fn github_deploys_once_although_its_answer_is_lost_and_the_operator_dies()
             status.deployment_id.clone().filter(|_| status.attempt_count == Some(attempt))
         })
         .await?;
-        assert_eq!(bed.github.log().count(|one| one.method == "POST"), usize::try_from(attempt)?);
+        assert_eq!(
+            bed.github.log().count(|request| request.method == "POST"),
+            usize::try_from(attempt)?
+        );
         bed.github.report_deployment(REPO, id.parse()?, state)?;
     }
     ended(&bed, name, "DeploymentSucceeded").await?;
@@ -137,7 +140,12 @@ async fn an_outage_is_waited_out_and_an_expired_token_is_not(
     shows(&bed, "status web", "401 expired; renew the operator's token").await?;
     let log = bed.github.log();
     assert_eq!(
-        (log.len(), log.count(|one| one.method == "GET" && one.header("authorization").is_some())),
+        (
+            log.len(),
+            log.count(
+                |request| request.method == "GET" && request.header("authorization").is_some()
+            )
+        ),
         (4, 4)
     );
     operator.stop().await

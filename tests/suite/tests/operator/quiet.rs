@@ -19,7 +19,7 @@ use crate::support::{
     wait_for_activation, wait_for_release, wait_for_target, wired, writes,
 };
 
-/// How many GitHub polls without news count as quiet.
+/// How many GitHub polls must find nothing new before the operator counts as idle.
 const QUIET: usize = 8;
 
 /// What happened before it became quiet.
@@ -202,7 +202,8 @@ async fn quiet(bed: &Bed, plan: &FaultPlan) -> Result<()> {
         let mark = bed.github.mark();
         bed.wait("GitHub to be asked", || async {
             let log = bed.github.log().since(mark);
-            let nothing_new = log.count(|one| one.not_modified() || one.status == Some(404));
+            let nothing_new =
+                log.count(|request| request.not_modified() || request.status == Some(404));
             ensure!(nothing_new >= QUIET, "{nothing_new}");
             Ok(())
         })
@@ -217,7 +218,7 @@ async fn quiet(bed: &Bed, plan: &FaultPlan) -> Result<()> {
 
 #[rstest]
 #[tokio::test]
-async fn at_rest_nothing_is_written_and_after_a_restart_neither(
+async fn nothing_is_written_at_rest_or_after_a_restart(
     #[values(
         exhaustive(After::FirstSight),
         exhaustive(After::Rolled),
@@ -286,17 +287,17 @@ async fn at_rest_nothing_is_written_and_after_a_restart_neither(
 async fn everything(bed: &Bed) -> Result<Vec<serde_json::Value>> {
     let all = kube::api::ListParams::default();
     let mut objects = Vec::new();
-    for one in bed.targets().list(&all).await?.items {
-        objects.push(serde_json::to_value(one)?);
+    for target in bed.targets().list(&all).await?.items {
+        objects.push(serde_json::to_value(target)?);
     }
-    for one in bed.releases().list(&all).await?.items {
-        objects.push(serde_json::to_value(one)?);
+    for release in bed.releases().list(&all).await?.items {
+        objects.push(serde_json::to_value(release)?);
     }
-    for one in bed.rollbacks().list(&all).await?.items {
-        objects.push(serde_json::to_value(one)?);
+    for rollback in bed.rollbacks().list(&all).await?.items {
+        objects.push(serde_json::to_value(rollback)?);
     }
-    for one in bed.deployments().list(&all).await?.items {
-        objects.push(serde_json::to_value(one)?);
+    for deployment in bed.deployments().list(&all).await?.items {
+        objects.push(serde_json::to_value(deployment)?);
     }
     Ok(objects)
 }

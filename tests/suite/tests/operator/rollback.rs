@@ -20,20 +20,22 @@ async fn a_named_rollback_goes_there_and_blocks_what_lies_between() -> Result<()
     ask_for(&bed, rollback("web-back", &to), |_| {}).await?;
     let end = ended(&bed, "web-back", "DeploymentSucceeded").await?;
     assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
-    let name = |reference: Option<belay_api::release::ReleaseRef>| reference.map(|one| one.name);
+    let name = |reference: Option<belay_api::release::ReleaseRef>| {
+        reference.map(|reference| reference.name)
+    };
     assert_eq!(name(end.from_release_ref), Some(from));
     assert_eq!(name(end.to_release_ref), Some(to));
     assert_eq!((end.attempt_count, end.automatic), (Some(1), false));
     assert!(end.start_time.is_some() && end.completion_time >= end.start_time);
     let left = wait_for_release(&bed, "web", "v1.3.0", ("Blocked", "True", "RolledBack")).await?;
     let conditions = left.status.unwrap_or_default().conditions;
-    assert_eq!(condition(&conditions, "Active").map(|one| &*one.reason), Some("RolledBack"));
+    assert_eq!(condition(&conditions, "Active").map(|active| &*active.reason), Some("RolledBack"));
     let again = wait_for_activation(&bed, "web", "v1.0.0", 2).await?;
     assert_eq!(again.initiator.as_deref(), Some("alice"));
     wait_for_event(&bed, "RollingBack", &["v1.3.0", "v1.0.0"]).await?;
     wait_for_event(&bed, "RolledBack", &["v1.0.0"]).await?;
     let block = target(&bed, "web").await?.blocked;
-    let block = block.first().map(|one| (one.from.clone(), one.to.clone()));
+    let block = block.first().map(|block| (block.from.clone(), block.to.clone()));
     assert_eq!(block, Some(("v1.3.0".to_owned(), Some("v1.0.0".to_owned()))));
     // What the rollback skipped is refused. A later hotfix and higher versions are followed.
     gated(&bed, "web", "v1.2.0", Gate::Blocked).await?;
@@ -56,7 +58,10 @@ async fn a_rollback_of_a_target_that_nobody_has_is_rejected() -> Result<()> {
         .await?;
     for name in ["web-back", "shop-back"] {
         let end = ended(&bed, name, "Rejected").await?;
-        assert_eq!(end.rejection.map(|it| it.to_string()), Some("NotFollowed".to_owned()));
+        assert_eq!(
+            end.rejection.map(|rejection| rejection.to_string()),
+            Some("NotFollowed".to_owned())
+        );
     }
     bed.create(&bed.web("1.1.0"), "helm").await?;
     bed.wait_for_healthy("web", "v1.1.0").await?;

@@ -13,7 +13,7 @@ async fn a_release_becomes_a_healthy_rollout() -> Result<()> {
     let release = bed.wait_for_healthy("web", "v1.1.0").await?;
     let status = release.status.unwrap_or_default();
     assert_eq!(
-        condition(&status.conditions, "Active").map(|one| one.status.as_str()),
+        condition(&status.conditions, "Active").map(|active| active.status.as_str()),
         Some("True")
     );
     operator.stop().await
@@ -28,7 +28,8 @@ async fn a_release_that_cannot_be_pulled_is_taken_back() -> Result<()> {
         let all = bed.rollbacks().list(&ListParams::default()).await?;
         let done = all.items.iter().any(|rollback| {
             let status = rollback.status.clone().unwrap_or_default();
-            condition(&status.conditions, "Succeeded").is_some_and(|one| one.status == "True")
+            condition(&status.conditions, "Succeeded")
+                .is_some_and(|succeeded| succeeded.status == "True")
         });
         anyhow::ensure!(done, "{} Rollbacks", all.items.len());
         Ok(())

@@ -117,7 +117,7 @@ mod exhaustive {
             bed.wait_for_image("web", &image).await?;
             let release = bed.wait_for_healthy("web", tag).await?;
             let recorded = release.status.unwrap_or_default().images;
-            assert_eq!(recorded.first().and_then(|one| one.digest.clone()), Some(digest));
+            assert_eq!(recorded.first().and_then(|image| image.digest.clone()), Some(digest));
         }
         operator.stop().await
     }

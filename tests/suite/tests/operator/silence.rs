@@ -25,7 +25,7 @@ use crate::support::{
 #[derive(Clone, Copy, PartialEq)]
 enum Through {
     All,
-    /// The worst case: the Lease and the writes go on at once, from caches that stand still.
+    /// The worst case: the Lease and the writes work again at once, while the caches stay stale.
     Watches,
 }
 
@@ -82,7 +82,7 @@ async fn pods_that_crash_behind_silent_watches_fail_their_bake() -> Result<()> {
     let (relay, wiring) = Relay::start(&bed, Through::Watches).await?;
     let operator = Running::start(&bed, wiring)?;
     bed.wait_for_healthy("web", "v1.0.0").await?;
-    // The bake ends long before the silence can show.
+    // The bake ends long before the operator can notice that its watches are silent.
     bed.annotate("web", "bake", json!("15s")).await?;
     bed.release("v1.1.0").await?;
     wait_for_release(&bed, "web", "v1.1.0", ("Healthy", "Unknown", "Baking")).await?;

@@ -115,7 +115,8 @@ mod exhaustive {
         bed.wait_for_healthy("web", "1.2.1").await?;
         wait_for_target(&bed, "web", "names what it passes over", |status| {
             let says = |note, words| {
-                condition(&status.conditions, note).is_some_and(|one| one.message.contains(words))
+                condition(&status.conditions, note)
+                    .is_some_and(|condition| condition.message.contains(words))
             };
             let is_named = says("TagIsNoImage", "1.9.0: it is no image but a Helm chart")
                 && says("NextReleaseUnclear", "built on 2021-04-05")
@@ -161,7 +162,7 @@ mod exhaustive {
         wait_for_target(&bed, "web", "names the cause", |status| {
             let mut conditions = status.conditions.iter();
             conditions
-                .any(|one| one.message.contains("for the tags: it answered 500"))
+                .any(|condition| condition.message.contains("for the tags: it answered 500"))
                 .then_some(())
         })
         .await?;

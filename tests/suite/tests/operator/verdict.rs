@@ -74,7 +74,7 @@ async fn a_release_whose_pods_crash_while_it_bakes_is_taken_back() -> Result<()>
     let new = bed.image("1.1.0");
     let is_new = |pod: &&Pod| {
         let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
-        containers.into_iter().any(|one| one.image.as_ref() == Some(&new))
+        containers.into_iter().any(|container| container.image.as_ref() == Some(&new))
     };
     let pods = kubelet.pods(&bed.namespace);
     let pod = pods.iter().find(is_new).context("no pod of v1.1.0")?;
@@ -91,7 +91,7 @@ async fn a_release_whose_pods_crash_while_it_bakes_is_taken_back() -> Result<()>
 }
 
 #[tokio::test]
-async fn so_many_releases_are_kept_as_the_namespace_says() -> Result<()> {
+async fn releases_are_kept_up_to_the_limit_of_the_namespace() -> Result<()> {
     let bed = Bed::new("cull").await?;
     let namespaces: Api<Namespace> = Api::all(bed.client.clone());
     let limit = json!({ "metadata": { "annotations": { "belay.dev/release-limit": "3" } } });
@@ -111,7 +111,7 @@ async fn so_many_releases_are_kept_as_the_namespace_says() -> Result<()> {
         })
         .await?;
     assert_eq!(kept, ["v1.2.0", "v1.3.0", "v1.4.0"]);
-    // The way back does not end where one was removed.
+    // A rollback must still work after older Releases were deleted.
     ask_for(&bed, rollback("web-back", ""), |_| {}).await?;
     ended(&bed, "web-back", "DeploymentSucceeded").await?;
     assert_eq!(bed.live("web").await?, bed.image("1.3.0"));

@@ -1,8 +1,8 @@
 //! What a kubelet and a container runtime do for a pod, done with `unshare`.
 //!
-//! The program is process 1 in the image's read-only root, as the pod's user, without capabilities. Unlike a
-//! pod it shares the host's network, so it listens on free ports of loopback, and it has no seccomp profile
-//! and no resource limits.
+//! The program is process 1 in the image's read-only root, as the pod's user, without capabilities.
+//! Unlike a pod it shares the host's network, so it listens on free ports of loopback, and it has
+//! no seccomp profile and no resource limits.
 
 use std::{
     fs,
@@ -80,7 +80,8 @@ impl Container {
     /// Where the volume whose name starts with `volume` is mounted.
     pub(crate) fn mount(&self, volume: &str) -> Result<&str> {
         let mut mounts = items(&self.pod["spec"]["containers"][0]["volumeMounts"]);
-        let mount = mounts.find(|it| text(&it["name"]).is_ok_and(|name| name.starts_with(volume)));
+        let mount =
+            mounts.find(|mount| text(&mount["name"]).is_ok_and(|name| name.starts_with(volume)));
         text(&mount.with_context(|| format!("the pod does not mount {volume}"))?["mountPath"])
     }
 
@@ -119,7 +120,9 @@ impl Container {
             ("KUBERNETES_SERVICE_PORT", port),
             ("HOSTNAME", text(&self.pod["metadata"]["name"])?),
         ];
-        variables.extend(items(&self.config["Env"]).filter_map(|it| it.as_str()?.split_once('=')));
+        variables.extend(
+            items(&self.config["Env"]).filter_map(|variable| variable.as_str()?.split_once('=')),
+        );
         for variable in items(&self.pod["spec"]["containers"][0]["env"]) {
             let value = match variable["valueFrom"]["fieldRef"]["fieldPath"].as_str() {
                 Some(path) => path.split('.').fold(&self.pod, |object, key| &object[key]),

@@ -12,8 +12,8 @@ use crate::{
     packed::ok,
 };
 
-/// Makes a bare repository of the work tree. The same files give the same commit, which cargo does not
-/// compile again.
+/// Makes a bare repository of the work tree. The same files give the same commit, which cargo does
+/// not compile again.
 async fn publish(bare: &Path) -> Result<()> {
     const COMMANDS: &str =
         "git init --bare; git --work-tree=. add --all; git --work-tree=. commit -qm Snapshot";

@@ -31,7 +31,7 @@ async fn install(bed: &Bed) -> Result<Value> {
         "crds": { "install": false }, "scope": "namespace", "pollInterval": "1s",
         "allowHosts": [format!("http://{}", bed.world.registry.host())],
         "github": {
-            // By name, which the static program has to resolve.
+            // Use a host name, which the static program has to resolve.
             "url": bed.github.base_url().replace("127.0.0.1", "localhost"),
             "tokenSecret": { "name": "github" },
         },
@@ -74,7 +74,8 @@ async fn wait_until_read(file: &Path) -> Result<()> {
 }
 
 #[tokio::test]
-async fn it_rolls_a_release_survives_a_token_rotation_and_ends_on_sigterm() -> Result<()> {
+async fn the_packaged_operator_rolls_a_release_survives_a_token_rotation_and_ends_on_sigterm()
+-> Result<()> {
     let bed = Bed::new("image").await?;
     let cluster = bed.world.cluster;
     let container = Container::pull(install(&bed).await?).await?;

@@ -45,7 +45,7 @@ pub(crate) async fn ok(command: &mut Command) -> Result<String> {
     let name = format!("{:?}", command.as_std());
     let done =
         command.kill_on_drop(true).output().await.with_context(|| format!("start {name}"))?;
-    let [stdout, stderr] = [&done.stdout, &done.stderr].map(|it| String::from_utf8_lossy(it));
+    let [stdout, stderr] = [&done.stdout, &done.stderr].map(|bytes| String::from_utf8_lossy(bytes));
     ensure!(done.status.success(), "{name}: {}\n{stdout}{stderr}", done.status);
     Ok(stdout.trim_end().to_owned())
 }

@@ -19,7 +19,7 @@ use crate::scene::{OWNER, Scene, WEB, impatient, wired};
 
 /// The operator has every permission except for ScaledObjects.
 #[tokio::test]
-async fn a_scaled_object_that_may_not_be_read_is_one_sentence() -> Result<()> {
+async fn a_forbidden_scaled_object_is_reported_in_one_sentence() -> Result<()> {
     let (scene, operator) = Scene::following("forbidden", wired(|_| ())).await?;
     operator.stop().await?;
     let operator = Running::start(&scene, without_keda(&scene, &["get", "list", "watch"]).await?)?;
@@ -32,7 +32,7 @@ async fn a_scaled_object_that_may_not_be_read_is_one_sentence() -> Result<()> {
 
 /// The operator may read ScaledObjects, but not write them.
 #[tokio::test]
-async fn a_claim_that_is_refused_is_one_sentence_and_not_hammered() -> Result<()> {
+async fn a_refused_claim_is_reported_in_one_sentence_and_retried_slowly() -> Result<()> {
     let (scene, operator) = Scene::following("refused", wired(|_| ())).await?;
     operator.stop().await?;
     let operator = Running::start(&scene, without_keda(&scene, &["patch"]).await?)?;

@@ -95,7 +95,7 @@ async fn keda_may_be_absent_and_come_and_go() -> Result<()> {
     roll(&bed, "v2.0.0").await?;
     let release = release(&bed, WEB, "v2.0.0").await?;
     let conditions = release.status.unwrap_or_default().conditions;
-    ensure!(condition(&conditions, "Active").is_some_and(|one| one.status == "True"));
+    ensure!(condition(&conditions, "Active").is_some_and(|active| active.status == "True"));
     wait_for_target(&bed, WEB, "no pause", |status| status.pause.is_none().then_some(())).await?;
     operator.stop().await
 }

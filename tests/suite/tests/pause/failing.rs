@@ -96,7 +96,7 @@ mod exhaustive {
         ensure!(claims.len() == 1, "{claims:?}");
         let release = scene.wait_for_healthy(WEB, "v1.0.0").await?;
         let conditions = release.status.unwrap_or_default().conditions;
-        ensure!(condition(&conditions, "Active").is_some_and(|one| one.status == "True"));
+        ensure!(condition(&conditions, "Active").is_some_and(|active| active.status == "True"));
         operator.stop().await
     }
 }

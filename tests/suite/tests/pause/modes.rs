@@ -22,11 +22,11 @@ async fn a_full_pause_takes_the_hpa_away_before_the_rollout() -> Result<()> {
     .await?;
     roll(&scene, "v1.1.0").await?;
     let (log, new) = (&scene.scaling.log, scene.image("1.1.0"));
-    let claimed = log.first(0, SCALED, "claimed", |one| claim(one).is_some()).await?;
+    let claimed = log.first(0, SCALED, "claimed", |change| claim(change).is_some()).await?;
     assert_eq!(claimed.object["metadata"]["annotations"][FULL], "true");
-    let gone = log.first(claimed.version, HPA, "gone", |one| one.gone).await?;
-    let moved = log.first(0, WORKLOAD, "moved", |one| image(one) == new).await?;
-    let dropped = |one: &Change| claim(one).is_none();
+    let gone = log.first(claimed.version, HPA, "gone", |change| change.gone).await?;
+    let moved = log.first(0, WORKLOAD, "moved", |change| image(change) == new).await?;
+    let dropped = |change: &Change| claim(change).is_none();
     let dropped = log.first(claimed.version, SCALED, "dropped", dropped).await?;
     let order = [claimed.version, gone.version, moved.version, dropped.version];
     assert!(order.is_sorted(), "{order:?}");
@@ -84,7 +84,7 @@ mod exhaustive {
             wanted.push(release(&scene, WEB, tag).await?.metadata.name.unwrap_or_default());
         }
         let claims = scene.claims()?;
-        let of: Vec<_> = claims.iter().flatten().map(|one| one["release"].clone()).collect();
+        let of: Vec<_> = claims.iter().flatten().map(|claim| claim["release"].clone()).collect();
         assert_eq!(of, wanted);
         operator.stop().await
     }

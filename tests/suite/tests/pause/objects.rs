@@ -69,7 +69,7 @@ mod exhaustive {
     }
 
     #[tokio::test]
-    async fn who_names_another_scaled_object_in_mid_rollout_moves_the_pause() -> Result<()> {
+    async fn naming_another_scaled_object_in_mid_rollout_moves_the_pause() -> Result<()> {
         let (scene, operator) = Scene::rolling_long("re-pointed").await?;
         scene.rolling("1.1.0").await?;
         scene.until_claimed(WEB).await?;
@@ -109,7 +109,7 @@ mod exhaustive {
     #[case::of_another(Odd::OfAnother, "scales Deployment other, not Deployment web")]
     #[case::of_another_kind(Odd::OfAnotherKind, "scales StatefulSet web, not Deployment web")]
     #[tokio::test]
-    async fn what_is_no_scaled_object_of_the_workload_is_one_sentence(
+    async fn a_scaled_object_that_is_not_the_workloads_is_reported_in_one_sentence(
         #[case] odd: Odd,
         #[case] words: &str,
         #[values(false, true)] is_written: bool,

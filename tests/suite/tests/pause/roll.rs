@@ -18,19 +18,19 @@ async fn a_rollout_begins_frozen_and_ends_resumed() -> Result<()> {
     roll(&scene, "v1.1.0").await?;
     let log = &scene.scaling.log;
     let new = scene.image("1.1.0");
-    let claimed = log.first(0, SCALED, "claimed", |one| claim(one).is_some()).await?;
-    let is_disabled = |one: &belay_suite::keda::Change| {
-        let spec = &one.object["spec"]["behavior"]["scaleDown"]["selectPolicy"];
-        let observed = one.object["status"]["observedGeneration"].as_i64();
-        spec == "Disabled" && observed >= one.object["metadata"]["generation"].as_i64()
+    let claimed = log.first(0, SCALED, "claimed", |change| claim(change).is_some()).await?;
+    let is_disabled = |change: &belay_suite::keda::Change| {
+        let spec = &change.object["spec"]["behavior"]["scaleDown"]["selectPolicy"];
+        let observed = change.object["status"]["observedGeneration"].as_i64();
+        spec == "Disabled" && observed >= change.object["metadata"]["generation"].as_i64()
     };
     let frozen = log.first(claimed.version, HPA, "frozen", is_disabled).await?;
-    let moved = log.first(0, WORKLOAD, "moved", |one| image(one) == new).await?;
-    let all_new = |one: &belay_suite::keda::Change| image(one) == new && one.is_complete();
+    let moved = log.first(0, WORKLOAD, "moved", |change| image(change) == new).await?;
+    let all_new = |change: &belay_suite::keda::Change| image(change) == new && change.is_complete();
     let all_new = log.first(0, WORKLOAD, "on all pods", all_new).await?;
-    let dropped = |one: &belay_suite::keda::Change| claim(one).is_none();
+    let dropped = |change: &belay_suite::keda::Change| claim(change).is_none();
     let dropped = log.first(claimed.version, SCALED, "dropped", dropped).await?;
-    let order = [&claimed, &frozen, &moved, &all_new, &dropped].map(|one| one.version);
+    let order = [&claimed, &frozen, &moved, &all_new, &dropped].map(|change| change.version);
     assert!(order.is_sorted(), "{order:?}");
     assert_eq!(all_new.object["spec"]["replicas"], 4);
     let said = claim(&claimed).context("a claim")?;
@@ -79,9 +79,9 @@ async fn exhaustive_a_new_digest_rolls_under_a_pause() -> Result<()> {
     let (digest, second) = scene.push_main("second").await?;
     scene.wait_for_healthy(WEB, &second).await?;
     let (log, release) = (&scene.scaling.log, release_name(&scene, WEB, &second).await?);
-    let is_for_it = |one: &_| claim(one).is_some_and(|claim| claim["release"] == release);
+    let is_for_it = |change: &_| claim(change).is_some_and(|claim| claim["release"] == release);
     let claimed = log.first(0, SCALED, "claimed", is_for_it).await?;
-    let moved = log.first(0, WORKLOAD, "moved", |one| image(one).ends_with(&digest)).await?;
+    let moved = log.first(0, WORKLOAD, "moved", |change| image(change).ends_with(&digest)).await?;
     assert!(claimed.version < moved.version);
     scene.until_dropped().await?;
     operator.stop().await

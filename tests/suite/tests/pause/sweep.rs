@@ -19,7 +19,7 @@ use crate::{
     scene::{EXPIRES, OWNER, Scene, WEB, wired},
 };
 
-/// Whose a claim is.
+/// Which operator owns a claim.
 #[derive(Debug, Clone, Copy)]
 enum Whose {
     Ours,

@@ -86,7 +86,7 @@ async fn a_server_that_says_nothing_is_given_up_after_the_request_timeout() -> R
 }
 
 #[tokio::test]
-async fn one_asks_as_whom_the_flags_say() -> Result<()> {
+async fn requests_impersonate_the_user_that_the_flags_name() -> Result<()> {
     let scene = Scene::new("impersonates").await?;
     let ran = scene.shell()?.run("status web --as alice --as-uid 7 --as-group dev").await?;
     assert!(ran.stderr.contains("User \"alice\" cannot get resource"), "{ran:?}");

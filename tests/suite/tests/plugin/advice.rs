@@ -1,6 +1,6 @@
-//! Pastes each command that `status` and `why` print, for every reason, gate and note of the tables. The
-//! Releases are the real operator's, and the test writes the status. Other tests follow the advice out of
-//! real holds, blocks, conflicts and approvals.
+//! Pastes each command that `status` and `why` print, for every reason, gate and note of the
+//! tables. The Releases are the real operator's, and the test writes the status. Other tests follow
+//! the advice out of real holds, blocks, conflicts and approvals.
 
 use std::collections::BTreeSet;
 
@@ -24,14 +24,14 @@ use crate::{run::Cli, scene::condition};
 /// A status for each row of the tables.
 fn statuses() -> Result<Vec<Value>> {
     fn words<T: NamedValue>() -> impl Iterator<Item = &'static str> {
-        T::ALL.iter().map(|one| one.as_str())
+        T::ALL.iter().map(|value| value.as_str())
     }
     let status = |ready: &str, other: Option<(&str, &str)>, gate: &str| {
         let mut conditions = vec![condition("Ready", "False", ready, "", 9)?];
         if let Some((kind, reason)) = other {
             conditions.push(condition(kind, "True", reason, "", 9)?);
         }
-        // The held version has run only where there is a way back.
+        // The held version has run only in the rows that have an earlier Release.
         let hold = (ready == "Held").then_some("v1.0.0");
         let candidates = json!([{ "tag": "v1.2.0", "gate": gate }]);
         anyhow::Ok(

@@ -72,7 +72,7 @@ async fn one_approval_moves_a_group_and_one_rejection_stops_it() -> Result<()> {
     bed.wait_for_healthy("jobs", "v1.1.0").await?;
     has(&cli(&bed, &["history", "jobs"]).run().await.ok()?, &["approved by "])?;
 
-    // A member that joins later has no way back of its own, but its group has.
+    // A member that joins later has no earlier Release of its own, but its group has one.
     let late = bed.workload("late", "1.1.0").annotation("belay.dev/group", "shop");
     bed.create(&late.annotation("belay.dev/approval", "all"), "helm").await?;
     bed.wait_for_healthy("late", "v1.1.0").await?;

@@ -125,7 +125,7 @@ async fn outcome(
     if after.0 != before.0 {
         return Ok(("Resets", after.0));
     }
-    let joined = |owners: &[String]| owners.iter().any(|one| one == "helm/A");
+    let joined = |owners: &[String]| owners.iter().any(|owner| owner == "helm/A");
     let is_shared = joined(&after.1) && !joined(&before.1) && after.1.len() > 1;
     Ok((if is_shared { "Shares" } else { "Keeps" }, after.0))
 }
@@ -162,8 +162,8 @@ async fn the_doctor_knows_what_helm_will_do(
     let ran = Cli::new(scene.cluster, &scene.namespace, &["doctor", "web", "-o", "json"]).run();
     let report = ran.await.json()?;
     let findings = report.as_array().map(Vec::as_slice).unwrap_or_default();
-    let told = findings.iter().find(|one| one["id"] == "RL110");
-    let told = told.and_then(|one| one.get("forecast")?.get(column));
+    let told = findings.iter().find(|finding| finding["id"] == "RL110");
+    let told = told.and_then(|finding| finding.get("forecast")?.get(column));
     let Some(told) = told else { anyhow::bail!("no forecast {column} in {report:#}") };
     let before = scene.live().await?;
     let run = scene.helm(major, "upgrade", &format!("{values} {flags}")).await?;
@@ -183,7 +183,7 @@ async fn the_doctor_knows_what_helm_will_do(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_needs_somebody_ends_with_3() -> Result<()> {
+async fn doctor_exits_with_3_if_a_finding_needs_action() -> Result<()> {
     let scene = Scene::new().await?;
     let _ = scene.helm(Major::Four, "install", "--set image.tag=1.0.0").await?.ok()?;
     scene.target().await?;
@@ -197,15 +197,15 @@ async fn what_needs_somebody_ends_with_3() -> Result<()> {
     has(&bad, &[&format!("kubectl release why web -n {}", scene.namespace)])?;
     let report = Cli::new(scene.cluster, &scene.namespace, &["doctor", "-o", "json"]).run().await;
     let report = report.json()?;
-    let is_complete = |one: &Value| {
-        ["id", "level", "object", "message", "fix"].iter().all(|key| one.get(key).is_some())
+    let is_complete = |finding: &Value| {
+        ["id", "level", "object", "message", "fix"].iter().all(|key| finding.get(key).is_some())
     };
     ensure!(report.as_array().is_some_and(|all| all.iter().all(is_complete)), "{report:#}");
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_may_not_be_read_is_a_warning_and_nothing_is_guessed() -> Result<()> {
+async fn a_forbidden_read_is_a_warning_and_nothing_is_guessed() -> Result<()> {
     let scene = Scene::new().await?;
     let _ = scene.helm(Major::Four, "install", "--set image.tag=1.0.0").await?.ok()?;
     scene.roll("1.1.0").await?;

@@ -1,4 +1,5 @@
-//! `doctor` lists every field that the next upgrade conflicts on or resets; then the real Helm runs.
+//! `doctor` lists every field that the next upgrade conflicts on or resets; then the real Helm
+//! runs.
 
 use std::collections::BTreeSet;
 
@@ -83,7 +84,7 @@ async fn compare(cluster: &Cluster, born: Major, then: Major) -> Result<()> {
         let all = kubectl("get deployment/web configmap/web secret/web scaledobject/web -o json");
         let all: Value = serde_json::from_str(&all.await?)?;
         anyhow::Ok(CHANGES.map(|(kind, _, at, _)| {
-            all["items"].as_array()?.iter().find(|one| one["kind"] == kind)?.pointer(at).cloned()
+            all["items"].as_array()?.iter().find(|item| item["kind"] == kind)?.pointer(at).cloned()
         }))
     };
     let change = async || {
@@ -103,7 +104,7 @@ async fn compare(cluster: &Cluster, born: Major, then: Major) -> Result<()> {
     ensure!(!all.contains("hunter") && !all.contains("aHVudGVy"), "{all}");
     ensure!(values().await? == before, "doctor wrote something");
     let findings = report.as_array().context("no findings")?;
-    let path = |one: &Value| one["field"]["path"].as_str().unwrap_or("no field").to_owned();
+    let path = |finding: &Value| finding["field"]["path"].as_str().unwrap_or("no field").to_owned();
 
     let ran = helm(then, "upgrade", "").await?;
     for finding in findings {
@@ -125,7 +126,7 @@ async fn compare(cluster: &Cluster, born: Major, then: Major) -> Result<()> {
     ensure!(reset == findings.iter().map(path).collect(), "{born:?}, {then:?}: {reset:#?}\n{text}");
 
     // The one command keeps the fields of all three controllers.
-    let fix = findings.iter().find(|one| path(one) == CHANGES[3].1).context("no memory")?;
+    let fix = findings.iter().find(|finding| path(finding) == CHANGES[3].1).context("no memory")?;
     let flags = fix["fix"].as_str().and_then(|fix| fix.split_once(&namespace)).context("no fix")?.1;
     let before = change().await?;
     let rules = json!([{ "apiGroups": ["*"], "resources": ["*"], "verbs": ["get", "list"] }]);

@@ -163,8 +163,9 @@ mod exhaustive {
             all.iter().map(move |template| (name, format!("-ojsonpath={template}")))
         };
         let documents = ["json", "yaml", "name"].map(|format| format!("-o{format}"));
-        let documents =
-            ["web", ""].into_iter().flat_map(|name| documents.clone().map(|one| (name, one)));
+        let documents = ["web", ""]
+            .into_iter()
+            .flat_map(|name| documents.clone().map(|document| (name, document)));
         let all = documents.chain(templates(OF_ONE, "web")).chain(templates(OF_ALL, ""));
         let mut differences = Vec::new();
         for (name, format) in all {

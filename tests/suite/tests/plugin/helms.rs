@@ -119,8 +119,9 @@ impl Scene {
         });
         let value: Value = serde_json::to_value(&live)?;
         let containers = value.pointer("/spec/template/spec/containers").and_then(Value::as_array);
-        let app = containers.into_iter().flatten().find(|one| one["name"] == "app");
-        let image = app.and_then(|one| one["image"].as_str()).context("no container app")?;
+        let app = containers.into_iter().flatten().find(|container| container["name"] == "app");
+        let image =
+            app.and_then(|container| container["image"].as_str()).context("no container app")?;
         Ok((image.to_owned(), owners.collect()))
     }
 }

@@ -1,4 +1,4 @@
-//! `history`: mock-up B.6.
+//! Tests of `history`.
 
 use anyhow::Result;
 use kubectl_release::Exit;

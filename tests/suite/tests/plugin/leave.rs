@@ -70,7 +70,7 @@ async fn helm_upgrades_normally_after_belay_has_left(#[case] major: Major) -> Re
     ensure!(image == format!("{IMAGE}:1.1.0") && owners.is_empty(), "{image} {owners:?}");
     let live = scene.deployments()?.get(WEB).await?;
     ensure!(!live.annotations().keys().any(|key| key.starts_with("belay.dev/")), "{live:?}");
-    let ours = live.managed_fields().iter().any(|one| one.manager.as_deref() == Some(OPERATOR));
+    let ours = live.managed_fields().iter().any(|entry| entry.manager.as_deref() == Some(OPERATOR));
     ensure!(!ours, "the operator's entry is still there");
     ensure!(rollout(&scene).await? == before, "something rolled");
 

@@ -1,4 +1,4 @@
-//! `status` without a name: mock-up B.4.
+//! Tests of `status` without a name.
 
 use anyhow::Result;
 use belay_components::Binary;

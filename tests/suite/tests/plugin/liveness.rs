@@ -1,4 +1,5 @@
-//! A status that no operator keeps is unknown. A watch says so once, and continues.
+//! If no operator keeps a status up to date, the plugin treats it as unknown. A watch says so once,
+//! and continues.
 
 use anyhow::{Result, ensure};
 use belay_components::Binary;
@@ -122,7 +123,7 @@ async fn a_rollback_without_the_operator_names_a_command_that_works() -> Result<
 }
 
 #[tokio::test]
-async fn a_log_says_it_once_and_goes_on() -> Result<()> {
+async fn a_watch_log_reports_a_stopped_operator_once_and_continues() -> Result<()> {
     let (scene, leases) = orphaned("orphan").await?;
     let mut child = scene.shell()?.program(&["status", "web", "-w"])?.spawn()?;
     let mut stderr = child.stderr.take().unwrap();
@@ -154,7 +155,7 @@ async fn a_log_says_it_once_and_goes_on() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_frame_has_it_first() -> Result<()> {
+async fn a_watch_frame_shows_a_stopped_operator_first() -> Result<()> {
     let (scene, leases) = orphaned("orphan-frame").await?;
     let shell = scene.shell()?;
     let mut terminal = Terminal::run(&shell.kubeconfig, &["status", "web", "-w"], 24, 120)?;
@@ -170,7 +171,7 @@ async fn a_frame_has_it_first() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_list_says_it_of_each_operator() -> Result<()> {
+async fn a_watched_list_reports_each_stopped_operator_once() -> Result<()> {
     let (scene, _) = orphaned("orphan-list").await?;
     let ran = scene.shell()?.run("status -w --timeout 1s").await?;
     assert_eq!(ran.exit, Exit::Timeout, "{ran:?}");

@@ -134,7 +134,7 @@ async fn saved_objects_are_read_from_a_file_and_from_standard_input() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn it_works_where_belay_is_not_installed() -> Result<()> {
+async fn owners_works_where_belay_is_not_installed() -> Result<()> {
     let cluster = crate::helms::bare_cluster().await?;
     let namespace = cluster.namespace("bare").await?;
     let tool = cluster.tool(Binary::Kubectl)?;

@@ -39,7 +39,7 @@ async fn the_plan_names_every_consequence_and_nothing_happens_without_a_yes() ->
     ensure!(refused.exit == Exit::Usage, "{refused:?}");
     has(&refused.stdout, &words)?;
     has(&refused.stderr, &["refusing to roll back without confirmation; pass --yes"])?;
-    // A pipe that says yes is no confirmation.
+    // A `yes` from a pipe does not count as a confirmation.
     let piped = cli(&bed, &["rollback", "web"]).stdin("y\n").run().await;
     ensure!(piped.exit == Exit::Usage, "{piped:?}");
     let no = cli(&bed, &["undo", "web"]).typing("\n").run().await;
@@ -79,8 +79,10 @@ async fn a_rollback_is_followed_to_its_end_and_stays() -> Result<()> {
     let only = all.items.first().context("no Rollback")?;
     ensure!(all.items.len() == 1 && only.spec.initiated_by.principal == "alice", "{only:?}");
     ensure!(only.spec.reason == "errors at checkout" && only.name_any().contains("-to-"));
-    let wrote =
-        only.managed_fields().iter().any(|one| one.manager.as_deref() == Some("kubectl-release"));
+    let wrote = only
+        .managed_fields()
+        .iter()
+        .any(|entry| entry.manager.as_deref() == Some("kubectl-release"));
     ensure!(wrote, "{:?}", only.managed_fields());
     bed.wait_for_condition("web", "Held", "OnHold").await?;
     // A second undo does not toggle back, because the first blocked the release.
@@ -97,15 +99,15 @@ async fn two_people_at_once_make_one_rollback() -> Result<()> {
     // Without an operator, neither Rollback can end before the other is requested.
     operator.stop().await?;
     let words = ["rollback", "web", "--yes"];
-    let (one, other) =
+    let (alice, bob) =
         tokio::join!(cli(&bed, &words).user("alice").run(), cli(&bed, &words).user("bob").run(),);
-    ensure!(one.exit == Exit::Done && other.exit == Exit::Done, "{one:?} {other:?}");
+    ensure!(alice.exit == Exit::Done && bob.exit == Exit::Done, "{alice:?} {bob:?}");
     let all = bed.rollbacks().list(&ListParams::default()).await?;
     let only = all.items.first().context("no Rollback")?;
     ensure!(all.items.len() == 1, "{:?}", all.items);
     let (first, second) = match only.spec.initiated_by.principal.as_str() {
-        "alice" => (&one, &other),
-        _ => (&other, &one),
+        "alice" => (&alice, &bob),
+        _ => (&bob, &alice),
     };
     has(&first.stdout, &[" created"])?;
     has(&second.stdout, &[" joined"])?;

@@ -68,8 +68,8 @@ impl Scene {
     async fn first_revision(&self, name: &str) -> Result<()> {
         let api: Api<Deployment> = self.api();
         wait::until(&format!("{name} to have its first revision"), wait::SOON, || async {
-            let one = api.get(name).await.map_err(|error| error.to_string())?;
-            let annotations = one.metadata.annotations.unwrap_or_default();
+            let object = api.get(name).await.map_err(|error| error.to_string())?;
+            let annotations = object.metadata.annotations.unwrap_or_default();
             let revision = annotations.get("deployment.kubernetes.io/revision");
             revision.map(drop).ok_or_else(|| "none".to_owned())
         })
@@ -98,9 +98,9 @@ impl Scene {
     pub(crate) async fn available(&self, name: &str, count: i32) -> Result<()> {
         let api: Api<Deployment> = self.api();
         wait::until(&format!("{name} to have {count} available"), wait::SOON, || async {
-            let one = api.get(name).await.map_err(|error| error.to_string())?;
-            let status = one.status.unwrap_or_default();
-            let is_observed = status.observed_generation == one.metadata.generation;
+            let deployment = api.get(name).await.map_err(|error| error.to_string())?;
+            let status = deployment.status.unwrap_or_default();
+            let is_observed = status.observed_generation == deployment.metadata.generation;
             let available = status.available_replicas.unwrap_or_default();
             let updated = status.updated_replicas.unwrap_or_default();
             let is_it = is_observed

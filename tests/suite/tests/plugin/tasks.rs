@@ -1,5 +1,5 @@
-//! Everyday tasks, done with the examples of `--help` and with what they print. The chart installs the real
-//! operator, and the people have only Kubernetes' role `edit`, which the chart extends.
+//! Everyday tasks, done with the examples of `--help` and with what they print. The chart installs
+//! the real operator, and the people have only Kubernetes' role `edit`, which the chart extends.
 
 use anyhow::{Context as _, Result, ensure};
 use belay_api::target::Gate;
@@ -34,7 +34,8 @@ async fn admin(bed: &Bed, line: &str) -> Result<String> {
     Ok(tool.args(words.split(' ')).ok().await?)
 }
 
-/// Installs the chart for the whole cluster, in which the bed's namespace is the only one with targets.
+/// Installs the chart for the whole cluster, in which the bed's namespace is the only one with
+/// targets.
 async fn install(bed: &Bed, mut values: Value) -> Result<HostedOperator<'static>> {
     admin(bed, &format!("kubectl create namespace {HOME}")).await?;
     let token = format!("--from-file=token={}", bed.token.path().display());
@@ -93,7 +94,7 @@ async fn exhaustive_go_back_freeze_and_see_what_waits() -> Result<()> {
     admin(&bed, &format!("{UPGRADE} --set rbac.editCanRollback=true,rbac.editCanFreeze=true"))
         .await?;
 
-    // A freeze stops a release that comes right after it, but no way back.
+    // A freeze stops a release that comes right after it, but does not stop a rollback.
     from_help(&bed, &on_call, "hold --all -A").await?;
     bed.release("v1.2.0").await?;
     from_help(&bed, &on_call, "rollback web --hold --yes").await?;
@@ -106,7 +107,7 @@ async fn exhaustive_go_back_freeze_and_see_what_waits() -> Result<()> {
     let row = behind.lines().find(|line| line.contains(" pay "));
     has(row.unwrap_or(&behind), &["Held", "hold:v1.2.0"])?;
 
-    // Its end leaves the single hold alone.
+    // Ending the freeze keeps the hold of a single target.
     has(&from_help(&bed, &on_call, "resume --all -A").await?.stderr, &["own hold", "/web"])?;
     bed.wait_for_healthy("pay", "v1.2.0").await?;
     assert_eq!(bed.live("web").await?, bed.image("1.0.0"));

@@ -1,5 +1,5 @@
-//! `status -w` in a terminal, in a log and for programs (mock-up B.5). The tests use a real
-//! pseudo-terminal, and pass every byte through a terminal emulator.
+//! `status -w` in a terminal, in a log and for programs. The tests use a real pseudo-terminal, and
+//! pass every byte through a terminal emulator.
 
 use std::{
     io::Read as _,

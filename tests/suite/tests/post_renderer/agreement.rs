@@ -1,6 +1,7 @@
 //! `belay` uses the same server, namespace, user and proxy as the real Helm that runs it.
 //!
-//! Both speak to a recording server on loopback. A pod is a mount namespace with a ServiceAccount's files.
+//! Both speak to a recording server on loopback. A pod is a mount namespace with a ServiceAccount's
+//! files.
 
 use std::{
     collections::BTreeSet,
@@ -24,7 +25,8 @@ use tokio::process::Command;
 
 use crate::fake_server::{Answer, FakeServer, live};
 
-/// Go sends no request for `localhost` through a proxy of the environment, but does for this spelling.
+/// Go never sends requests for `localhost` through a proxy from the environment, but it does for
+/// this spelling.
 const HOST: &str = "LOCALHOST";
 
 /// The second file of `KUBECONFIG`. It has no current context.
@@ -184,7 +186,7 @@ async fn compare(major: Major, in_pod: bool, cases: &[Case]) -> Result<()> {
         let asked = |wanted| seen.iter().any(|(resource, _)| resource == wanted);
         let agree = asked("secrets")
             && asked("deployments/web")
-            && seen.iter().all(|one| one.1 == seen[0].1);
+            && seen.iter().all(|entry| entry.1 == seen[0].1);
         let stderr = String::from_utf8_lossy(&output.stderr);
         let helm_has_no_cluster = seen.is_empty()
             && (nowhere.connections() > lost || stderr.contains("cluster unreachable: context"));
@@ -209,7 +211,9 @@ fn sample() -> Vec<Case> {
 
 #[rstest]
 #[tokio::test]
-async fn outside_of_a_pod(#[values(Major::Three, Major::Four)] major: Major) -> Result<()> {
+async fn belay_and_helm_agree_outside_a_pod(
+    #[values(Major::Three, Major::Four)] major: Major,
+) -> Result<()> {
     compare(major, false, &sample()).await
 }
 
@@ -226,7 +230,7 @@ mod exhaustive {
 
     #[rstest]
     #[tokio::test]
-    async fn in_every_combination(
+    async fn belay_and_helm_agree_in_every_combination(
         #[values(Major::Three, Major::Four)] major: Major,
         #[values(false, true)] in_pod: bool,
     ) -> Result<()> {

@@ -1,4 +1,5 @@
-//! What `belay` writes to Helm's standard error, and how it copes with a Helm that it does not know.
+//! What `belay` writes to Helm's standard error, and how it copes with a Helm that it does not
+//! know.
 
 use std::{
     fs::{self, File},
@@ -92,7 +93,9 @@ async fn a_warning_goes_to_helms_standard_error_if_it_has_one(
 
 #[rstest]
 #[tokio::test]
-async fn a_file_keeps_what_it_had(#[values(true, false)] appends: bool) -> Result<()> {
+async fn a_warning_is_appended_to_a_file_without_truncating_it(
+    #[values(true, false)] appends: bool,
+) -> Result<()> {
     let helm = StandIn::new(":", "echo before >&2").await?;
     let path = helm.folder.path().join("pipeline.log");
     let file = File::options().create(true).write(true).append(appends).open(&path)?;

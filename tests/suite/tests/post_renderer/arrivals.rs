@@ -23,8 +23,8 @@ use crate::{
     },
 };
 
-/// `VALUE` is the image's tag, and words that switch parts on. The Deployments are paused and the Jobs
-/// suspended, so they make no pods.
+/// `VALUE` is the image's tag, and words that switch parts on. The Deployments are paused and the
+/// Jobs suspended, so they make no pods.
 const TEMPLATE: &str = r#"{{ $has := splitList " " "VALUE" }}{{ $image := printf "scale:%s" (first $has) }}
 {{ range $name := has "pair" $has | ternary (list "scale" "weigher") (list "scale") }}{{ if not (has "gone" $has) }}
 ---

@@ -133,7 +133,7 @@ subjects:
 #[case(Workload::stateful_set(WEB), "statefulsets")]
 #[case(Workload::daemon_set(WEB), "daemonsets")]
 #[tokio::test]
-async fn who_may_not_read_a_workload_is_told_the_rule_that_lets_them(
+async fn a_user_who_may_not_read_a_workload_is_told_the_missing_rule(
     #[case] workload: Workload,
     #[case] resource: &str,
 ) -> Result<()> {
@@ -196,7 +196,7 @@ async fn a_token_that_is_not_known_is_told_from_missing_rights() -> Result<()> {
 #[case::belays_variable(&["-n", "shop"], &[], &[("BELAY_NAMESPACE", "till")],
     &["BELAY_NAMESPACE says \"till\"", "helm's command line says \"shop\""])]
 #[tokio::test]
-async fn what_contradicts_helm_is_refused_and_both_sides_are_named(
+async fn an_option_that_contradicts_helm_is_refused_and_both_sides_are_named(
     #[case] flags: &[&str],
     #[case] belay: &[&str],
     #[case] variables: &[(&str, &str)],
@@ -219,7 +219,7 @@ async fn what_contradicts_helm_is_refused_and_both_sides_are_named(
 #[case(Major::Four, &["--server-side=false"], "true", "helm's command line says false")]
 #[case(Major::Four, &["--server-side=true"], "false", "helm's command line says true")]
 #[tokio::test]
-async fn how_helm_applies_is_not_to_be_contradicted(
+async fn an_apply_mode_that_contradicts_helm_is_refused(
     #[case] major: Major,
     #[case] flags: &[&str],
     #[case] told: &str,

@@ -1,4 +1,5 @@
-//! Fields beside the image when something cannot be read, and from a file. The matrix has the rest.
+//! Fields other than the image, when something cannot be read or comes from a file. The stories
+//! cover the other cases.
 
 use std::fs;
 

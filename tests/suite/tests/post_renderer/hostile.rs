@@ -129,7 +129,7 @@ const TOO_LARGE: &str = "larger than 8 MiB";
 #[case::another_name(Answer::not_found("api"), NOT_ITS_404)]
 #[case::odd_status(Answer::whole("799 What", &[], ""), "answered 799")]
 #[tokio::test]
-async fn an_answer_that_is_none_is_a_clear_error(
+async fn an_invalid_response_is_a_clear_error(
     #[case] answer: Answer,
     #[case] words: &str,
 ) -> Result<()> {

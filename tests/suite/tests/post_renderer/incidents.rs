@@ -17,8 +17,8 @@ use crate::{
     },
 };
 
-/// The words in `VALUE` switch its parts on. It is paused, so it makes no pods and Helm's legacy wait
-/// takes it for ready.
+/// The words in `VALUE` switch its parts on. It is paused, so it makes no pods and Helm's legacy
+/// wait takes it for ready.
 const KIOSK: Chart = (
     r#"{{ $has := splitList " " "VALUE" }}{{ $name := has "renamed" $has | ternary "stall" "kiosk" }}
 {{ if not (has "gone" $has) }}

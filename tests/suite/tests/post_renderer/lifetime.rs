@@ -71,7 +71,7 @@ async fn a_signal_ends_a_run_that_waits_for_input(
 
 #[rstest]
 #[tokio::test]
-async fn other_signals_still_kill_it_but_after_the_failure_line(
+async fn other_signals_kill_belay_after_the_failure_line(
     #[values(Signal::HUP, Signal::USR1)] signal: Signal,
 ) -> Result<()> {
     let running = Belay::new()?.args(["--timeout", "1h"]).input_stays_open().start()?;
@@ -303,9 +303,7 @@ async fn an_output_that_is_full_is_an_error() -> Result<()> {
 #[case::explained(&["--explain"])]
 #[case::help(&["--help"])]
 #[tokio::test]
-async fn whatever_else_is_printed_there_must_be_room_for_it(
-    #[case] arguments: &[&str],
-) -> Result<()> {
+async fn every_command_fails_if_its_output_is_full(#[case] arguments: &[&str]) -> Result<()> {
     let server = operated().await?;
     let full = File::options().write(true).open("/dev/full")?;
     let ended = Belay::at(&server.url(), "shop")?.args(arguments).stdout(full).run().await?;

@@ -107,7 +107,7 @@ async fn the_report_of_a_real_run_is_what_the_schema_says(
     "decision": "skip", "kind": "Deployment", "namespace": "a", "name": "b", "container": "c",
     "list": "containers", "sentence": "d",
 }] }))]
-fn what_is_no_report_does_not_fit_the_schema(#[case] change: Value) {
+fn an_invalid_report_does_not_fit_the_schema(#[case] change: Value) {
     let schema = Schema::read().unwrap();
     let mut report = json!({
         "version": "1", "succeeded": true, "decisions": [], "notes": [],

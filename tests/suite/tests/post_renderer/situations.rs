@@ -1,8 +1,9 @@
 //! Stories about the followed image, under every way to run Helm.
 //!
-//! A container's state is one string. `1.1.0 by belay-operator/A, stored none` gives the live image, the
-//! managers that own it, each with the first letter of its operation, and the image in the manifest that
-//! Helm stored. After each run of Helm, whatever a story does not mention must be unchanged.
+//! A container's state is one string. `1.1.0 by belay-operator/A, stored none` gives the live
+//! image, the managers that own it, each with the first letter of its operation, and the image in
+//! the manifest that Helm stored. After each run of Helm, whatever a story does not mention must be
+//! unchanged.
 
 use anyhow::{Context as _, Result};
 use belay_testkit::exhaustive;
@@ -25,9 +26,10 @@ const MODES: [Mode; 5] = [Helm3, ClientSide, Helm3ThenHelm4, ServerSide, Migrate
 const INSTALL: Step = In(&MODES, &[Run("install"), Decides(Web, "pass")]);
 const UPDATE: Step = Operator(Web, "1.1.0");
 
-/// CI plays each story in the mode that its case names, and the exhaustive tests play the other four.
+/// CI plays each story in the mode that its case names, and the exhaustive tests play the other
+/// four.
 #[rstest]
-// Nothing is there yet, then nothing but Helm has written.
+// The release is installed and upgraded, and only Helm writes to it.
 #[case::first_install(ServerSide, &[
     In(&[Helm3, ClientSide, Helm3ThenHelm4, ServerSide], &[Run("install"), Decides(Web, "pass")]),
     Client(&[Image(Web, "1.0.0 by helm/U, stored 1.0.0")]), In(&[ServerSide], &[Image(Web, "1.0.0 by helm/A, stored 1.0.0")]),
@@ -42,7 +44,7 @@ const UPDATE: Step = Operator(Web, "1.1.0");
     Client(&[Decides(Web, "preserve"), Image(Web, "1.1.0 by belay-operator/A, stored 1.1.0")]),
     Server(&[Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored none")]),
 ])]
-// The operator owns the image, the chart still has the old one; the operator needs no force.
+// The operator owns the image, and the chart still has the old one. The operator needs no force.
 #[case::owned_different(ServerSide, &[
     INSTALL, UPDATE,
     Run("upgrade --set lag=9"), Client(&[Decides(Web, "preserve"), Image(Web, "1.1.0 by belay-operator/A, stored 1.1.0")]),
@@ -50,7 +52,7 @@ const UPDATE: Step = Operator(Web, "1.1.0");
     Run("upgrade --set lag=9"), Client(&[Decides(Web, "preserve"), Image(Web, "1.2.0 by belay-operator/A, stored 1.2.0")]),
     Server(&[Decides(Web, "strip"), Image(Web, "1.2.0 by belay-operator/A, stored none")]),
 ])]
-// The operator joined Helm in the same value.
+// The operator applied the same image as Helm, so both own it.
 #[case::co_owned(Helm3, &[
     INSTALL, Unforced("1.0.0"),
     Run("upgrade --set lag=9"),
@@ -62,7 +64,7 @@ const UPDATE: Step = Operator(Web, "1.1.0");
     Run("upgrade --set lag=10"), Client(&[Decides(Web, "preserve"), Image(Web, "1.1.0 by belay-operator/A, stored 1.1.0")]),
     Server(&[Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored none")]),
 ])]
-// Nobody but Helm: the chart decides.
+// Only Helm has written the image, so the chart decides.
 #[case::only_helm(ServerSide, &[
     Use("matrix", "--set follow=false"), INSTALL,
     Run("upgrade --set image.tag=1.1.0"), Decides(Web, "pass"), Client(&[Image(Web, "1.1.0 by helm/U, stored 1.1.0")]),
@@ -76,14 +78,14 @@ const UPDATE: Step = Operator(Web, "1.1.0");
     Client(&[Image(Web, "1.0.0 by helm/U, stored 1.0.0")]),
     Server(&[Refused(r#"conflict with "kubectl-edit" using apps/v1: .spec.template.spec.containers[name="app"].image"#), Image(Web, "1.5.0 by kubectl-edit/U, stored 1.0.0")]),
 ])]
-// Belay follows the workload, a person has the image now.
+// Belay follows the workload, and a person now owns the image.
 #[case::followed_kubectl(ServerSide, &[
     INSTALL, UPDATE,
     Kubectl("set image deployment/web app=registry.example/web:1.5.0 --field-manager=kubectl-edit"),
     Run("upgrade --set lag=9"), Client(&[Decides(Web, "preserve"), Image(Web, "1.5.0 by kubectl-edit/U, stored 1.5.0")]),
     Server(&[Decides(Web, "strip"), Image(Web, "1.5.0 by kubectl-edit/U, stored none")]),
 ])]
-// Belay follows the workload, Helm took the image back; the chart is held at what is live.
+// Belay follows the workload, and Helm took the image back. The live image is kept.
 #[case::followed_helm(Helm3, &[
     INSTALL, UPDATE,
     In(&[Helm3, ClientSide, Helm3ThenHelm4, Migrated], &[Like(ClientSide), Forget("upgrade --set lag=8"), Image(Web, "1.0.0 by helm/U, stored 1.0.0"), Guide("first-upgrade")]),
@@ -120,8 +122,8 @@ const UPDATE: Step = Operator(Web, "1.1.0");
     Server(&[Refused(r#"conflict with "belay-operator""#), Image(Web, "1.1.0 by belay-operator/A, stored registry.example/fork:1.0.0"), Record("2 failed"), Guide("changing-the-repository")]),
     Server(&[Run("upgrade --set image.repository=registry.example/fork --force-conflicts --post-renderer-args=--accept-repository"), Decides(Web, "pass"), Image(Web, "registry.example/fork:1.0.0 by helm/A, stored registry.example/fork:1.0.0")]),
 ])]
-// A hook with a container of the same name, which the operator even touched: it gets the workload's image, and
-// with --fields image the chart's.
+// A hook has a container of the same name, which the operator has even written to. It gets the
+// workload's image, or the chart's with `--fields image`.
 #[case::hooks(Helm3, &[
     Use("matrix", "--set hook=true"), Watch(Hook), INSTALL, UPDATE,
     Operator(Hook, "1.1.0"),
@@ -160,14 +162,14 @@ const UPDATE: Step = Operator(Web, "1.1.0");
     Client(&[Decides(Web, "preserve"), Decides(Other, "preserve"), Image(Web, "1.1.0 by belay-operator/A, stored 1.1.0"), Image(Other, "1.3.0 by belay-operator/A, stored 1.3.0")]),
     Server(&[Decides(Web, "strip"), Decides(Other, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored none"), Image(Other, "1.3.0 by belay-operator/A, stored none")]),
 ])]
-// No document at all: Helm 4 refuses an empty answer, Helm 3 gives an empty question.
+// The chart renders no document. Helm 4 refuses empty output, and Helm 3 passes empty input.
 #[case::empty_chart(Helm3, &[
     Use("empty", ""),
     Run("install"), Decides(Web, "nothing"), Image(Web, "absent, stored absent"),
     Run("upgrade"), Decides(Web, "nothing"), Image(Web, "absent, stored absent"),
 ])]
-// Helm replaces the object instead of patching it; the operator's annotation goes with it, until the operator
-// writes it again.
+// Helm replaces the object instead of patching it. That removes the operator's annotation until the
+// operator writes it again.
 #[case::force(ServerSide, &[
     INSTALL, UPDATE,
     In(&[Helm3], &[Run("upgrade --set lag=9 --force"), Decides(Web, "preserve"), Image(Web, "1.1.0 by belay-operator/A, stored 1.1.0"), Touched, Guide("what-it-decides")]),
@@ -196,8 +198,8 @@ const UPDATE: Step = Operator(Web, "1.1.0");
     Run("upgrade --set lag=10"), Client(&[Decides(Web, "preserve"), Image(Web, "1.1.0 by belay-operator/A, stored 1.1.0")]),
     Server(&[Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored none")]),
 ])]
-// A later upgrade with automatic rollback but without belay: a conflict goes back to where it was, a reset does
-// not.
+// A later upgrade has automatic rollback but lacks belay. After a conflict the image is as before,
+// and after a reset it is not.
 #[case::atomic_forgotten(Helm3, &[
     INSTALL, UPDATE,
     Run("upgrade"), Client(&[Decides(Web, "preserve")]), Server(&[Decides(Web, "strip")]),
@@ -262,7 +264,7 @@ const UPDATE: Step = Operator(Web, "1.1.0");
     Run("rollback 2"), Client(&[Image(Web, "1.1.0 by belay-operator/A, stored 1.1.0")]),
     Server(&[Image(Web, "1.1.0 by belay-operator/A + helm/A, stored 1.1.0")]),
 ])]
-// Rollback to a stripped revision: right under server-side apply, and nowhere else.
+// A rollback to a stripped revision works only under server-side apply.
 #[case::rollback_stripped(ServerSide, &[
     In(&[Helm3], &[Like(ServerSide), Run("install"), Decides(Web, "pass")]),
     In(&[ClientSide, Helm3ThenHelm4, ServerSide, Migrated], &[Run("install"), Decides(Web, "pass")]), UPDATE,
@@ -283,13 +285,13 @@ const UPDATE: Step = Operator(Web, "1.1.0");
     Server(&[Refused("failed to create resource"), Image(Web, "absent, stored none"), Record("3 failed"), Guide("rollback")]),
     Server(&[Run("upgrade --set lag=9"), Decides(Web, "pass"), Image(Web, "1.0.0 by helm/A, stored 1.0.0")]),
 ])]
-// A simulation shows what an upgrade would do.
+// A dry run shows what an upgrade would do.
 #[case::dry_run_client(ServerSide, &[
     INSTALL, UPDATE,
     Run("upgrade --dry-run=client --set lag=9"), Image(Web, "1.1.0 by belay-operator/A, stored 1.0.0"),
     Client(&[Decides(Web, "preserve"), Renders("1.1.0")]), Server(&[Decides(Web, "strip"), Renders("none")]),
 ])]
-// The same with the server's help.
+// A server-side dry run shows the same.
 #[case::dry_run_server(Helm3, &[
     INSTALL, UPDATE,
     Run("upgrade --dry-run=server --set lag=9"), Image(Web, "1.1.0 by belay-operator/A, stored 1.0.0"),
@@ -345,7 +347,7 @@ const UPDATE: Step = Operator(Web, "1.1.0");
     Client(&[Decides(Web, "preserve"), Image(Web, "1.1.0 by belay-operator/A, stored 1.1.0"), Image(Sidecar, "registry.example/sidecar:1.0.0 by helm/U, stored registry.example/sidecar:1.0.0"), Rolls(1)]),
     Server(&[Refused(r#"conflict with "kubectl-edit" using apps/v1: .spec.template.spec.containers[name="sidecar"].image"#), Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored none"), Image(Sidecar, "1.5.0 by kubectl-edit/U, stored registry.example/sidecar:1.0.0")]),
 ])]
-// The release is told to merge in the client from now on.
+// The release switches to client-side apply.
 #[case::back_to_client_side(ServerSide, &[
     INSTALL, UPDATE,
     In(&[Migrated], &[Run("upgrade"), Decides(Web, "strip")]),
@@ -353,7 +355,8 @@ const UPDATE: Step = Operator(Web, "1.1.0");
     In(&[Helm3], &[Run("upgrade --set lag=9 --server-side=false"), Refused("unknown flag: --server-side"), Image(Web, "1.1.0 by belay-operator/A, stored 1.0.0")]),
     In(&[ClientSide, Helm3ThenHelm4, ServerSide, Migrated], &[Like(ClientSide), Run("upgrade --set lag=10"), Decides(Web, "preserve"), Image(Web, "1.1.0 by belay-operator/A, stored 1.1.0")]),
 ])]
-// Preserving under server-side apply works too, at the price of a claim that the operator must break.
+// Preserving also works under server-side apply, but Helm then co-owns the image and the operator
+// must force its next update.
 #[case::mode_preserve(Helm3, &[
     INSTALL, UPDATE,
     Run("upgrade --set lag=8 --post-renderer-args=--mode=preserve"), Decides(Web, "preserve"),
@@ -394,8 +397,8 @@ const UPDATE: Step = Operator(Web, "1.1.0");
     Run("rollback 2"), Guide("rollback"), Client(&[Image(Web, "1.1.0 by helm/U, stored 1.1.0")]),
     Server(&[Refused("spec.template.spec.containers[0].image: Required value"), Image(Web, "1.0.0 by helm/A, stored none"), Record("4 failed")]),
 ])]
-// Hooks, Jobs and CronJobs get the live version, a Job that exists keeps its own, and a pinned image stays; Helm
-// 3 hides hooks.
+// Hooks, Jobs and CronJobs get the live version, a Job that exists keeps its own, and a pinned
+// image stays; Helm 3 hides hooks.
 #[case::jobs(Helm3, &[
     INSTALL, Operator(Web, "1.4.0"),
     Run("upgrade --set jobs=true"), Decides(Web, "preserve"), Get("job/seed {..image}", "1.4.0 tools-7"), Get("cronjob/nightly {..image}", "1.4.0 tools-7"),
@@ -414,7 +417,8 @@ const UPDATE: Step = Operator(Web, "1.1.0");
     Client(&[Image(Web, "1.0.0 by helm/U, stored 1.0.0"), Operator(Web, "1.4.0")]),
     Run("upgrade --set jobs=true"), Decides(Web, "preserve"), Get("job/seed {..image}", "1.4.0 tools-7"),
 ])]
-// The HPA arrives in the upgrade that drops the line; then it scales, also to 0, which erases the owner.
+// The HPA arrives in the upgrade that removes `replicas` from the chart. Then it scales, also to 0,
+// which erases the field's owner.
 #[case::autoscaling_switched_on(ServerSide, &[
     Run("install --set replicas=2"), Decides(Web, "pass"),
     Run("upgrade --set autoscaling=true,replicas=none"), Decides(Web, "pass"), Get("deployment/web {.spec.replicas}", "2"), Says(".spec.replicas (none) -> 2 (HorizontalPodAutoscaler web)"),
@@ -426,7 +430,8 @@ const UPDATE: Step = Operator(Web, "1.1.0");
     Scale(3),
     Run("upgrade --set autoscaling=true,replicas=2"), Decides(Web, "pass"), Get("deployment/web {.spec.replicas}", "3"),
 ])]
-// Two HPAs outside the chart, the real controller scales; once they are gone the chart decides again.
+// The real controller scales for two HPAs outside the chart. Once they are gone, the chart decides
+// again.
 #[case::autoscaled(Helm3, &[
     Use("matrix", "--set replicas=2"), INSTALL, Kubectl("autoscale deployment/web --min=3 --max=9"),
     Kubectl("wait deployment/web --for=jsonpath={.spec.replicas}=3 --timeout=60s"),
@@ -444,7 +449,8 @@ const UPDATE: Step = Operator(Web, "1.1.0");
     Run("upgrade"), Decides(Web, "pass"), Get("deployment/web {.spec.replicas}", "2"),
     Forget("upgrade"), Get("deployment/web {.spec.replicas}", "2"),
 ])]
-// A ScaledObject without an HPA holds the workload at 0; one that targets something else does not count.
+// A ScaledObject without an HPA keeps the workload at 0. One that targets another workload does not
+// count.
 #[case::paused_scaledobject(Helm3, &[
     Use("matrix", "--set replicas=1"), INSTALL, PausedScaler(r#"{"kind":"StatefulSet","name":"web"}"#), Scale(0),
     Run("upgrade"), Decides(Web, "pass"), Touched, Get("deployment/web {.spec.replicas}", "1"), Says("no autoscaler targets it"),

@@ -46,16 +46,16 @@ fn recorded() -> Result<&'static [Recorded]> {
 
 /// Every rollout of every recording, with its name.
 fn all() -> Result<Vec<(String, &'static Rollout)>> {
-    let of = |one: &'static Recorded| {
-        let rollouts = one.rollouts.iter().enumerate();
-        rollouts.map(|(number, rollout)| (format!("{} {number}", one.scenario.name), rollout))
+    let of = |recording: &'static Recorded| {
+        let rollouts = recording.rollouts.iter().enumerate();
+        rollouts.map(|(number, rollout)| (format!("{} {number}", recording.scenario.name), rollout))
     };
     Ok(recorded()?.iter().flat_map(of).collect())
 }
 
 #[test]
 fn every_scenario_has_a_recording_that_shows_what_it_must() -> Result<()> {
-    let names: BTreeSet<_> = scenarios::all().map(|one| one.name.to_owned()).collect();
+    let names: BTreeSet<_> = scenarios::all().map(|scenario| scenario.name.to_owned()).collect();
     let files: BTreeSet<_> = Recording::scenarios(&folder())?.into_iter().collect();
     assert_eq!(files, names, "`cargo xtask record-rollouts` writes them");
     for Recorded { scenario, recording, .. } in recorded()? {
@@ -119,7 +119,7 @@ fn verdicts_are_as_written_down() -> Result<()> {
 }
 
 #[test]
-fn no_success_is_false_whatever_is_seen_of_it() -> Result<()> {
+fn no_success_is_false_whichever_updates_are_seen() -> Result<()> {
     for (name, rollout) in all()? {
         for (deadline, view) in everywhere() {
             let looks = looks(rollout, deadline, view);
@@ -171,7 +171,7 @@ fn no_success_is_that_of_another_image() -> Result<()> {
 }
 
 #[test]
-fn no_failure_is_false_or_early_whatever_is_seen_of_it() -> Result<()> {
+fn no_failure_is_false_or_early_whichever_updates_are_seen() -> Result<()> {
     for (name, rollout) in all()? {
         for (deadline, view) in everywhere() {
             let looks = looks(rollout, deadline, view);
@@ -215,7 +215,7 @@ fn verdicts_come_in_time() -> Result<()> {
 }
 
 #[test]
-fn whatever_is_seen_of_it_the_end_is_the_same() -> Result<()> {
+fn the_final_verdict_is_the_same_whichever_updates_are_seen() -> Result<()> {
     for (name, rollout) in all()? {
         for (deadline, view) in everywhere() {
             if view == View::WithoutPods {
@@ -245,8 +245,10 @@ fn a_failing_rollout_gets_its_deadline_while_old_pods_keep_the_promise(
     #[case] name: &str,
     #[case] waits: bool,
 ) -> Result<()> {
-    let recorded =
-        recorded()?.iter().find(|one| one.scenario.name == name).context("no recording")?;
+    let recorded = recorded()?
+        .iter()
+        .find(|recording| recording.scenario.name == name)
+        .context("no recording")?;
     let rollout = Rollout { is_superseded: false, ..recorded.rollouts[1].clone() };
     let last =
         looks(&rollout, Deadline::WhileAvailable, View::Everything).pop().context("no look")?;
@@ -265,10 +267,10 @@ fn without_pods_the_deadline_decides() -> Result<()> {
         let (blind, seeing) = (end(View::WithoutPods), end(View::Everything));
         let (blind, seeing) = (blind.context("no look")?, seeing.context("no look")?);
         match (&blind.state, &seeing.state) {
-            (RolloutState::Failed(one), RolloutState::Failed(other)) => {
+            (RolloutState::Failed(failure), RolloutState::Failed(other)) => {
                 failed += 1;
                 let is_refusal = ["QuotaExceeded", "AdmissionDenied", "BakeUnstable"];
-                let reason = one.reason.to_string();
+                let reason = failure.reason.to_string();
                 let is_known = is_refusal.contains(&reason.as_str());
                 assert!(is_known || reason == "DeadlineExceeded", "{name}: {reason} {other:?}");
             }
@@ -281,7 +283,7 @@ fn without_pods_the_deadline_decides() -> Result<()> {
 
 /// Belay is right at exactly the samples where the naive predicates are wrong.
 #[test]
-fn we_do_not_say_what_is_wrong_of_the_naive_predicates() -> Result<()> {
+fn the_verdict_avoids_the_mistakes_of_the_naive_predicates() -> Result<()> {
     for Recorded { scenario, rollouts, .. } in recorded()? {
         for (number, trap) in scenario.traps {
             let (Trap::Wrong(naive) | Trap::WrongForLong(naive)) = trap else { continue };

@@ -1,5 +1,5 @@
-//! Recordings of a real kubelet, from the group `node`: what the judge makes of them, and whether the
-//! scripted kubelet reports the same.
+//! Recordings of a real kubelet, from the group `node`. The tests check the verdicts on them, and
+//! that the scripted kubelet reports the same states.
 
 use std::collections::BTreeSet;
 
@@ -45,7 +45,8 @@ fn every_recording_gets_its_verdict_and_cause_whatever_is_seen_of_it() -> Result
 
 /// A container's status without times, ids and messages.
 fn shape(status: &Value) -> String {
-    let (state, details) = status["state"].as_object().and_then(|one| one.iter().next()).unzip();
+    let (state, details) =
+        status["state"].as_object().and_then(|states| states.iter().next()).unzip();
     let details = details.unwrap_or(&Value::Null);
     let (reason, code) = (&details["reason"], &details["exitCode"]);
     format!("{} {state:?} {reason} {code} ready={}", status["restartCount"], status["ready"])
@@ -71,7 +72,7 @@ fn the_scripted_kubelet_goes_through_the_recorded_states_in_their_order() -> Res
         let scripted: Vec<_> = scenario.fate.statuses("app", "web:2").iter().map(shape).collect();
         let mut rest = scripted.iter();
         ensure!(
-            !real.is_empty() && real.iter().all(|shape| rest.any(|one| one == shape)),
+            !real.is_empty() && real.iter().all(|shape| rest.any(|candidate| candidate == shape)),
             "{}: real {real:#?}, scripted {scripted:#?}",
             scenario.name
         );

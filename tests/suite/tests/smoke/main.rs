@@ -1,8 +1,9 @@
-//! Shows each main feature working on one control plane, with the chart installed and the real programs.
+//! Shows each main feature working on one control plane, with the chart installed and the real
+//! programs.
 //!
-//! The scenarios are pages of the guide: an update (`quickstart`), upgrades by Helm 3 and Helm 4 (`helm`),
-//! rollbacks (`incident`), a fixed tag (`registry-tags`), an approval (`staging`), and a group with a
-//! migration (`applications`).
+//! The scenarios are pages of the guide: an update (`quickstart`), upgrades by Helm 3 and Helm 4
+//! (`helm`), rollbacks (`incident`), a fixed tag (`registry-tags`), an approval (`staging`), and a
+//! group with a migration (`applications`).
 
 use anyhow::Result;
 use belay_suite::guide::{SMOKE, bed::Bed};
@@ -10,7 +11,8 @@ use belay_testkit::Cluster;
 use rstest::rstest;
 use tokio::sync::OnceCell;
 
-/// `applications` sets these too. With them in place, its upgrade restarts no operator under other pages.
+/// `applications` sets these too. With them in place, its upgrade restarts no operator under other
+/// pages.
 const VALUES: [&str; 2] = ["kinds={Deployment,StatefulSet,CronJob}", "migrations.enabled=true"];
 
 static BED: OnceCell<Bed> = OnceCell::const_new();

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use belay_suite::programs::beside_test;
 
 #[test]
-fn with_nothing_but_rust_it_plays_on_files_and_says_what_to_install() -> Result<()> {
+fn the_demo_without_tools_plays_on_files_and_says_what_to_install() -> Result<()> {
     let cache = tempfile::tempdir()?;
     let output =
         Command::new(beside_test("demo")?).env_clear().env("BELAY_CACHE", cache.path()).output()?;

@@ -154,7 +154,8 @@ async fn a_scripted_kubelet_holds_a_pod_until_the_test_says_so() -> Result<()> {
     apply(cluster, &namespace, workload.on_node(kubelet.node()).json()).await?;
     let api = api_of(cluster, &namespace, "Deployment")?;
     let pod = kubelet.pod("the held pod", &namespace, |_| true).await?;
-    // The controller has counted the pod, and it is not available: held, not merely early.
+    // The controller has counted the pod as unavailable, which shows that the pod is held and not
+    // merely still starting.
     wait_for(&api, "held", "/status/unavailableReplicas", json!(1)).await?;
     kubelet.let_go(&pod);
     wait_for(&api, "held", "/status/availableReplicas", json!(1)).await?;

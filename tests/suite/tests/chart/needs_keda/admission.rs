@@ -414,7 +414,7 @@ async fn refused(object: &Value, write: &Write) -> Result<()> {
 
 /// The policies do not affect the administrator, and each passes the API server's type check.
 #[tokio::test]
-async fn nobody_else_is_concerned() -> Result<()> {
+async fn the_policies_do_not_affect_other_users() -> Result<()> {
     let guarded = Guarded::shared().await?;
     let admin = guarded.cluster.admin()?;
     for object in [deployment(), scaled_object()] {

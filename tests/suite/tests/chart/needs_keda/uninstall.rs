@@ -91,7 +91,9 @@ async fn left(client: &Client, namespace: &str) -> Result<Vec<String>> {
         K: Resource<DynamicType = ()> + Clone + DeserializeOwned + std::fmt::Debug,
     {
         let list = api.list(selected).await?;
-        names.extend(list.items.iter().map(|one| format!("{}/{}", K::kind(&()), one.name_any())));
+        names.extend(
+            list.items.iter().map(|object| format!("{}/{}", K::kind(&()), object.name_any())),
+        );
         Ok(())
     }
     let namespaced = ListParams::default().labels(HOOK);
@@ -188,7 +190,7 @@ async fn no_pause_outlives_the_release(
 }
 
 #[tokio::test]
-async fn without_keda_there_is_nothing_to_end() -> Result<()> {
+async fn an_uninstall_without_keda_has_no_pause_to_end() -> Result<()> {
     let cluster = Cluster::start(Options::without_nodes()).await?;
     let helm = |words: &[&str]| anyhow::Ok(cluster.tool(Binary::Helm4)?.args(words));
     let chart = chart();

@@ -51,8 +51,9 @@ impl Lab {
         self.git.path().join("acme").join(name)
     }
 
-    /// The repository `acme/NAME`. At the tags `v1` and `v2`, each of its folders makes a ConfigMap that names the tag,
-    /// except that at `v1` the API server refuses that of `broken`, and `empty` has none.
+    /// The repository `acme/NAME`. At the tags `v1` and `v2`, each of its folders makes a ConfigMap
+    /// that names the tag, except that at `v1` the API server refuses that of `broken`, and `empty`
+    /// has none.
     fn source(&self, name: &str, path: &str) -> Result<Value> {
         let folder = self.folder(name);
         for tag in ["v1", "v2"] {
@@ -128,12 +129,12 @@ impl Lab {
         self.settled(name, 1).await.map(drop)
     }
 
-    /// The Application, once it is in sync after so many whole syncs.
+    /// Waits until the Application is in sync after this many completed syncs, and returns it.
     async fn settled(&self, name: &str, syncs: usize) -> Result<Value> {
-        self.until(Method::GET, name, &Value::Null, |one| {
-            let status = &one["status"];
+        self.until(Method::GET, name, &Value::Null, |application| {
+            let status = &application["status"];
             status["history"].as_array().map(Vec::len) == Some(syncs)
-                && one["operation"].is_null()
+                && application["operation"].is_null()
                 && status["sync"]["status"] == "Synced"
                 && status["operationState"]["phase"] == "Succeeded"
         })
@@ -179,7 +180,10 @@ impl Lab {
                     &["get", "application", name, "-ojsonpath={.spec..targetRevision}"],
                 )
                 .await?;
-                ensure!(runs == tag && wants.split(' ').all(|one| one == tag), "{runs}, {wants}");
+                ensure!(
+                    runs == tag && wants.split(' ').all(|wanted| wanted == tag),
+                    "{runs}, {wants}"
+                );
                 Ok(())
             })
             .await?;
@@ -214,15 +218,15 @@ fn trim(value: &mut Value, syncs: u64) {
         "autoHealAttemptsCount",
     ];
     match value {
-        Value::Array(all) => all.iter_mut().for_each(|one| trim(one, syncs)),
+        Value::Array(all) => all.iter_mut().for_each(|child| trim(child, syncs)),
         Value::Object(all) => {
             all.retain(|key, _| !VOLATILE.contains(&&**key));
             let syncs = all.get("id").and_then(Value::as_u64).unwrap_or(syncs);
-            for (key, one) in all {
+            for (key, child) in all {
                 if key.ends_with("At") {
-                    *one = format!("2025-01-03T00:00:0{syncs}Z").into();
+                    *child = format!("2025-01-03T00:00:0{syncs}Z").into();
                 }
-                trim(one, syncs);
+                trim(child, syncs);
             }
         }
         _ => {}
@@ -251,15 +255,17 @@ async fn argo_cd_answers_as_recorded() -> Result<()> {
     keep("sync without git", 0, lab.call(Method::POST, "web/sync", &sync).await?);
     fs::rename(&away, &folder)?;
     lab.call(Method::PATCH, "web", &patch).await?;
-    let is_compared = |one: &Value| one["status"]["sync"]["status"] == "OutOfSync";
+    let is_compared = |application: &Value| application["status"]["sync"]["status"] == "OutOfSync";
     keep("patched", 0, lab.until(Method::GET, "web", &none, is_compared).await?);
     for (name, is_closed) in [("window closed", true), ("window open", false)] {
         lab.window(is_closed).await?;
         keep(
             name,
             0,
-            lab.until(Method::GET, "web/syncwindows", &none, |one| one["canSync"] == !is_closed)
-                .await?,
+            lab.until(Method::GET, "web/syncwindows", &none, |windows| {
+                windows["canSync"] == !is_closed
+            })
+            .await?,
         );
         if is_closed {
             keep("sync in a window", 0, lab.call(Method::POST, "web/sync", &sync).await?);
@@ -274,8 +280,8 @@ async fn argo_cd_answers_as_recorded() -> Result<()> {
     )
     .await?;
     lab.drift("web").await?;
-    let is_healed = |one: &Value| {
-        one["status"]["operationState"]["operation"]["initiatedBy"]["automated"] == true
+    let is_healed = |application: &Value| {
+        application["status"]["operationState"]["operation"]["initiatedBy"]["automated"] == true
     };
     lab.until(Method::GET, "web", &none, is_healed).await?;
     keep("self-healed", 2, lab.settled("web", 2).await?);
@@ -301,8 +307,10 @@ async fn in_ordinary_set_ups_the_active_release_is_the_one_that_runs() -> Result
             lab.deploy(name, spec).await?;
         }
         lab.window(true).await?;
-        lab.until(Method::GET, "hasty/syncwindows", &Value::Null, |one| one["canSync"] == false)
-            .await?;
+        lab.until(Method::GET, "hasty/syncwindows", &Value::Null, |windows| {
+            windows["canSync"] == false
+        })
+        .await?;
         lab.roll_back("patient", 600).await?;
         lab.roll_back("hasty", 5).await?;
         says(bed, "patient", "a sync window forbids").await?;
@@ -369,7 +377,7 @@ async fn in_ordinary_set_ups_the_active_release_is_the_one_that_runs() -> Result
         ended(bed, "generated", "DeploymentSuperseded").await?;
         says(bed, "generated", "its ApplicationSet regions").await?;
         let patches =
-            writes(&lab.relay, "generated").into_iter().filter(|one| one == Method::PATCH);
+            writes(&lab.relay, "generated").into_iter().filter(|method| method == Method::PATCH);
         ensure!(patches.count() == 1);
         lab.agrees("generated", "v2").await
     };
@@ -398,7 +406,7 @@ async fn argo_cd_syncs_once_with_consent_although_the_operator_dies() -> Result<
     let (lab, plan) = (Lab::start().await?, FaultPlan::new());
     let bed = &lab.bed;
     lab.deploy("web", json!({ "source": lab.source("web", "plain")? })).await?;
-    // Its start, its attempt, and then that the sync was accepted.
+    // The writes record the start, the attempt, and then that the sync was accepted.
     plan.inject(
         Calls::any().writes().resource("rollbacks/status").name("web"),
         Nth::Only(3),

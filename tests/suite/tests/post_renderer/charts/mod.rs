@@ -177,9 +177,9 @@ impl Run {
                         .containers
                         .iter()
                         .filter(|found| (found.list, found.name.as_ref()) == (list, Some(name)));
-                    let one = found.next().with_context(|| format!("no container {name}"))?;
+                    let container = found.next().with_context(|| format!("no container {name}"))?;
                     ensure!(found.next().is_none(), "two containers {name}");
-                    equal(name, &one.image, image)?;
+                    equal(name, &container.image, image)?;
                 }
             }
         }
@@ -248,7 +248,7 @@ impl Run {
             let list = &mut object["spec"]["template"]["spec"][&owned.list];
             let container = list
                 .as_array_mut()
-                .and_then(|list| list.iter_mut().find(|one| one["name"] == *owned.container))
+                .and_then(|list| list.iter_mut().find(|entry| entry["name"] == *owned.container))
                 .and_then(Value::as_object_mut)
                 .context("no such container")?;
             match (*outcome, verb) {
@@ -360,10 +360,10 @@ fn check_bytes(input: &[u8], output: &[u8], expected: &Change) -> Result<()> {
 }
 
 /// The lines of `one` that `other` does not have as often, in order.
-fn lines_only_in(one: &str, other: &str) -> Vec<String> {
+fn lines_only_in(text: &str, other: &str) -> Vec<String> {
     let mut others: Vec<_> = other.lines().collect();
     let mut only = Vec::new();
-    for line in one.lines() {
+    for line in text.lines() {
         match others.iter().position(|other| *other == line) {
             Some(at) => drop(others.remove(at)),
             None => only.push(line.trim().to_owned()),

@@ -1,4 +1,4 @@
-//! What Helm can be told to do, and which of it the histories play.
+//! The actions of Helm that the random histories play, and why they leave out its other flags.
 
 use std::collections::BTreeSet;
 
@@ -134,7 +134,7 @@ fn every_flag_of_helm_is_played_or_has_a_reason() -> Result<()> {
                 helm(binary, home.path(), &[command, "--help"])?.stdout,
             )?);
             let new: Vec<_> =
-                flags.iter().filter(|it| !it.root && !known.contains(&*it.name)).collect();
+                flags.iter().filter(|flag| !flag.root && !known.contains(&*flag.name)).collect();
             assert!(flags.len() > 20 && new.is_empty(), "{binary:?} {command}: {new:?}");
         }
     }

@@ -1,9 +1,9 @@
 //! Random histories on the real API server, each played with plain Helm and with `belay`.
 //!
-//! A history is what happens to one object. Several share a release, and so its upgrades, failures and
-//! rollbacks, which saves runs of Helm. After each run, every difference from plain Helm must have
-//! been announced on Helm's standard error. The only excuse is a value that `belay` promises to keep,
-//! in a field that the chart has not changed, or an autoscaler's count.
+//! A history is what happens to one object. Several share a release, and so its upgrades, failures
+//! and rollbacks, which saves runs of Helm. After each run, every difference from plain Helm must
+//! have been announced on Helm's standard error. The only excuse is a value that `belay` promises
+//! to keep, in a field that the chart has not changed, or an autoscaler's count.
 //!
 //! The test plays the controllers itself. Real ones write a status at any time, and one that falls
 //! between Helm's read and write makes `--force-replace` fail, with or without `belay`.
@@ -29,13 +29,13 @@ use crate::{
     story::{ALL, DEFAULT},
 };
 
-/// Histories in a release, by its seed.
+/// How many histories share a release. The seed selects one of these numbers.
 const WIDTHS: [usize; 3] = [8, 2, 40];
 
-/// Actions after the install.
+/// How many actions follow the install.
 const ROUNDS: usize = 4;
 
-/// The API server refuses it, and Helm applies it after the other built-in objects.
+/// A Job that the API server refuses. Helm applies it after the other built-in objects.
 const INVALID: &str = "{apiVersion: batch/v1, kind: Job, metadata: {name: invalid}, spec: {}}";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,17 +48,17 @@ enum Writer {
 /// The revision that a rollback goes to.
 #[derive(Default, Clone)]
 struct Deployed {
-    /// Its numbers, without `belay` and with it.
+    /// Its revision numbers in the release without `belay` and in the one with it.
     revisions: (String, String),
     server_side: bool,
     /// Whether the post-renderer was forgotten.
     is_plain: bool,
     chart: Objects,
-    /// The live values with `belay`, when it was new.
+    /// The live values in the release with `belay`, right after this revision was deployed.
     kept: Objects,
 }
 
-/// What a run of Helm was to do.
+/// What a run of Helm is meant to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Run {
     Upgrade,
@@ -66,29 +66,32 @@ enum Run {
     Rollback,
 }
 
-struct Game {
+/// Two releases that get the same charts and writes: one with plain Helm and one with `belay`.
+struct Comparison {
     plain: Side,
     belay: Side,
     random: SplitMix64,
     last_number: u16,
     chart: Objects,
     deployed: Deployed,
-    /// Who set the live value with `belay`, unless it was Helm.
+    /// Who last set each live value in the release with `belay`. Values that Helm set have no
+    /// entry.
     writers: BTreeMap<String, Writer>,
-    /// What `belay` has said since the last upgrade began, and in failed ones before it.
-    said: String,
+    /// The warnings of `belay` in the last upgrade and in the failed ones just before it.
+    warnings: String,
     /// Whether an upgrade has failed since the deployed revision.
     has_failed: bool,
 }
 
-impl Game {
-    fn number(&mut self) -> u16 {
+impl Comparison {
+    /// Returns a number that no object or value has had.
+    fn next_number(&mut self) -> u16 {
         self.last_number += 1;
         self.last_number
     }
 
     fn add(&mut self, kind: Kind) {
-        let number = self.number();
+        let number = self.next_number();
         let first = if kind == Kind::FixedTag { 0 } else { number };
         self.set(&format!("object-{number}x"), kind, first);
         if kind == Kind::Count {
@@ -111,11 +114,12 @@ impl Game {
         try_join!(self.plain.live(), self.belay.live())
     }
 
-    /// Lets controllers, people and backup tools at the objects.
+    /// Lets controllers, people and backup tools change the objects at random.
     async fn disturb(&mut self) -> Result<()> {
         let (in_plain, live) = self.live().await?;
         for (name, (kind, _)) in live.iter().filter(|(name, _)| in_plain.contains_key(*name)) {
-            let (kind, number) = (*kind, self.number());
+            let kind = *kind;
+            let number = self.next_number();
             let (writer, manager, number) = match (kind, self.random.below(16)) {
                 _ if kind.is_companion() => continue,
                 (_, 0..=6) if kind.is_followed() => (Writer::Controller, "belay-operator", number),
@@ -131,11 +135,12 @@ impl Game {
                 }
                 _ if kind.is_followed() => continue,
                 (Kind::Unfollowed | Kind::Count, _) | (_, 9..) => continue,
-                // In doubt, `belay` keeps the values of this one.
+                // `belay` keeps the values of this controller even when it is in doubt.
                 (_, 0..=1) => (Writer::Controller, "cert-manager-cainjector", number),
                 (_, 2..=5) => (Writer::Controller, "some-controller", number),
                 (_, _) => (Writer::Person, "kubectl-edit", number),
             };
+
             let (plain, belay) = (&self.plain, &self.belay);
             try_join!(
                 plain.write(name, kind, manager, number),
@@ -148,15 +153,19 @@ impl Game {
 
     /// Changes values and annotations. In every other round it also renames and deletes objects.
     async fn edit_chart(&mut self) -> Result<()> {
-        let (live, reshapes) = (self.belay.live().await?, self.random.below(2) == 0);
+        let live = self.belay.live().await?;
+        let reshapes = self.random.below(2) == 0;
+
         for (name, (mut kind, _)) in self.chart.clone() {
-            let (fresh, autoscaler) = (Some(self.number()), format!("{name}-hpa"));
-            let of = |objects: &Objects| objects.get(&name).and_then(|it| it.1);
+            let fresh = Some(self.next_number());
+            let autoscaler = format!("{name}-hpa");
+            let number_in = |objects: &Objects| objects.get(&name).and_then(|object| object.1);
+
             let number = match (kind, self.random.below(16)) {
                 _ if kind.is_companion() => continue,
                 (_, 0..=2) => fresh,
-                (_, 3) => of(&self.deployed.chart),
-                (_, 4) => of(&live),
+                (_, 3) => number_in(&self.deployed.chart),
+                (_, 4) => number_in(&live),
                 (_, choice @ (5 | 6)) if reshapes => {
                     self.chart.retain(|other, _| !other.starts_with(&name));
                     if choice == 6 {
@@ -165,10 +174,12 @@ impl Game {
                     continue;
                 }
                 (Kind::Count | Kind::FixedTag, 7 | 8) => Some(0),
-                (_, 7 | 8) if Kind::VERSIONED.contains(&kind) => of(&live).map(|it| it.max(2) - 1),
+                (_, 7 | 8) if Kind::VERSIONED.contains(&kind) => {
+                    number_in(&live).map(|version| version.max(2) - 1)
+                }
                 (_, choice @ 9..=11) if Kind::VERSIONED.contains(&kind) => {
                     kind = Kind::VERSIONED[choice - 9];
-                    of(&self.chart)
+                    number_in(&self.chart)
                 }
                 (Kind::Count, 9..=11) => {
                     if self.chart.remove(&autoscaler).is_none() {
@@ -185,40 +196,45 @@ impl Game {
         Ok(())
     }
 
+    /// Plays one round: others write, the chart changes, and Helm runs.
     async fn act(&mut self, action: Action) -> Result<()> {
         let mode = self.belay.release.mode;
         let mut server_side = mode == Mode::ServerSide;
         self.disturb().await?;
         self.edit_chart().await?;
+
         let hook = |phase: &str, object: &str| {
             object.replace(
                 "name: invalid",
                 &format!("name: hook, annotations: {{helm.sh/hook: {phase}}}"),
             )
         };
-        let (mut flags, mut more, mut run) = ("", String::new(), Run::Upgrade);
+
+        let mut flags = "";
+        let mut extra_object = String::new();
+        let mut run = Run::Upgrade;
         match action {
             Action::Upgrade(given) => flags = given,
             Action::FailsHalfway(given) => {
-                (flags, more, run) = (given, INVALID.to_owned(), Run::Failure);
+                (flags, extra_object, run) = (given, INVALID.to_owned(), Run::Failure);
             }
             Action::FailsAtTheEnd(given) => {
-                (flags, more, run) = (given, hook("post-upgrade", INVALID), Run::Failure);
+                (flags, extra_object, run) = (given, hook("post-upgrade", INVALID), Run::Failure);
             }
             Action::FailsAtTheStart(given) => {
-                (flags, more, run) = (given, hook("pre-upgrade", INVALID), Run::Failure);
+                (flags, extra_object, run) = (given, hook("pre-upgrade", INVALID), Run::Failure);
             }
             Action::Forgotten(given) => {
                 flags = given;
                 self.belay.flags = "";
             }
             Action::Hook(phase, given) => {
-                (flags, more) = (
+                (flags, extra_object) = (
                     given,
                     hook(phase, "{apiVersion: v1, kind: Secret, metadata: {name: invalid}}"),
                 );
             }
-            Action::DeletingHook => HOOK.clone_into(&mut more),
+            Action::DeletingHook => HOOK.clone_into(&mut extra_object),
             Action::Rollback(_) => {}
             Action::OtherMethod => server_side = mode == Mode::ClientSide,
             Action::Reinstall | Action::LostRecords | Action::TakeOver => {
@@ -226,22 +242,35 @@ impl Game {
                 self.start_over(action).await?;
             }
         }
+
         // Each of these flags is for one apply method only.
-        let unfit = |server_side| if server_side { "--force-replace" } else { "--force-conflicts" };
+        let unsupported_flag =
+            |server_side| if server_side { "--force-replace" } else { "--force-conflicts" };
         let target = self.deployed.clone();
-        self.upgrade(&flags.replace(unfit(server_side), ""), &more, server_side, run).await?;
+        self.upgrade(
+            &flags.replace(unsupported_flag(server_side), ""),
+            &extra_object,
+            server_side,
+            run,
+        )
+        .await?;
         self.belay.flags = ALL;
+
         let Action::Rollback(flags) = action else { return Ok(()) };
         let force = if target.server_side { "--force-conflicts" } else { "" };
-        let flags = format!("{} {force}", flags.replace(unfit(target.server_side), ""));
-        let (before, (plain, belay)) = (self.live().await?, &target.revisions);
-        let ended =
-            try_join!(self.plain.roll_back(plain, &flags), self.belay.roll_back(belay, &flags))?;
+        let flags = format!("{} {force}", flags.replace(unsupported_flag(target.server_side), ""));
+        let before = self.live().await?;
+        let (plain_revision, belay_revision) = &target.revisions;
+        let (plain, belay) = try_join!(
+            self.plain.roll_back(plain_revision, &flags),
+            self.belay.roll_back(belay_revision, &flags)
+        )?;
         self.deployed = target;
-        self.rolled_back(&before, [ended.0.status.success(), ended.1.status.success()], &ended.1)
-            .await
+        self.check_rollback(&before, [plain.status.success(), belay.status.success()], &belay).await
     }
 
+    /// Makes the next upgrade an install, by uninstalling, deleting the records or changing the
+    /// name.
     async fn start_over(&mut self, action: Action) -> Result<()> {
         for side in [&mut self.plain, &mut self.belay] {
             match action {
@@ -257,31 +286,33 @@ impl Game {
         Ok(())
     }
 
+    /// Upgrades both releases and compares them. `extra_object` is added to the chart.
     async fn upgrade(
         &mut self,
         flags: &str,
-        more: &str,
+        extra_object: &str,
         server_side: bool,
         run: Run,
     ) -> Result<()> {
         let before = self.live().await?;
-        let mut doomed = before.1.clone();
-        doomed.retain(|_, (kind, _)| {
-            more == HOOK && *kind != Kind::Autoscaler && self.random.below(3) == 0
+        let mut deleted_by_hook = before.1.clone();
+        deleted_by_hook.retain(|_, (kind, _)| {
+            extra_object == HOOK && *kind != Kind::Autoscaler && self.random.below(3) == 0
         });
+
         let helm = async |side: &Side| -> Result<Finished> {
-            side.write_chart(&self.chart, more)?;
+            side.write_chart(&self.chart, extra_object)?;
             // A failure must come from the invalid object, and the hook runs only once.
-            let force = (server_side && (run == Run::Failure || more == HOOK))
+            let force = (server_side && (run == Run::Failure || extra_object == HOOK))
                 .then_some("--force-conflicts");
             let work = async {
-                for (name, (kind, _)) in &doomed {
+                for (name, (kind, _)) in &deleted_by_hook {
                     side.delete(name, *kind).await?;
                 }
                 Ok(())
             };
             let tool = side.upgrade(flags, server_side).await?.args(force);
-            let first = if more == HOOK {
+            let first = if extra_object == HOOK {
                 side.release.with_hook(tool, work).await?
             } else {
                 tool.run().await?
@@ -294,6 +325,7 @@ impl Game {
             second.stderr.insert_str(0, &first.stderr);
             Ok(second)
         };
+
         let mut ended = helm(&self.belay).await?;
         if self.belay.flags.is_empty() && ended.stderr.contains("field is immutable") {
             self.delete_edited_jobs(&before).await?;
@@ -305,13 +337,15 @@ impl Game {
             );
             return Ok(());
         }
+
         let plain = helm(&self.plain).await?;
         if !self.has_failed {
-            self.said.clear();
+            self.warnings.clear();
         }
-        self.said += &alerts(&ended).join("\n");
-        let is_disowned = !self.deployed.is_plain && self.said.contains("an earlier belay");
-        ensure!(!is_disowned, "it disowns its revision: {}", self.said);
+        self.warnings += &alerts(&ended).join("\n");
+        let is_disowned = !self.deployed.is_plain && self.warnings.contains("an earlier belay");
+        ensure!(!is_disowned, "it disowns its revision: {}", self.warnings);
+
         for ended in [&plain, &ended] {
             let is_as_planned = if run == Run::Failure {
                 ended.stderr.contains("is invalid")
@@ -320,20 +354,23 @@ impl Game {
             };
             ensure!(is_as_planned, "{}", ended.stderr);
         }
+
         if flags.contains("--dry-run") {
             ensure!(self.live().await? == before, "a dry run changed something");
             return Ok(());
         }
         if flags.contains("--rollback-on-failure") {
-            let worked = [&plain, &ended].map(|it| it.stderr.contains("has been rolled back"));
+            let worked =
+                [&plain, &ended].map(|outcome| outcome.stderr.contains("has been rolled back"));
             // A replacement removes the mark, which only a running operator has saved.
             if !flags.contains("--force-replace") {
                 self.require_marks(&before.1).await?;
             }
-            return self.rolled_back(&before, worked, &ended).await;
+            return self.check_rollback(&before, worked, &ended).await;
         }
+
         self.compare(run, &before, &ended).await?;
-        self.writers.retain(|name, _| !doomed.contains_key(name));
+        self.writers.retain(|name, _| !deleted_by_hook.contains_key(name));
         self.has_failed = run == Run::Failure;
         if run == Run::Upgrade {
             self.note_deployed(server_side).await?;
@@ -352,8 +389,8 @@ impl Game {
         Ok(())
     }
 
-    /// Every image of the operator that an automatic rollback has replaced is marked as an
-    /// accident.
+    /// Requires that each image of the operator that an automatic rollback has replaced is marked
+    /// as an accident.
     async fn require_marks(&self, before: &Objects) -> Result<()> {
         for (name, (kind, number)) in self.belay.live().await? {
             let is_reset = self.chart.get(&name).is_some_and(|(kind, _)| kind.is_followed())
@@ -370,14 +407,16 @@ impl Game {
 
     async fn note_deployed(&mut self, server_side: bool) -> Result<()> {
         let revisions = try_join!(self.plain.deployed_revision(), self.belay.deployed_revision())?;
-        let (chart, kept) = (self.chart.clone(), self.belay.live().await?);
+        let chart = self.chart.clone();
+        let kept = self.belay.live().await?;
         let is_plain = self.belay.flags.is_empty() && revisions.1 != "1";
         self.deployed = Deployed { revisions, server_side, is_plain, chart, kept };
         Ok(())
     }
 
-    /// `worked` is for plain Helm and for `belay`.
-    async fn rolled_back(
+    /// Compares both releases after a rollback. `worked` says whether it succeeded with plain Helm
+    /// and with `belay`.
+    async fn check_rollback(
         &mut self,
         before: &(Objects, Objects),
         worked: [bool; 2],
@@ -391,9 +430,10 @@ impl Game {
             self.has_failed = false;
             return Ok(());
         }
-        let is_announced = self.said.contains("a rollback to revision");
+
+        let is_announced = self.warnings.contains("a rollback to revision");
         ensure!(!worked[0] || is_announced, "a silent failure: {}", ended.stderr);
-        // The way back that the warning names. It also lets the histories go on.
+        // Recover with the upgrade that the warning recommends, so that the histories can continue.
         let server_side = self.deployed.server_side;
         for side in [&self.plain, &self.belay] {
             side.write_chart(&self.chart, "")?;
@@ -401,14 +441,17 @@ impl Game {
             side.upgrade("", server_side).await?.args(force).ok().await?;
             side.delete_all_but(&self.chart).await?;
         }
+
         let live = self.belay.live().await?;
-        let is_whole = |name| live.get(name).is_some_and(|it| it.1.is_some());
+        let is_whole = |name| live.get(name).is_some_and(|object| object.1.is_some());
         ensure!(self.chart.keys().all(is_whole), "{live:?}");
         self.writers.retain(|name, _| live.get(name) == before.1.get(name));
         self.has_failed = false;
         self.note_deployed(server_side).await
     }
 
+    /// Fails if an object differs between the two releases without a warning or a promise of
+    /// `belay` that explains it.
     async fn compare(
         &mut self,
         run: Run,
@@ -416,40 +459,46 @@ impl Game {
         ended: &Finished,
     ) -> Result<()> {
         let after = self.live().await?;
-        let said = if run == Run::Rollback { self.said.clone() } else { alerts(ended).join("\n") };
+        let warnings =
+            if run == Run::Rollback { self.warnings.clone() } else { alerts(ended).join("\n") };
+
         for name in after.0.keys().chain(after.1.keys()).collect::<BTreeSet<_>>() {
-            let of = |objects: &Objects| objects.get(name).map(|it| it.1);
+            let value_in = |objects: &Objects| objects.get(name).map(|object| object.1);
             let (kind, _) = *after.1.get(name).or(after.0.get(name)).context("no kind")?;
             let [chart, earlier, kept] =
-                [&self.chart, &self.deployed.chart, &self.deployed.kept].map(of);
+                [&self.chart, &self.deployed.chart, &self.deployed.kept].map(value_in);
             let [plain_before, was, plain, now] =
-                [&before.0, &before.1, &after.0, &after.1].map(of);
+                [&before.0, &before.1, &after.0, &after.1].map(value_in);
             let writer = self.writers.get(name).copied();
-            let story = format!(
+            let details = format!(
                 "{run:?}, {name} ({kind:?}): the chart went from {earlier:?} to {chart:?}; with belay, \
                  {writer:?} had written {was:?}, now {now:?}; without, {plain_before:?} became {plain:?}"
             );
+
             if now != was {
                 self.writers.remove(name);
             }
-            // No warning excuses these.
+
+            // No warning excuses a Job or CronJob that is worse off than with plain Helm.
             let is_lower = kind == Kind::Job && now.is_some() && now < chart;
             // Helm applies CronJobs after the Job on which it fails.
             let is_unreached = run == Run::Failure && (now, plain) == (was, plain_before);
             let is_frozen =
                 kind == Kind::CronJob && chart == Some(Some(0)) && now != plain && !is_unreached;
-            ensure!(!is_lower && !is_frozen, "a job is worse off; {story}");
-            // A warning about the way back excuses nothing but the rollback.
-            let names_it = |line: &&str| {
+            ensure!(!is_lower && !is_frozen, "a job is worse off; {details}");
+
+            // A warning about a later rollback excuses only differences after that rollback.
+            let names_object = |line: &&str| {
                 line.contains(&format!("/{name} ")) || line.contains(&format!("/{name}:"))
             };
-            if said
+            if warnings
                 .lines()
-                .filter(names_it)
-                .any(|it| run == Run::Rollback || !it.contains("a rollback to"))
+                .filter(names_object)
+                .any(|line| run == Run::Rollback || !line.contains("a rollback to"))
             {
                 continue;
             }
+
             let autoscaler = format!("{name}-hpa");
             let is_dropped = self.deployed.chart.contains_key(&autoscaler)
                 && !self.chart.contains_key(&autoscaler);
@@ -468,40 +517,43 @@ impl Game {
                 Kind::Count => (is_unchanged && !is_controllers, false),
                 _ => (is_unchanged, is_unchanged && is_controllers),
             };
+
             let workload = name.split_inclusive('x').next().unwrap_or(name);
-            let workloads = before.1.get(workload).map(|it| it.1);
+            let workload_value = before.1.get(workload).map(|object| object.1);
             let is_rendered = chart.is_some() && was.is_some();
             let is_without_belay = run == Run::Rollback || self.belay.flags.is_empty();
             ensure!(
                 is_without_belay || !(must_keep && is_rendered) || now == was,
-                "a kept value is lost; {story}"
+                "a kept value is lost; {details}"
             );
+
             let is_promised = now.is_some()
                 && match run {
                     Run::Rollback => {
                         now == kept || now == was && (writer.is_some() || kept != chart)
                     }
-                    _ => (now == was || kind.is_companion() && now == workloads) && may_keep,
+                    _ => (now == was || kind.is_companion() && now == workload_value) && may_keep,
                 };
             // Helm's client-side patch of a custom resource ignores the live object, so whether it
             // overwrites an edit depends on the stored manifests.
             let is_charts = kind == Kind::CustomList && now == chart;
-            // The difference is older than this run, which had nothing to deliver.
+            // The difference existed before this run, and the run had no change of the chart to
+            // deliver.
             let is_old = (now, plain) == (was, plain_before)
                 && (run != Run::Upgrade || chart.is_none() || chart == earlier && plain != chart);
             ensure!(
                 now == plain || is_promised || is_charts || is_old,
-                "a silent difference; {story}"
+                "a silent difference; {details}"
             );
         }
         Ok(())
     }
 }
 
-/// Returns how many histories were played. None ends early: after a failed rollback, an upgrade to the
-/// old chart repairs both releases.
+/// Plays the histories of one seed, and returns their number. None ends early: after a failed
+/// rollback, an upgrade to the old chart repairs both releases.
 async fn play(mode: Mode, seed: usize) -> Result<usize> {
-    let mut game = Game {
+    let mut comparison = Comparison {
         plain: Side { release: Release::without_controllers(mode).await?, flags: "" },
         belay: Side { release: Release::without_controllers(mode).await?, flags: ALL },
         random: SplitMix64::new(seed as u64),
@@ -509,28 +561,32 @@ async fn play(mode: Mode, seed: usize) -> Result<usize> {
         chart: Objects::new(),
         deployed: Deployed::default(),
         writers: BTreeMap::new(),
-        said: String::new(),
+        warnings: String::new(),
         has_failed: false,
     };
+
     let width = WIDTHS[seed % WIDTHS.len()];
     for index in 0..width {
-        game.add(Kind::FIRST[(seed + index) % Kind::FIRST.len()]);
+        comparison.add(Kind::FIRST[(seed + index) % Kind::FIRST.len()]);
     }
-    // Every other release comes to `belay` later, by a run that has nothing to edit.
+
+    // Every other release is installed without `belay`, and its first run with it has nothing to
+    // edit.
     let first_runs: &[_] = if seed % 2 == 1 { &["", DEFAULT] } else { &[ALL] };
     for flags in first_runs {
-        game.belay.flags = flags;
-        game.upgrade("", "", mode == Mode::ServerSide, Run::Upgrade).await?;
+        comparison.belay.flags = flags;
+        comparison.upgrade("", "", mode == Mode::ServerSide, Run::Upgrade).await?;
     }
-    game.belay.flags = ALL;
+    comparison.belay.flags = ALL;
+
     // The number of actions is prime, so each comes up in releases of every width.
     for action in ACTIONS.iter().cycle().skip(seed * ROUNDS).take(ROUNDS) {
-        game.act(*action).await.with_context(|| format!("{action:?}"))?;
+        comparison.act(*action).await.with_context(|| format!("{action:?}"))?;
     }
     Ok(width)
 }
 
-/// Three seeds are 50 histories.
+/// Three consecutive seeds play 50 histories together.
 #[rstest]
 #[case::sample(0..1)]
 #[case::exhaustive_every_action(1..10)]
@@ -544,7 +600,7 @@ async fn belay_is_never_worse_than_plain_helm(
         seeds.map(async |seed| play(mode, seed).await.with_context(|| format!("seed {seed}")));
     let played: Vec<_> = stream::iter(played).buffer_unordered(2).collect().await;
     let failures: Vec<_> =
-        played.iter().filter_map(|it| Some(format!("{:#}", it.as_ref().err()?))).collect();
+        played.iter().filter_map(|result| Some(format!("{:#}", result.as_ref().err()?))).collect();
     ensure!(failures.is_empty(), "{}", failures.join("\n\n"));
     println!("{mode:?}: {} histories", played.iter().flatten().sum::<usize>());
     Ok(())

@@ -82,15 +82,15 @@ impl Kind {
         }
     }
 
-    /// The object with this number, and where that is. The names of objects end with a letter, so
-    /// that none is a part of another.
+    /// Builds the object with this number, and returns it with the JSON pointer to the number. The
+    /// names of objects end with a letter, so that none is a part of another.
     pub(super) fn object(self, name: &str, number: u16) -> (Value, &'static str) {
-        // Valid as base64 and as a label.
+        // Four digits are valid as base64 and as a label.
         let value = format!("{number:04}");
         let deployment = |replicas, image: &str, env: Value| {
             let labels = json!({ "app": name });
             let pod = json!({ "containers": [{ "name": "app", "image": image, "env": env }] });
-            // A paused one makes no pods.
+            // A paused Deployment creates no pods.
             json!({
                 "paused": true, "replicas": replicas, "selector": { "matchLabels": labels },
                 "template": { "metadata": { "labels": labels }, "spec": pod },
@@ -102,7 +102,8 @@ impl Kind {
             json!({ "template": { "metadata": { "labels": labels }, "spec": pod } })
         };
         let env = |value: &str| json!([{ "name": "A", "value": value }]);
-        let (api_version, kind, key, mut content, at) = match self {
+
+        let (api_version, kind, key, mut content, pointer) = match self {
             Self::MapEntry => ("v1", "ConfigMap", "data", json!({ "a.b": value }), "/data/a.b"),
             Self::Secret => ("v1", "Secret", "data", json!({ "a": value }), "/data/a"),
             Self::AtomicMap => {
@@ -111,8 +112,8 @@ impl Kind {
             }
             Self::CustomList => (POOLS, "Pool", "spec", json!({ "sets": [value] }), "/spec/sets/0"),
             Self::KeyedList => {
-                let at = "/spec/template/spec/containers/0/env/0/value";
-                ("apps/v1", "Deployment", "spec", deployment(1, "app:1", env(&value)), at)
+                let pointer = "/spec/template/spec/containers/0/env/0/value";
+                ("apps/v1", "Deployment", "spec", deployment(1, "app:1", env(&value)), pointer)
             }
             Self::Job => {
                 // Helm cannot replace a Job whose selector the API server has generated.
@@ -123,8 +124,8 @@ impl Kind {
             }
             Self::CronJob => {
                 let spec = json!({ "schedule": "0 0 1 1 *", "jobTemplate": { "spec": job() } });
-                let at = "/spec/jobTemplate/spec/template/spec/containers/0/image";
-                ("batch/v1", "CronJob", "spec", spec, at)
+                let pointer = "/spec/jobTemplate/spec/template/spec/containers/0/image";
+                ("batch/v1", "CronJob", "spec", spec, pointer)
             }
             Self::Image | Self::PodImage | Self::Unfollowed | Self::FixedTag => {
                 let spec = deployment(1, &self.image(name, number), env("a"));
@@ -143,6 +144,7 @@ impl Kind {
                 ("autoscaling/v2", "HorizontalPodAutoscaler", "spec", spec, "/spec/maxReplicas")
             }
         };
+
         let mut metadata = json!({ "name": name, "labels": { "kind": format!("{self:?}") } });
         let annotations = json!({ "belay.dev/repo": "acme/app" });
         if self == Self::PodImage {
@@ -150,13 +152,17 @@ impl Kind {
         } else if self.is_followed() {
             metadata["annotations"] = annotations;
         }
-        (json!({ "apiVersion": api_version, "kind": kind, "metadata": metadata, key: content }), at)
+        (
+            json!({ "apiVersion": api_version, "kind": kind, "metadata": metadata, key: content }),
+            pointer,
+        )
     }
 }
 
 /// The kind and the number of each object, by name. The number is `None` if the field is missing.
 pub(super) type Objects = BTreeMap<String, (Kind, Option<u16>)>;
 
+/// A release, and the post-renderer flags that its upgrades get.
 pub(super) struct Side {
     pub(super) release: Release,
     pub(super) flags: &'static str,
@@ -166,7 +172,8 @@ impl Side {
     fn api(&self, kind: Kind) -> Result<Api<DynamicObject>> {
         let object: DynamicObject = serde_json::from_value(kind.object("a", 0).0)?;
         let kind = GroupVersionKind::try_from(object.types.context("no kind")?)?;
-        let (client, resource) = (self.release.cluster.admin()?, ApiResource::from_gvk(&kind));
+        let client = self.release.cluster.admin()?;
+        let resource = ApiResource::from_gvk(&kind);
         Ok(Api::namespaced_with(client, &self.release.namespace, &resource))
     }
 
@@ -188,6 +195,7 @@ impl Side {
         Ok(objects)
     }
 
+    /// Writes `number` into a live object as `manager`.
     pub(super) async fn write(
         &self,
         name: &str,
@@ -196,7 +204,9 @@ impl Side {
         number: u16,
     ) -> Result<()> {
         let params = PatchParams { field_manager: Some(manager.into()), ..PatchParams::default() };
-        let (api, mut object) = (self.api(kind)?, kind.object(name, number).0);
+        let api = self.api(kind)?;
+        let mut object = kind.object(name, number).0;
+
         match kind {
             Kind::Count => {
                 let scale = Patch::Merge(json!({ "spec": { "replicas": number } }));
@@ -233,7 +243,8 @@ impl Side {
         }
     }
 
-    /// Deletes what Helm has lost track of, which would be in its way later.
+    /// Deletes the objects that Helm has lost track of, because they would make a later upgrade
+    /// fail.
     pub(super) async fn delete_all_but(&self, chart: &Objects) -> Result<()> {
         for (name, (kind, _)) in self.live().await? {
             if !chart.contains_key(&name) {
@@ -252,13 +263,13 @@ impl Side {
         Ok(self.api(kind)?.create(&params, &saved).await.map(drop)?)
     }
 
-    pub(super) fn write_chart(&self, chart: &Objects, more: &str) -> Result<()> {
+    pub(super) fn write_chart(&self, chart: &Objects, extra_object: &str) -> Result<()> {
         let mut text = "{apiVersion: v1, kind: ConfigMap, metadata: {name: anchor}}\n".to_owned();
         for (name, (kind, number)) in chart {
             text += "---\n";
             text += &serde_yaml::to_string(&kind.object(name, number.unwrap_or_default()).0)?;
         }
-        self.release.write_chart(&format!("{text}---\n{more}"))
+        self.release.write_chart(&format!("{text}---\n{extra_object}"))
     }
 
     /// Respells flags of Helm 4 for Helm 3.

@@ -28,6 +28,7 @@ use crate::{
     runs::Helm,
 };
 
+/// The state of a story's steps about the followed image.
 pub(super) struct Images {
     scene: Scene,
     chart: PathBuf,
@@ -38,8 +39,8 @@ pub(super) struct Images {
     stored: BTreeMap<Place, String>,
 }
 
-/// The Helm of a mode, and its flag for an install or an upgrade.
-fn way(mode: Mode, is_install: bool) -> (Major, Option<&'static str>) {
+/// Returns the Helm version of a mode, and the flag that selects how it installs or upgrades.
+fn helm_for(mode: Mode, is_install: bool) -> (Major, Option<&'static str>) {
     match (mode, is_install) {
         (Mode::Helm3, _) | (Mode::Helm3ThenHelm4, true) => (Major::Three, None),
         (Mode::ClientSide | Mode::Migrated, true) => (Major::Four, Some("--server-side=false")),
@@ -48,7 +49,7 @@ fn way(mode: Mode, is_install: bool) -> (Major, Option<&'static str>) {
     }
 }
 
-/// The checks at the start of `rest`.
+/// Returns the checks at the start of `rest`. They belong to the step before them.
 fn checks(rest: &[Step]) -> &[Step] {
     let is_check = |step: &&Step| {
         matches!(step, Refused(_) | Decides(..) | Image(..) | Record(_) | Renders(_) | Rolls(_))
@@ -59,7 +60,8 @@ fn checks(rest: &[Step]) -> &[Step] {
 
 impl Images {
     pub(super) fn new(release: &Release) -> Result<Self> {
-        let (client, namespace) = (release.cluster.admin()?, release.namespace.clone());
+        let client = release.cluster.admin()?;
+        let namespace = release.namespace.clone();
         let group = format!("{namespace}.example.test");
         Ok(Self {
             scene: Scene { client, namespace, other: String::new(), group },
@@ -71,7 +73,7 @@ impl Images {
         })
     }
 
-    /// `rest` are the steps after this one.
+    /// Plays one step. `rest` are the steps after it, which may begin with its checks.
     pub(super) async fn play(
         &mut self,
         release: &mut Release,
@@ -80,10 +82,10 @@ impl Images {
     ) -> Result<()> {
         match step {
             Use(chart, flags) => {
-                // A copy, so that each story has a CRD of its own.
+                // Copy the chart, so that each story has a CRD of its own.
                 self.chart = release.chart.path().join(chart);
-                let own = |text: String| text.replace("GROUP", &self.scene.group);
-                copy(&helms::suite("charts").join(chart), &self.chart, &own)?;
+                let with_own_group = |text: String| text.replace("GROUP", &self.scene.group);
+                copy(&helms::suite("charts").join(chart), &self.chart, &with_own_group)?;
                 if flags.contains("OTHER") {
                     self.scene.other = release.cluster.namespace("other").await?;
                 }
@@ -103,8 +105,8 @@ impl Images {
             PausedScaler(target) => paused_scaler(release, target).await?,
             Get(what, wanted) => {
                 let get = format!("get {}", what.replacen(' ', " -o jsonpath=", 1));
-                let is = release.kubectl(&get).await?.replace("registry.example/web:", "");
-                ensure!(is == wanted, "it is {is:?}");
+                let live = release.kubectl(&get).await?.replace("registry.example/web:", "");
+                ensure!(live == wanted, "it is {live:?}");
             }
             Guide(anchor) => ensure!(guide_has(anchor)?, "the guide has no such heading"),
             _ => {}
@@ -116,8 +118,10 @@ impl Images {
         Ok(Snapshot { stored: self.stored.clone(), ..self.scene.look(&self.watch).await? })
     }
 
+    /// Applies an image as the operator does, and checks the result.
     async fn apply(&self, place: Place, tag: &str, force: bool, checks: &[Step]) -> Result<()> {
         let before = self.look().await?;
+
         let container =
             json!({ "name": place.container(), "image": format!("registry.example/web:{tag}") });
         let annotations = json!({ "belay.dev/release": format!("web-{tag}") });
@@ -127,12 +131,14 @@ impl Images {
             "metadata": { "name": place.object(), "annotations": annotations },
             "spec": { "template": { "spec": { "containers": [container] } } },
         }));
+
         let params = PatchParams { force, ..PatchParams::apply(OPERATOR) };
         match self.scene.api(place).patch(place.object(), &params, &patch).await {
             Ok(_) => check_refusal(None, checks)?,
             Err(kube::Error::Api(status)) => check_refusal(Some(&status.message), checks)?,
             Err(error) => return Err(error.into()),
         }
+
         if checks.is_empty() {
             Ok(())
         } else {
@@ -140,6 +146,7 @@ impl Images {
         }
     }
 
+    /// Runs Helm, and checks its output, its record, belay's decisions and the live objects.
     async fn run(
         &mut self,
         release: &mut Release,
@@ -149,8 +156,10 @@ impl Images {
     ) -> Result<()> {
         let before = self.look().await?;
         let (verb, flags) = words.split_once(' ').unwrap_or((words, ""));
-        let (major, side) = way(self.like.take().unwrap_or(release.mode), verb == "install");
-        // It has a new state folder, so any report there is from this run.
+        let (major, apply_flag) =
+            helm_for(self.like.take().unwrap_or(release.mode), verb == "install");
+
+        // A new `Helm` has a new state folder, so any report there is from this run.
         release.helm = Helm::on(release.cluster, major)?;
         let mut helm = release.helm(&[verb]).await?;
         if verb != "rollback" {
@@ -159,14 +168,17 @@ impl Images {
         }
         helm = helm.args(flags.split_whitespace());
         if verb == "install" || verb == "upgrade" {
-            helm = helm.args(side).arg("--timeout=60s");
+            helm = helm.args(apply_flag).arg("--timeout=60s");
         }
         let ended = helm.env("BELAY_QUIET", "true").run().await?;
+
         let manifest = release.helm(&["get", "manifest"]).await?.run().await?;
         if manifest.status.success() || !manifest.stderr.contains("release: not found") {
             self.stored = self.scene.images_in(&manifest.ok()?, &self.watch)?;
         }
-        let (after, report) = (self.look().await?, release.helm.report_if_any());
+
+        let after = self.look().await?;
+        let report = release.helm.report_if_any();
         let is_dry_run = verb == "template" || flags.contains("--dry-run");
         self.check_output(&ended, checks)
             .and_then(|()| check_record(&before, &after, &ended, is_dry_run, checks))
@@ -180,26 +192,30 @@ impl Images {
     fn check_output(&self, ended: &Finished, checks: &[Step]) -> Result<()> {
         ensure!(matches!(ended.status.code(), Some(0 | 1)), "Helm ended with {}", ended.status);
         check_refusal((!ended.status.success()).then_some(&ended.stderr), checks)?;
+
         for step in checks {
             let Renders(wanted) = step else { continue };
-            let manifest = ended.stdout.split_once("MANIFEST:").map_or(&*ended.stdout, |it| it.1);
+            let manifest =
+                ended.stdout.split_once("MANIFEST:").map_or(&*ended.stdout, |parts| parts.1);
             let manifest = manifest.split("\nNOTES:").next().unwrap_or_default();
             let images = self.scene.images_in(manifest, &BTreeSet::new())?;
-            ensure!(images.get(&Place::Web).is_some_and(|is| is == wanted), "it prints {images:?}");
+            let image = images.get(&Place::Web);
+            ensure!(image.is_some_and(|image| image == wanted), "it prints {images:?}");
         }
         Ok(())
     }
 
-    /// Containers that no check names must pass.
+    /// Checks belay's decisions. For a container that no check names, the decision must be `pass`.
     fn check_decisions(&self, report: Option<&str>, checks: &[Step]) -> Result<()> {
         let has_run = checks.iter().any(|step| matches!(step, Decides(Place::Web, _)));
         ensure!(report.is_some() == has_run, "whether belay ran is not as written");
+
         let mut decisions = decisions(report.unwrap_or_default());
         for step in checks {
             let Decides(place, wanted) = step else { continue };
             let (namespace, object) = (self.scene.namespace_of(*place), place.object());
-            let found = decisions.remove(&format!("{namespace}/{object} {}", place.container()));
-            ensure!(found.unwrap_or("nothing") == *wanted, "{step:?}, but it is {found:?}");
+            let decision = decisions.remove(&format!("{namespace}/{object} {}", place.container()));
+            ensure!(decision.unwrap_or("nothing") == *wanted, "{step:?}, but it is {decision:?}");
         }
         ensure!(decisions.values().all(|word| *word == "pass"), "belay also decides {decisions:?}");
         Ok(())
@@ -207,37 +223,44 @@ impl Images {
 
     fn check_states(&self, before: &Snapshot, after: &Snapshot, checks: &[Step]) -> Result<()> {
         for place in self.watch.iter().chain(&[Place::Web, Place::Sidecar, Place::Init]) {
-            let (was, is) = (before.state(*place), after.state(*place));
+            let old = before.state(*place);
+            let new = after.state(*place);
             let wanted = checks.iter().find_map(|step| match step {
-                Image(of, state) if of == place => Some(*state),
+                Image(checked, state) if checked == place => Some(*state),
                 _ => None,
             });
             let is_right = match wanted {
-                Some(wanted) => wanted == is,
-                None => image_of(&was) == "absent" || but_for_helm(&was) == but_for_helm(&is),
+                Some(wanted) => wanted == new,
+                None => image_of(&old) == "absent" || without_helm(&old) == without_helm(&new),
             };
-            ensure!(is_right, "{place:?} is {is:?}, and was {was:?}");
+            ensure!(is_right, "{place:?} is {new:?}, and was {old:?}");
         }
-        for (place, was) in &before.rollouts {
+
+        for (place, old) in &before.rollouts {
             // An object that was deleted, or replaced by one of the same name, has not rolled.
-            let Some(is) = after.rollouts.get(place).filter(|is| is.uid == was.uid) else {
+            let Some(new) = after.rollouts.get(place).filter(|new| new.uid == old.uid) else {
                 continue;
             };
+
             let has_moved = image_of(&before.state(*place)) != image_of(&after.state(*place));
-            let (mut rolls, mut is_touched) = (i64::from(has_moved), false);
-            for step in checks.iter().filter(|_| *place == Place::Web) {
-                match step {
-                    Rolls(count) => rolls = *count,
-                    Touched => is_touched = true,
-                    _ => {}
+            let mut rolls = i64::from(has_moved);
+            let mut is_touched = false;
+            if *place == Place::Web {
+                for step in checks {
+                    match step {
+                        Rolls(count) => rolls = *count,
+                        Touched => is_touched = true,
+                        _ => {}
+                    }
                 }
             }
+
             let is_quiet =
-                is_touched == (is.content != was.content) && is.replica_sets == was.replica_sets;
-            let is_right = is.revision - was.revision == rolls && (rolls > 0 || is_quiet);
+                is_touched == (new.content != old.content) && new.replica_sets == old.replica_sets;
+            let is_right = new.revision - old.revision == rolls && (rolls > 0 || is_quiet);
             ensure!(
                 is_right,
-                "{place:?} should roll {rolls} times, and went from {was:?} to {is:?}"
+                "{place:?} should roll {rolls} times, and went from {old:?} to {new:?}"
             );
         }
         Ok(())
@@ -262,8 +285,9 @@ fn check_record(
     is_dry_run: bool,
     checks: &[Step],
 ) -> Result<()> {
-    let written =
-        checks.iter().find_map(|step| if let Record(it) = step { Some(*it) } else { None });
+    let written = checks
+        .iter()
+        .find_map(|step| if let Record(recorded) = step { Some(*recorded) } else { None });
     let newest = before.records.last_key_value().map_or(0, |(version, _)| *version);
     let wanted = match written {
         Some(record) => record.to_owned(),
@@ -271,12 +295,14 @@ fn check_record(
         None if ended.status.success() => format!("{} deployed", newest + 1),
         None => return Ok(()),
     };
+
     ensure!(after.record() == wanted, "the newest record is {}, not {wanted}", after.record());
     Ok(())
 }
 
-/// A live state without Helm's own claim, which changes its operation with how Helm applies.
-fn but_for_helm(state: &str) -> Vec<&str> {
+/// Returns the words of a live state without Helm's own entry, whose operation depends on how Helm
+/// applies.
+fn without_helm(state: &str) -> Vec<&str> {
     let live = state.split(',').next().unwrap_or_default();
     live.split(' ').filter(|word| !["helm/U", "helm/A", "+"].contains(word)).collect()
 }
@@ -300,12 +326,14 @@ fn decisions(report: &str) -> BTreeMap<String, &str> {
 async fn paused_scaler(release: &Release, target: &str) -> Result<()> {
     let crd = serde_yaml::from_str(include_str!("../../../charts/scaledobjects.yaml"))?;
     release.cluster.apply_crds(&[crd]).await?;
+
     let annotations = json!({ "autoscaling.keda.sh/paused": "true" });
     let object = json!({
         "apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject",
         "metadata": { "generateName": "paused-", "annotations": annotations },
         "spec": { "scaleTargetRef": target.parse::<Value>()? },
     });
+
     let path = format!("/apis/keda.sh/v1alpha1/namespaces/{}/scaledobjects", release.namespace);
     let create = release.cluster.tool(Binary::Kubectl)?.args(["create", "-f", "-", "--raw", &path]);
     create.input(object.to_string()).ok().await?;
@@ -316,6 +344,7 @@ fn guide_has(anchor: &str) -> Result<bool> {
     let pages = fs::read_dir(helms::suite("../../docs/guide"))?;
     let guide =
         pages.map(|page| fs::read_to_string(page?.path())).collect::<Result<String, _>>()?;
+
     let anchor_of = |heading: &str| {
         let words = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
         words.replace(|c: char| !c.is_alphanumeric() && !"-_".contains(c), "")

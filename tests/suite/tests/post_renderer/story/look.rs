@@ -50,7 +50,7 @@ pub(crate) struct Snapshot {
     /// The image in the stored manifest, `none` where the container has none, `absent` where there
     /// is no such object.
     pub(crate) stored: BTreeMap<Place, String>,
-    /// Of each Deployment of `apps/v1`.
+    /// The rollouts of each Deployment of `apps/v1`.
     pub(crate) rollouts: BTreeMap<Place, Rollouts>,
     /// Versions and states of the release's records.
     pub(crate) records: BTreeMap<u32, String>,
@@ -70,9 +70,9 @@ pub(crate) struct Rollouts {
 impl Snapshot {
     /// The state of a container as stories write it.
     pub(crate) fn state(&self, place: Place) -> String {
-        let of = |map: &BTreeMap<Place, String>| map.get(&place).cloned();
-        let live = of(&self.live).unwrap_or_else(|| "absent".to_owned());
-        format!("{live}, stored {}", of(&self.stored).unwrap_or_else(|| "absent".to_owned()))
+        let live = self.live.get(&place).map_or("absent", String::as_str);
+        let stored = self.stored.get(&place).map_or("absent", String::as_str);
+        format!("{live}, stored {stored}")
     }
 
     /// The newest record: `2 deployed`.
@@ -134,46 +134,49 @@ impl Scene {
 
     /// Reads everything but the stored manifest.
     pub(crate) async fn look(&self, watch: &BTreeSet<Place>) -> Result<Snapshot> {
-        let mut look = Snapshot::default();
+        let mut snapshot = Snapshot::default();
         for place in watch.iter().chain([&Place::Web]) {
-            self.look_at(*place, &mut look).await?;
+            self.look_at(*place, &mut snapshot).await?;
         }
+
         let secrets: Api<Secret> = Api::namespaced(self.client.clone(), &self.namespace);
         let records = ListParams::default().labels(&format!("owner=helm,name={WEB}"));
         for record in secrets.list_metadata(&records).await.context("list records")?.items {
             let label = |name: &str| record.labels().get(name).cloned().unwrap_or_default();
-            look.records.insert(label("version").parse()?, label("status"));
+            snapshot.records.insert(label("version").parse()?, label("status"));
         }
-        Ok(look)
+        Ok(snapshot)
     }
 
-    async fn look_at(&self, place: Place, look: &mut Snapshot) -> Result<()> {
+    async fn look_at(&self, place: Place, snapshot: &mut Snapshot) -> Result<()> {
         let api = self.api(place);
         let mut object = match api.get(place.object()).await {
             // Before its CRD exists, the 404 is plain text, which `get_opt` does not recognise.
             Err(kube::Error::Api(status)) if status.code == 404 => return Ok(()),
-            found => found?,
+            result => result?,
         };
+
         if place != Place::Custom {
             let what = format!("the controller to have seen {}/{}", self.namespace, place.object());
             object = wait::until(&what, wait::SOON, || async {
                 let object = api.get(place.object()).await.map_err(|error| error.to_string())?;
-                let seen = &object.data["status"]["observedGeneration"];
-                let counted = object.annotations().contains_key(REVISION);
-                if counted && *seen == json!(object.metadata.generation) {
+                let observed_generation = &object.data["status"]["observedGeneration"];
+                let has_revision = object.annotations().contains_key(REVISION);
+                if has_revision && *observed_generation == json!(object.metadata.generation) {
                     Ok(object)
                 } else {
-                    Err(format!("{seen} of {:?}", object.metadata.generation))
+                    Err(format!("{observed_generation} of {:?}", object.metadata.generation))
                 }
             })
             .await?;
-            look.rollouts.insert(place, self.rollouts(place, &object).await?);
+            snapshot.rollouts.insert(place, self.rollouts(place, &object).await?);
         }
+
         let entries = object.metadata.managed_fields.clone().unwrap_or_default();
         let ownership = Ownership::decode(&entries);
         for place in place.of_object() {
             let live = live(&ownership, *place, &object.data)?;
-            look.live.insert(*place, live);
+            snapshot.live.insert(*place, live);
         }
         Ok(())
     }
@@ -181,19 +184,26 @@ impl Scene {
     async fn rollouts(&self, place: Place, object: &DynamicObject) -> Result<Rollouts> {
         let sets: Api<ReplicaSet> = Api::namespaced(self.client.clone(), self.namespace_of(place));
         let uid = object.uid().context("an object without uid")?;
-        let own = |set: &ReplicaSet| set.owner_references().iter().any(|owner| owner.uid == uid);
+        let is_owned =
+            |set: &ReplicaSet| set.owner_references().iter().any(|owner| owner.uid == uid);
         let sets = sets.list(&ListParams::default()).await.context("list ReplicaSets")?;
+
         let mut annotations = object.annotations().clone();
         annotations.remove("belay.dev/helm-upgrade");
         Ok(Rollouts {
             content: json!([object.data["spec"], annotations]),
             revision: object.annotations().get(REVISION).context("no revision")?.parse()?,
-            replica_sets: sets.iter().filter(|set| own(set)).map(ResourceExt::name_any).collect(),
+            replica_sets: sets
+                .iter()
+                .filter(|set| is_owned(set))
+                .map(ResourceExt::name_any)
+                .collect(),
             uid,
         })
     }
 
-    /// The images of `web` and of what else is watched in a manifest that Helm stored or printed.
+    /// Returns the images of `web` and of the watched containers in a manifest that Helm stored or
+    /// printed.
     pub(crate) fn images_in(
         &self,
         manifest: &str,
@@ -207,20 +217,22 @@ impl Scene {
                 None => objects.push(object),
             }
         }
+
         let mut images = BTreeMap::new();
         for place in watch.iter().chain([&Place::Web]).flat_map(|place| place.of_object()) {
             let group = format!("{}/v1", self.group_of(*place));
             let namespace = self.namespace_of(*place);
-            let wanted = |object: &&Value| {
+            let is_wanted = |object: &&Value| {
                 let metadata = &object["metadata"];
                 object["kind"] == "Deployment"
                     && object["apiVersion"] == *group
                     && metadata["name"] == place.object()
                     && metadata["namespace"].as_str().unwrap_or(&self.namespace) == namespace
             };
-            let mut found = objects.iter().filter(wanted);
-            let Some(object) = found.next() else { continue };
-            ensure!(found.next().is_none(), "two objects {}", place.object());
+
+            let mut matches = objects.iter().filter(is_wanted);
+            let Some(object) = matches.next() else { continue };
+            ensure!(matches.next().is_none(), "two objects {}", place.object());
             let container = container(object, *place);
             let image = container.map(|container| short(container["image"].as_str()));
             images.insert(*place, image.unwrap_or_else(|| "absent".to_owned()));
@@ -237,12 +249,13 @@ fn container(object: &Value, place: Place) -> Option<&Value> {
     list.iter().find(|container| container["name"] == place.container())
 }
 
-/// `1.1.0 by belay-operator/A + helm/U`.
+/// Formats a container's live image and its owners, as in `1.1.0 by belay-operator/A + helm/U`.
 fn live(ownership: &Ownership, place: Place, object: &Value) -> Result<String> {
     let Some(container) = container(object, place) else { return Ok("absent".to_owned()) };
     let (list, name) = (place.list(), place.container());
     let path = format!("spec.template.spec.{list}[name={name}].image").parse()?;
     let lookup = ownership.lookup(&path, None);
+
     let mut owners: Vec<_> = lookup
         .answers
         .iter()
@@ -257,7 +270,7 @@ fn live(ownership: &Ownership, place: Place, object: &Value) -> Result<String> {
     Ok(format!("{} by {owners}", short(container["image"].as_str())))
 }
 
-/// The tag alone where the repository is the chart's.
+/// Shortens an image to its tag if its repository is the chart's.
 fn short(image: Option<&str>) -> String {
     match image {
         None | Some("") => "none".to_owned(),

@@ -30,7 +30,7 @@ pub(crate) type Chart = (&'static str, &'static str);
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Step {
-    /// Installs or upgrades with this value and these flags; then the live fields.
+    /// Installs or upgrades with this value and these flags, and expects these live fields.
     Upgrade(&'static str, &'static str, &'static str),
     /// Like `Upgrade`, but server-side apply conflicts first and needs `--force-conflicts`.
     Conflicts(&'static str, &'static str, &'static str),
@@ -38,6 +38,7 @@ pub(crate) enum Step {
     Plain(&'static str),
     /// An upgrade with `belay` whose comments this `sed` script changes.
     Earlier(&'static str, &'static str),
+    /// Runs `kubectl` with these words.
     Kubectl(&'static str),
     /// The last report has these words.
     Says(&'static str),
@@ -45,6 +46,7 @@ pub(crate) enum Step {
     Without(&'static str),
     /// `doctor` says these words, and its one command leads to these live fields.
     Doctor(&'static str, &'static str),
+    /// Later steps use this storage driver of Helm.
     Driver(&'static str),
     /// Like `Upgrade`, with a pre-upgrade hook that runs this `kubectl`.
     Hooked(&'static str, &'static str, &'static str, &'static str),
@@ -52,12 +54,14 @@ pub(crate) enum Step {
     Fails(&'static str, &'static str, &'static str),
     /// `helm VERB`, with these words after the release's name.
     Helm(&'static str, &'static str),
+    /// The live fields have this value.
     Live(&'static str),
-    /// Exactly one of the lines that `belay` wrote to the last Helm's standard error has these words.
+    /// Exactly one of the lines that `belay` wrote to the last Helm's standard error has these
+    /// words.
     Warns(&'static str),
     /// Pastes the command that starts with these words, from those lines, into a shell.
     Paste(&'static str),
-    /// There is no such line.
+    /// `belay` wrote nothing to the last Helm's standard error.
     Silent,
     /// Whether the last Helm's standard output has these words.
     Prints(&'static str, bool),
@@ -72,20 +76,20 @@ pub(crate) enum Step {
     /// Steps only for these modes.
     In(&'static [Mode], &'static [Self]),
 
-    /// Later steps use this folder of `tests/suite/charts` in place of `matrix`, with these flags. `OTHER`
-    /// stands for a second namespace.
+    /// Later steps use this folder of `tests/suite/charts` in place of `matrix`, with these flags.
+    /// `OTHER` stands for a second namespace.
     Use(&'static str, &'static str),
     /// Later steps also check this container.
     Watch(Place),
     /// `helm` with `belay` and that chart: the verb and its flags. The checks below follow it.
     Run(&'static str),
-    /// The same without `belay`.
+    /// Like `Run`, but without `belay`.
     Forget(&'static str),
     /// The next run uses the Helm and the flags of another mode.
     Like(Mode),
     /// The operator applies this tag, with force.
     Operator(Place, &'static str),
-    /// The same for `web`, without force.
+    /// Like `Operator` for `web`, but without force.
     Unforced(&'static str),
     /// An autoscaler sets the replicas of `web`.
     Scale(u8),
@@ -115,19 +119,23 @@ pub(crate) enum Step {
 /// The steps that a mode plays.
 fn flatten(steps: &[Step], mode: Mode) -> Vec<Step> {
     let is_server_side = matches!(mode, Mode::ServerSide | Mode::Migrated);
-    let of = |step: &Step| match *step {
+    let expand = |step: &Step| match *step {
         Server(steps) if is_server_side => flatten(steps, mode),
         Client(steps) if !is_server_side => flatten(steps, mode),
         In(modes, steps) if modes.contains(&mode) => flatten(steps, mode),
         Server(_) | Client(_) | In(..) => Vec::new(),
         step => vec![step],
     };
-    steps.iter().flat_map(of).collect()
+    steps.iter().flat_map(expand).collect()
 }
 
+/// Plays a story on a new release.
 pub(crate) async fn tell(chart: Chart, steps: &[Step], mode: Mode) -> Result<()> {
-    let (mut release, mut last) = (Release::new(mode).await?, None);
-    let (steps, mut images) = (flatten(steps, mode), Images::new(&release)?);
+    let mut release = Release::new(mode).await?;
+    let steps = flatten(steps, mode);
+    let mut images = Images::new(&release)?;
+    let mut last = None;
+
     for (index, step) in steps.iter().enumerate() {
         let what = || format!("step {}: {step:?}", index + 1);
         images.play(&mut release, *step, &steps[index + 1..]).await.with_context(what)?;
@@ -136,7 +144,7 @@ pub(crate) async fn tell(chart: Chart, steps: &[Step], mode: Mode) -> Result<()>
     Ok(())
 }
 
-/// Returns how Helm ended, if the step runs it.
+/// Plays one step. Returns how Helm ended, if the step runs it.
 async fn play(
     release: &mut Release,
     (template, get): Chart,
@@ -144,7 +152,9 @@ async fn play(
     last: Option<&Finished>,
 ) -> Result<Option<Finished>> {
     let force = (release.mode == Mode::ServerSide).then_some("--force-conflicts");
-    let (said, mut ended) = (last.map(alerts).unwrap_or_default(), None);
+    let warnings = last.map(alerts).unwrap_or_default();
+    let mut ended = None;
+
     if let Upgrade(value, ..)
     | Conflicts(value, ..)
     | Fails(value, ..)
@@ -153,6 +163,7 @@ async fn play(
     {
         release.write_chart(&template.replace("VALUE", value))?;
     }
+
     match step {
         Upgrade(_, flags, _) => ended = Some(release.upgrade(flags).await?.run().await?),
         Conflicts(_, flags, _) => {
@@ -202,20 +213,27 @@ async fn play(
             create.args(["create", "--field-manager=restorer", "-f", "-"]).ok().await?;
         }
         Warns(words) => {
-            ensure!(said.iter().filter(|line| line.contains(words)).count() == 1, "{last:?}");
+            ensure!(warnings.iter().filter(|line| line.contains(words)).count() == 1, "{last:?}");
         }
         Paste(words) => {
-            let command = said.iter().flat_map(|it| it.split('`')).find(|it| it.starts_with(words));
-            let words = split(command.with_context(|| format!("{said:?}"))?).await?;
+            let command = warnings
+                .iter()
+                .flat_map(|line| line.split('`'))
+                .find(|span| span.starts_with(words));
+            let words = split(command.with_context(|| format!("{warnings:?}"))?).await?;
             release.cluster.tool(Binary::Kubectl)?.args(&words[1..]).ok().await?;
         }
-        Silent => ensure!(said.is_empty(), "{said:?}"),
-        Prints(words, is) => {
-            ensure!(last.is_some_and(|it| it.stdout.contains(words) == is), "{last:?}");
+        Silent => ensure!(warnings.is_empty(), "{warnings:?}"),
+        Prints(words, is_printed) => {
+            ensure!(
+                last.is_some_and(|ended| ended.stdout.contains(words) == is_printed),
+                "{last:?}"
+            );
         }
         // `Live` is checked below, and `Images` plays the rest.
         _ => {}
     }
+
     if let Some(ended) = &ended {
         ensure!(ended.status.success() != matches!(step, Fails(..)), "{}", ended.stderr);
     }
@@ -242,10 +260,12 @@ async fn follow_doctor(release: &Release, words: &str) -> Result<()> {
         .env("HELM_DRIVER", release.driver)
         .output()
         .await?;
+
     let text = String::from_utf8([output.stdout, output.stderr].concat())?;
     let commands: Vec<_> = text.lines().filter_map(|line| line.split_once("fix: helm ")).collect();
     ensure!(output.status.success() && text.contains(words), "{text}");
     ensure!(commands.len() == 1 || commands.is_empty() && words.is_empty(), "{text}");
+
     let Some((_, command)) = commands.first() else { return Ok(()) };
     let chart = fs::canonicalize(&release.chart)?.display().to_string();
     let words = split(&command.replace("CHART", &chart)).await?;
