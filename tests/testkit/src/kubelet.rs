@@ -116,6 +116,11 @@ struct DueWrite {
 const READY_FOR: Duration = Duration::from_secs(2);
 
 impl Kubelet {
+    /// Tells it to stop, without waiting for that.
+    pub(crate) fn stop(&self) {
+        self.stop.send_replace(true);
+    }
+
     /// Starts a kubelet for the pods of `node`.
     pub fn start(cluster: &Cluster, node: &str, pace: Pace) -> Result<Self, TestbedError> {
         Self::with_access(cluster.admin_access(), node, pace)
@@ -249,7 +254,7 @@ impl Kubelet {
 
 impl Drop for Kubelet {
     fn drop(&mut self) {
-        self.stop.send_replace(true);
+        self.stop();
         if let Some(thread) = self.thread.take() {
             // If the thread panicked, it has already printed that.
             let _ = thread.join();

@@ -124,6 +124,11 @@ impl Registry {
         Ok(registry)
     }
 
+    /// Stops a registry that is borrowed for ever, and so cannot be dropped.
+    pub fn stop(&self) {
+        self.process.kill();
+    }
+
     /// Its process id: for tests of the test bed itself.
     pub fn process_id(&self) -> u32 {
         self.process.id()

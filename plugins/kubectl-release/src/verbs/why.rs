@@ -151,7 +151,10 @@ impl Answer {
                 review::skipped_hook(&Source::of(&live, &snapshot.helm), &live, prefix)
         {
             self.add("hook", Icon::Warn, hook.problem);
-            self.next.push(hook.fix);
+            // If a version waits for an approval, the next steps already say how to run the hook.
+            if diagnosis.steps.approval().is_none() {
+                self.next.push(hook.fix);
+            }
         }
         for problem in diagnosis.setup_faults() {
             self.add("setup", Icon::Warn, problem.message.clone());

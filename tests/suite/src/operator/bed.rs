@@ -58,14 +58,8 @@ impl World {
         WORLD.get_or_try_init(start).await
     }
 
-    /// A world with its own control plane, for tests that change cluster-wide state. It lasts until
-    /// the process ends.
-    pub async fn apart() -> Result<&'static Self> {
-        Self::apart_with(Options::default()).await
-    }
-
-    /// Like `apart`, with options for the control plane.
-    pub async fn apart_with(options: Options) -> Result<&'static Self> {
+    /// Starts a world that lasts until the process ends. A single test uses [`Bed::apart`] instead.
+    pub async fn start(options: Options) -> Result<&'static Self> {
         let cluster = Box::leak(Box::new(Cluster::start(options).await?));
         Ok(Box::leak(Box::new(Self::on(cluster).await?)))
     }
@@ -89,12 +83,37 @@ pub struct Bed {
     pub client: Client,
     /// The file with the GitHub token.
     pub token: tempfile::NamedTempFile,
+    /// Set if no other test uses the world.
+    _own_world: Option<OwnWorld>,
+}
+
+/// Stops a world's servers when its test ends, so that they do not slow down the other tests.
+struct OwnWorld(&'static World);
+
+impl Drop for OwnWorld {
+    fn drop(&mut self) {
+        self.0.registry.stop();
+        self.0.cluster.stop();
+    }
 }
 
 impl Bed {
     /// Creates an empty namespace, and a repository without releases.
     pub async fn new(prefix: &str) -> Result<Self> {
         Self::in_world(World::shared().await?, prefix).await
+    }
+
+    /// Like `new`, on a control plane of its own that ends with this bed. This is for tests that
+    /// change cluster-wide state.
+    pub async fn apart(prefix: &str) -> Result<Self> {
+        Self::apart_with(prefix, Options::default()).await
+    }
+
+    /// Like `apart`, with options for the control plane.
+    pub async fn apart_with(prefix: &str, options: Options) -> Result<Self> {
+        let world = World::start(options).await?;
+        let own_world = Some(OwnWorld(world));
+        Ok(Self { _own_world: own_world, ..Self::in_world(world, prefix).await? })
     }
 
     /// Like `new`, in the given world.
@@ -106,7 +125,7 @@ impl Bed {
         let token = tempfile::NamedTempFile::new()?;
         std::fs::write(token.path(), github.create_token("test", &Rights::read([REPO]))?)?;
         let client = world.cluster.admin()?;
-        Ok(Self { world, namespace, github: Arc::new(github), client, token })
+        Ok(Self { world, namespace, github: Arc::new(github), client, token, _own_world: None })
     }
 
     /// An image of this bed's repository. A [`belay_testkit::fate::Fate`] keyword in the tag

@@ -3,7 +3,7 @@
 
 use anyhow::{Context as _, Result};
 use belay_components::Binary;
-use belay_suite::operator::{Bed, World, support::REPO};
+use belay_suite::operator::{Bed, support::REPO};
 use belay_testkit::{
     cloud::{ECR, ScriptedCloud},
     github::Rights,
@@ -38,7 +38,7 @@ pub(crate) fn workload(name: &str, repo: &str, image: &str) -> Workload {
 
 impl Company {
     pub(crate) async fn start() -> Result<Self> {
-        let shop = Bed::in_world(World::apart().await?, "shop").await?;
+        let shop = Bed::apart("shop").await?;
         let (cluster, github) = (shop.world.cluster, &shop.github);
         let cloud = ScriptedCloud::start(Some(cluster.authority()))?;
         let (proxy, home) =

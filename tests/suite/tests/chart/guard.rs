@@ -24,7 +24,7 @@ pub(crate) async fn guarded(mode: &str) -> Result<Bed> {
     static MUTATING: OnceCell<&World> = OnceCell::const_new();
     let world = if mode == "keep" {
         let options = Options { mutating_policies: true, ..Options::default() };
-        *MUTATING.get_or_try_init(|| World::apart_with(options)).await?
+        *MUTATING.get_or_try_init(|| World::start(options)).await?
     } else {
         World::shared().await?
     };

@@ -4,7 +4,7 @@
 
 use anyhow::{Context as _, Result, ensure};
 use belay_operator::admin::Inspect as _;
-use belay_suite::operator::{Bed, Running, Wiring, World};
+use belay_suite::operator::{Bed, Running, Wiring};
 use belay_testkit::objects::Workload;
 use kube::api::{DeleteParams, ListParams};
 use serde_json::json;
@@ -75,7 +75,7 @@ fn sets(bed: &Bed) -> Vec<(String, Workload, Vec<&'static str>)> {
 async fn exhaustive_every_bad_set_of_annotations_is_named_and_no_good_one() -> Result<()> {
     panics::watch();
     // A shared controller manager would work on these huge Deployments while other tests wait.
-    let bed = Bed::in_world(World::apart().await?, "sets").await?;
+    let bed = Bed::apart("sets").await?;
     bed.release("v1.0.0").await?;
     let (targets, sets) = (Targets::watch(&bed), sets(&bed));
     let mut neighbours = Neighbours::new(&bed, 1).await?;

@@ -260,7 +260,7 @@ async fn a_registry_on_a_port_that_is_not_allowed_is_never_asked() -> Result<()>
 
 #[tokio::test]
 async fn on_mixed_nodes_only_those_that_the_pods_can_use_count() -> Result<()> {
-    let bed = Bed::in_world(belay_suite::operator::World::apart().await?, "mixed").await?;
+    let bed = Bed::apart("mixed").await?;
     let node: k8s_openapi::api::core::v1::Node = serde_json::from_value(json!({
         "metadata": {
             "name": "arm", "labels": { "kubernetes.io/os": "linux", "kubernetes.io/arch": "arm64" },

@@ -3,7 +3,7 @@
 mod cd;
 
 use anyhow::{Result, ensure};
-use belay_suite::operator::{Bed, Running, World};
+use belay_suite::operator::{Bed, Running};
 use belay_testkit::{
     argo,
     github::{Matching, Reply, Times},
@@ -37,7 +37,7 @@ async fn settled(
 
 #[tokio::test]
 async fn argo_rollouts_ends_belays_runs_as_recorded() -> Result<()> {
-    let bed = Bed::in_world(World::apart().await?, "rollouts").await?;
+    let bed = Bed::apart("rollouts").await?;
     let _controller = argo::rollouts(bed.world.cluster).await?;
     let reply =
         Reply::Answer { status: 200, headers: Vec::new(), body: r#"{"rate":3}"#.to_owned() };

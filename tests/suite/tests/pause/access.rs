@@ -115,7 +115,7 @@ pub(crate) async fn without_keda(scene: &Scene, verbs: &[&str]) -> Result<Wiring
 #[tokio::test]
 async fn scaled_objects_of_another_version_are_read_as_far_as_they_go() -> Result<()> {
     use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-    let world = belay_suite::operator::World::apart().await?;
+    let bed = belay_suite::operator::Bed::apart("version").await?;
     let crd: CustomResourceDefinition = serde_json::from_value(json!({
         "metadata": { "name": "scaledobjects.keda.sh" },
         "spec": {
@@ -129,8 +129,7 @@ async fn scaled_objects_of_another_version_are_read_as_far_as_they_go() -> Resul
             }],
         },
     }))?;
-    world.cluster.apply_crds(&[crd]).await?;
-    let bed = belay_suite::operator::Bed::in_world(world, "version").await?;
+    bed.world.cluster.apply_crds(&[crd]).await?;
     bed.release("v1.0.0").await?;
     bed.create(&bed.web("1.0.0").annotation("belay.dev/scaledobject", WEB), "helm").await?;
     let objects: Api<DynamicObject> =

@@ -5,7 +5,7 @@ use belay_api::target::{Note, ProgressingReason};
 use belay_suite::{
     keda::{FULL, SCALE_IN, is_frozen},
     operator::{
-        Bed, Running, World, condition,
+        Bed, Running, condition,
         support::{events, release, roll, wait_for_event, wait_for_target},
     },
 };
@@ -47,8 +47,8 @@ async fn told_until_keda_is_back(scene: &Scene, tag: &str) -> Result<()> {
 /// A cluster without KEDA, in which it is installed later, and removed again.
 #[tokio::test]
 async fn keda_may_be_absent_and_come_and_go() -> Result<()> {
-    let world = World::apart().await?;
-    let bed = Bed::in_world(world, "absent").await?;
+    let bed = Bed::apart("absent").await?;
+    let world = bed.world;
     bed.release("v1.0.0").await?;
     let web = bed.web("1.0.0").annotation("belay.dev/scaledobject", WEB);
     bed.create(&web, "helm").await?;

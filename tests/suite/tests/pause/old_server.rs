@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result, ensure};
 use belay_suite::{
     keda::{Kind, condition},
     operator::{
-        Bed, Running, World,
+        Bed, Running,
         support::{events, roll, wait_for_event},
     },
 };
@@ -20,9 +20,9 @@ use crate::scene::{HPA, WEB, until_let_go, wired};
 #[tokio::test]
 async fn without_generations_a_pause_is_proven_by_what_the_hpa_is_to_do() -> Result<()> {
     let options = Options { without_features: &["HPAGeneration"], ..Options::default() };
-    let world = World::apart_with(options).await?;
+    let bed = Bed::apart_with("old", options).await?;
+    let world = bed.world;
     Keda::apply_crds(world.cluster).await?;
-    let bed = Bed::in_world(world, "old").await?;
     let _keda = Keda::of_namespace(world.cluster, &bed.namespace).await?;
     bed.release("v1.0.0").await?;
     bed.create(&bed.web("1.0.0").annotation("belay.dev/scaledobject", WEB), "helm").await?;

@@ -5,7 +5,7 @@ use anyhow::{Context as _, Result, ensure};
 use belay_api::target::Gate;
 use belay_components::Binary;
 use belay_suite::operator::{
-    Bed, World,
+    Bed,
     support::{gated, kubectl},
 };
 use belay_testkit::{
@@ -70,7 +70,7 @@ async fn from_help(bed: &Bed, shell: &Shell, words: &str) -> Result<Ran> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn exhaustive_go_back_freeze_and_see_what_waits() -> Result<()> {
-    let bed = Bed::in_world(World::apart().await?, "night").await?;
+    let bed = Bed::apart("night").await?;
     let registry = format!("http://{}", bed.world.registry.host());
     let operator = install(&bed, json!({ "allowHosts": [registry] })).await?;
     let on_call = editor(&bed, "clusterrolebinding").await?;
@@ -135,7 +135,7 @@ async fn exhaustive_go_back_freeze_and_see_what_waits() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn exhaustive_doctor_leads_to_a_private_registry_and_finds_what_cannot_work() -> Result<()> {
-    let bed = Bed::in_world(World::apart().await?, "setup").await?;
+    let bed = Bed::apart("setup").await?;
     let registry = ScriptedRegistry::start(|asked| {
         if asked.auth.is_empty() { Reply::demand() } else { Reply::found() }
     });

@@ -183,6 +183,16 @@ impl Cluster {
         Ok(cluster)
     }
 
+    /// Stops a control plane that is borrowed for ever, and so cannot be dropped.
+    pub fn stop(&self) {
+        if let Some(kubelet) = &self.kubelet {
+            kubelet.stop();
+        }
+        for process in &self.processes {
+            process.kill();
+        }
+    }
+
     /// A new admin client for the current runtime.
     pub fn admin(&self) -> Result<Client, TestbedError> {
         client(&self.access, "the administrator")

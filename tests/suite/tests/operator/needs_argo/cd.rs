@@ -4,7 +4,7 @@ use std::{fs, path::PathBuf, process::Command};
 
 use anyhow::{Context as _, Result, ensure};
 use belay_api::rollback::Driver;
-use belay_suite::operator::{Bed, Running, Wiring, World};
+use belay_suite::operator::{Bed, Running, Wiring};
 use belay_testkit::{
     argo::{self, ArgoCd},
     fault::{Calls, Fault, FaultPlan, Nth},
@@ -32,7 +32,7 @@ struct Lab {
 
 impl Lab {
     async fn start() -> Result<Self> {
-        let bed = Bed::in_world(World::apart().await?, "argocd").await?;
+        let bed = Bed::apart("argocd").await?;
         let server = ArgoCd::start(bed.world.cluster, &bed.namespace).await?;
         fs::write(&bed.token, &server.token)?;
         Ok(Self {

@@ -1,5 +1,7 @@
 //! The groups of tests: which tests belong to each, and what each needs.
 
+use std::time::Duration;
+
 use belay_components::Component;
 use clap::ValueEnum;
 use serde::Deserialize;
@@ -69,6 +71,18 @@ impl Group {
             test.split("::").filter_map(|name| name.strip_prefix("needs_")?.split('_').next());
         let mut groups = needs.filter_map(|name| Self::from_str(name, false).ok());
         groups.find(|group| !Self::DEFAULT.contains(group)).unwrap_or(self)
+    }
+
+    /// How long one of its executables may run before the runner takes it for hung. This is several
+    /// times what the slowest needs on two cores.
+    pub(super) fn deadline(self) -> Duration {
+        match self {
+            // These compile, or play long tables.
+            Self::Packages | Self::Cross | Self::Fetch | Self::Node | Self::Exhaustive => {
+                Duration::from_hours(3)
+            }
+            _ => Duration::from_mins(40),
+        }
     }
 
     /// The programs that its tests start. Cargo builds only those of a test's own package.

@@ -3,13 +3,15 @@
 use std::{
     collections::BTreeMap,
     fs::{self, File},
+    io,
     path::{Path, PathBuf},
-    process::{Command, Stdio},
+    process::{Command, ExitStatus, Stdio},
     time::{Duration, Instant},
 };
 
 use anyhow::{Context as _, Result, ensure};
 use belay_components::{ALLOWED_VARIABLE, Component};
+use wait_timeout::ChildExt as _;
 
 use super::{
     Group,
@@ -27,6 +29,7 @@ pub(super) struct Job {
     command: Command,
     /// The number of tests that it must report. `None` if only the exit code matters.
     expected: Option<usize>,
+    deadline: Duration,
 }
 
 pub(super) struct Finished {
@@ -91,34 +94,54 @@ impl Job {
     pub(super) fn program(group: Group, name: &str, mut command: Command) -> Self {
         let needed = Component::ALL.into_iter().filter(|component| group.needs(*component));
         command.env(ALLOWED_VARIABLE, needed.map(Component::name).collect::<Vec<_>>().join(","));
-        Self { group, name: name.to_owned(), command, expected: None }
+        Self { group, name: name.to_owned(), command, expected: None, deadline: group.deadline() }
     }
 
     /// Runs it with its output in a file below `logs`.
     pub(super) fn run(self, logs: &Path) -> Result<Finished> {
-        let Self { group, name, mut command, expected } = self;
+        let Self { group, name, mut command, expected, deadline } = self;
         let log = logs.join(format!("{}-{}.log", group.name(), name.replace(['/', ':', ' '], "-")));
         let file = fs::create_dir_all(logs).and_then(|()| File::create(&log));
         let file = file.with_context(|| format!("create {}", log.display()))?;
+
         let start = Instant::now();
-        let status = command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file).status();
-        let status = status.with_context(|| format!("start {name}"))?;
+        command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file);
+        let status = run_until(&mut command, deadline).with_context(|| format!("run {name}"))?;
+
         let text = fs::read(&log).with_context(|| format!("read {}", log.display()))?;
         let text = String::from_utf8_lossy(&text);
-        let ((mut passed, failed), mut failures) = (output::counts(&text), output::failures(&text));
-        let is_accounted_for = status.success() == (failed == 0)
+        let (mut passed, failed) = output::counts(&text);
+        let mut failures = output::failures(&text);
+
+        let is_accounted_for = status.is_some_and(|status| status.success() == (failed == 0))
             && failed == failures.len()
             && expected.is_none_or(|expected| expected == passed + failed);
         if !is_accounted_for {
+            let ending = match status {
+                Some(status) => status.to_string(),
+                None => format!("stopped at its deadline of {} s", deadline.as_secs()),
+            };
             let lines: Vec<_> = text.lines().collect();
             let output = lines[lines.len().saturating_sub(20)..].join("\n");
-            failures.push(Failure { test: format!("as a whole ({status})"), output });
+            failures.push(Failure { test: format!("as a whole ({ending})"), output });
         } else if passed + failed == 0 {
             // A program without tests of its own counts as one.
             passed = 1;
         }
         Ok(Finished { group, name, passed, failures, time: start.elapsed(), log })
     }
+}
+
+/// Returns how the program ended, or `None` if it had to be killed at the deadline. The servers of
+/// a test end with it.
+fn run_until(command: &mut Command, deadline: Duration) -> io::Result<Option<ExitStatus>> {
+    let mut child = command.spawn()?;
+    let status = child.wait_timeout(deadline)?;
+    if status.is_none() {
+        child.kill()?;
+        child.wait()?;
+    }
+    Ok(status)
 }
 
 #[cfg(test)]
@@ -148,5 +171,18 @@ mod tests {
     ) {
         let finished = run(script, expected);
         assert_eq!((finished.passed, finished.failures.len()), counts);
+    }
+
+    #[test]
+    fn an_executable_that_hangs_is_stopped_at_its_deadline() {
+        let mut command = Command::new("tail");
+        command.args(["-f", "/dev/null"]);
+        let job = Job::program(Group::Units, "hung", command);
+        let job = Job { deadline: Duration::from_millis(50), ..job };
+
+        let finished = job.run(tempfile::tempdir().unwrap().path()).unwrap();
+
+        let [failure] = &finished.failures[..] else { panic!("{:?}", finished.failures) };
+        assert!(failure.test.contains("deadline"), "{failure:?}");
     }
 }

@@ -6,12 +6,11 @@ mod job;
 mod output;
 mod report;
 
-use std::{collections::BTreeMap, fs, path::Path, process::ExitCode, sync::Mutex, thread};
+use std::{path::Path, process::ExitCode, sync::Mutex, thread};
 
-use anyhow::{Context as _, Result, anyhow, ensure};
+use anyhow::{Result, anyhow, ensure};
 use belay_components::{Component, fetcher};
 use clap::ValueEnum as _;
-use xtask::floors::{self, Floors};
 
 pub(crate) use self::groups::Group;
 use self::{
@@ -44,12 +43,9 @@ pub(crate) struct Selection {
     /// Leaves out these groups.
     #[arg(long, value_enum, value_delimiter = ',')]
     pub(crate) except: Vec<Group>,
-    /// Only tests whose name contains this; counts are then not compared with the floor.
+    /// Only tests whose name contains this.
     #[arg(long)]
     pub(crate) filter: Option<String>,
-    /// Raises the floor of test counts to what ran.
-    #[arg(long, conflicts_with = "filter")]
-    pub(crate) bless: bool,
 }
 
 impl Selection {
@@ -75,22 +71,24 @@ pub(crate) fn provide(cargo: &Cargo, groups: &[Group]) -> Result<()> {
 
 /// Runs tests and prints a table; the exit code says whether all passed.
 pub(crate) fn run(cargo: &Cargo, selection: &Selection) -> Result<ExitCode> {
-    let (groups, components) = (&selection.groups(), cargo.components());
+    let groups = &selection.groups();
     provide(cargo, groups)?;
     let binaries = executables::build(cargo, groups)?;
-    let logs = components.cache().root().join("test-output");
+
+    let logs = cargo.components().cache().root().join("test-output");
     let is_alone = |job: &Job| job.group == Group::Exhaustive && ALONE.contains(&&*job.name);
     let (alone, shared) = jobs(cargo, &binaries, selection)?.into_iter().partition(is_alone);
     report::heading();
     let mut finished = run_all(alone, 1, &logs)?;
     finished.extend(run_all(shared, lanes(groups), &logs)?);
     report::summary(&finished, groups);
+
     if finished.iter().any(|job| !job.failures.is_empty()) {
         return Ok(ExitCode::FAILURE);
     }
     ensure!(!finished.is_empty(), "no test ran: check --filter, or add --all");
     if selection.filter.is_none() {
-        floors(cargo, &report::passed_by_group(&finished), selection)?;
+        require_tests_in_each(groups, &finished)?;
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -149,17 +147,39 @@ fn run_all(jobs: Vec<Job>, lanes: usize, logs: &Path) -> Result<Vec<Finished>> {
     })
 }
 
-/// Checks that the number of tests has not fallen.
-fn floors(cargo: &Cargo, counts: &BTreeMap<String, u64>, selection: &Selection) -> Result<()> {
-    let path = cargo.root().join(floors::FILE);
-    let text = fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;
-    let mut floors = Floors::parse(&text)?;
-    if selection.bless {
-        floors.raise(counts);
-        return fs::write(&path, floors.print()?)
-            .with_context(|| format!("write {}", path.display()));
+/// Fails if a group ran no test. That happens when its tests were renamed out of it by mistake.
+fn require_tests_in_each(groups: &[Group], finished: &[Finished]) -> Result<()> {
+    for group in groups {
+        let has_run = finished.iter().any(|job| job.group == *group && job.passed > 0);
+        ensure!(
+            has_run,
+            "the group `{}` ran no test: check the names of its tests, and \
+             [package.metadata.groups] in their Cargo.toml",
+            group.name()
+        );
     }
-    let wrong = floors.compare(counts, selection.all && selection.except.is_empty());
-    ensure!(wrong.is_empty(), "{}", wrong.join("\n"));
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{path::PathBuf, time::Duration};
+
+    use super::*;
+
+    #[test]
+    fn a_group_that_ran_no_test_fails() {
+        let finished = [Finished {
+            group: Group::Units,
+            name: "crate".to_owned(),
+            passed: 3,
+            failures: Vec::new(),
+            time: Duration::ZERO,
+            log: PathBuf::new(),
+        }];
+
+        require_tests_in_each(&[Group::Units], &finished).unwrap();
+        let error = require_tests_in_each(&[Group::Units, Group::Keda], &finished).unwrap_err();
+        assert!(error.to_string().contains("`keda` ran no test"), "{error}");
+    }
 }

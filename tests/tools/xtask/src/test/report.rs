@@ -1,7 +1,5 @@
 //! What a test run prints.
 
-use std::collections::BTreeMap;
-
 use clap::ValueEnum as _;
 
 use super::{Group, job::Finished};
@@ -21,14 +19,6 @@ pub(super) fn row(job: &Finished) {
         failures.len(),
         time.as_secs_f64()
     );
-}
-
-pub(super) fn passed_by_group(jobs: &[Finished]) -> BTreeMap<String, u64> {
-    let mut counts = BTreeMap::new();
-    for job in jobs {
-        *counts.entry(job.group.name()).or_default() += job.passed as u64;
-    }
-    counts
 }
 
 /// The last lines: failures, the counts, and the groups that did not run.
