@@ -183,7 +183,7 @@ impl Images {
         if with_platforms || check.with_date {
             match self.registry.content(image, &digest, access, check.with_date).await {
                 Ok(read) => content = Some(read),
-                Err(error) if !with_platforms && error.hides_for_good() => {}
+                Err(error) if !with_platforms && error.is_permanent() => {}
                 Err(error) => return Err(error),
             }
         }

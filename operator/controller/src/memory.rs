@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use belay_adapters::cluster::{JumpGuard, PodWatch, PodsOf, TemplatesUnknown};
+use belay_adapters::cluster::{JumpGuard, PodSelector, PodWatch, TemplatesUnknown};
 use belay_api::{Release, Rollback, target::TargetStatus};
 use belay_engine::{
     Timestamp,
@@ -100,7 +100,7 @@ struct CheckInputs {
 
 /// An open watch of a workload's pods.
 pub(crate) struct WatchedPods {
-    pub(crate) pods_of: PodsOf,
+    pub(crate) pods_of: PodSelector,
     pub(crate) watch: PodWatch,
     /// Keeps the clock from jumping while the rollout is judged.
     pub(crate) _jump_guard: JumpGuard,

@@ -98,7 +98,7 @@ impl Block {
             versions.items.iter().filter(|listed| listed.published.is_none() && !listed.draft);
         let patches = undated.filter_map(|listed| {
             let version = Rank::of(&listed.tag, pattern, None).version?;
-            (version.is_in_line_of(&to) && !version.is_prerelease())
+            (version.is_same_minor_as(&to) && !version.is_prerelease())
                 .then_some((version, listed.tag.as_str()))
         });
         patches.max().map(|(_, tag)| tag.to_owned())
@@ -192,7 +192,7 @@ impl Block {
         let Some(last_patch) = &self.last_patch else { return false };
         let last_patch = Rank::of(last_patch, pattern, None);
         rank.versions(&last_patch).is_some_and(|(own, last)| {
-            own.is_in_line_of(last)
+            own.is_same_minor_as(last)
                 && own > last
                 && !own.is_sibling_of(last)
                 && !own.is_prerelease()

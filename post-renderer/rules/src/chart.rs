@@ -89,12 +89,14 @@ impl Workload {
         prefix: &AnnotationPrefix,
     ) -> Option<Self> {
         let mut object = previous.object().clone();
-        for (path, memo) in previous.memos() {
+        for (path, chart_value) in previous.chart_values() {
             let next_containers = next.into_iter().flat_map(|next| &next.containers);
             let mut next_images =
                 next_containers.map(|container| Value::from(container.image.as_str()));
-            let rendered =
-                memo.value().cloned().or_else(|| next_images.find(|image| memo.is(image)));
+            let rendered = chart_value
+                .value()
+                .cloned()
+                .or_else(|| next_images.find(|image| chart_value.is(image)));
             if let Some(rendered @ Value::String(_)) = rendered {
                 put(&mut object, path.elements(), rendered);
             }

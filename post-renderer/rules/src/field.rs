@@ -3,7 +3,7 @@
 use belay_ownership::FieldPath;
 use serde_json::Value;
 
-use super::{Settings, memo::Memo, object::display_name, one_line, replicas};
+use super::{Settings, chart_value::ChartValue, object::display_name, one_line, replicas};
 
 /// Values are truncated to this many characters in the report.
 const MAX_SHOWN_CHARS: usize = 120;
@@ -54,7 +54,7 @@ pub struct FieldVerdict {
     /// Who set the live value, or why it is not kept.
     pub reason: String,
     /// Records the chart's value for the next upgrade.
-    pub memo: Option<Memo>,
+    pub chart_value: Option<ChartValue>,
     /// A warning for the user. It is the rest of a sentence whose subject is the field.
     pub warning: Option<String>,
     /// Whether KEDA scales the workload, and so starts it from 0 replicas when there is work.
@@ -76,7 +76,7 @@ impl FieldVerdict {
             chart,
             live,
             reason,
-            memo: None,
+            chart_value: None,
             warning: None,
             has_keda: false,
         }

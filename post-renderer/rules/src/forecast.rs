@@ -57,14 +57,16 @@ impl Drift {
         settings: &Settings,
     ) -> bool {
         let path = &self.path;
-        if newest.memos().contains_key(path) {
+        if newest.chart_values().contains_key(path) {
             return false;
         }
 
         // Do not use `self.chart`, which the API server has normalized.
         let field = CurrentField { path, chart: newest.stored(path), owners: &self.owners };
-        let was_the_same = older.rendered(field, settings).is_ok_and(|memo| memo.is(field.chart));
-        !was_the_same && (older.stored(path) != field.chart || older.memos().contains_key(path))
+        let was_the_same =
+            older.rendered(field, settings).is_ok_and(|chart_value| chart_value.is(field.chart));
+        !was_the_same
+            && (older.stored(path) != field.chart || older.chart_values().contains_key(path))
     }
 }
 
@@ -78,27 +80,27 @@ impl Comparison {
             matches!(previous.object()["apiVersion"].as_str(), Some("apps/v1" | "batch/v1"));
 
         let mut hidden = Vec::new();
-        for (path, memo) in previous.memos() {
+        for (path, chart_value) in previous.chart_values() {
             // A kept image shows that the user already runs `belay`, and needs no advice to do so.
             if has_pods && is_image_field(path) {
                 continue;
             }
 
-            let chart = match memo.value() {
+            let chart = match chart_value.value() {
                 Some(Value::Null) => Value::Null,
                 Some(chart) => {
                     self.is_restored |=
                         put(&mut self.body, path.elements(), chart.clone()).is_some();
                     continue;
                 }
-                None => memo.placeholder().into(),
+                None => chart_value.placeholder().into(),
             };
 
             let mut drift = self.drift_of(path, chart, settings);
             drift.conflicts = server_side && !drift.owners.is_empty();
             // Server-side apply deletes a field that the chart drops only if nobody else owns it.
             let stays = drift.chart.is_null() && drift.conflicts;
-            if !stays && !memo.is(&drift.live) {
+            if !stays && !chart_value.is(&drift.live) {
                 hidden.push(drift);
             }
         }

@@ -2,7 +2,7 @@
 //!
 //! Most rules ask whether the chart has changed a field. Helm's record alone cannot answer that,
 //! because it holds `belay`'s output: if the chart said 2 replicas and `belay` preserved 5, the
-//! record says 5. So this module also reads the [comments](crate::memo) that `belay` left there.
+//! record says 5. So this module also reads the [comments](crate::chart_value) that `belay` left there.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +11,8 @@ use serde_json::Value;
 
 use super::{
     Apply, Mode, Settings,
+    chart_value::{ChartValue, MARK},
     comparison::with_string_data_as_data,
-    memo::{MARK, Memo},
     object::{api_group, kind_and_name, namespace_or},
     random,
     record::{Record, decoded},
@@ -49,8 +49,8 @@ pub struct History {
 #[derive(Debug)]
 struct Revision {
     record: Record,
-    has_memos: bool,
-    /// Whether it has the [signature](Memo::signature). If so, every edited image has a comment.
+    has_chart_values: bool,
+    /// Whether it has the [signature](ChartValue::signature). If so, every edited image has a comment.
     is_signed: bool,
     objects: BTreeMap<ObjectKey, StoredObject>,
 }
@@ -58,32 +58,34 @@ struct Revision {
 impl Revision {
     fn new(record: Record, namespace: &str, parse: impl Fn(&str) -> Vec<Value>) -> Self {
         let mut objects = BTreeMap::new();
-        let mut has_memos = false;
+        let mut has_chart_values = false;
         let mut is_signed = false;
 
         for document in record.manifest.split("\n---") {
             let comments = document.lines().filter_map(|line| line.strip_prefix(MARK));
-            let memos: Vec<_> = comments.map(Memo::parse).collect();
-            has_memos |= !memos.is_empty();
-            is_signed |= memos.iter().flatten().any(|memo| *memo == Memo::signature());
+            let chart_values: Vec<_> = comments.map(ChartValue::parse).collect();
+            has_chart_values |= !chart_values.is_empty();
+            is_signed |= chart_values
+                .iter()
+                .flatten()
+                .any(|chart_value| *chart_value == ChartValue::signature());
             let source = document.lines().find_map(|line| line.strip_prefix("# Source: "));
 
             for object in parse(document) {
                 let key = ObjectKey::of(&object, namespace);
-                let own_memos = memos
-                    .iter()
-                    .flatten()
-                    .filter_map(|memo| Some((memo.path_in(&key.kind, &key.name)?, memo.clone())));
+                let own_chart_values = chart_values.iter().flatten().filter_map(|chart_value| {
+                    Some((chart_value.path_in(&key.kind, &key.name)?, chart_value.clone()))
+                });
                 let stored = StoredObject {
                     object: with_string_data_as_data(object).0,
                     source: source.unwrap_or_default().to_owned(),
-                    memos: own_memos.collect(),
-                    has_damaged_memo: memos.contains(&None),
+                    chart_values: own_chart_values.collect(),
+                    has_damaged_chart_value: chart_values.contains(&None),
                 };
                 objects.insert(key, stored);
             }
         }
-        Self { record, has_memos, is_signed, objects }
+        Self { record, has_chart_values, is_signed, objects }
     }
 }
 
@@ -92,8 +94,8 @@ struct StoredObject {
     object: Value,
     /// The path of its template.
     source: String,
-    memos: BTreeMap<FieldPath, Memo>,
-    has_damaged_memo: bool,
+    chart_values: BTreeMap<FieldPath, ChartValue>,
+    has_damaged_chart_value: bool,
 }
 
 /// An object as it is stored in a revision.
@@ -217,22 +219,22 @@ impl<'h> Previous<'h> {
     /// Fails if Helm may never have applied the field's value, as after a conflict.
     pub(crate) fn check_applied(self, path: &FieldPath) -> Result<(), UnknownPrevious> {
         let record = self.record();
-        if record.status == "failed" && !self.memos().contains_key(path) {
+        if record.status == "failed" && !self.chart_values().contains_key(path) {
             return Err(UnknownPrevious::Failed(record.revision));
         }
         Ok(())
     }
 
     /// The fields that `belay` edited.
-    pub fn memos(self) -> &'h BTreeMap<FieldPath, Memo> {
-        &self.stored.memos
+    pub fn chart_values(self) -> &'h BTreeMap<FieldPath, ChartValue> {
+        &self.stored.chart_values
     }
 
     /// Whether the chart rendered this value. Use it only for fields that no version of `belay` has
     /// edited without leaving a comment.
     pub fn has_rendered(self, path: &FieldPath, value: &Value) -> bool {
-        match self.memos().get(path) {
-            Some(memo) => memo.is(value),
+        match self.chart_values().get(path) {
+            Some(chart_value) => chart_value.is(value),
             None => self.stored(path) == value,
         }
     }
@@ -242,25 +244,25 @@ impl<'h> Previous<'h> {
         self,
         field: CurrentField<'_>,
         settings: &Settings,
-    ) -> Result<Memo, UnknownPrevious> {
+    ) -> Result<ChartValue, UnknownPrevious> {
         let revision = self.record().revision;
-        if let Some(memo) = self.memos().get(field.path) {
-            if memo.is_unknown() {
+        if let Some(chart_value) = self.chart_values().get(field.path) {
+            if chart_value.is_unknown() {
                 return Err(UnknownPrevious::Unsettled(revision));
             }
-            return Ok(memo.clone());
+            return Ok(chart_value.clone());
         }
 
         let stored = self.stored(field.path);
         if stored != field.chart {
-            if self.stored.has_damaged_memo {
+            if self.stored.has_damaged_chart_value {
                 return Err(UnknownPrevious::Damaged(revision));
             }
             if self.may_be_edited(field, settings) {
                 return Err(UnknownPrevious::Unmarked(revision));
             }
         }
-        Ok(Memo::of(self.object(), field.path, stored))
+        Ok(ChartValue::of(self.object(), field.path, stored))
     }
 
     /// Whether the chart, which now renders `image`, rendered a different image in this revision.
@@ -271,10 +273,10 @@ impl<'h> Previous<'h> {
     pub fn change_of(self, path: &FieldPath, image: &str) -> Change {
         let record = self.record();
         let changed_unless = |is_same| if is_same { Change::No } else { Change::Yes };
-        if let Some(memo) = self.memos().get(path) {
-            return changed_unless(memo.is(&image.into()));
+        if let Some(chart_value) = self.chart_values().get(path) {
+            return changed_unless(chart_value.is(&image.into()));
         }
-        if self.stored.has_damaged_memo {
+        if self.stored.has_damaged_chart_value {
             return Change::Unknown(UnknownPrevious::Damaged(record.revision).to_string());
         }
 
@@ -292,14 +294,14 @@ impl<'h> Previous<'h> {
     /// Whether an older `belay`, rather than the chart, may have written a stored value that has no
     /// comment.
     fn may_be_edited(self, field: CurrentField<'_>, settings: &Settings) -> bool {
-        let Revision { record, has_memos, .. } = self.revision;
+        let Revision { record, has_chart_values, .. } = self.revision;
         // A client-side patch makes Helm the owner only of fields that it changes, so never of a
         // preserved value.
         let is_patched_by_helm = field
             .owners
             .iter()
             .any(|owner| settings.is_helm(owner) && owner.operation() == Operation::Update);
-        if *has_memos || record.revision == 1 || is_patched_by_helm {
+        if *has_chart_values || record.revision == 1 || is_patched_by_helm {
             return false;
         }
 
@@ -323,11 +325,11 @@ mod tests {
     const UNMARKED: Result<bool, UnknownPrevious> = Err(UnknownPrevious::Unmarked(4));
 
     fn comment(name: &str, value: u8) -> String {
-        Memo::new("Pool", name, &FieldPath::of_fields(["size"]), &value.into()).comment()
+        ChartValue::new("Pool", name, &FieldPath::of_fields(["size"]), &value.into()).comment()
     }
 
     fn unknown() -> String {
-        Memo::new("Pool", "a", &FieldPath::of_fields(["size"]), &2.into()).unknown().comment()
+        ChartValue::new("Pool", "a", &FieldPath::of_fields(["size"]), &2.into()).unknown().comment()
     }
 
     /// `Ok` holds whether the chart is unchanged.
@@ -340,7 +342,7 @@ mod tests {
     #[case::preserved_then_changed("csa", json!(5), comment("a", 2), 3, Ok(false))]
     #[case::stripped("ssa", json!(null), comment("a", 2), 2, Ok(true))]
     #[case::added_beside_a_comment("ssa", json!(null), comment("b", 2), 2, Ok(false))]
-    #[case::changed_after_a_run_without_edits("csa", json!(2), Memo::signature().comment(), 8, Ok(false))]
+    #[case::changed_after_a_run_without_edits("csa", json!(2), ChartValue::signature().comment(), 8, Ok(false))]
     #[case::preserved_without_a_comment("csa", json!(5), String::new(), 2, UNMARKED)]
     #[case::stripped_without_a_comment("ssa", json!(null), String::new(), 2, UNMARKED)]
     #[case::unsettled("csa", json!(5), unknown(), 2, Err(UnknownPrevious::Unsettled(4)))]
@@ -365,7 +367,7 @@ mod tests {
 
         let rendered = history.of(&object).unwrap().rendered(field, &Settings::default());
 
-        assert_eq!(rendered.map(|memo| memo.is(&chart)), expected);
+        assert_eq!(rendered.map(|chart_value| chart_value.is(&chart)), expected);
     }
 
     /// The chart's default is 3.0.0, and `set` is the tag that the user set in the revision.
@@ -389,7 +391,7 @@ mod tests {
         let record = json!({
             "name": "web", "version": 4, "chart": { "metadata": { "appVersion": "3.0.0" } },
             "config": { "image": { "tag": set }, "color": "red" },
-            "manifest": if is_signed { Memo::signature().comment() } else { comment("b", 2) },
+            "manifest": if is_signed { ChartValue::signature().comment() } else { comment("b", 2) },
         });
         let records = [serde_json::from_value(record).unwrap()];
         let history = History::new("shop", records, |_| vec![object.clone()]);

@@ -12,10 +12,10 @@ use serde_json::Value;
 
 use super::{
     FetchError, FieldDecision, FieldVerdict,
+    chart_value::ChartValue,
     history::{Change, Previous},
     hooks::is_hook,
     kept::{ACCEPT, KeptImage, compare, is_pinned, leader, shortened},
-    memo::Memo,
     object::kind_and_name,
     parse_image,
 };
@@ -106,10 +106,11 @@ impl<'a> Follower<'a> {
             let JobChoice { decision, image: kept, reason, warning } = choice;
             let Image { path, container, image: chart, .. } = image;
 
-            let needs_memo = kept.is_some_and(|kept| kept != chart) && !is_hook(self.object);
+            let needs_chart_value = kept.is_some_and(|kept| kept != chart) && !is_hook(self.object);
             verdicts.push(FieldVerdict {
                 container: Some(container.to_owned()),
-                memo: needs_memo.then(|| Memo::of(self.object, &path, &chart.into())),
+                chart_value: needs_chart_value
+                    .then(|| ChartValue::of(self.object, &path, &chart.into())),
                 warning,
                 ..FieldVerdict::new(decision, path, chart.into(), kept.into(), reason)
             });
@@ -392,8 +393,8 @@ mod tests {
         let change = if before == now { Change::No } else { Change::Yes };
         let rendered = object(kind, chart[1]);
         let stored = own.map(|tag| object(kind, tag));
-        let memo = Memo::of(&rendered, &images(&rendered)[0].path, &before.into());
-        let record = json!({ "name": "till", "version": 6, "manifest": memo.comment() });
+        let chart_value = ChartValue::of(&rendered, &images(&rendered)[0].path, &before.into());
+        let record = json!({ "name": "till", "version": 6, "manifest": chart_value.comment() });
         let records = [serde_json::from_value(record).unwrap()];
         let history = History::new("shop", records, |_| Vec::from_iter(stored.clone()));
         let kept = Vec::from_iter(runs.map(|tag| KeptImage {
@@ -428,9 +429,10 @@ mod tests {
             change: Change::Yes,
             ..KeptImage::default()
         }];
-        let memo = Memo::of(object, &images(object)[0].path, &kept[0].chart.as_str().into());
+        let chart_value =
+            ChartValue::of(object, &images(object)[0].path, &kept[0].chart.as_str().into());
         let failed = json!({
-            "name": "till", "version": 6, "manifest": memo.comment(),
+            "name": "till", "version": 6, "manifest": chart_value.comment(),
             "info": { "status": "failed" },
         });
         let records = [serde_json::from_value(failed).unwrap()];

@@ -15,6 +15,7 @@
 pub mod accept;
 pub mod by_hand;
 pub mod chart;
+pub mod chart_value;
 mod comparison;
 mod field;
 pub mod forecast;
@@ -25,7 +26,6 @@ mod image;
 pub mod jobs;
 pub mod kept;
 pub mod mark;
-pub mod memo;
 mod object;
 mod owned;
 pub mod owners;

@@ -13,11 +13,11 @@ use serde_json::Value;
 
 use super::{
     Apply, Comparison, FieldDecision, FieldVerdict, Settings,
+    chart_value::ChartValue,
     comparison::leaves,
     forecast::is_built_in,
     history::{CurrentField, Previous, UnknownPrevious},
     jobs,
-    memo::Memo,
     object::{is_image_field, is_subset, kind_and_name, put},
     owners::KeepField,
     record::decoded,
@@ -129,9 +129,9 @@ impl Comparison {
                 && self.is_whole(path)
             {
                 // Without a comment, the next upgrade could mistake the value for a preserved one.
-                let memo = Some(Memo::of(&self.body, path, &field.chart));
+                let chart_value = Some(ChartValue::of(&self.body, path, &field.chart));
                 verdicts.push(FieldVerdict {
-                    memo,
+                    chart_value,
                     ..field.verdict(FieldDecision::Preserve, path.clone(), "")
                 });
             }
@@ -207,11 +207,12 @@ impl Comparison {
             return field.verdict(FieldDecision::Pass, path, " owns it, and Helm leaves it alone");
         }
 
-        let memo = Memo::of(&self.body, &path, &field.chart).with_always_kept(is_always_kept);
+        let chart_value =
+            ChartValue::of(&self.body, &path, &field.chart).with_always_kept(is_always_kept);
         let detail = if is_always_kept { ", --keep-field" } else { "" };
         FieldVerdict {
             live: needed,
-            memo: Some(if unknown.is_some() { memo.unknown() } else { memo }),
+            chart_value: Some(if unknown.is_some() { chart_value.unknown() } else { chart_value }),
             warning: unknown.map(|why| {
                 format!(
                     "keeps its live value, because the chart's earlier one is unknown: {why}. If \
@@ -351,7 +352,13 @@ impl FieldVerdict {
         );
         let reason =
             format!("{} owns it, but its value would make the object invalid", self.reason);
-        Self { decision: FieldDecision::Pass, memo: None, warning: Some(warning), reason, ..self }
+        Self {
+            decision: FieldDecision::Pass,
+            chart_value: None,
+            warning: Some(warning),
+            reason,
+            ..self
+        }
     }
 
     /// Puts the chart's value in place of the live one, for output that is printed and not applied.

@@ -13,8 +13,8 @@ use serde_json::{Value, json};
 
 use super::{
     Apply, FetchError, FieldDecision, FieldVerdict, Settings,
+    chart_value::ChartValue,
     history::{CurrentField, History, Previous, UnknownPrevious},
-    memo::Memo,
     owners::is_controller,
     way_back::survives,
 };
@@ -108,7 +108,7 @@ impl Replicas {
         let mut unknown = deployed.and_then(|deployed| deployed.check_applied(field.path).err());
         for revision in revisions {
             match revision.rendered(field, settings) {
-                Ok(memo) if memo.is(&0.into()) != stops => return Ok(true),
+                Ok(chart_value) if chart_value.is(&0.into()) != stops => return Ok(true),
                 Ok(_) => {}
                 Err(why) => unknown = unknown.or(Some(why)),
             }
@@ -316,9 +316,9 @@ pub fn decide<'h>(
         }
     };
 
-    let mut memo = Memo::new(kind, name, &path(), &replicas.chart);
+    let mut chart_value = ChartValue::new(kind, name, &path(), &replicas.chart);
     if let Err(why) = chart_decides {
-        memo = memo.unknown();
+        chart_value = chart_value.unknown();
         // A count that stays at 0 has a warning of its own, unless KEDA will raise it.
         warning = (live != 0).then(|| {
             format!(
@@ -329,7 +329,7 @@ pub fn decide<'h>(
     }
 
     Some(FieldVerdict {
-        memo: decision.keeps().then_some(memo),
+        chart_value: decision.keeps().then_some(chart_value),
         warning,
         has_keda: matches!(autoscaler, Ok(Some(autoscaler)) if autoscaler.is_keda),
         ..FieldVerdict::new(decision, path(), replicas.chart.clone(), live.into(), reason)
@@ -338,7 +338,7 @@ pub fn decide<'h>(
 
 /// Whether `belay` wrote a count into this revision although the chart rendered none.
 fn has_count_added_by_belay(revision: Previous<'_>) -> bool {
-    revision.memos().get(&path()).is_some_and(|memo| memo.is(&Value::Null))
+    revision.chart_values().get(&path()).is_some_and(|chart_value| chart_value.is(&Value::Null))
 }
 
 #[cfg(test)]

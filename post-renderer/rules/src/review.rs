@@ -233,7 +233,7 @@ impl<'a> Chart<'a> {
         let (problems, unknown) = match annotations::read(self.prefix, subject, support) {
             ParsedAnnotations::NotFollowed => return Vec::new(),
             ParsedAnnotations::Problems(problems) => (problems, Vec::new()),
-            ParsedAnnotations::Followed { settings, unknown } => (settings.unread_gates, unknown),
+            ParsedAnnotations::Followed { settings, unknown } => (settings.gate_problems, unknown),
         };
 
         let hint = |problem, fix| Hint::new(Topic::InvalidSetting, workload, problem, fix);

@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 
 use super::{
     Apply, Comparison, FetchError, Settings,
+    chart_value::ChartValue,
     history::Previous,
     item_index,
-    memo::Memo,
     object::{enclosing_items, is_image_field, items, kind_and_name, pointer_step, put},
     record::Record,
 };
@@ -43,7 +43,7 @@ pub fn stripped(previous: Previous<'_>) -> Vec<FieldPath> {
             {
                 let item = list.clone().join(Element::item("name", name));
                 let path = item.join(Element::field("image"));
-                if !previous.memos().contains_key(&path) {
+                if !previous.chart_values().contains_key(&path) {
                     paths.push(path);
                 }
             }
@@ -54,9 +54,11 @@ pub fn stripped(previous: Previous<'_>) -> Vec<FieldPath> {
 
 /// The fields that the revision lacks although, by `belay`'s comments, the chart rendered them.
 fn stripped_with_comment(previous: Previous<'_>) -> impl Iterator<Item = &FieldPath> {
-    let memos = previous.memos().iter();
-    memos
-        .filter(move |(path, memo)| previous.stored(path).is_null() && !memo.is(&Value::Null))
+    let chart_values = previous.chart_values().iter();
+    chart_values
+        .filter(move |(path, chart_value)| {
+            previous.stored(path).is_null() && !chart_value.is(&Value::Null)
+        })
         .map(|(path, _)| path)
 }
 
@@ -122,7 +124,7 @@ impl Upgrade<'_> {
     /// Finds the stripped fields that the chart now drops, and that are not `kept` again. They stay
     /// on the object, because Helm does not own them, and may conflict with what replaces them. For
     /// example, an environment variable cannot have both its old `value` and a new `valueFrom`.
-    pub fn left_behind(self, kept: &[&Memo], settings: &Settings) -> Option<LeftBehind> {
+    pub fn left_behind(self, kept: &[&ChartValue], settings: &Settings) -> Option<LeftBehind> {
         let comparison = Comparison::new(self.next?, self.live.ok()??.clone()).ok()?;
         let (kind, name) = kind_and_name(&comparison.live);
 
@@ -131,7 +133,9 @@ impl Upgrade<'_> {
         let mut fields = Vec::new();
         for path in stripped_with_comment(self.previous) {
             let is_dropped = path.value_in(&comparison.body).is_none()
-                && !kept.iter().any(|memo| memo.path_in(kind, name).as_ref() == Some(path));
+                && !kept
+                    .iter()
+                    .any(|chart_value| chart_value.path_in(kind, name).as_ref() == Some(path));
             if is_dropped
                 && let Some(pointer) = pointer(&comparison.live, path)
                 && put(&mut without, path.elements(), Value::Null).is_some()

@@ -13,8 +13,8 @@ use belay_components::{Binary, Cache, Component, Components};
 use belay_testkit::{
     Cluster, TestbedError,
     cluster::{Options, Ports},
+    dev_cluster::is_running,
     process::Run,
-    standing::is_running,
     wait,
 };
 use serde_json::Value;

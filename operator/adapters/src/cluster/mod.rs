@@ -44,7 +44,7 @@ pub use self::{
     events::{Events, regarding},
     lease::{Election, LEASE_RETRY, Leadership, LeaseObserver, LeaseSettings, LeaseState, Role},
     migration::read_migration,
-    pods::{NoSelector, PodWatch, PodsOf},
+    pods::{NoSelector, PodSelector, PodWatch},
     read::Reader,
     scaler::{Found, PauseKeys, ScaledObject, Scalers},
     schema::{SchemaProblem, check_crds},

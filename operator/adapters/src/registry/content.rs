@@ -126,7 +126,7 @@ impl Registry {
                     match self.read_member(image, &member, access).await {
                         Ok(Content::Image { built, .. }) => Ok(Content::Image { platforms, built }),
                         Ok(other) if platforms.is_empty() => Ok(other),
-                        Err(error) if !error.hides_for_good() => Err(error),
+                        Err(error) if !error.is_permanent() => Err(error),
                         Ok(_) | Err(_) => Ok(Content::Image { platforms, built: None }),
                     }
                 }
@@ -151,7 +151,7 @@ impl Registry {
             let manifest = self.read_manifest(image, digest, access).await?;
             let mut details = ImageDetails::default();
             match self.collect_details(image, manifest, access, &mut details).await {
-                Err(error) if !error.hides_for_good() => Err(error),
+                Err(error) if !error.is_permanent() => Err(error),
                 _ => Ok(details),
             }
         };

@@ -97,7 +97,7 @@ impl RegistryError {
     /// Whether Belay will never get this content, as when a proxy does not permit the host that
     /// stores it. Callers then treat an image's date or labels as absent. If they waited for them,
     /// such a registry would never allow an update.
-    pub fn hides_for_good(&self) -> bool {
+    pub fn is_permanent(&self) -> bool {
         match self {
             Self::Denied { .. } | Self::RealmRefused { .. } | Self::NotAllowed { .. } => true,
             Self::Upstream { status, .. } => *status == 404,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, Result, ensure};
 use belay_adapters::{
     Clock,
-    cluster::{Done, PodWatch, PodsOf},
+    cluster::{Done, PodSelector, PodWatch},
 };
 use belay_engine::judge::PodFacts;
 use belay_testkit::{
@@ -32,7 +32,7 @@ impl Watched {
     fn open(client: &Client, deployment: &Deployment) -> Result<Self> {
         let changed = Arc::new(Notify::new());
         let tell = Arc::clone(&changed);
-        let of = PodsOf::of(&crate::bed::parsed(deployment))?;
+        let of = PodSelector::of(&crate::bed::parsed(deployment))?;
         let watch = PodWatch::open(client, Clock::system(), &of, move || tell.notify_one());
         Ok(Self { watch, changed })
     }

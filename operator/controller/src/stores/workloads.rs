@@ -2,7 +2,7 @@
 
 use std::{collections::HashMap, sync::Arc};
 
-use belay_adapters::cluster::PodsOf;
+use belay_adapters::cluster::PodSelector;
 use belay_api::{AnnotationPrefix, TargetName, annotations::AnnotationKey};
 use belay_engine::{
     annotations::{Source, target_name},
@@ -34,7 +34,7 @@ pub(crate) struct Workload {
     /// `None` if the annotation is invalid.
     pub(crate) repo: Option<Source>,
     /// `None` if the selector cannot be written as a query.
-    pub(crate) pods: Option<PodsOf>,
+    pub(crate) pods: Option<PodSelector>,
     pub(crate) placement: Placement,
     pub(crate) pull_secrets: Vec<String>,
     pub(crate) service_account: String,
@@ -80,7 +80,7 @@ impl Workload {
                 .filter(|name| !name.is_empty())
                 .cloned(),
             target: target_name(prefix, &facts.kind, &facts.name, &facts.annotations),
-            pods: PodsOf::of(object).ok(),
+            pods: PodSelector::of(object).ok(),
             placement: pod.map(PodSpec::placement).unwrap_or_default(),
             pull_secrets: secrets.iter().map(|secret| secret.name.clone()).collect(),
             service_account: pod

@@ -1,6 +1,6 @@
 //! Approvals and rejections of versions.
 //!
-//! `plan::approval` reads a [`Standing`] for each version from the Releases, and
+//! `plan::approval` reads a [`ApprovalState`] for each version from the Releases, and
 //! `selection::approval` has the gates that use it.
 
 mod annotations;
@@ -11,7 +11,7 @@ pub(crate) use self::size::{major_line, size};
 
 /// What the Releases of a target and its group say about one version.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Standing {
+pub struct ApprovalState {
     /// Whether Belay has asked for an approval.
     pub is_requested: bool,
     /// The person whose approval is valid.

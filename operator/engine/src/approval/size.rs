@@ -15,7 +15,7 @@ pub(crate) fn major_line(version: &Version) -> [u64; 3] {
 pub(crate) fn size(next: &Rank, running: &Rank) -> Approval {
     match next.versions(running) {
         Some((next, running)) if major_line(next) != major_line(running) => Approval::Major,
-        Some((next, running)) if next.is_in_line_of(running) => Approval::All,
+        Some((next, running)) if next.is_same_minor_as(running) => Approval::All,
         Some(_) => Approval::Minor,
         None => Approval::Major,
     }

@@ -190,7 +190,7 @@ impl WorkloadFacts {
                            post-renderer, so updates have stopped; upgrade again with \
                            --post-renderer belay";
             let key = settings.prefix.key(AnnotationKey::Repo);
-            config.unread_gates.push(Problem::new(key, None, problem));
+            config.gate_problems.push(Problem::new(key, None, problem));
         }
         parsed
     }

@@ -13,7 +13,7 @@ use jiff::Timestamp;
 use super::target::Target;
 use crate::{
     annotations::annotation,
-    approval::{Approved, Rejected, Standing},
+    approval::{ApprovalState, Approved, Rejected},
     history::{
         activations, condition, created, end_time, is_same, last_activation, open_activation, tag,
     },
@@ -22,8 +22,8 @@ use crate::{
 };
 
 /// What is known about each version's approval, keyed by release tag.
-pub(super) fn of(target: &Target<'_>) -> BTreeMap<String, Standing> {
-    let mut by_version = BTreeMap::<String, Standing>::new();
+pub(super) fn of(target: &Target<'_>) -> BTreeMap<String, ApprovalState> {
+    let mut by_version = BTreeMap::<String, ApprovalState>::new();
     if target.config.has_waiting_releases() || target.config.is_frozen {
         let approved_in_group = target.group.approvals.keys().map(String::as_str);
         let pinned = target.pinned_version().map(|(version, _)| version.tag.as_str());
@@ -45,7 +45,7 @@ pub(super) fn of(target: &Target<'_>) -> BTreeMap<String, Standing> {
     by_version
 }
 
-fn of_version(target: &Target<'_>, version: &str, release: Option<&Release>) -> Standing {
+fn of_version(target: &Target<'_>, version: &str, release: Option<&Release>) -> ApprovalState {
     let prefix = &target.settings.prefix;
     let own = release.and_then(|release| Approved::valid(release, prefix));
     let approved = own.or_else(|| {
@@ -54,7 +54,7 @@ fn of_version(target: &Target<'_>, version: &str, release: Option<&Release>) -> 
         of_group.iter().find(|approved| approved.covers(member, release, prefix)).cloned()
     });
 
-    Standing {
+    ApprovalState {
         is_requested: release.is_some_and(is_requested),
         has_begun: release.is_some_and(|release| has_begun(target, release)),
         starts_now: approved.as_ref().is_some_and(|approved| approved.now),

@@ -7,11 +7,11 @@ use belay_api::{annotations::Approval, shell::quote, target::Gate};
 
 use super::{
     Selection,
-    gates::{Gates, Ranked, Refusal},
+    gates::{GateRefusal, Gates, Ranked},
 };
 use crate::{
     annotations::Hold,
-    approval::{Standing, major_line, size},
+    approval::{ApprovalState, major_line, size},
     time,
 };
 
@@ -20,7 +20,7 @@ use crate::{
 const EARLIER_REQUESTS: usize = 3;
 
 impl Gates<'_> {
-    fn approval(&self, candidate: &Ranked<'_>) -> Option<&Standing> {
+    fn approval(&self, candidate: &Ranked<'_>) -> Option<&ApprovalState> {
         self.context.standings.get(candidate.release.tag.as_str())
     }
 
@@ -79,8 +79,10 @@ impl Gates<'_> {
         time::earlier(&mut selection.window_opens, opens.timestamp());
 
         let intro = match approval {
-            Some(Standing { approved_by: Some(by), .. }) => format!("{by} has approved it, and "),
-            Some(Standing { void: Some(void), .. }) => format!("{void}, and "),
+            Some(ApprovalState { approved_by: Some(by), .. }) => {
+                format!("{by} has approved it, and ")
+            }
+            Some(ApprovalState { void: Some(void), .. }) => format!("{void}, and "),
             _ => String::new(),
         };
         Some(format!("{intro}the next window opens on {}", opens.strftime("%a %F at %R %Q")))
@@ -93,8 +95,8 @@ impl Gates<'_> {
     /// highest version of the next major version, and the highest of any later one. Below a version
     /// that waits only for a window, it keeps only the highest patch, which a person may want to
     /// start at once.
-    pub(super) fn thin_out(&self, candidates: &[Ranked<'_>], refusals: &mut [Option<Refusal>]) {
-        let gate = |refusal: &Option<Refusal>| refusal.as_ref().map(|refusal| refusal.gate);
+    pub(super) fn thin_out(&self, candidates: &[Ranked<'_>], refusals: &mut [Option<GateRefusal>]) {
+        let gate = |refusal: &Option<GateRefusal>| refusal.as_ref().map(|refusal| refusal.gate);
         let major = |candidate: &Ranked<'_>| candidate.rank.version.as_ref().map(major_line);
         let next_major = candidates
             .iter()
@@ -132,7 +134,7 @@ impl Gates<'_> {
 
             is_below_window |= gate == Gate::Window;
             if !stays {
-                *refusal = Some(Refusal::new(Gate::Outranked, "a higher version comes first"));
+                *refusal = Some(GateRefusal::new(Gate::Outranked, "a higher version comes first"));
             }
         }
     }

@@ -76,7 +76,7 @@ impl<'a> Ranked<'a> {
 }
 
 /// The reason why a candidate is not taken.
-pub(super) struct Refusal {
+pub(super) struct GateRefusal {
     pub(super) gate: Gate,
     pub(super) message: String,
     pub(super) concern: Option<Concern>,
@@ -96,7 +96,7 @@ pub(super) enum Concern {
     Similar,
 }
 
-impl Refusal {
+impl GateRefusal {
     pub(super) fn new(gate: Gate, message: impl Into<String>) -> Self {
         Self { gate, message: message.into(), concern: None }
     }
@@ -121,8 +121,8 @@ impl Gates<'_> {
         &self,
         candidate: &Ranked<'_>,
         selection: &mut Selection,
-    ) -> Option<Refusal> {
-        let gated = |gate, message: Option<String>| Some(Refusal::new(gate, message?));
+    ) -> Option<GateRefusal> {
+        let gated = |gate, message: Option<String>| Some(GateRefusal::new(gate, message?));
         let draft = candidate.release.draft.then(|| "the release is a draft".to_owned());
         let no_update = gated(Gate::Draft, draft)
             .or_else(|| self.mismatch(candidate))
@@ -192,8 +192,8 @@ impl Gates<'_> {
     }
 
     /// Refuses a candidate that is not above the running version.
-    fn lower(&self, candidate: &Ranked<'_>) -> Option<Refusal> {
-        let lower = |message: &str| Refusal::new(Gate::Lower, message);
+    fn lower(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
+        let lower = |message: &str| GateRefusal::new(Gate::Lower, message);
         let running = &self.running.rank;
         let is_running = self.running.tag.as_deref() == Some(&candidate.release.tag)
             || (candidate.image_tag.is_some()
@@ -230,7 +230,8 @@ impl Gates<'_> {
             Some(Ordering::Greater) => None,
             Some(_) => Some(lower(&format!("it is not above {tag}, which runs"))),
             None if self.runs_commit() && self.settings.tag_template.is_none() => {
-                let refusal = Refusal::new(Gate::InvalidTag, self.ambiguity(&Ambiguity::Commit));
+                let refusal =
+                    GateRefusal::new(Gate::InvalidTag, self.ambiguity(&Ambiguity::Commit));
                 Some(refusal.with(Some(Concern::Form)))
             }
             None => Some(lower("it cannot be compared with what runs").with(Some(Concern::Order))),
@@ -244,7 +245,7 @@ impl Gates<'_> {
 
     /// Handles a candidate of the running version whose suffix and publication time suggest
     /// opposite orders.
-    fn contradiction(&self, candidate: &Ranked<'_>) -> Option<Refusal> {
+    fn contradiction(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
         let is_later = candidate.rank.published > self.running.rank.published;
         let is_plain = candidate.rank.version.as_ref().is_some_and(|version| !version.has_suffix());
         // npm's prerelease `1.6.0-1` looks like a build.
@@ -261,12 +262,15 @@ impl Gates<'_> {
         let runs_prerelease = self.running.is_marked
             || self.running.rank.version.as_ref().is_some_and(Version::is_prerelease);
         let may_be_newer = runs_prerelease || !candidate.is_prerelease();
-        Some(Refusal::new(Gate::Lower, message).with(may_be_newer.then_some(Concern::MayBeNewer)))
+        Some(
+            GateRefusal::new(Gate::Lower, message)
+                .with(may_be_newer.then_some(Concern::MayBeNewer)),
+        )
     }
 
     /// A project that restarted its numbering has old releases with high versions. Belay takes one
     /// of those only if `range` asks for it.
-    fn older_numbering(&self, candidate: &Ranked<'_>) -> Option<Refusal> {
+    fn older_numbering(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
         if !matches!(self.scope, Scope::Recent | Scope::BeforeLatest) {
             return None;
         }
@@ -282,16 +286,16 @@ impl Gates<'_> {
             self.running_tag(),
             self.key(AnnotationKey::Range)
         );
-        Some(Refusal::new(Gate::Range, message).with(Some(Concern::MayBeNewer)))
+        Some(GateRefusal::new(Gate::Range, message).with(Some(Concern::MayBeNewer)))
     }
 
-    fn without_image_tag(&self, candidate: &Ranked<'_>) -> Option<Refusal> {
+    fn without_image_tag(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
         if candidate.image_tag.is_some() && candidate.release.tag.chars().count() <= limits::TAG {
             return None;
         }
         let Some(template) = self.running.form.template() else {
             let message = self.ambiguity(self.running.form.ambiguity()?);
-            return Some(Refusal::new(Gate::InvalidTag, message).with(Some(Concern::Form)));
+            return Some(GateRefusal::new(Gate::InvalidTag, message).with(Some(Concern::Form)));
         };
 
         let message = if template.needs_commit() && candidate.release.commit.is_none() {
@@ -301,7 +305,7 @@ impl Gates<'_> {
         } else {
             format!("{template} does not give a valid image tag for it")
         };
-        Some(Refusal::new(Gate::InvalidTag, message).with(Some(Concern::MayBeNewer)))
+        Some(GateRefusal::new(Gate::InvalidTag, message).with(Some(Concern::MayBeNewer)))
     }
 
     fn ambiguity(&self, ambiguity: &Ambiguity) -> String {
@@ -324,12 +328,12 @@ impl Gates<'_> {
         }
     }
 
-    fn flawed(&self, candidate: &Ranked<'_>) -> Option<Refusal> {
+    fn flawed(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
         let (message, concern) = match self.context.flaws.get(candidate.image_tag.as_ref()?)? {
             Flaw::NoImage(message) => (message, Concern::NoImage),
             Flaw::Older(message) => (message, Concern::MayBeNewer),
         };
-        Some(Refusal::new(Gate::Pattern, message).with(Some(concern)))
+        Some(GateRefusal::new(Gate::Pattern, message).with(Some(concern)))
     }
 
     fn blocked(&self, candidate: &Ranked<'_>, selection: &mut Selection) -> Option<String> {

@@ -3,14 +3,14 @@
 use belay_api::{annotations::AnnotationKey, target::Gate};
 
 use super::{
-    gates::{Concern, Gates, Ranked, Refusal},
+    gates::{Concern, GateRefusal, Gates, Ranked},
     running::Mismatch,
     shape::{Difference, Shape},
 };
 use crate::version::Rank;
 
 impl Gates<'_> {
-    pub(super) fn mismatch(&self, candidate: &Ranked<'_>) -> Option<Refusal> {
+    pub(super) fn mismatch(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
         let running = self.running_tag();
         let key = self.key(AnnotationKey::TagPattern);
         let (message, concern) = match candidate.mismatch? {
@@ -38,7 +38,7 @@ impl Gates<'_> {
                 (self.describe(candidate, difference), self.concern(candidate, difference))
             }
         };
-        Some(Refusal::new(Gate::Pattern, message).with(concern))
+        Some(GateRefusal::new(Gate::Pattern, message).with(concern))
     }
 
     fn describe(&self, candidate: &Ranked<'_>, difference: Difference) -> String {

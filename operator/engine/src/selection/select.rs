@@ -11,12 +11,12 @@ use jiff::Timestamp;
 
 use super::{
     Candidate, FALLBACKS, ListedVersion, Obstacle, Running, RunningVersion, Selection, Versions,
-    gates::{Concern, Gates, Ranked, Refusal},
+    gates::{Concern, GateRefusal, Gates, Ranked},
     running::Mismatch,
     scope::Scope,
 };
 use crate::{
-    annotations::TargetSettings, approval::Standing, block::Block, text, version::Version,
+    annotations::TargetSettings, approval::ApprovalState, block::Block, text, version::Version,
 };
 
 /// How many tags one note names.
@@ -43,7 +43,7 @@ pub struct Context<'a> {
     /// now.
     pub seen: &'a BTreeMap<String, Timestamp>,
     /// By release tag.
-    pub standings: &'a BTreeMap<String, Standing>,
+    pub standings: &'a BTreeMap<String, ApprovalState>,
     pub now: Timestamp,
 }
 
@@ -147,14 +147,14 @@ fn best_first(left: &Ranked<'_>, right: &Ranked<'_>) -> Ordering {
 /// The releases that no gate has refused, each with its index.
 fn unrefused<'r, 'a>(
     ranked: &'r [Ranked<'a>],
-    refusals: &[Option<Refusal>],
+    refusals: &[Option<GateRefusal>],
 ) -> Vec<(usize, &'r Ranked<'a>)> {
     ranked.iter().enumerate().filter(|(index, _)| refusals[*index].is_none()).collect()
 }
 
 /// Refuses candidates that have no publication date and differ from another only in their commit,
 /// because either could be the newer one. A candidate that a person has allowed is not refused.
-fn refuse_ties(ranked: &[Ranked<'_>], refusals: &mut [Option<Refusal>], gates: &Gates<'_>) {
+fn refuse_ties(ranked: &[Ranked<'_>], refusals: &mut [Option<GateRefusal>], gates: &Gates<'_>) {
     let mut undated = unrefused(ranked, refusals);
     undated.retain(|(_, release)| release.rank.published.is_none());
 
@@ -172,14 +172,14 @@ fn refuse_ties(ranked: &[Ranked<'_>], refusals: &mut [Option<Refusal>], gates: &
             rival.release.tag,
             gates.allow_command(tied)
         );
-        let refusal = Refusal::new(Gate::Pattern, message).with(Some(Concern::MayBeNewer));
+        let refusal = GateRefusal::new(Gate::Pattern, message).with(Some(Concern::MayBeNewer));
         refusals[*index] = Some(refusal);
     }
 }
 
 /// Takes the first candidate that passes all gates, unless another that passes has the same version
 /// and was published later.
-fn choose(ranked: &[Ranked<'_>], refusals: &mut [Option<Refusal>]) -> Option<usize> {
+fn choose(ranked: &[Ranked<'_>], refusals: &mut [Option<GateRefusal>]) -> Option<usize> {
     let passing = unrefused(ranked, refusals);
     let is_overtaken = |release: &Ranked<'_>| {
         // `rc.2` is above `rc.1` in whatever order they were published.
@@ -198,7 +198,7 @@ fn choose(ranked: &[Ranked<'_>], refusals: &mut [Option<Refusal>]) -> Option<usi
         } else {
             "a better candidate passes every gate"
         };
-        refusals[*index] = Some(Refusal::new(Gate::Outranked, message));
+        refusals[*index] = Some(GateRefusal::new(Gate::Outranked, message));
     }
     Some(choice)
 }
@@ -206,7 +206,7 @@ fn choose(ranked: &[Ranked<'_>], refusals: &mut [Option<Refusal>]) -> Option<usi
 /// The next best releases that pass every gate, in case admission denies the chosen one.
 fn fallbacks(
     ranked: &[Ranked<'_>],
-    refusals: &[Option<Refusal>],
+    refusals: &[Option<GateRefusal>],
     choice: Option<usize>,
 ) -> Vec<Candidate> {
     let Some(choice) = choice else { return Vec::new() };
@@ -222,7 +222,7 @@ fn fallbacks(
         .collect()
 }
 
-fn concern(refusal: Option<&Refusal>) -> Option<Concern> {
+fn concern(refusal: Option<&GateRefusal>) -> Option<Concern> {
     refusal?.concern
 }
 
@@ -230,7 +230,7 @@ fn concern(refusal: Option<&Refusal>) -> Option<Concern> {
 fn add_candidates(
     selection: &mut Selection,
     ranked: &[Ranked<'_>],
-    refusals: Vec<Option<Refusal>>,
+    refusals: Vec<Option<GateRefusal>>,
     fits_no_release: bool,
 ) {
     let mut unclear = Vec::new();
@@ -284,7 +284,7 @@ fn note_of(sentences: &[String]) -> Option<String> {
     Some(format!("{note} | {} more", others.len()))
 }
 
-fn candidate(ranked: &Ranked<'_>, refusal: Option<Refusal>) -> Candidate {
+fn candidate(ranked: &Ranked<'_>, refusal: Option<GateRefusal>) -> Candidate {
     let gate = refusal.as_ref().map(|refusal| refusal.gate);
     let message = refusal.map(|refusal| refusal.message).unwrap_or_default();
     Candidate {

@@ -59,8 +59,8 @@ fn problems(annotations: &[(&str, &str)]) -> Vec<Problem> {
     let repo: &[_] = if has_repo { &[] } else { &[("repo", "acme/web")] };
     match read_with(&[repo, annotations].concat(), &[("app", "web:1")], None, ALL) {
         ParsedAnnotations::Problems(problems) => problems,
-        ParsedAnnotations::Followed { settings, .. } if !settings.unread_gates.is_empty() => {
-            settings.unread_gates
+        ParsedAnnotations::Followed { settings, .. } if !settings.gate_problems.is_empty() => {
+            settings.gate_problems
         }
         other => panic!("{other}"),
     }

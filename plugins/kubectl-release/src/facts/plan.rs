@@ -500,7 +500,7 @@ fn describe_next_update(
 
     if history::version(from).is_digest() {
         format!("{from_tag} is blocked; the next push will be applied; --hold to stay")
-    } else if rank(to_tag).is_back_from(&rank(from_tag)) {
+    } else if rank(to_tag).is_downgrade_from(&rank(from_tag)) {
         format!(
             "releases above {to_tag} up to {from_tag} are blocked; the next one above {from_tag} \
              will be applied; --hold to stay"

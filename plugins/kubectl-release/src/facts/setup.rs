@@ -34,9 +34,9 @@ pub struct Problem {
 
 /// The operator's Deployment, whose arguments show the chart's values.
 #[derive(Clone, Copy)]
-pub struct Installed<'d>(pub &'d Deployment);
+pub struct OperatorDeployment<'d>(pub &'d Deployment);
 
-impl<'d> Installed<'d> {
+impl<'d> OperatorDeployment<'d> {
     fn container(self) -> Option<&'d Container> {
         self.0.spec.template.spec.containers.first()
     }
@@ -78,12 +78,12 @@ fn instance(status: &TargetStatus) -> (&str, &str) {
 }
 
 /// The operator that follows a target, if the user may read its Deployment.
-pub fn operator_of(snapshot: &Snapshot) -> Option<Installed<'_>> {
+pub fn operator_of(snapshot: &Snapshot) -> Option<OperatorDeployment<'_>> {
     let (namespace, name) = instance(snapshot.status()?);
     let is_own = |operator: &&Deployment| {
         operator.namespace().as_deref() == Some(namespace) && operator.name_any() == name
     };
-    snapshot.operator.items().iter().find(is_own).map(Installed)
+    snapshot.operator.items().iter().find(is_own).map(OperatorDeployment)
 }
 
 /// The problems of one target.
@@ -103,7 +103,7 @@ pub fn problems(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Vec<Problem> 
 
 fn migrations_disabled(
     object: &DynamicObject,
-    operator: Option<Installed<'_>>,
+    operator: Option<OperatorDeployment<'_>>,
     prefix: &AnnotationPrefix,
 ) -> Option<Problem> {
     let operator = operator?;
@@ -141,7 +141,7 @@ fn registry_message_contains(status: &TargetStatus, text: &str) -> bool {
 fn pull_secrets(
     object: &DynamicObject,
     status: &TargetStatus,
-    operator: Option<Installed<'_>>,
+    operator: Option<OperatorDeployment<'_>>,
 ) -> Option<Problem> {
     let is_denied = registry_message_contains(status, "without a pull secret");
     let workload = workload(object);

@@ -151,8 +151,8 @@ impl Answer {
                 review::skipped_hook(&Source::of(&live, &snapshot.helm), &live, prefix)
         {
             self.add("hook", Icon::Warn, hook.problem);
-            // If a version waits for an approval, the next steps already say how to run the hook.
-            if diagnosis.steps.approval().is_none() {
+            // The diagnosis's own steps already take the hook into account.
+            if diagnosis.next.is_empty() {
                 self.next.push(hook.fix);
             }
         }

@@ -113,7 +113,8 @@ impl RollbackCheck<'_> {
             .map(|previous| ObjectRef::of(previous.object(), &observed.namespace))
             .collect();
         let next = objects_in_output(output, &references);
-        let memos: Vec<_> = self.decisions.memos.iter().map(|(_, memo)| memo).collect();
+        let chart_values: Vec<_> =
+            self.decisions.chart_values.iter().map(|(_, chart_value)| chart_value).collect();
         let is_automatic = self.is_automatic();
 
         let mut dangers = Vec::new();
@@ -129,7 +130,7 @@ impl RollbackCheck<'_> {
                     && (is_automatic || settings.force || !is_helm_4),
             };
 
-            if let Some(left) = upgrade.left_behind(&memos, settings)
+            if let Some(left) = upgrade.left_behind(&chart_values, settings)
                 && let Ok(Some(FetchedObject { path: Some(path), .. })) = &live
                 && self.makes_upgrade_fail(path, &left)
             {

@@ -1,7 +1,7 @@
 //! Decides which of Belay's annotations go into a workload's manifest, besides the chart's.
 
 use belay_api::annotations::AnnotationKey;
-use belay_render_rules::{Apply, by_hand::Effect, mark, memo::Memo};
+use belay_render_rules::{Apply, by_hand::Effect, chart_value::ChartValue, mark};
 use belay_workload::UpgradeMark;
 use serde_json::{Map, Value};
 
@@ -27,8 +27,9 @@ pub(super) fn decide<'a>(run: &'a Run<'a>, decisions: &mut Decisions<'a>, report
             if setting.effect() == Some(Effect::Keeps) {
                 let path = workload.annotation_path(setting.key);
                 let chart = setting.chart.into();
-                let memo = Memo::new(target.kind.as_str(), workload.name(), &path, &chart);
-                decisions.memos.push((target.document, memo));
+                let chart_value =
+                    ChartValue::new(target.kind.as_str(), workload.name(), &path, &chart);
+                decisions.chart_values.push((target.document, chart_value));
                 annotations.insert(name, setting.live.into());
             }
         }

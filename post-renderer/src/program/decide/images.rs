@@ -6,9 +6,9 @@ use belay_api::annotations::AnnotationKey;
 use belay_render_rules::{
     Decision, Followed, Live, Verdict,
     accept::{self, AcceptImage},
+    chart_value::ChartValue,
     history::Change,
     kept::{self, Following, KeptImage},
-    memo::Memo,
     recreated,
 };
 
@@ -312,12 +312,12 @@ fn change_in_chart(
 }
 
 /// The comments that record the chart's images, each with the index of its document.
-pub(super) fn memos(run: &Run<'_>, pods: &[PodVerdicts<'_>]) -> Vec<(usize, Memo)> {
+pub(super) fn chart_values(run: &Run<'_>, pods: &[PodVerdicts<'_>]) -> Vec<(usize, ChartValue)> {
     if !run.may_be_stored() {
         return Vec::new();
     }
 
-    let mut memos = Vec::new();
+    let mut chart_values = Vec::new();
     for pod in pods.iter().filter(|pod| !pod.workload.target.hook) {
         let target = pod.workload.target;
         for (container, verdict) in pod.containers() {
@@ -325,11 +325,15 @@ pub(super) fn memos(run: &Run<'_>, pods: &[PodVerdicts<'_>]) -> Vec<(usize, Memo
             let Some(live) = verdict.decision.image() else { continue };
             if live != chart || matches!(verdict.decision, Decision::Strip { .. }) {
                 let path = target.kind.image_path(&container.full_name());
-                let memo =
-                    Memo::new(target.kind.as_str(), pod.workload.name(), &path, &chart.into());
-                memos.push((target.document, memo));
+                let chart_value = ChartValue::new(
+                    target.kind.as_str(),
+                    pod.workload.name(),
+                    &path,
+                    &chart.into(),
+                );
+                chart_values.push((target.document, chart_value));
             }
         }
     }
-    memos
+    chart_values
 }

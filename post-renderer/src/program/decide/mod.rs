@@ -7,7 +7,8 @@ mod images;
 mod writes;
 
 use belay_render_rules::{
-    Apply, Decision, FieldDecision, FieldVerdict, Settings, kept::KeptImage, memo::Memo,
+    Apply, Decision, FieldDecision, FieldVerdict, Settings, chart_value::ChartValue,
+    kept::KeptImage,
 };
 use serde_json::{Map, Value};
 
@@ -36,7 +37,7 @@ pub(crate) struct Decisions<'a> {
     /// The annotations to set in the manifest of each workload.
     pub(crate) annotations: Vec<(&'a Target, Map<String, Value>)>,
     /// The comments to add, each with the index of its document.
-    pub(crate) memos: Vec<(usize, Memo)>,
+    pub(crate) chart_values: Vec<(usize, ChartValue)>,
     /// What `belay` itself writes to the cluster.
     pub(crate) writes: Vec<Write<'a>>,
 }
@@ -82,10 +83,10 @@ impl<'a> Decisions<'a> {
         }
         self.merge_image_verdicts(|verdict| verdict.container.is_some());
 
-        self.memos = images::memos(run, &self.pods);
+        self.chart_values = images::chart_values(run, &self.pods);
         for field in &self.fields {
-            if let Some(memo) = &field.verdict.memo {
-                self.memos.push((field.location.document, memo.clone()));
+            if let Some(chart_value) = &field.verdict.chart_value {
+                self.chart_values.push((field.location.document, chart_value.clone()));
             }
         }
 

@@ -59,8 +59,11 @@ pub(super) fn apply<'i>(
     }
 
     let mut output = spliced.bytes;
-    let comments: Vec<_> =
-        decisions.memos.iter().map(|(document, memo)| (*document, memo.comment())).collect();
+    let comments: Vec<_> = decisions
+        .chart_values
+        .iter()
+        .map(|(document, chart_value)| (*document, chart_value.comment()))
+        .collect();
     if !comments.is_empty() {
         let commented = splice::add_comments(&output, &comments);
         verify::same_values(&output, &commented)

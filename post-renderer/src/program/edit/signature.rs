@@ -3,7 +3,7 @@
 //! The signature tells the next run that every edited field has a comment, so that all other fields
 //! are as the chart rendered them.
 
-use belay_render_rules::memo::Memo;
+use belay_render_rules::chart_value::ChartValue;
 use memchr::memmem;
 
 use crate::{scan::HOOK_ANNOTATION, splice, split, verify};
@@ -21,7 +21,7 @@ pub(super) fn sign(output: &[u8]) -> Option<Vec<u8>> {
         })
         .min_by_key(|(_, body)| body.len())?;
 
-    let signed = splice::add_comments(output, &[(index, Memo::signature().comment())]);
+    let signed = splice::add_comments(output, &[(index, ChartValue::signature().comment())]);
     verify::same_values(output, &signed).ok()?;
     Some(signed)
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use belay_render_rules::{
     Apply, Settings,
+    chart_value::MARK,
     history::{History, Previous, UnknownPrevious},
-    memo::MARK,
 };
 use serde_json::Value;
 

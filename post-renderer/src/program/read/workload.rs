@@ -260,7 +260,7 @@ impl<'a> Workload<'a> {
         workload.state_of(&name, after_upgrade, |image| {
             container.image.as_deref() != Some(image)
                 && self.previous.as_ref().is_ok_and(|previous| {
-                    previous.memos().contains_key(&path) && previous.stored(&path) == image
+                    previous.chart_values().contains_key(&path) && previous.stored(&path) == image
                 })
         })
     }

@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use belay_post_renderer::program::FAILURE_LINE;
-use belay_testkit::{Cluster, standing::is_running, wait};
+use belay_testkit::{Cluster, dev_cluster::is_running, wait};
 use k8s_openapi::api::{apps::v1::Deployment, core::v1::Secret};
 use kube::{Api, api::ListParams};
 use rstest::rstest;

@@ -4,7 +4,7 @@
 
 use std::process::ExitCode;
 
-use belay_testkit::{github::command::GithubCommand, standing};
+use belay_testkit::{dev_cluster, github::command::GithubCommand};
 use clap::{Parser, Subcommand};
 
 /// Runs and queries a test bed.
@@ -19,7 +19,7 @@ struct Arguments {
 enum Command {
     /// A control plane that outlives the command.
     #[command(subcommand)]
-    Cluster(standing::ClusterCommand),
+    Cluster(dev_cluster::ClusterCommand),
     /// The scripted GitHub.
     #[command(subcommand)]
     Github(GithubCommand),
@@ -30,9 +30,9 @@ enum Command {
 
 fn main() -> ExitCode {
     let result = match Arguments::parse().command {
-        Command::Cluster(command) => standing::run(command),
+        Command::Cluster(command) => dev_cluster::run(command),
         Command::Github(command) => belay_testkit::github::command::run(command),
-        Command::Hold => standing::hold(),
+        Command::Hold => dev_cluster::hold(),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,

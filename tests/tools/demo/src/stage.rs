@@ -7,6 +7,7 @@ use belay_components::{Binary, Components};
 use belay_testkit::{
     Cluster, argo,
     cluster::Options as ClusterOptions,
+    dev_cluster,
     github::{GitHub, LimitSettings, Rights, command::URL_VARIABLE},
     helms::{self, Major, WEB, suite},
     keda::Keda,
@@ -14,7 +15,7 @@ use belay_testkit::{
     process::Process,
     programs::beside_test,
     registry::Registry,
-    standing, wait,
+    wait,
 };
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 use kube::{
@@ -146,8 +147,11 @@ impl Stage {
     /// Prints how to connect, and waits for Ctrl-C.
     pub(super) async fn keep(&self) -> Result<()> {
         tell::title("It stays up until Ctrl-C");
-        let path =
-            format!("{}:{}:$PATH", programs()?.display(), standing::tools(self.cluster)?.display());
+        let path = format!(
+            "{}:{}:$PATH",
+            programs()?.display(),
+            dev_cluster::tools(self.cluster)?.display()
+        );
         for (name, value) in [
             ("KUBECONFIG", self.cluster.admin_kubeconfig().display().to_string()),
             ("PATH", path),

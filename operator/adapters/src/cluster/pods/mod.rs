@@ -23,7 +23,7 @@ use crate::clock::Clock;
 
 /// Identifies the pods of one workload.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PodsOf {
+pub struct PodSelector {
     kind: WorkloadKind,
     namespace: String,
     uid: String,
@@ -40,7 +40,7 @@ pub struct NoSelector {
     problem: String,
 }
 
-impl PodsOf {
+impl PodSelector {
     /// Selects the pods of a workload.
     ///
     /// # Errors
@@ -92,7 +92,7 @@ impl PodWatch {
     pub fn open(
         client: &Client,
         clock: Clock,
-        pods_of: &PodsOf,
+        pods_of: &PodSelector,
         changed: impl Fn() + Send + Sync + 'static,
     ) -> Self {
         let cache = Arc::new(PodCache::new(clock, &pods_of.uid, changed));
@@ -129,7 +129,7 @@ impl PodWatch {
     pub fn refresh(
         &self,
         reader: &Reader,
-        pods_of: &PodsOf,
+        pods_of: &PodSelector,
     ) -> impl Future<Output = Result<(), WriteError>> + use<> {
         let cache = Arc::clone(&self.cache);
         let sender = reader.sender.clone();

@@ -17,7 +17,7 @@ use kube::Api;
 use rstest::rstest;
 use serde_json::{Value, json};
 
-use super::{PodsOf, cache::PodCache, follow::follow};
+use super::{PodSelector, cache::PodCache, follow::follow};
 use crate::{
     Clock,
     cluster::fake::{Answer, Server},
@@ -198,7 +198,7 @@ fn a_selector_becomes_a_query_or_an_error(#[case] selector: Value, #[case] expec
         "spec": { "selector": selector, "template": {} },
     }))
     .unwrap();
-    let of = PodsOf::of(&deployment);
+    let of = PodSelector::of(&deployment);
     assert_eq!(of.as_ref().ok().map(|of| of.selector.as_str()), expected);
     if let Err(error) = of {
         let text = error.to_string();

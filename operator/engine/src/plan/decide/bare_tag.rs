@@ -149,7 +149,7 @@ fn may_keep_its_pods(target: &Target<'_>, findings: &mut Findings) -> bool {
     let may_start = target.version(&chosen.tag).is_some()
         && !is_ahead_of_group
         && is_migrated
-        && target.config.unread_gates.is_empty()
+        && target.config.gate_problems.is_empty()
         && advance::gate_of(target, chosen, unreported).is_none();
     if !may_start || !target.has_pods() {
         return false;

@@ -124,7 +124,7 @@ fn guess<'a>(target: &Target<'a>, change: ForeignChange<'a>, from: &Rank) -> Mea
     }
 
     let live = target.live_version();
-    let is_back = ran_before(target) && live.rank.is_back_from(from);
+    let is_back = ran_before(target) && live.rank.is_downgrade_from(from);
     if is_back && takes_back_its_choice(target, change.replaced.release) {
         return Meaning::Choice(change);
     }
@@ -224,7 +224,7 @@ fn by_person<'a>(target: &Target<'a>, replaced: Replaced<'a>, manager: &'a str) 
     let rank = target.live_version().rank;
     // An image without a version counts as a step back only if it ran before.
     let is_back = rank.is_below(&from)
-        || (ran_before(target) && !target.is_unpinned() && rank.is_back_from(&from));
+        || (ran_before(target) && !target.is_unpinned() && rank.is_downgrade_from(&from));
 
     // `kubectl rollout undo` also restores the annotations of the old ReplicaSet. A ReplicaSet from
     // before Belay's first update has no `release` annotation, so such an undo removes it. That

@@ -118,7 +118,7 @@ fn rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findings) ->
     if may_move && let Some(active) = rebuild::to_repair(target) {
         return Break(Decision::Apply(Reapply::Repair, active));
     }
-    if !may_move || !target.config.unread_gates.is_empty() {
+    if !may_move || !target.config.gate_problems.is_empty() {
         select::list_only(target, findings);
         return Continue(());
     }

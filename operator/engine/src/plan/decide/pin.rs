@@ -52,7 +52,7 @@ pub(super) fn running_digest<'a>(
     // Other rules report each of these cases.
     if target.gitops().is_some()
         || target.workload.rollout.paused
-        || !target.config.unread_gates.is_empty()
+        || !target.config.gate_problems.is_empty()
         || fixed_tag::unrelated_images(target).is_some()
     {
         return Continue(None);

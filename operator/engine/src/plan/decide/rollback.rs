@@ -234,7 +234,7 @@ fn block_left_versions(target: &Target<'_>, rollback: &Rollback, to: &Release) -
     }
     let from = target.history.release(from_release(rollback)?)?;
     let last = last_activation(from)?;
-    if !target.rank(to).is_back_from(&target.rank(from)) {
+    if !target.rank(to).is_downgrade_from(&target.rank(from)) {
         return None;
     }
 

@@ -35,12 +35,12 @@ pub(crate) struct Findings {
     stalls: Vec<(Stall, Message)>,
     progress: Vec<(Progress, String)>,
     waits: Vec<(WaitReason, Option<Timestamp>)>,
-    found: Found,
+    found: Conclusions,
 }
 
 /// The findings that the status shows. Only `report` reads them.
 #[derive(Default)]
-pub(super) struct Found {
+pub(super) struct Conclusions {
     /// A partial plan: only the wake time, the lookups, the events, the messages and the idle step
     /// are set.
     pub(super) plan: Plan,
@@ -61,7 +61,7 @@ pub(super) struct Found {
     pub(super) keeps_pause_status: bool,
 }
 
-impl Found {
+impl Conclusions {
     pub(super) fn waits_at(&self, gate: Gate) -> bool {
         self.gates.values().any(|(found_gate, _)| *found_gate == gate)
     }
@@ -69,7 +69,7 @@ impl Found {
 
 impl Findings {
     /// Chooses what the status shows.
-    pub(super) fn conclude(mut self) -> Found {
+    pub(super) fn conclude(mut self) -> Conclusions {
         // While a new migration runs, the failure of the previous one is no longer a stall.
         if self
             .progress
@@ -86,7 +86,7 @@ impl Findings {
             withdrawn: withdrawn.map(|(_, message)| message.clone()),
         };
 
-        Found {
+        Conclusions {
             stall,
             progress: self.progress.into_iter().min(),
             waiting: self.waits.into_iter().min_by_key(|wait| (progress::rank(wait.0), *wait)),

@@ -39,7 +39,7 @@ pub(crate) fn obstacle(target: &Target<'_>, candidate: &Candidate) -> Option<Str
 
 /// Why one member cannot take a candidate, as the rest of a sentence that starts with its name.
 fn objection(target: &Target<'_>, peer: &Member<'_>, candidate: &Candidate) -> Option<String> {
-    let Some(config) = peer.config.filter(|config| config.unread_gates.is_empty()) else {
+    let Some(config) = peer.config.filter(|config| config.gate_problems.is_empty()) else {
         return Some("has invalid annotations".to_owned());
     };
 

@@ -75,7 +75,7 @@ impl<'t> MemberRollback<'t> {
             && open_activation(active).is_some_and(|open| target.history.is_applied(active, open));
         let is_behind = to != tag(ours)
             && !has_updated
-            && target.rank_of_tag(to).is_back_from(&target.rank(ours));
+            && target.rank_of_tag(to).is_downgrade_from(&target.rank(ours));
 
         if !concerns_us || !is_behind || member.overrides(block, tag(ours)) {
             return None;
@@ -178,7 +178,7 @@ pub(crate) fn take_over_block(target: &Target<'_>) -> Option<Step> {
             || blocks.any(|block| block.covers(tag(left), &rank, &target.config.tag_pattern))
     };
     let has_run_again = Some(last_run.start_time.0) > created(&rollback.metadata);
-    let is_due = target.rank(active).is_back_from(&rank)
+    let is_due = target.rank(active).is_downgrade_from(&rank)
         && !has_run_again
         && target.block_of(left, last_run.ordinal).is_none()
         && !target.is_blocked(left)

@@ -24,7 +24,7 @@ use crate::{
     message::Message,
     plan::{
         Outcome,
-        findings::{Found, Progress},
+        findings::{Conclusions, Progress},
         rollout::{Rollout, Service},
         target::Target,
     },
@@ -53,7 +53,7 @@ pub(super) struct TargetHealth {
 }
 
 pub(super) fn build(
-    found: &Found,
+    found: &Conclusions,
     health: Option<TargetHealth>,
     stored: Option<&TargetStatus>,
     now: Timestamp,
@@ -138,7 +138,7 @@ pub(super) fn health(
     target: &Target<'_>,
     rollout: &Rollout,
     outcome: &Outcome,
-    found: &Found,
+    found: &Conclusions,
 ) -> TargetHealth {
     let held = held(target);
     let is_leaving = matches!(found.progress, Some((Progress::RollingBack | Progress::Pausing, _)));

@@ -7,7 +7,7 @@ use crate::{
     judge::RolloutState,
     plan::{
         Demand, Lookup, Outcome, Slot, Step,
-        findings::{Found, Progress},
+        findings::{Conclusions, Progress},
         rollout::Rollout,
         target::Target,
     },
@@ -18,7 +18,7 @@ pub(super) fn of(
     target: &Target<'_>,
     rollout: &Rollout,
     outcome: &Outcome,
-    found: &Found,
+    found: &Conclusions,
 ) -> (bool, Demand) {
     let begins_move = matches!(outcome, Outcome::Write(Step::Apply(_) | Step::CreateRollback(_)));
     let has_write = matches!(outcome, Outcome::Write(_));
@@ -63,7 +63,7 @@ fn is_judging(target: &Target<'_>, rollout: &Rollout, has_write: bool) -> bool {
     }
 }
 
-fn slot(outcome: &Outcome, found: &Found) -> Slot {
+fn slot(outcome: &Outcome, found: &Conclusions) -> Slot {
     let reads_scaler = found.plan.lookups.contains(&Lookup::Scaler);
     let awaits_dry_run =
         found.plan.lookups.iter().any(|lookup| matches!(lookup, Lookup::DryRun { .. }));

@@ -12,7 +12,7 @@ use crate::{
     annotations::nearest,
     history::images,
     plan::{
-        findings::{Findings, Found, Stall},
+        findings::{Conclusions, Findings, Stall},
         group, migration, pause,
         source::{fixed_tag, sightings, unread, withdrawn},
         target::Target,
@@ -28,8 +28,9 @@ pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
     fixed_tag::report(target, findings);
     sightings::report(target, findings);
     withdrawn::report(target, findings);
-    if !target.config.unread_gates.is_empty() {
-        let problems: Vec<_> = target.config.unread_gates.iter().map(ToString::to_string).collect();
+    if !target.config.gate_problems.is_empty() {
+        let problems: Vec<_> =
+            target.config.gate_problems.iter().map(ToString::to_string).collect();
         findings.stall(Stall::InvalidConfig, problems.join("; "));
     }
     if !target.unknown_annotations.is_empty() {
@@ -77,7 +78,7 @@ fn unknown_annotations(target: &Target<'_>) -> String {
 }
 
 /// The notes about selection. They stay as stored while the source has not answered.
-pub(super) fn about_selection(target: &Target<'_>, found: &Found) -> Vec<Condition> {
+pub(super) fn about_selection(target: &Target<'_>, found: &Conclusions) -> Vec<Condition> {
     let stored = target.stored.map(|stored| stored.conditions.as_slice()).unwrap_or_default();
     let note = |note: Note, message: Option<String>| {
         if target.versions().is_none() {

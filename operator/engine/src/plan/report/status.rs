@@ -16,7 +16,7 @@ use crate::{
     history::{first_image, name, open_activation},
     image::ImageRef,
     observed::{SourceAnswer, WorkloadFacts},
-    plan::{Outcome, findings::Found, pause, rollout::Rollout, target::Target},
+    plan::{Outcome, findings::Conclusions, pause, rollout::Rollout, target::Target},
     settings::Settings,
     text,
 };
@@ -25,7 +25,7 @@ pub(super) fn build(
     target: &Target<'_>,
     rollout: &Rollout,
     outcome: &Outcome,
-    found: &Found,
+    found: &Conclusions,
 ) -> TargetStatus {
     let health = conditions::health(target, rollout, outcome, found);
     let mut conditions = conditions::build(found, Some(health), target.stored, target.now);
@@ -97,7 +97,7 @@ fn shown_tag(target: &Target<'_>, image: &str) -> Option<String> {
     target.config.repo.pinned_version(&image).or_else(|| image.tag().map(str::to_owned))
 }
 
-fn wanted(target: &Target<'_>, found: &Found) -> Option<Wanted> {
+fn wanted(target: &Target<'_>, found: &Conclusions) -> Option<Wanted> {
     let (image, release) = if let Some(wanted) = &found.wanted {
         wanted.clone()
     } else {
@@ -115,7 +115,7 @@ fn wanted(target: &Target<'_>, found: &Found) -> Option<Wanted> {
     Some(Wanted { image, tag, release, since: Some(since) })
 }
 
-fn candidates(target: &Target<'_>, outcome: &Outcome, found: &Found) -> Vec<CandidateStatus> {
+fn candidates(target: &Target<'_>, outcome: &Outcome, found: &Conclusions) -> Vec<CandidateStatus> {
     let stored = target.stored_candidates();
     let selected = &found.selection.candidates;
     // Selection may not have run in this reconcile.
@@ -180,7 +180,7 @@ fn blocked(target: &Target<'_>) -> Vec<BlockStatus> {
     blocks.into_iter().take(limits::BLOCKS).map(status).collect()
 }
 
-fn reverts(target: &Target<'_>, found: &Found) -> Vec<Revert> {
+fn reverts(target: &Target<'_>, found: &Conclusions) -> Vec<Revert> {
     let mut reverts = target.stored.map(|stored| stored.reverts.clone()).unwrap_or_default();
     if let Some((manager, image)) = &found.revert {
         reverts.push(Revert {

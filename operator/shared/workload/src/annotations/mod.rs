@@ -119,7 +119,7 @@ pub struct TargetSettings {
     pub window: Option<Windows>,
     /// Problems with the annotations that only delay updates, such as `approval` and `window`. They
     /// stop updates, but not rollbacks.
-    pub unread_gates: Vec<Problem>,
+    pub gate_problems: Vec<Problem>,
     /// The tag of a blocked Release that may be tried once more.
     pub allow: Option<String>,
     /// The field managers whose images Belay may overwrite.

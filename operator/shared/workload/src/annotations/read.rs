@@ -240,7 +240,7 @@ impl<'a> Reader<'a> {
             hold,
             approval: gates.approval,
             window: gates.window,
-            unread_gates: gates.problems,
+            gate_problems: gates.problems,
             allow,
             take_over,
             adopt,

@@ -66,7 +66,7 @@ impl Rank {
     /// Whether moving from `from` to this release is a downgrade. Moving from a version to
     /// `latest`, a branch or a digest always counts as one, and so does leaving a digest of a fixed
     /// tag.
-    pub fn is_back_from(&self, from: &Self) -> bool {
+    pub fn is_downgrade_from(&self, from: &Self) -> bool {
         if from.digest.is_some() {
             return self.digest != from.digest;
         }

@@ -329,7 +329,7 @@ impl Version {
     }
 
     /// Whether both have the same major and minor number.
-    pub fn is_in_line_of(&self, other: &Self) -> bool {
+    pub fn is_same_minor_as(&self, other: &Self) -> bool {
         self.major() == other.major() && self.number(1) == other.number(1)
     }
 

@@ -8,10 +8,10 @@ use belay_ownership::Identity;
 use belay_render_rules::{
     Apply, Settings,
     chart::Chart,
+    chart_value::ChartValue,
     forecast::Drift,
     history::History,
     is_secret, jobs,
-    memo::Memo,
     owners::{KeepField, is_controller},
     replicas,
     review::Topic,
@@ -268,14 +268,15 @@ impl<'a> Upgrade<'a> {
             return Remedy::Overwritten;
         }
         let field = KeepField::new(&live.kind, &live.name, &drift.path).to_string();
-        let memo = newest.as_ref().ok().and_then(|newest| newest.memos().get(&drift.path));
+        let chart_value =
+            newest.as_ref().ok().and_then(|newest| newest.chart_values().get(&drift.path));
         if newest.is_ok_and(|newest| newest.is_random(&drift.path)) {
             Remedy::KeptByName(field)
-        } else if memo.is_some_and(Memo::is_always_kept) {
+        } else if chart_value.is_some_and(ChartValue::is_always_kept) {
             Remedy::OnceKeptByName(field)
         } else if is_changed {
             Remedy::Delivered
-        } else if memo.is_none()
+        } else if chart_value.is_none()
             && self.record.status == "failed"
             && self.deployed.of(object).is_err()
             && !drift.owners.iter().any(|owner| self.settings.always_kept(owner))

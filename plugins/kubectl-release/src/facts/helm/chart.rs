@@ -8,7 +8,7 @@ use belay_api::AnnotationPrefix;
 use belay_connect::file::{self, FileError};
 use belay_engine::image::ImageRef;
 use belay_engine::workload::WorkloadKind;
-use belay_render_rules::{chart::Workload, history::History, memo::MARK};
+use belay_render_rules::{chart::Workload, chart_value::MARK, history::History};
 use serde_json::Value;
 
 use super::record::Record;
@@ -162,7 +162,7 @@ pub fn objects(text: &str) -> (Vec<Value>, Vec<String>) {
 #[cfg(test)]
 mod tests {
     use base64::{Engine as _, prelude::BASE64_STANDARD};
-    use belay_render_rules::memo::Memo;
+    use belay_render_rules::chart_value::ChartValue;
     use rstest::rstest;
     use serde_json::json;
 
@@ -212,12 +212,12 @@ mod tests {
     #[rstest]
     fn the_comment_of_belay_names_the_charts_image(#[values("", "acme/web:1.4.0")] stored: &str) {
         let path = WorkloadKind::Deployment.image_path(&"app".parse().unwrap());
-        let memo = Memo::new("Deployment", "web", &path, &"acme/web:1.2.0".into());
+        let chart_value = ChartValue::new("Deployment", "web", &path, &"acme/web:1.2.0".into());
         let image = if stored.is_empty() { String::new() } else { line(stored) };
         let mut record = record(&image, "1.2.0", "");
         assert!(!used_belay(&record));
 
-        record.manifest += &memo.comment();
+        record.manifest += &chart_value.comment();
         assert_eq!(ChartImage::of(&record, APP), ChartImage::Sets("acme/web:1.2.0".into()));
         assert!(used_belay(&record));
     }

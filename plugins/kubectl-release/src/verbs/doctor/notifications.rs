@@ -11,7 +11,7 @@ use crate::{
     Cluster,
     facts::{
         doctor::{Check, Finding, Level},
-        setup::Installed,
+        setup::OperatorDeployment,
     },
     read::slim::Deployment,
 };
@@ -27,7 +27,7 @@ struct Endpoint {
 pub(super) async fn findings(cluster: &Cluster, operator: &Deployment) -> Vec<Finding> {
     let namespace = operator.namespace().unwrap_or_default();
     let secrets = cluster.namespaced::<Secret>(&namespace);
-    let operator = Installed(operator);
+    let operator = OperatorDeployment(operator);
     let allowed_hosts = operator.values("allow-host");
 
     let mut findings = Vec::new();

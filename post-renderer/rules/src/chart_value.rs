@@ -26,7 +26,7 @@ const MAX_VALUE_BYTES: usize = 120;
 
 /// The value that the chart rendered for one field.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Memo {
+pub struct ChartValue {
     /// `KIND/NAME`, needed because a List holds several objects in one document.
     object: String,
     path: String,
@@ -47,7 +47,7 @@ enum StoredValue {
     Unknown(bool),
 }
 
-impl Memo {
+impl ChartValue {
     pub fn new(kind: &str, name: &str, path: &FieldPath, chart: &Value) -> Self {
         let object = format!("{kind}/{name}");
         let path = path.to_string();
@@ -114,7 +114,7 @@ impl Memo {
         }
     }
 
-    /// Returns the field's path, if the memo is about this object.
+    /// Returns the field's path, if the comment is about this object.
     pub(crate) fn path_in(&self, kind: &str, name: &str) -> Option<FieldPath> {
         if self.object != format!("{kind}/{name}") {
             return None;
@@ -169,8 +169,8 @@ mod tests {
 
     use super::*;
 
-    fn read(line: &str) -> Option<Memo> {
-        Memo::parse(line.strip_prefix(MARK)?)
+    fn read(line: &str) -> Option<ChartValue> {
+        ChartValue::parse(line.strip_prefix(MARK)?)
     }
 
     /// The checksums were computed with `sha256sum`.
@@ -178,16 +178,20 @@ mod tests {
     #[case("Deployment", json!(2), r#"v1 8bd14a13 {"object":"Deployment/web","path":".spec.size","value":2}"#)]
     #[case("Secret", json!({ "b": 1, "a": "" }), r#"v1 18e5dcdd {"object":"Secret/web","path":".spec.size","sha256":"07ce6409806b58498612935d3f83189b1ed596feb2892d94fdd3ea5a11f9306f"}"#)]
     fn the_stored_format_is_fixed(#[case] kind: &str, #[case] value: Value, #[case] line: &str) {
-        let memo = Memo::new(kind, "web", &FieldPath::of_fields(["spec", "size"]), &value);
-        assert_eq!(memo.comment(), format!("# belay-chart-value: {line}"));
-        assert!(Memo::parse(line).unwrap().is(&value));
+        let chart_value =
+            ChartValue::new(kind, "web", &FieldPath::of_fields(["spec", "size"]), &value);
+        assert_eq!(chart_value.comment(), format!("# belay-chart-value: {line}"));
+        assert!(ChartValue::parse(line).unwrap().is(&value));
     }
 
     #[test]
     fn the_signature_is_fixed() {
         let json =
             r#"{"object":"*","path":"*","value":"as stored, unless another comment names it"}"#;
-        assert_eq!(Memo::parse(&format!("v1 42e313bd {json}")), Some(Memo::signature()));
+        assert_eq!(
+            ChartValue::parse(&format!("v1 42e313bd {json}")),
+            Some(ChartValue::signature())
+        );
     }
 
     #[rstest]
@@ -197,13 +201,16 @@ mod tests {
         value: Value,
     ) {
         let path = FieldPath::of_fields(["a.b'\n"]).join(Element::item("port", 80));
-        let line = Memo::new(kind, "web", &path, &value).comment();
+        let line = ChartValue::new(kind, "web", &path, &value).comment();
         assert!(line.len() < 250 && line.bytes().all(|byte| matches!(byte, b' '..=b'~')), "{line}");
         assert!(kind != "Secret" || !line.contains("hunter2"), "{line}");
 
-        let memo = read(&line).unwrap();
-        assert!(memo.is(&value) && !memo.is(&json!("other")));
-        assert_eq!((memo.path_in(kind, "web"), memo.path_in(kind, "api")), (Some(path), None));
+        let chart_value = read(&line).unwrap();
+        assert!(chart_value.is(&value) && !chart_value.is(&json!("other")));
+        assert_eq!(
+            (chart_value.path_in(kind, "web"), chart_value.path_in(kind, "api")),
+            (Some(path), None)
+        );
     }
 
     #[rstest]
@@ -212,7 +219,7 @@ mod tests {
     #[case::newer(" v1 ", " v2 ")]
     #[case::much_newer(" v1 ", " v10 ")]
     fn a_changed_comment_is_not_trusted(#[case] from: &str, #[case] to: &str) {
-        let line = Memo::new("A", "b", &FieldPath::of_fields(["c"]), &json!(2)).comment();
+        let line = ChartValue::new("A", "b", &FieldPath::of_fields(["c"]), &json!(2)).comment();
         assert_eq!(read(&line.replace(from, to)), None);
     }
 }
