@@ -274,7 +274,7 @@ const UPDATE: Step = Operator(Web, "1.1.0");
     Server(&[Run("upgrade --set lag=9"), Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored none")]),
     Operator(Web, "1.2.0"),
     Run("rollback 2"), Image(Web, "1.2.0 by belay-operator/A, stored none"),
-    In(&[Helm3, Helm3ThenHelm4], &[Refused("spec.template.spec.containers[0].image: Required value"), Record("4 failed"), Guide("never-helm-3-on-a-server-side-release")]),
+    In(&[Helm3, Helm3ThenHelm4], &[Refused("spec.template.spec.containers[0].image: Required value"), Record("4 failed"), Guide("do-not-switch-back-to-helm-3")]),
 ])]
 // The workload was deleted: a rollback cannot create it from a stripped revision, an upgrade can.
 #[case::rollback_deleted(Helm3, &[
