@@ -74,21 +74,21 @@ spec:
       labels: {severity: warning}
       annotations:
         summary: Helm or a person put an older image of {{ $target }} back, and the newer release is blocked
-        description: "Run `kubectl release status {{ $arguments }}`. If that was an accident, allow the release again, and use the post-renderer with Helm."
+        description: "Run `kubectl release status {{ $arguments }}`. If that was a mistake, allow the release again, and use the post-renderer with Helm."
     - alert: BelayStalePause
       expr: max by (namespace) (belay_pauses_overdue) > 0
       for: 5m
       labels: {severity: critical}
       annotations:
         summary: Belay's pause of a ScaledObject has expired but is still in place
-        description: "The workload cannot scale in. {{ $behind }} names it. The operator must be allowed to patch its ScaledObject."
+        description: "The workload cannot scale in. Run {{ $behind }} to find it, and check that the operator may patch its ScaledObject."
     - alert: BelayApiBudgetLow
       expr: belay_forge_budget_remaining / belay_forge_budget_limit < 0.1
       for: 10m
       labels: {severity: warning}
       annotations:
         summary: Less than a tenth of GitHub's rate limit is left
-        description: "New releases are seen later. A token raises the limit; a longer pollInterval uses less of it."
+        description: "Belay will find new releases later than usual. Give the operator a token to raise the limit, or set a longer pollInterval."
     # Fires only if a running operator has attempted polls. All parts need the same labels to match.
     - alert: BelayNoSuccessfulPoll
       expr: sum by (namespace) (increase(belay_forge_polls_total[{{ $patience }}s])) > 0 and max by (namespace) (belay_leader) == 1 unless max by (namespace) (belay_forge_last_success_timestamp_seconds) > time() - {{ $patience }}
@@ -96,7 +96,7 @@ spec:
       labels: {severity: warning}
       annotations:
         summary: Belay cannot read any repository on GitHub
-        description: "No new releases are deployed. The operator's log shows GitHub's response, and {{ $behind }} the workloads."
+        description: "No new releases are deployed. The operator's log shows GitHub's response. Run {{ $behind }} to list the affected workloads."
     - alert: BelayBreakerOpen
       expr: {{ $eachTarget }} (belay_target_info{stalled="BreakerOpen"})
       labels: {severity: warning}
@@ -110,8 +110,8 @@ spec:
       labels: {severity: critical, namespace: {{ .Release.Namespace | quote }}}
       annotations:
         summary: No operator of Belay runs in namespace {{ .Release.Namespace }}, so nothing is rolled out or rolled back
-        description: "Or Prometheus cannot reach it. Run `kubectl get deployments,pods -n {{ .Release.Namespace }} -l app.kubernetes.io/name=belay`."
-    # Without the reason, so that a stall that changes it still lasts.
+        description: "The operator is down, or Prometheus cannot reach it. Run `kubectl get deployments,pods -n {{ .Release.Namespace }} -l app.kubernetes.io/name=belay`."
+    # The reason is not a label, so that the five minutes do not start over when the reason changes.
     - alert: BelayTargetStalled
       expr: {{ $eachTarget }} (belay_target_info{stalled!=""})
       for: 5m
@@ -119,7 +119,8 @@ spec:
       annotations:
         summary: Updates of {{ $target }} have stopped
         description: "Run `kubectl release why {{ $arguments }}`."
-    # The time also covers pipelines, and an automatic rollback with no way back. The stall outlasts it.
+    # The timestamp also covers pipelines, and an automatic rollback that had no version to roll back to.
+    # The stall keeps the alert firing after those 15 minutes.
     - alert: BelayRollbackFailed
       expr: {{ $eachTarget }} (belay_rollback_last_failure_timestamp_seconds > time() - 900 or belay_target_info{stalled="RollbackFailed"})
       labels: {severity: critical}

@@ -36,11 +36,11 @@ const RUN: &str = "The run and its report";
 ///
 /// Helm 4 needs a plugin first: run `belay install-plugin` once.
 ///
-/// In an install or upgrade, belay also patches the workloads that Belay follows, with Helm's
-/// credentials. It writes the annotation belay.dev/helm-upgrade, so that a rollback of this upgrade
-/// leaves the running version. It edits their managedFields where Helm must take over a setting, an
-/// accepted image or a dropped container. Neither restarts a pod, a dry run writes nothing, and the
-/// report names each write.
+/// During an install or upgrade, belay also patches the workloads that Belay follows, using Helm's
+/// credentials. It records the running images in the annotation belay.dev/helm-upgrade, so that the
+/// operator can put them back if the upgrade is rolled back. It also edits managedFields to hand a
+/// field over to Helm, such as a setting that the chart now sets or an image that you accept.
+/// Neither change restarts a pod. A dry run writes nothing, and the report lists each write.
 ///
 /// Each option has an environment variable, shown beside it. Exit codes: 0 success; 1 refused or
 /// failed; 2 wrong usage. On failure belay writes a line that is not YAML, so that Helm stops even
@@ -75,9 +75,9 @@ pub struct Cli {
     )]
     pub fields: Vec<Fields>,
 
-    /// With --fields all: the field managers whose fields are kept; repeatable. "controllers"
-    /// stands for all but people's tools and deployers, "autoscalers" for those that use the scale
-    /// subresource
+    /// With --fields all: the field managers whose fields are kept; repeatable. "controllers" means
+    /// every manager except tools such as kubectl, Helm and GitOps controllers. "autoscalers" means
+    /// the controllers that use the scale subresource
     #[arg(
         long,
         value_name = "NAME",
@@ -89,8 +89,9 @@ pub struct Cli {
     )]
     pub keep_owner: Vec<String>,
 
-    /// With --fields all: keep a controller's value even if the chart changes it, as for a random
-    /// value. Example: Secret/tls:.data. Repeatable, or separated by semicolons
+    /// With --fields all: keep a controller's value of this field even if the chart changes it, for
+    /// example because the chart generates a random value. Example: Secret/tls:.data. Repeat the
+    /// option, or separate fields with semicolons
     #[arg(
         long,
         value_name = "KIND/NAME:.PATH",
@@ -134,9 +135,10 @@ pub struct Cli {
     pub expect_server: Option<String>,
 
     /// Let the chart's images replace the running ones in this run, as plain Helm would. The
-    /// operator goes on from there, and takes a lower version for a rollback. If Belay follows
-    /// several images of the chart, only a tag that this upgrade changes can go down. With `=NAME`
-    /// or `=KIND/NAME`, accept only the image of that workload, whatever its tag; repeatable
+    /// operator continues from that version, and treats a lower one as a rollback. If Belay follows
+    /// several images of the chart, an image goes back to a lower version only if this upgrade
+    /// changes its tag. With `=NAME` or `=KIND/NAME`, accept only the image of that workload,
+    /// whatever its tag; repeatable
     #[arg(
         long,
         value_name = "WORKLOAD",
@@ -210,8 +212,8 @@ pub struct Cli {
     #[arg(long, env = "BELAY_QUIET", help_heading = RUN, value_parser = BoolishValueParser::new())]
     pub quiet: bool,
 
-    /// Turn each warning of a harm into a failure, before Helm changes anything. Use it with a tool
-    /// that hides the output of a Helm that succeeds
+    /// Fail on serious warnings, before Helm changes anything. Use this with tools that hide Helm's
+    /// output when it succeeds
     #[arg(long, env = "BELAY_STRICT", help_heading = RUN, value_parser = BoolishValueParser::new())]
     pub strict: bool,
 
@@ -224,12 +226,12 @@ pub struct Cli {
 pub enum Fields {
     /// The image that an operator owns.
     Image,
-    /// The same image in hooks, Jobs and CronJobs; needs image.
+    /// That image also where hooks, Jobs and CronJobs use it; you must list image too.
     Jobs,
     /// The replicas of a workload that an HPA or ScaledObject targets.
     Replicas,
-    /// These, and any field that a controller owns and the chart has not changed; reads every
-    /// object.
+    /// All of these, and any other field that a controller owns and the chart has not changed;
+    /// belay then reads every object of the chart.
     All,
 }
 

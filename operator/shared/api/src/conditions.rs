@@ -38,17 +38,18 @@ named_values! {
     "condition of a Release";
     /// The conditions of a Release.
     pub enum ReleaseCondition {
-        /// The workload's template names this Release.
+        /// Says whether the workload's pod template uses this Release.
         Active = "Active",
-        /// The Release works; it returns to Unknown at each activation.
+        /// Says whether the Release works. It returns to Unknown each time the Release becomes
+        /// active.
         Healthy = "Healthy",
-        /// It should be rolled back.
+        /// Says whether the Release should be rolled back.
         RollbackRequired = "RollbackRequired",
-        /// Belay will not deploy it.
+        /// Says whether Belay refuses to deploy the Release.
         Blocked = "Blocked",
-        /// Its annotations were read and copied to its status.
+        /// Says whether Belay could read the Release's annotations and copy them to its status.
         AnnotationsValid = "AnnotationsValid",
-        /// The summary. Its reason is the READY column of `kubectl get releases`.
+        /// Sums up the other conditions. Its reason is the READY column of `kubectl get releases`.
         Ready = "Ready",
     }
 }
@@ -72,9 +73,9 @@ named_values! {
     "condition of a Rollback";
     /// The conditions of a Rollback.
     pub enum RollbackCondition {
-        /// The Rollback is running.
+        /// Says whether the Rollback is running.
         InProgress = "InProgress",
-        /// The Rollback's result; Unknown until it ends.
+        /// Gives the Rollback's result. It is Unknown until the Rollback ends.
         Succeeded = "Succeeded",
     }
 }
@@ -83,9 +84,9 @@ named_values! {
     "condition of an AutomatedRollbackPolicy";
     /// The conditions of an AutomatedRollbackPolicy.
     pub enum PolicyCondition {
-        /// The policy acts.
+        /// Says whether the policy will create Rollbacks.
         Automated = "Automated",
-        /// The policy should fire and cannot.
+        /// Is True if the policy should roll back but cannot.
         RollbackBlocked = "RollbackBlocked",
     }
 }
@@ -94,7 +95,8 @@ named_values! {
     "condition of a ReleaseTarget";
     /// The conditions of a ReleaseTarget, apart from its notes ([`Note`](crate::target::Note)).
     pub enum TargetCondition {
-        /// The summary: the desired version is running. Its reason is the STATUS of the target.
+        /// Says whether the desired version is running. The plugin shows its reason as the target's
+        /// STATUS.
         Ready = "Ready",
         /// An update or a rollback is in progress.
         Progressing = "Progressing",

@@ -23,9 +23,9 @@ named_values! {
         RegistryThrottled = "RegistryThrottled",
         /// GitHub's rate limit allows the next request.
         GitHubThrottled = "GitHubThrottled",
-        /// The time for the pause to take effect runs out.
+        /// Belay stops waiting for the pause of the ScaledObject to take effect.
         PauseProof = "PauseProof",
-        /// The time for autoscaling to resume runs out.
+        /// Belay stops waiting for autoscaling to resume.
         ResumeProof = "ResumeProof",
         /// Belay reapplies the reverted image.
         ReassertBackoff = "ReassertBackoff",
@@ -33,7 +33,7 @@ named_values! {
         RollbackBackoff = "RollbackBackoff",
         /// The Rollback times out.
         RollbackTimeout = "RollbackTimeout",
-        /// The circuit breaker closes, and updates resume.
+        /// Updates resume, after they were stopped by two rollbacks within 24 hours.
         BreakerOpen = "BreakerOpen" => [ALLOW],
         /// The operator has reached `maxConcurrentRollouts`.
         ConcurrencyLimit = "ConcurrencyLimit",
@@ -47,7 +47,7 @@ named_values! {
     /// How much of GitHub's rate limit the operator's credential has left
     /// (`status.forge.budget`).
     pub enum ForgeBudget {
-        /// Enough.
+        /// Enough requests are left.
         Ok = "ok",
         /// Few requests are left, so Belay polls less often.
         Low = "low",

@@ -72,7 +72,7 @@ named_values! {
         name = "Blocked",
         type_ = "string",
         json_path = r#".status.conditions[?(@.type=="RollbackBlocked")].status"#,
-        description = "Whether the policy should fire but cannot"
+        description = "Whether the policy should roll back but cannot"
     ),
     printcolumn(
         name = "Condition",
@@ -92,7 +92,7 @@ named_values! {
         name = "Fired",
         type_ = "date",
         json_path = ".status.lastAutomatedRollbackTime",
-        description = "When the policy last fired"
+        description = "When the policy last created a Rollback"
     ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
@@ -222,8 +222,9 @@ pub struct PolicyStatus {
     #[schemars(with = "Option<schema::Time>")]
     pub last_automated_rollback_time: Option<Time>,
 
-    /// The Release for which the policy last fired. It does not fire again until an update has
-    /// activated a newer Release whose condition reaches the opposite status.
+    /// The Release for which the policy last triggered a rollback. The policy stays off until an
+    /// update deploys a newer Release, and that Release's condition has the opposite of the
+    /// trigger's status.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = limits::OBJECT_NAME), pattern(schema::SUBDOMAIN))]
     pub latched_for: Option<String>,

@@ -16,15 +16,16 @@ named_values! {
     "reason of Active";
     /// Reasons of a Release's `Active`, which says whether the workload's pod template uses it.
     pub enum ActiveReason {
-        /// True: the API server accepted Belay's apply of this Release's image.
+        /// True: Belay wrote this Release's image into the workload.
         Applied = "Applied",
-        /// True: it was running when Belay first saw the workload.
+        /// True: this version was already running when Belay first saw the workload.
         Baseline = "Baseline",
         /// True: the workload was recreated with a lower version, and Belay restored this one.
         Restored = "Restored",
-        /// True: another manager wrote exactly the image of this Release.
+        /// True: another field manager, such as Helm, set exactly this Release's image.
         WrittenByOther = "WrittenByOther",
-        /// True or False: set by the Release's annotations, because a pipeline deploys its target.
+        /// True or False: a pipeline deploys this target, and has set the status through the
+        /// Release's annotations.
         Annotated = "Annotated",
         /// Unknown: it was never active.
         NotActivated = "NotActivated",
@@ -49,9 +50,9 @@ named_values! {
         Baking = "Baking" => [WATCH],
         /// Unknown: the workload has no replicas, so its health cannot be checked.
         ScaledToZero = "ScaledToZero",
-        /// Unknown: its activation ended before there was a verdict.
+        /// Unknown: it stopped being active before it was found healthy or failed.
         Superseded = "Superseded",
-        /// Unknown: no analysis applies to it, and there is no other health check.
+        /// Unknown: no AnalysisTemplate applies to it, and there is no other health check.
         AnalysisMissing = "AnalysisMissing" => ["label an AnalysisTemplate for it"],
         /// Unknown: an analysis was skipped, ended in an error, was inconclusive, or was terminated
         /// or deleted.
@@ -86,7 +87,8 @@ named_values! {
         DeadlineExceeded = "DeadlineExceeded" => [STATUS],
         /// False: its pods failed or kept restarting during the `bake` time.
         BakeFailed = "BakeFailed" => [STATUS],
-        /// False: its pods did not stay available within three `bake` times plus the `deadline`.
+        /// False: its pods did not stay available long enough. They have three times the `bake`
+        /// time, plus the `deadline`, to do so.
         BakeUnstable = "BakeUnstable" => [STATUS],
         /// False: an analysis of its health failed.
         AnalysisFailed = "AnalysisFailed" => ["kubectl get analysisruns"],
@@ -103,7 +105,7 @@ named_values! {
         RolloutHealthy = "RolloutHealthy",
         /// True: its rollout or its bake failed.
         RolloutFailed = "RolloutFailed" => [ROLLBACK, STATUS],
-        /// Unknown: no analysis labelled `rollback` selects it.
+        /// Unknown: no AnalysisTemplate labelled `rollback` applies to it.
         AnalysisMissing = "AnalysisMissing",
         /// Unknown: an analysis was skipped, ended in an error, was inconclusive, or was terminated
         /// or deleted.
@@ -125,15 +127,17 @@ named_values! {
         RolledBack = "RolledBack" => [ALLOW],
         /// True: its migration, its rollout or its bake failed.
         RolloutFailed = "RolloutFailed" => [ALLOW],
-        /// True: Helm restored an earlier Release within `revertWindow`.
+        /// True: Helm put an earlier version back, and Belay took that for a deliberate rollback.
+        /// See the chart value `revertWindow`.
         RolledBackByHelm = "RolledBackByHelm" => [ALLOW],
         /// True: a user restored an earlier image.
         RolledBackByPerson = "RolledBackByPerson" => [ALLOW],
         /// True: a manual Rollback interrupted its rollout.
         Superseded = "Superseded" => [ALLOW],
-        /// True: it failed, but is not at fault. For example, its pods lacked a node or a Secret,
-        /// or the previous version failed too. The block lasts an hour, and twice as long after
-        /// each try, up to a day. If a try takes the workload down, it waits for `allow`.
+        /// True: it failed, but the cause lies outside this version. For example, its pods lacked a
+        /// node or a Secret, or the previous version failed too. Belay tries again after an hour,
+        /// and doubles that pause after each try, up to a day. If a failed try means downtime, you
+        /// must allow the version yourself.
         BlockedTemporarily = "BlockedTemporarily" => [ALLOW],
         /// False: `allow` named it and it may be tried once more.
         [reserved] Allowed = "Allowed",
@@ -163,7 +167,7 @@ named_values! {
     "reason of Ready";
     /// Reasons of a Release's `Ready`: the one-word summary that `kubectl get rel` shows.
     pub enum ReleaseReadyReason {
-        /// The ScaledObject is being paused before its rollout.
+        /// Belay is pausing the ScaledObject before the rollout.
         Pausing = "Pausing",
         /// Its rollout is in progress.
         Rolling = "Rolling",
@@ -188,9 +192,10 @@ named_values! {
     "reason of AnalysisStarted";
     /// Reasons of a Release's [`AnalysisStarted`](crate::conditions::ANALYSIS_STARTED).
     pub enum AnalysisStartedReason {
-        /// True: every template that matches has its AnalysisRun.
+        /// True: Belay has created an AnalysisRun for every template that applies.
         Started = "Started",
-        /// True: some templates cannot be run, and the others have their AnalysisRun.
+        /// True: Belay skipped some templates that it cannot run, and created an AnalysisRun for
+        /// each of the others.
         TemplatesSkipped = "TemplatesSkipped"
             => ["correct each skipped AnalysisTemplate, or remove its label"],
         /// False: templates cannot be listed, or an AnalysisRun cannot be created; Belay tries
@@ -205,8 +210,8 @@ named_values! {
     "reason of ContainersStarted";
     /// Reasons of a Release's [`ContainersStarted`](crate::conditions::CONTAINERS_STARTED).
     pub enum ContainersStartedReason {
-        /// False: its containers never started because of the environment, such as a missing or
-        /// held volume, no node, or old pods that end slowly. The block is temporary.
+        /// False: the cluster kept its containers from starting. For example, a volume was missing
+        /// or in use, no node had room, or the old pods were slow to end. The block is temporary.
         EnvironmentNotReady = "EnvironmentNotReady"
             => ["check the pods' volumes, the nodes, and how long old pods take to end", STATUS],
         /// False: no container can be created from its image: it has no command or an unknown user,
@@ -221,8 +226,9 @@ named_values! {
     pub enum AvailableReason {
         /// True: it was judged healthy, and the workload is available.
         MinimumReplicasAvailable = "MinimumReplicasAvailable",
-        /// False: it was judged healthy, but for over a minute too many pods have been unavailable
-        /// or in a crash loop. Belay does not roll back for that; a policy can.
+        /// False: it was judged healthy, but too many of its pods have since been unavailable or
+        /// crashing for over a minute. Belay rolls back for that only if an AutomatedRollbackPolicy
+        /// tells it to.
         MinimumReplicasUnavailable = "MinimumReplicasUnavailable" => [STATUS, ROLLBACK],
     }
 }
@@ -232,15 +238,16 @@ named_values! {
     /// Reasons of a Release's [`AtFault`](crate::conditions::AT_FAULT).
     #[non_exhaustive]
     pub enum AtFaultReason {
-        /// False: somebody changed the pod template before the verdict, and its pods from before
-        /// that change still served.
+        /// False: somebody changed the pod template during the update, and this version's pods from
+        /// before that change still worked.
         TemplateChanged = "TemplateChanged" => ["correct the last change of the pod template"],
         /// False: the version that Belay went back to failed too.
         PreviousFailedToo = "PreviousFailedToo"
             => ["look for an outage or a wrong setting that hits every version"],
-        /// False: its pods were unready during the bake, and Ready again as soon as the rollback's.
+        /// False: its pods were only unready during the `bake` time, and were ready again as soon
+        /// as those of the previous version.
         PodsRecovered = "PodsRecovered" => ["look for a short outage at that time"],
-        /// False: most of its pods served.
+        /// False: only a few of its pods failed.
         FewPodsFailed = "FewPodsFailed" => ["check the nodes on which the pods failed"],
         /// False: only a container that Belay does not update failed.
         OtherContainerFailed = "OtherContainerFailed"
@@ -266,17 +273,17 @@ named_values! {
     "reason of InProgress";
     /// Reasons of a Rollback's `InProgress`.
     pub enum InProgressReason {
-        /// False: an older Rollback of the target goes first.
+        /// False: it waits until an older Rollback of the same target has ended.
         Queued = "Queued" => [WATCH],
         /// True: the driver is deploying the Release.
         DeploymentTriggered = "DeploymentTriggered" => [WATCH],
         /// True: an attempt failed and another one follows.
         Retrying = "Retrying" => [WATCH],
-        /// True: the workload is paused (`spec.paused`), so nothing can roll.
+        /// True: the workload is paused (`spec.paused`), so Kubernetes does not replace its pods.
         TargetPaused = "TargetPaused" => ["kubectl rollout resume deployment WORKLOAD"],
         /// False: it completed.
         Completed = "Completed",
-        /// False: it ended without reaching the Release.
+        /// False: it ended without returning the target to the earlier Release.
         Failed = "Failed" => [HISTORY],
         /// False: another change replaced it.
         Superseded = "Superseded" => [HISTORY],
@@ -322,14 +329,15 @@ named_values! {
         OtherRepository = "OtherRepository" => [HISTORY],
         /// A GitOps controller owns the image and would revert the change.
         ManagedByGitOps = "ManagedByGitOps" => ["roll back in the GitOps repository", OWNERS],
-        /// The operator's configuration does not permit it, or the thing named does not exist.
+        /// The operator's configuration does not permit it, or the Rollback names something that
+        /// does not exist.
         NotAllowed = "NotAllowed"
             => ["ask the cluster admin to check the chart's `registry.allow`, `allowDeployments` \
                  or `argocd.url`"],
-        /// The driver is `native` and no workload that Belay follows has this target.
+        /// The driver `native` needs a workload with Belay's annotations, and this target has none.
         NotFollowed = "NotFollowed"
             => ["annotate the workload with `repo`"],
-        /// The driver is not `native` and Belay follows the workload of this target.
+        /// Belay updates this target's workload itself, so the driver must be `native`.
         Followed = "Followed" => ["leave out the driver"],
         /// An option of the driver is missing or has a wrong value.
         InvalidOptions = "InvalidOptions"
@@ -345,12 +353,13 @@ named_values! {
     pub enum AutomatedReason {
         /// True or False: set by `spec.enabled`.
         SetByUser = "SetByUser",
-        /// False: it has fired, and waits until a newer Release reaches the opposite status.
+        /// False: the policy has triggered a rollback. It stays off until a newer Release passes,
+        /// that is, until that Release's condition has the opposite of the trigger's status.
         DisabledByController = "DisabledByController",
-        /// False: two policies have this target, so neither acts.
+        /// False: two policies watch this target, so neither of them acts.
         DuplicatePolicy = "DuplicatePolicy" => ["delete one of the two policies"],
-        /// False: no analysis writes the condition it watches. It still fires if somebody else
-        /// does.
+        /// False: no analysis sets the condition that the policy watches. The policy still triggers
+        /// a rollback if another controller sets it.
         NothingToWatch = "NothingToWatch"
             => ["label an AnalysisTemplate for the target's Releases"],
     }
@@ -360,9 +369,9 @@ named_values! {
     "reason of Automated";
     /// Further reasons of a policy's `Automated` and `RollbackBlocked`.
     pub enum PolicyProblem {
-        /// Its Rollback would be rejected: the driver, an option or consent is missing. `Automated`
-        /// is False, and `RollbackBlocked` is True while its trigger is met. It fires once that is
-        /// corrected.
+        /// The policy's Rollback would be rejected, because its driver is not available, lacks an
+        /// option, or may not make the change. `Automated` is False, and `RollbackBlocked` is True
+        /// while the trigger is met. The policy rolls back once you correct the cause.
         CannotRollBack = "CannotRollBack"
             => ["correct the policy's `rollbackTemplate`, or ask the cluster admin to allow its \
                  driver"],
@@ -420,7 +429,7 @@ named_values! {
     pub enum HeldReason {
         /// True: updates are on hold.
         OnHold = "OnHold" => [RESUME],
-        /// True: the tag that is held is not the one that runs.
+        /// True: the `hold` annotation names a different tag than the one that is running.
         Mismatch = "Mismatch" => [ROLLBACK_TO_TAG, RESUME],
     }
 }

@@ -67,7 +67,7 @@ use crate::{
         name = "Started",
         type_ = "date",
         json_path = ".status.activations[-1:].startTime",
-        description = "When the last activation started"
+        description = "When the Release last became active"
     ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
@@ -142,8 +142,8 @@ pub struct ReleaseConfig {
     )]
     pub revisions: Vec<Revision>,
 
-    /// The workload that the Release is for. This is informational: the native driver only changes
-    /// workloads that have Belay's annotations.
+    /// The workload that the Release is for. This field is only for information, and does not let
+    /// Belay change that workload. Only the workload's own annotations do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workload_ref: Option<WorkloadRef>,
 }
@@ -287,11 +287,11 @@ pub struct ReleaseStatus {
     )]
     pub activations: Vec<Activation>,
 
-    /// The Release that was active before this one's first activation. Set once.
+    /// The Release that was active before this one first became active. Set once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous_release: Option<PreviousRelease>,
 
-    /// The progress of the current activation's rollout.
+    /// The progress of the rollout since the Release last became active.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<Progress>,
 
@@ -347,7 +347,7 @@ pub struct Activation {
     #[schemars(length(min = 1, max = limits::PRINCIPAL))]
     pub initiator: Option<String>,
 
-    /// The outcome of the activation. Set once.
+    /// How this period turned out, such as `Healthy` or `Failed`. Set once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdict: Option<Open<Verdict>>,
 
@@ -419,8 +419,8 @@ pub struct ReleaseRef {
     pub name: String,
 }
 
-/// The best pod counts of a rollout so far, and its timers. They are stored so that flapping pods
-/// cannot extend the deadline, and so that a restarted operator can continue.
+/// How far the rollout has come, and when. Belay stores this so that pods which keep coming and
+/// going cannot extend the deadline, and so that a restarted operator can continue.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Progress {
@@ -449,8 +449,8 @@ pub struct Progress {
     #[schemars(with = "Option<schema::Time>")]
     pub last_progress_time: Option<Time>,
 
-    /// When the rollout first succeeded. An unstable bake fails at a fixed time after this. For a
-    /// Release from a pipeline, this is when its deployment ended.
+    /// When the rollout first succeeded. The pods have a limited time from then on to complete the
+    /// bake time. For a Release from a pipeline, this is when its deployment ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<schema::Time>")]
     pub succeeded_time: Option<Time>,

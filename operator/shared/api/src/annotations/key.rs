@@ -34,45 +34,51 @@ table! {
     "annotation";
     /// An annotation's name, without the prefix.
     pub enum AnnotationKey: Place {
-        /// What to follow: `owner/name` for a GitHub repository's releases, `oci://HOST/PATH` for an
-        /// image repository's tags, which needs `range` or `tag-pattern`, or `oci://HOST/PATH:TAG` for
-        /// the digest of one tag.
+        /// Where Belay looks for new versions. Use `owner/name` for the releases of a GitHub
+        /// repository, `oci://HOST/PATH` for the tags of an image, or `oci://HOST/PATH:TAG` for
+        /// every push to one tag. The second form also needs `range` or `tag-pattern`.
         Repo = "repo", Workload(Required),
-        /// The image repository that tags are appended to.
+        /// The image's repository, without a tag. Belay appends the tag of each version.
         Image = "image",
             Workload(Derived("the last one that Belay applied, or the running image's")),
-        /// The containers to update: a comma-separated list of `NAME` or `init:NAME`. Each keeps its
-        /// image repository, and all are updated in one write. On a migration's template, it names the
-        /// containers that get the release's tag.
+        /// The containers to update, as a comma-separated list of `NAME` or `init:NAME`. Belay
+        /// updates them all at once, and each keeps its image repository. On a migration's CronJob,
+        /// the annotation names the containers that get the new tag.
         Container = "container",
-            Workload(Derived("all that run the image which `image` or `oci://…` names, or else that of the only container")),
-        /// The `targetName` of the workload's Releases and Rollbacks.
+            Workload(Derived("every container that runs the image named in `image` or `repo`; if neither names one, the image of the only container")),
+        /// The target's name, which the plugin's commands take and which Releases have as
+        /// `targetName`.
         Target = "target",
             Workload(Derived("a Deployment's name, or `statefulset.NAME` or `cronjob.NAME`")),
         /// The KEDA ScaledObject to pause around a rollout.
         ScaledObject = "scaledobject", Workload(Absent),
-        /// Which release tags are considered, and where the version is in them. Use
-        /// `web/v{version}` in a repository with several products. `{commit}` stands for any commit,
-        /// and `{build}` at the end for a number that counts builds.
+        /// Which tags Belay considers, and where the version is in them. For example, use
+        /// `web/v{version}` in a repository with several products. `{commit}` matches any commit,
+        /// and `{build}` at the end matches a build number.
         TagPattern = "tag-pattern", Workload(Value("v?{version}")),
-        /// The image tag of a release: `{version}`, or `{tag}` for the release's tag
-        /// as it is. A `+` becomes `_`. `{dashed}` is the version with `-` for `+`, and `{release}` is
-        /// the version up to the `+`. `{base}` also drops a build's suffix such as `-r10`. `{commit}`
-        /// is the release's commit, and `{short-commit}` its first seven characters.
+        /// How Belay forms the image tag of a release. `{tag}` is the release's whole tag, and
+        /// `{version}` is its version. A `+` becomes `_` in both, or `-` if you use `{dashed}` for
+        /// the version. `{release}` is the version up to the `+`, and `{base}` also drops a build
+        /// suffix such as `-r10`. `{commit}` is the release's commit, and `{short-commit}` is its
+        /// first seven characters.
         TagTemplate = "tag-template",
             Workload(Derived("the form of the running tag, such as `v{version}-alpine`")),
-        /// A range of semantic versions; the highest release in it is followed. Without it, GitHub's
-        /// latest release, unless that is a backport, too young or of another product.
+        /// A range of semantic versions, such as `^1`. Belay deploys the highest version in it.
+        /// Without a range, it takes the release that GitHub marks as the latest, unless that is a
+        /// backport, is younger than `min-age`, or belongs to another product.
         Range = "range", Workload(Absent),
-        /// `true`: also consider prereleases in `range`.
+        /// If `true`, Belay also considers the prereleases in `range`.
         Prereleases = "prereleases", Workload(Value("false")),
-        /// Minimum time since GitHub published the release, or since Belay first saw a registry's tag
-        /// with its digest.
+        /// How old a version must be before Belay deploys it. The time counts from when GitHub
+        /// published the release, or from when Belay first saw the registry's tag with its current
+        /// digest.
         MinAge = "min-age", Workload(Value("0s")),
-        /// `true`: write `tag@sha256:…`. `false`: write the tag alone.
+        /// If `true`, Belay pins the image to its digest, as `tag@sha256:…`. If `false`, it writes
+        /// only the tag.
         Digest = "digest",
-            Workload(Derived("`true` with `approval`, or if the running image has a digest, and with a fixed tag or a registry's `min-age`")),
-        /// `required`: check that the image exists first. `skip`: don't, if only nodes can pull; needs
+            Workload(Derived("`true` if the running image has a digest, or if you use `approval`, a fixed tag, or `min-age` with a registry")),
+        /// With `required`, Belay checks that the image exists before it deploys it. Use `skip` if
+        /// only the nodes have credentials for the registry. That needs the chart value
         /// `allowImageCheckSkip`.
         ImageCheck = "image-check", Workload(Value("required")),
         /// How the ScaledObject is paused: `scale-in`, `full` or `none`.
@@ -85,32 +91,37 @@ table! {
         Bake = "bake", Workload(Value("1m")),
         /// What to do after a failed rollout: `rollback` or `stop`.
         OnFailure = "on-failure", Workload(Value("rollback")),
-        /// `apply`, or `observe`: report the selected release without changing the workload.
+        /// With `apply`, Belay updates the workload. With `observe`, it only reports which version
+        /// it would deploy.
         Mode = "mode", Workload(Value("apply")),
-        /// `true` or a tag: stop updates. Rollbacks still work. On a Namespace, `true` holds all its targets.
+        /// Set it to `true` or a tag to stop updates. Rollbacks still work. On a Namespace, `true`
+        /// holds all its targets.
         Hold = "hold", Workload(Absent),
         /// Which updates wait for `kubectl release approve`: `major` ones, `minor` and major ones, or
         /// `all`.
         Approval = "approval", Workload(Absent),
-        /// When updates may start: `Mon-Thu 02:00-05:00 Europe/Berlin`. Separate several with `;`.
+        /// When updates may start, such as `Mon-Thu 02:00-05:00 Europe/Berlin`. Separate several
+        /// windows with `;`.
         Window = "window", Workload(Absent),
-        /// The tag of a blocked Release that may be tried once more.
+        /// The tag of a blocked version that Belay may try once more.
         Allow = "allow", Workload(Absent),
-        /// Field managers whose images Belay may overwrite, by exact name.
+        /// The exact names of field managers whose images Belay may always overwrite.
         TakeOver = "take-over", Workload(Absent),
-        /// Takes over once: `MANAGER=VALUE` for an image, `instance=NAMESPACE/NAME` for a target of
-        /// another operator.
+        /// Your consent to take something over once. `MANAGER=VALUE` lets Belay overwrite the image
+        /// that this field manager set. `instance=NAMESPACE/NAME` lets Belay take the target from
+        /// that other operator.
         Adopt = "adopt", Workload(Absent),
-        /// `true`: a missing image, a missing Secret or a crash loop fails the release after 30 seconds
-        /// and blocks it for good, even while the old pods keep the workload available.
+        /// If `true`, a missing image, a missing Secret or a crash loop fails the update after 30
+        /// seconds, even while the old pods keep the workload available. The version is then
+        /// blocked, and Belay does not try it again by itself.
         FailFast = "fail-fast", Workload(Value("false")),
-        /// A DNS label. Workloads of a namespace with the same value move to a release together, and
-        /// are rolled back together.
+        /// The name of a group, which must be a DNS label. Belay updates the workloads of a
+        /// namespace that have the same value together, and rolls them back together.
         Group = "group", Workload(Absent),
         /// The name of a suspended CronJob in the same namespace. Belay runs its Job once for each
         /// release, with the new image, and updates the workload and its group only after it succeeds.
         Before = "before", Workload(Absent),
-        /// Exactly `true`: the Release is active.
+        /// A pipeline sets this to exactly `true` to say that the Release is active.
         Active = "active", Place::Release,
         /// When its deployment began (RFC 3339).
         DeploymentStartTime = "deployment-start-time", Place::Release,
@@ -118,52 +129,58 @@ table! {
         DeploymentEndTime = "deployment-end-time", Place::Release,
         /// The name of the Release that was active before.
         PreviousRelease = "previous-release", Place::Release,
-        /// Who approved which images for the next activation. `kubectl release approve` writes it.
+        /// Who approved the next deployment of this Release, and which images they approved.
+        /// `kubectl release approve` writes it.
         Approved = "approved", Place::Release,
         /// The target's versions that a person has rejected, one on each line. `kubectl release reject`
         /// writes it.
         Rejected = "rejected", Place::Release,
-        /// A label selector of analysis templates for this Release.
+        /// A label selector that chooses analysis templates for this Release.
         AnalysisSelector = "analysis-selector", Place::Release,
-        /// `true`: cluster-wide analysis templates labelled `global=true` do not apply.
+        /// If `true`, cluster-wide analysis templates labelled `global=true` do not apply to this
+        /// Release.
         NoGlobalAnalysis = "no-global-analysis", Place::Release,
-        /// `NAMESPACE/TARGET`: the Rollbacks of this target may change and sync the Application.
+        /// A target, as `NAMESPACE/TARGET`, whose Rollbacks may change and sync this Application.
         MovedBy = "moved-by", Place::Application,
         /// How many Releases are kept for each target (30 unless set).
         ReleaseLimit = "release-limit", Place::Namespace,
-        /// On a workload, in the same write as the image: the name of the Release that runs.
+        /// On a workload: the name of the Release that is running. Belay writes it together with
+        /// the image.
         Release = "release", Place::Own,
-        /// On a workload, from the post-renderer: the images that ran before the last
-        /// `helm upgrade`, those that its rollback may bring back, and those that `--accept-image`
-        /// lets in. The operator saves a copy on a Release.
+        /// On a workload: the images that ran before the last `helm upgrade`, those that a rollback
+        /// of that upgrade may bring back, and those that `--accept-image` accepted. The
+        /// post-renderer writes it, and the operator saves a copy on a Release.
         HelmUpgrade = "helm-upgrade", Place::Own,
-        /// On a workload, from `helmGuard=keep`: the resourceVersion at which it last kept an
-        /// image.
+        /// On a workload: its resourceVersion when the admission policy of `helmGuard=keep` last
+        /// kept Helm from changing an image.
         Kept = "kept", Place::Own,
         /// On a Release, and on a workload whose settings have changed: a copy of the settings,
         /// from which Belay puts them back after `kubectl rollout undo`.
         Held = "held", Place::Own,
-        /// Beside `hold`, on a workload or a Namespace: who set it with `kubectl release`, when and
-        /// why.
+        /// On a workload or a Namespace that has `hold`: who set the hold with `kubectl release`,
+        /// when and why.
         HeldBy = "held-by", Place::Own,
-        /// On a workload whose settings are only in its pod template: `lost` after an upgrade
-        /// without the post-renderer, or `left` after `kubectl release leave`.
+        /// On a workload whose settings the post-renderer copied from its pod template: why the
+        /// copies are gone. It is `lost` after an upgrade without the post-renderer, and `left`
+        /// after `kubectl release leave`.
         Copies = "copies", Place::Own,
-        /// On a Release: the range of versions that it blocks, the expiry, and a count.
+        /// On a Release: which versions are blocked, when a temporary block ends, and how often the
+        /// version has failed or been rolled back.
         Blocked = "blocked", Place::Own,
-        /// On a Release that has failed: how many of its pods failed and in which containers, how
-        /// the previous version's did, and what follows from that.
+        /// On a Release that has failed: how its pods did compared with the previous version's, and
+        /// whether it is to blame.
         Comparison = "comparison", Place::Own,
-        /// On a Release: why each of its activations began, and which field manager ended it.
+        /// On a Release: for each time that it was active, why it became active and which field
+        /// manager replaced it.
         RunCauses = "run-causes", Place::Own,
-        /// On a ScaledObject: who claims the pause.
+        /// On a ScaledObject: who has paused it.
         PauseOwner = "pause-owner", Place::Own,
         /// On a ScaledObject: when the pause expires (RFC 3339).
         PauseExpires = "pause-expires", Place::Own,
         /// On Belay's CRDs: the version of their schema.
         Schema = "schema", Place::Own,
-        /// On a Release or Rollback: a copy of the status, which restoring a backup drops. Belay reads it
-        /// only if the object has no status.
+        /// On a Release or Rollback: a copy of its status, because restoring a backup drops the
+        /// status. Belay reads the copy only if the object has no status.
         SavedStatus = "saved-status", Place::Own,
         /// On a Release: the analysis templates that apply to its last activation, and their runs.
         Checks = "checks", Place::Own,
@@ -174,15 +191,16 @@ table! {
         /// On a Release: the last ten holds and freezes that began while it was active.
         HoldLog = "hold-log", Place::Own,
         /// On a Release that Belay found running: the digests that its pods ran. On a Release of a
-        /// fixed tag: the manifests of its image, the platforms that it lacks, later indexes of
-        /// that image, and the digest of its migration's own image.
+        /// fixed tag: the manifests of its image and the platforms that it lacks. It also lists
+        /// later pushes of the same image, and the digest of the migration's image if that is a
+        /// different one.
         Digests = "digests", Place::Own,
-        /// On a ReleaseTarget: since when Belay has seen each tag that waits for `min-age`.
+        /// On a ReleaseTarget: when Belay first saw each tag that waits for `min-age`.
         Sightings = "sightings", Place::Own,
-        /// On the operator's Lease: how often it polls. `kubectl release status --for` learns from it when
-        /// a push must have been seen.
+        /// On the operator's Lease: how often the operator looks for new versions.
+        /// `kubectl release status --for` uses it to know when the operator must have seen a push.
         PollInterval = "poll-interval", Place::Own,
-        /// On the operator's Lease: the version and the commit of its holder.
+        /// On the operator's Lease: the version and the commit of the operator that holds it.
         Build = "build", Place::Own,
     }
 }

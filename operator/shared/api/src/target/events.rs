@@ -20,27 +20,31 @@ table! {
         MirrorHost = "MirrorHost", Normal,
         /// Belay pauses the ScaledObject before it updates the image.
         Pausing = "Pausing", Normal,
-        /// The pause was removed during the rollout; Belay sets it again.
+        /// Somebody removed the pause of the ScaledObject during the rollout, so Belay sets it
+        /// again.
         PauseLost = "PauseLost", Warning,
         /// The rollout goes on without a pause of the ScaledObject; the message says why.
         RolledUnpaused = "RolledUnpaused", Warning,
         /// The image of a new release was applied.
         Applying = "Applying", Normal,
-        /// The workload was recreated with a lower version, and the image of the last good Release
-        /// was applied. Or its annotations were replaced, and Belay has put its settings back.
+        /// The workload was recreated with a lower version, and Belay has restored the last good
+        /// one. Belay also records this event when it puts back settings that were lost because the
+        /// workload's annotations were replaced.
         Restored = "Restored", Normal,
-        /// After an apply, the operator owns different fields than it applied.
+        /// After Belay changed the workload, `managedFields` listed other fields for the operator
+        /// than those that it wrote.
         UnexpectedOwnership = "UnexpectedOwnership", Warning,
         /// A Release became active; the message says by whom.
         Active = "Active", Normal,
         /// The operator is not allowed to watch pods, so it lists them every 10 seconds during a
         /// rollout. The target has the note `PodsListed`.
         PodsNotWatched = "PodsNotWatched", Warning,
-        /// The pause of the ScaledObject was dropped.
+        /// Belay removed its pause from the ScaledObject.
         Resuming = "Resuming", Normal,
         /// Belay could not confirm that autoscaling resumed after the pause.
         ResumeUnproven = "ResumeUnproven", Warning,
-        /// A pause is past its expiry, because Belay cannot remove or renew it; see the message.
+        /// A pause of the ScaledObject has expired, but Belay cannot remove or renew it. The
+        /// message says why.
         PauseOverdue = "PauseOverdue", Warning,
         /// The active Release was judged healthy.
         Healthy = "Healthy", Normal,
@@ -48,11 +52,11 @@ table! {
         Failed = "Failed", Warning,
         /// A Rollback started; the message names both Releases.
         RollingBack = "RollingBack", Warning,
-        /// A Rollback reached its Release.
+        /// A Rollback returned the target to the earlier Release.
         RolledBack = "RolledBack", Normal,
-        /// A Rollback ended without reaching its Release.
+        /// A Rollback ended without returning the target to the earlier Release.
         RollbackFailed = "RollbackFailed", Warning,
-        /// Another manager changed the image away from the active Release.
+        /// Another field manager replaced the image of the active Release.
         ImageChanged = "ImageChanged", Warning,
         /// Another field manager reverted the image; Belay reapplies it after a delay.
         ImageReverted = "ImageReverted", Warning,
@@ -64,7 +68,8 @@ table! {
         Migrated = "Migrated", Normal,
         /// The migration failed, so the release is blocked.
         MigrationFailed = "MigrationFailed", Warning,
-        /// Belay deleted the broken pod of a StatefulSet after it put the template back.
+        /// Belay rolled back a StatefulSet's template, and then deleted the broken pod so that
+        /// Kubernetes replaces it.
         PodDeleted = "PodDeleted", Normal,
     }
 }

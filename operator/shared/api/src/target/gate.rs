@@ -49,26 +49,28 @@ table! {
     pub enum Gate: (Option<UpdateStep>, Attention, RestOfGroup) {
         /// The release is a draft.
         Draft = "Draft", (Some(Policy), Ignored, Waits) => ["publish the release on GitHub"],
-        /// The release's tag does not match `tag-pattern`, or is of another product, variant or
-        /// numbering than the running one. Or its image is none, or far older than the running one.
+        /// The tag does not match `tag-pattern`, or it differs from the running tag in its product,
+        /// variant or numbering scheme. Belay also skips a tag that is not an image, or whose image
+        /// is far older than the running one.
         Pattern = "Pattern", (Some(Policy), Ignored, Waits)
             => ["correct the `tag-pattern` annotation if it should count"],
         /// The release is a prerelease.
         Prerelease = "Prerelease", (Some(Policy), Ignored, Waits)
             => ["set `prereleases: \"true\"` with `range` to follow those too"],
-        /// The version is outside `range`, or the tag has none.
+        /// The version is outside `range`, or the tag contains no version.
         Range = "Range", (Some(Policy), Ignored, Waits)
             => ["widen the `range` annotation if it should count"],
         /// The version is not higher than the running one.
         Lower = "Lower", (None, Quiet, Waits) => [HISTORY],
-        /// `tag-template` does not produce a valid image tag for it, or is needed and not set.
+        /// Belay cannot work out the release's image tag, because `tag-template` is missing or
+        /// gives an invalid tag.
         InvalidTag = "InvalidTag", (Some(Policy), Ignored, Waits)
             => ["correct the `tag-template` annotation"],
         /// The release is blocked, because a person rejected it, or because it or a higher version
         /// failed or was rolled back.
         Blocked = "Blocked", (Some(Release), Needed, Waits) => [NEWER_OR_ALLOW, ALLOW],
-        /// The release is younger than `min-age`, or a fixed tag has only just returned to its
-        /// digest.
+        /// The release is younger than `min-age`, or a fixed tag has only just gone back to a
+        /// digest that ran before.
         Age = "Age", (Some(Release), Mentioned, Waits),
         /// The target is on hold.
         Hold = "Hold", (Some(Release), Shown, Waits) => [RESUME],
@@ -76,7 +78,7 @@ table! {
         Approval = "Approval", (Some(Release), Requested, Waits) => [APPROVE, REJECT],
         /// The update waits for the next `window`.
         Window = "Window", (Some(Release), Shown, Waits) => [APPROVE_NOW],
-        /// A better candidate passes every gate, or waits before it.
+        /// Another version comes first, because it passes every check or is higher and waits too.
         Outranked = "Outranked", (None, Quiet, Waits),
         /// A rollout, a Rollback or a restore from backup must finish first, or the workload is
         /// paused.
@@ -99,7 +101,7 @@ table! {
         /// A Release of this tag exists, and the tag names another image now.
         TagMoved = "TagMoved", (Some(Image), Needed, Waits)
             => ["publish a new release instead of moving a tag"],
-        /// This target could take the release, but another member of its group cannot yet.
+        /// This target is ready for the release, but another member of its group is not.
         WaitingForGroup = "WaitingForGroup", (Some(Release), Shown, GoesOn) => [STATUS],
         /// The operator has reached `maxConcurrentRollouts`.
         ConcurrencyLimit = "ConcurrencyLimit", (Some(Release), Shown, GoesOn),

@@ -157,7 +157,7 @@ pub struct TargetStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wanted: Option<Wanted>,
 
-    /// GitHub releases that might become the next Release, best first.
+    /// The versions that Belay might deploy next, with the preferred one first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(
         length(max = limits::CANDIDATES),
@@ -239,7 +239,7 @@ pub struct Current {
     #[schemars(length(min = 1, max = limits::IMAGE))]
     pub image: Option<String>,
 
-    /// The image's tag. A fixed tag also has the start of its digest.
+    /// The image's tag. For a fixed tag such as `main`, the start of the digest is appended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = limits::TAG))]
     pub tag: Option<String>,
@@ -264,7 +264,7 @@ pub struct Wanted {
     #[schemars(length(min = 1, max = limits::IMAGE))]
     pub image: Option<String>,
 
-    /// The image's tag. A fixed tag also has the start of its digest.
+    /// The image's tag. For a fixed tag such as `main`, the start of the digest is appended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = limits::TAG))]
     pub tag: Option<String>,
@@ -280,7 +280,7 @@ pub struct Wanted {
     pub since: Option<Time>,
 }
 
-/// A candidate for the next Release, and the gate that holds it back.
+/// A version that Belay might deploy next, and the check that it has not passed.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct CandidateStatus {
@@ -288,7 +288,7 @@ pub struct CandidateStatus {
     #[schemars(length(min = 1, max = limits::TAG))]
     pub tag: String,
 
-    /// Why the candidate is not deployed. Absent if it is eligible.
+    /// The check that keeps this version from being deployed. Absent if it passes all checks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "gate_schema")]
     pub gate: Option<Open<ReleasedGate>>,
@@ -298,7 +298,7 @@ pub struct CandidateStatus {
     #[schemars(length(max = limits::ITEM_MESSAGE))]
     pub message: Option<String>,
 
-    /// When the candidate began to wait. It restarts when a wait for the registry begins.
+    /// When this version began to wait. The time is reset when it begins to wait for the registry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<schema::Time>")]
     pub since: Option<Time>,

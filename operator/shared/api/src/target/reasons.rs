@@ -40,7 +40,8 @@ table! {
         FirstSight = "FirstSight", Some(Policy) => [WATCH],
         /// True: the ScaledObject is being paused before the rollout.
         Pausing = "Pausing", Some(Apply) => [WATCH],
-        /// True: the required pause has not taken effect, so the rollout waits.
+        /// True: the ScaledObject must be paused first, but the pause has not taken effect, so the
+        /// rollout waits.
         CouldNotFreeze = "CouldNotFreeze", Some(Apply) => ["check KEDA and the ScaledObject", WHY],
         /// True: pods with the new image are starting.
         Rolling = "Rolling", Some(Rollout) => [WATCH],
@@ -56,20 +57,19 @@ table! {
         QuotaExceeded = "QuotaExceeded", Some(Rollout) => ["raise the quota of the namespace"],
         /// True: admission control rejects new pods.
         AdmissionDenied = "AdmissionDenied", Some(Rollout) => [STATUS],
-        /// True: the pause of the ScaledObject is being dropped.
+        /// True: Belay is removing its pause from the ScaledObject.
         Resuming = "Resuming", Some(Health) => [WATCH],
         /// True: the rollout succeeded, and the pods must stay available for the `bake` time.
         Baking = "Baking", Some(Health) => [WATCH],
         /// True: a Rollback is in progress.
         RollingBack = "RollingBack", Some(Rollout) => [WATCH],
-        /// True: the workload was recreated with a lower version, and the last good one is
-        /// restored.
+        /// True: the workload was recreated with a lower version, so Belay is restoring the last
+        /// good one.
         Restoring = "Restoring", Some(Rollout) => [WATCH],
         /// True: another field manager reverted the image; Belay reapplies it after a delay.
         ImageReverted = "ImageReverted", Some(Apply)
             => [OWNERS, "run Helm with --post-renderer belay"],
-        /// True: the migration of the next release is under way, and no member moves before it
-        /// ends.
+        /// True: the migration for the next version is running, and the update waits until it ends.
         Migrating = "Migrating", Some(Release) => [DESCRIBE_JOB, JOB_LOGS],
     }
 }
@@ -94,8 +94,8 @@ table! {
         /// Another instance of the operator follows this target.
         AnotherOperator = "AnotherOperator", Policy
             => ["stop one of the two", "set the `adopt` annotation that the message shows"],
-        /// The operator's allow-lists do not permit the repository, registry or host, or it does
-        /// not exist.
+        /// The operator's allow-lists do not permit the repository, registry or host, or the
+        /// repository does not exist.
         NotAllowed = "NotAllowed", Policy
             => ["check the name, and the chart's allowRepos, registry.allow and allowHosts"],
         /// The running image is not from the expected repository; Belay never changes repositories.
@@ -108,20 +108,20 @@ table! {
         RepositoryNotFound = "RepositoryNotFound", Policy
             => ["check the `repo` annotation, and the chart's `github.tokenSecret` or \
                  `registry.readPullSecrets`"],
-        /// The running image's tag does not tell which release or image follows it.
+        /// Belay cannot tell from the running image's tag which version or image comes next.
         CannotCompare = "CannotCompare", Policy
             => ["set the annotation that the message names, or roll out a release by hand once"],
-        /// The Release's name belongs to a Release of another repository.
+        /// The name that the next Release needs is taken by a Release of another repository.
         ReleaseNameTaken = "ReleaseNameTaken", Release
             => [HISTORY, "give the workload another `target` annotation"],
-        /// A rollout made no progress for the deadline and was left in place; a newer release may
-        /// start.
+        /// The rollout made no progress until the deadline, and was not rolled back. Belay can
+        /// still deploy a newer version.
         Broken = "Broken", Rollout => [ROLLBACK, STATUS],
-        /// Two updates were rolled back within 24 hours, so no new one starts.
+        /// Two updates were rolled back within 24 hours, so Belay starts no new update.
         BreakerOpen = "BreakerOpen", Release => [HISTORY, ALLOW],
         /// The Rollback failed too.
         RollbackFailed = "RollbackFailed", Health => [STATUS, HISTORY, OTHER_RELEASE],
-        /// A GitOps controller owns the image; Belay does not fight it.
+        /// A GitOps controller owns the image, so Belay leaves it alone.
         ManagedByGitOps = "ManagedByGitOps", Apply
             => [
                 "take the workload out of the GitOps controller",
@@ -132,7 +132,8 @@ table! {
         TugOfWar = "TugOfWar", Apply => ["run Helm with --post-renderer belay", OWNERS],
         /// A person changed the image, and Belay leaves it alone.
         ChangedByPerson = "ChangedByPerson", Apply => [RESUME],
-        /// Another manager owns the image, and Belay does not force it.
+        /// Another field manager owns the image, and Belay does not overwrite it without your
+        /// consent.
         FieldConflict = "FieldConflict", Apply => ["kubectl release adopt {t}", OWNERS],
         /// The API server does not permit the operator to read or write what it must.
         [reserved] Forbidden = "Forbidden", Apply
@@ -144,7 +145,7 @@ table! {
                 WHY
             ],
         /// GitHub or the registry has been failing or rate-limiting for five poll intervals, so
-        /// newer versions go unnoticed. Belay keeps asking, and continues once it gets a list.
+        /// Belay cannot see newer versions. It keeps asking, and continues once it gets an answer.
         SourceUnavailable = "SourceUnavailable", Policy
             => [
                 "check that the service is up and that the operator can reach it",
@@ -167,12 +168,12 @@ table! {
             => ["use `RollingUpdate` without a partition"],
         /// The StatefulSet's template has changed, but Kubernetes waits for an unready old pod.
         StuckPod = "StuckPod", Rollout => ["delete the pod with the command in the message", WHY],
-        /// The migration failed, so its release is blocked and the schema may be half changed. A
-        /// newer release may start.
+        /// The migration failed, so its version is blocked, and the database schema may be half
+        /// changed. Belay can still deploy a newer version.
         MigrationFailed = "MigrationFailed", Release
             => [JOB_LOGS, DESCRIBE_JOB, "publish a newer release, or correct the cause and retry"],
-        /// The registry has dropped the digest that the workload is pinned to, so no new pod can
-        /// start. The fixed tag's newer image still waits.
+        /// The registry has deleted the digest that the workload is pinned to, so no new pod can
+        /// start. Belay has not deployed the tag's newer image yet.
         Withdrawn = "Withdrawn", Image
             => [WHY, "give each push a second tag, so that the registry keeps its digest"],
     }
@@ -199,7 +200,8 @@ named_values! {
     /// present only while true, with its type as its reason.
     #[non_exhaustive]
     pub enum Note {
-        /// Admission changed the image that Belay applied; Belay accepts the result.
+        /// An admission webhook or policy changed the image that Belay applied, and Belay accepts
+        /// the result.
         ChangedByAdmission = "ChangedByAdmission",
         /// The operator has no GitHub credentials, so it finds new releases later.
         Unauthenticated = "Unauthenticated"
@@ -208,15 +210,15 @@ named_values! {
         ListTruncated = "ListTruncated" => ["remove old releases"],
         /// The running tag now points to another image; Belay changes nothing.
         TagMoved = "TagMoved" => ["publish a new release instead of moving a tag"],
-        /// A container of the repository is not followed: `container` leaves it out, or it runs
-        /// another version.
+        /// Belay does not update one of the containers that run this image, because the `container`
+        /// annotation leaves it out or because it runs another version.
         ContainerLeftOut = "ContainerLeftOut"
             => ["add it to the `container` annotation if it should move too"],
         /// The rollout continues without a pause, because the pause did not take effect.
         RolledUnpaused = "RolledUnpaused" => ["check KEDA and the ScaledObject"],
         /// The pause was removed, but Belay could not confirm that autoscaling resumed.
         ResumeUnproven = "ResumeUnproven" => ["check KEDA and the ScaledObject"],
-        /// A pause is past its expiry, because Belay cannot remove or renew it.
+        /// A pause of the ScaledObject has expired, but Belay cannot remove or renew it.
         PauseOverdue = "PauseOverdue"
             => ["grant the operator `patch` on ScaledObjects, as the chart does"],
         /// The operator cannot list nodes, so the image's platforms were not checked.
@@ -229,41 +231,48 @@ named_values! {
             => ["correct the namespace's `release-limit` annotation"],
         /// The workload has Belay annotations that this operator does not know.
         UnknownAnnotation = "UnknownAnnotation" => ["correct or remove them"],
-        /// The last poll of GitHub or the registry gave no complete list, so a newer version may
-        /// exist.
+        /// Belay's last request to GitHub or the registry did not return a complete list, so it may
+        /// have missed a newer version.
         SourceUnread = "SourceUnread",
-        /// A higher tag names a Helm chart or another artifact, so Belay passes it over.
+        /// A higher tag is a Helm chart or another artifact that is not an image, so Belay skips
+        /// it.
         TagIsNoImage = "TagIsNoImage",
-        /// Another target of the namespace follows the same repository and was rolled back from the
-        /// version that runs here.
+        /// Another target in the namespace follows the same repository, and was rolled back from
+        /// the version that this target runs.
         NeighbourRolledBack = "NeighbourRolledBack"
             => ["give both the same `group` annotation if they must run one version"],
-        /// The migration of a higher version has succeeded, and this version runs on its schema.
+        /// The migration for a higher version has already succeeded, so the running version uses a
+        /// newer database schema than its own.
         NewerSchema = "NewerSchema" => [HISTORY],
-        /// Belay keeps the form of the running image tag, which the message shows.
+        /// Belay gives new image tags the same form as the running one. The message shows that
+        /// form.
         TagFormDerived = "TagFormDerived",
-        /// A release may be newer than the running one, but Belay is not sure, so it stays.
+        /// A release may be newer than the running one, but Belay is not sure, so it does not
+        /// deploy it.
         NextReleaseUnclear = "NextReleaseUnclear"
             => ["do what the message says, if you want that release"],
         /// The workload names a fixed tag without a digest, so a new pod may pull any image of that
         /// tag.
         NotPinned = "NotPinned",
-        /// A rollback may have no digest to go to: the registry drops digests, or the earlier one
-        /// is unknown.
+        /// There may be no image to roll back to, because the registry deletes old images or Belay
+        /// does not know the previous digest.
         NoWayBack = "NoWayBack"
             => ["give each push a second tag, so that the registry keeps its digest"],
-        /// The tag keeps moving sooner than `min-age`, so no digest gets old enough to deploy.
+        /// The tag is pushed again before `min-age` has passed, so no image gets old enough to
+        /// deploy.
         NeverOldEnough = "NeverOldEnough"
             => ["shorten `min-age`, or follow a tag that moves less often"],
-        /// The running release, its tag or its digest was deleted. Belay does not roll back for
-        /// that, because cleanup jobs delete too.
+        /// The running version's GitHub release, tag or digest was deleted. Belay does not roll
+        /// back for that, because routine cleanup jobs delete them too.
         Withdrawn = "Withdrawn" => ["ask the publisher why", ROLLBACK],
         /// The annotations of the group's members differ, as they do for a moment during `helm
         /// upgrade`. No update starts, and after a minute the members stall with `GroupMismatch`.
         GroupDiffers = "GroupDiffers",
-        /// A container keeps crashing: in a rollout while the old pods serve, or after the bake.
+        /// A container keeps crashing, either during a rollout while the old pods still serve, or
+        /// after the `bake` time.
         CrashLoop = "CrashLoop" => ["kubectl logs POD --previous"],
-        /// The message is the command that ends the stall.
+        /// The target is stalled, and this note's message is the command that lets updates
+        /// continue.
         NextCommand = "NextCommand",
     }
 }

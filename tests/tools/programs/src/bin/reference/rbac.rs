@@ -24,21 +24,21 @@ const OPERATOR: [Purpose; 25] = [
         "nodes",
         "list watch",
         false,
-        "the platforms that an image must support; not with `rbac.nodes: false`",
+        "learn which platforms an image must support, unless `rbac.nodes` is false",
     ),
     (
         "deployments.apps",
         "get list watch patch",
         false,
-        "workloads; the patch writes images and Belay's annotations",
+        "watch Deployments, and write their images and Belay's annotations",
     ),
-    ("replicasets.apps", "list watch", false, "which pods belong to the rollout"),
-    ("pods", "list watch", false, "whether the pods of a rollout run"),
+    ("replicasets.apps", "list watch", false, "find the pods of a rollout"),
+    ("pods", "list watch", false, "see whether the new pods work"),
     (
         "scaledobjects.keda.sh",
         "get list watch patch",
         false,
-        "pauses; the patch writes only annotations",
+        "pause autoscaling during a rollout, by writing annotations",
     ),
     (
         "horizontalpodautoscalers.autoscaling",
@@ -46,36 +46,36 @@ const OPERATOR: [Purpose; 25] = [
         false,
         "confirm that a pause took effect, and that autoscaling resumed",
     ),
-    ("releases.belay.dev", KEEPS, false, "the records of what ran; old ones are deleted"),
+    ("releases.belay.dev", KEEPS, false, "record which versions ran, and delete old records"),
     (
         "rollbacks.belay.dev",
         "list watch create patch delete",
         false,
-        "run them, create automatic ones, save their status for backups, delete old ones",
+        "carry out Rollbacks, create automatic ones, save their status for backups, delete old ones",
     ),
-    ("releasetargets.belay.dev", KEEPS, false, "the status of each workload that is followed"),
-    ("releases/status.belay.dev", "update", false, "a Release's status"),
-    ("rollbacks/status.belay.dev", "update", false, "a Rollback's progress"),
-    ("releasetargets/status.belay.dev", "update", false, "a target's status"),
-    ("automatedrollbackpolicies.belay.dev", "list watch", false, "when to roll back"),
-    ("automatedrollbackpolicies/status.belay.dev", "update", false, "whether a policy acts"),
-    ("events.events.k8s.io", "create patch", false, "[events](events.md) on workloads"),
-    ("namespaces", "get", false, "the annotations `release-limit` and `hold`"),
+    ("releasetargets.belay.dev", KEEPS, false, "keep a ReleaseTarget for each target"),
+    ("releases/status.belay.dev", "update", false, "write a Release's status"),
+    ("rollbacks/status.belay.dev", "update", false, "write a Rollback's progress"),
+    ("releasetargets/status.belay.dev", "update", false, "write a target's status"),
+    ("automatedrollbackpolicies.belay.dev", "list watch", false, "learn when to roll back"),
+    ("automatedrollbackpolicies/status.belay.dev", "update", false, "write a policy's status"),
+    ("events.events.k8s.io", "create patch", false, "record [events](events.md) on workloads"),
+    ("namespaces", "get", false, "read the annotations `release-limit` and `hold`"),
     (
         "leases.coordination.k8s.io",
         "get",
         false,
-        "whether another operator of a target is still running",
+        "see whether another operator that follows a target is still running",
     ),
     (
         "leases.coordination.k8s.io",
         "create",
         false,
-        "its own Lease; RBAC cannot limit `create` to a name",
+        "create its own Lease; RBAC cannot limit `create` to a name",
     ),
-    ("leases.coordination.k8s.io", "get update", true, "leader election, and showing that it runs"),
-    ("secrets", "get", false, "pull secrets, by the names that pods and ServiceAccounts have"),
-    ("serviceaccounts", "get", false, "which pull secrets they name"),
+    ("leases.coordination.k8s.io", "get update", true, "elect a leader, and show that it runs"),
+    ("secrets", "get", false, "read the pull secrets that pods and ServiceAccounts name"),
+    ("serviceaccounts", "get", false, "learn which pull secrets they name"),
     ("scaledobjects.keda.sh", "list patch", false, "remove Belay's pauses"),
     ("deployments/scale.apps", "patch", true, "stop the operator before removing its pauses"),
     ("leases.coordination.k8s.io", "get", true, "confirm that the operator has stopped"),
@@ -93,9 +93,9 @@ const OPTIONAL: [Purpose; 9] = [
         "statefulsets.apps",
         "get list watch patch",
         false,
-        "workloads, with `StatefulSet` in `kinds`",
+        "update StatefulSets, with `StatefulSet` in `kinds`",
     ),
-    ("cronjobs.batch", "get list watch patch", false, "workloads, with `CronJob` in `kinds`"),
+    ("cronjobs.batch", "get list watch patch", false, "update CronJobs, with `CronJob` in `kinds`"),
     (
         "pods",
         "list watch delete",
@@ -112,7 +112,7 @@ const OPTIONAL: [Purpose; 9] = [
         "analysistemplates.argoproj.io",
         "list",
         false,
-        "find their templates, with `analysis.enabled`",
+        "find analysis templates, with `analysis.enabled`",
     ),
     ("cronjobs.batch", "get", false, "read a migration's template, with `migrations.enabled`"),
     ("jobs.batch", "get create patch", false, "run a migration, with `migrations.enabled`"),
@@ -130,13 +130,13 @@ const PEOPLE: [Purpose; 9] = [
         "namespaces",
         "patch freeze",
         false,
-        "set the annotation `hold`, to which a policy limits it: only with `rbac.editCanFreeze: true`",
+        "freeze a namespace, only with `rbac.editCanFreeze: true`. An admission policy limits the patch to the annotation `hold`",
     ),
     (
         "leases.coordination.k8s.io",
         "get",
         true,
-        "see whether the operator runs: also for the groups in `rbac.leaseReaders`, by default everyone who has signed in, except on GKE",
+        "see whether the operator runs. The groups in `rbac.leaseReaders` may do so too. Except on GKE, that is by default everyone who has signed in",
     ),
     ("releases.belay.dev", "get list watch", false, "see what runs and ran"),
     ("rollbacks.belay.dev", "get list watch", false, "see who rolled back, and how it ended"),
@@ -147,9 +147,9 @@ const PEOPLE: [Purpose; 9] = [
         "automatedrollbackpolicies.belay.dev",
         "create update patch delete",
         false,
-        "make and change policies: only with `rbac.editCanRollback: true`",
+        "create and change policies, only with `rbac.editCanRollback: true`",
     ),
-    ("rollbacks.belay.dev", "create", false, "roll back: only with `rbac.editCanRollback: true`"),
+    ("rollbacks.belay.dev", "create", false, "roll back, only with `rbac.editCanRollback: true`"),
 ];
 
 /// A column of a table: its heading, and the roles that the chart's tests expect.
@@ -179,24 +179,28 @@ const AGGREGATED: [Column; 1] =
 pub(crate) fn page() -> Result<String> {
     Ok(format!(
         "<!-- Generated by `cargo xtask generate`. Do not edit. -->\n\n# Permissions\n\n\
-         What `charts/belay` grants when installed as `belay` in `belay-system`. No role has a \
-         wildcard. By default, none can create, update or delete a workload. \
+         This page lists the permissions that Belay's chart grants, if you install it as `belay` \
+         in the namespace `belay-system`. No role has a wildcard. By default, the operator can \
+         patch workloads, but cannot create, replace or delete them. \
          [Admission policies](../security.md#admission-policies) also limit which fields the operator can patch.\n\n\
          ClusterRoles are named `belay-system:belay-operator[:SUFFIX]`, and Roles \
          `belay-operator[-SUFFIX]`. The tables show the kind and the suffix.\n\n\
          ## The operator\n\n{}\n\
          - Roles without a suffix are bound to the ServiceAccount `belay-operator`.\n\
-         - `secrets` and `serviceaccounts` need `registry.readPullSecrets`. The chart binds \
-         `pull-secrets` only in [the namespaces that you list](../guide/access.md#pull-secrets).\n\
+         - The chart grants access to `secrets` and `serviceaccounts` only with \
+         `registry.readPullSecrets`. It binds the role `pull-secrets` \
+         only in [the namespaces that you list](../guide/access.md#pull-secrets).\n\
          - `release-pauses` has its own ServiceAccount, and exists only during `helm uninstall`.\n\
          - With `rbac.clusterWide: false`, the operator is not ready until a cluster admin grants the \
-         missing rows. `helm template --show-only templates/clusterrole.yaml` prints them with `true`.\n\n\
+         missing permissions. To print them, run \
+         `helm template --show-only templates/clusterrole.yaml` with `rbac.clusterWide: true`.\n\n\
          ## Optional features\n\n\
          With `scope: namespace`, the rules for namespaced resources go into the Role.\n\n{}\n\
          ## Users\n\n\
-         With `rbac.aggregateToPeople` and `rbac.clusterWide`, both on by default, the ClusterRoles extend \
-         the default role of the same name and those above it. `kubectl release` runs with its \
-         user's permissions.\n\n{}",
+         `kubectl release` runs with its user's permissions. The chart adds the following ones to \
+         Kubernetes' default roles `view` and `edit`, and so also to the roles that include those, \
+         such as `admin`. That needs `rbac.aggregateToPeople` and `rbac.clusterWide`, which are \
+         both on by default.\n\n{}",
         table(&INSTALLATIONS, &OPERATOR)?,
         table(&FEATURES, &OPTIONAL)?,
         table(&AGGREGATED, &PEOPLE)?,
