@@ -83,28 +83,28 @@ fn what_happened(event: &Event) -> String {
     let from = from.as_deref();
     let to = labelled(event.to.as_deref(), event.to_label.as_deref());
     let to = to.as_deref();
-    let way = phrase(" from", from) + &phrase(" to", to);
+    let from_to = phrase(" from", from) + &phrase(" to", to);
 
     match event.kind {
-        Kind::Failed => format!("failed to update{way}"),
-        Kind::Crashing => format!("keeps crashing in its update{way}"),
+        Kind::Failed => format!("failed to update{from_to}"),
+        Kind::Crashing => format!("keeps crashing in its update{from_to}"),
         Kind::Blocked => format!("is blocked from updating{}", phrase(" to", to)),
         Kind::Withdrawn => format!("runs a withdrawn version{}", phrase(":", from)),
         Kind::Restored => format!("runs its version again{}", phrase(":", to)),
-        Kind::RolledBack => format!("was rolled back{way}"),
-        Kind::RollbackFailed => format!("could not be rolled back{way}"),
+        Kind::RolledBack => format!("was rolled back{from_to}"),
+        Kind::RollbackFailed => format!("could not be rolled back{from_to}"),
         Kind::Stalled if to.is_none() || from == to => format!("is stalled{}", phrase(" at", from)),
-        Kind::Stalled => format!("is stalled on the way{way}"),
+        Kind::Stalled => format!("is stalled on the way{from_to}"),
         Kind::Unavailable => format!("is unavailable{}", phrase(" at", to)),
         Kind::Held => format!("is held{}", phrase(" at", from)),
         Kind::Unheld => "is no longer held".to_owned(),
         Kind::Offered if event.reason == Gate::Approval.as_str() => {
-            format!("needs an approval to update{way}")
+            format!("needs an approval to update{from_to}")
         }
-        Kind::Offered => format!("can be updated{way}"),
+        Kind::Offered => format!("can be updated{from_to}"),
         Kind::Resumed => format!("is no longer stalled{}", phrase(" at", from)),
         Kind::Available => format!("is available again{}", phrase(" at", to)),
-        Kind::Succeeded => format!("was updated{way}"),
+        Kind::Succeeded => format!("was updated{from_to}"),
     }
 }
 

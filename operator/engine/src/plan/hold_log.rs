@@ -69,8 +69,8 @@ fn in_force(target: &Target<'_>) -> Vec<LoggedHold> {
     holds
 }
 
-/// Whether a log entry is about this hold. Without the annotation `held-by`, a hold's start is unknown
-/// and cannot be compared.
+/// Whether a log entry is about this hold. Without the annotation `held-by`, a hold's start is
+/// unknown and cannot be compared.
 fn is_same(hold: &LoggedHold, entry: &LoggedHold) -> bool {
     (hold.freeze, &hold.by, &hold.reason) == (entry.freeze, &entry.by, &entry.reason)
         && (hold.by.is_none() || hold.start == entry.start)

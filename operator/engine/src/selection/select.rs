@@ -42,7 +42,7 @@ pub struct Context<'a> {
     /// For `min-age`: when Belay first saw each of a registry's tags with the digest that it has
     /// now.
     pub seen: &'a BTreeMap<String, Timestamp>,
-    /// By release tag.
+    /// Whether each release was approved or rejected, by release tag.
     pub standings: &'a BTreeMap<String, ApprovalState>,
     pub now: Timestamp,
 }

@@ -56,7 +56,7 @@ impl Case {
 
     fn gate_message(&mut self, tag: &str) -> String {
         let candidates = &self.status().candidates;
-        candidates.iter().find(|one| one.tag == tag).unwrap().message.clone().unwrap()
+        candidates.iter().find(|candidate| candidate.tag == tag).unwrap().message.clone().unwrap()
     }
 }
 
@@ -173,7 +173,7 @@ fn of_many_versions_only_the_highest_of_each_kind_is_offered() {
     for tag in "1.0.1 1.0.2 1.1.0 1.2.0 2.0.0 2.1.0 3.0.0 4.0.0".split(' ') {
         case.publish(&format!("v{tag}"));
     }
-    let offered: Vec<_> = news(&mut case, HOUR).into_iter().filter_map(|one| one.to).collect();
+    let offered: Vec<_> = news(&mut case, HOUR).into_iter().filter_map(|event| event.to).collect();
     assert_eq!(offered, ["v4.0.0", "v2.1.0", "v1.2.0", "v1.0.2"]);
     case.publish("v4.0.1");
     case.work(HOUR);
@@ -199,7 +199,7 @@ fn a_registry_keeps_the_lesser_updates_however_many_higher_tags_wait() {
         list.add(tag);
     }
     (0..100).for_each(|minor| list.add(&format!("2.{minor}.0")));
-    let tags = list.finish().items.into_iter().map(|one| one.tag);
+    let tags = list.finish().items.into_iter().map(|version| version.tag);
     assert_eq!(tags.filter(|tag| tag.starts_with("1.")).collect::<Vec<_>>(), ["1.0.2", "1.2.0"]);
 }
 
@@ -277,7 +277,7 @@ fn an_observed_target_announces_each_version_once() {
     let mut events = news(&mut case, 10);
     case.observed.source = source;
     events.extend(news(&mut case, HOUR));
-    assert!(events.iter().all(|one| one.kind != Kind::Offered), "{events:?}");
+    assert!(events.iter().all(|event| event.kind != Kind::Offered), "{events:?}");
 }
 
 #[test]
@@ -342,7 +342,7 @@ fn a_push_that_voids_an_approval_says_so(#[case] key: AnnotationKey, #[case] val
     case.approve(&version('b'), false);
     case.push('c');
     let said = format!("the approval by alice was for {}, but the tag has moved on", version('b'));
-    let causes: Vec<_> = news(&mut case, 100).into_iter().map(|one| one.cause).collect();
+    let causes: Vec<_> = news(&mut case, 100).into_iter().map(|event| event.cause).collect();
     assert_eq!(causes, [Some(said.clone())]);
     assert!(case.gate_message(&version('c')).contains(&said));
 }

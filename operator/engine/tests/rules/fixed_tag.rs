@@ -28,7 +28,7 @@ pub(crate) fn version(letter: char) -> String {
 impl Case {
     /// Builds a workload whose chart names `main` and whose two pods run `a`, before Belay's first
     /// reconcile.
-    pub(crate) fn floating() -> Self {
+    pub(crate) fn on_bare_main() -> Self {
         let mut case = Self::bare("main");
         case.annotate(AnnotationKey::Repo, &format!("oci://{}", image("main")));
         case.push('a');
@@ -38,7 +38,7 @@ impl Case {
 
     /// Builds the same workload an hour after Belay has pinned it.
     pub(crate) fn pinned() -> Self {
-        let mut case = Self::floating();
+        let mut case = Self::on_bare_main();
         case.work(HOUR);
         assert_eq!(case.live(), pinned('a'));
         case
@@ -116,7 +116,7 @@ impl Case {
 #[case::up_to_date('a', "a")]
 #[case::the_tag_moved_before_belay_started('b', "ab")]
 fn the_first_move_pins_what_the_pods_run(#[case] named: char, #[case] expected: &str) {
-    let mut case = Case::floating();
+    let mut case = Case::on_bare_main();
     case.push(named);
     let mut moves = case.moves(HOUR);
     moves.dedup();
@@ -127,7 +127,7 @@ fn the_first_move_pins_what_the_pods_run(#[case] named: char, #[case] expected: 
 
 #[test]
 fn observing_says_what_the_pin_costs() {
-    let mut case = Case::floating();
+    let mut case = Case::on_bare_main();
     case.annotate(AnnotationKey::Mode, "observe");
     assert!(!writes_workload(&case.work(HOUR)));
     assert!(case.message("NotPinned").ends_with("costs one rollout"));
@@ -135,7 +135,7 @@ fn observing_says_what_the_pin_costs() {
 
 #[test]
 fn a_pod_that_reports_one_platform_runs_the_index() {
-    let mut case = Case::floating();
+    let mut case = Case::on_bare_main();
     case.push_with('a', ImageDetails { members: vec![digest('1')], ..ImageDetails::default() });
     case.pods_run(&[Some('1'), Some('a')]);
     case.work(HOUR);
@@ -147,7 +147,7 @@ fn a_pod_that_reports_one_platform_runs_the_index() {
 #[case::loaded_into_the_node(&[None], "no digest")]
 #[case::deleted(&[Some('9')], "the registry did not have")]
 fn an_unknown_digest_is_no_way_back(#[case] pods: &[Option<char>], #[case] cause: &str) {
-    let mut case = Case::floating();
+    let mut case = Case::on_bare_main();
     case.pods_run(pods);
     case.push('b');
     case.fate = Fate::Hangs;
@@ -368,7 +368,7 @@ fn labels_tell_digests_apart(
 #[case::another_repository("ghcr.io/acme/worker:main")]
 #[case::another_tag(&format!("{REPOSITORY}:main-slim"))]
 fn containers_with_unrelated_digests_are_refused(#[case] other: &str) {
-    let mut case = Case::floating();
+    let mut case = Case::on_bare_main();
     let mut second = case.workload().containers[0].clone();
     (second.live.name, second.live.image) = ("worker".parse().unwrap(), other.to_owned());
     case.workload().containers.push(second);
@@ -385,7 +385,7 @@ fn containers_with_unrelated_digests_are_refused(#[case] other: &str) {
 #[case("image-check", "skip")]
 #[case::a_typo_must_not_deploy("minage", "72h")]
 fn settings_that_a_fixed_tag_does_not_support_are_refused(#[case] name: &str, #[case] value: &str) {
-    let mut case = Case::floating();
+    let mut case = Case::on_bare_main();
     case.workload().annotations.insert(format!("belay.dev/{name}"), value.to_owned());
     assert!(!writes_workload(&case.work(HOUR)));
     assert_eq!(case.stalled().as_deref(), Some("InvalidConfig"));

@@ -188,7 +188,7 @@ fn a_pin_that_is_dropped_while_the_next_digest_waits_is_an_emergency(
     }
     case.drop_digest('b');
     let events = news(&mut case, 180);
-    let told = events.iter().find(|one| one.kind == Kind::Stalled).unwrap();
+    let told = events.iter().find(|event| event.kind == Kind::Stalled).unwrap();
     assert_eq!(told.next, format!("kubectl {command}"));
     assert_eq!(case.message("NextCommand"), told.next);
     assert_eq!((case.live(), case.reason("Ready").unwrap()), (pinned('b'), "Stalled".to_owned()));
@@ -224,7 +224,7 @@ fn a_registry_that_drops_at_once_raises_no_alarm_for_a_push_that_deploys_but_war
     let mut case = Case::indexed();
     case.push_index('c', '2');
     case.drop_digest('b');
-    let kinds: Vec<_> = news(&mut case, 300).iter().map(|one| one.kind).collect();
+    let kinds: Vec<_> = news(&mut case, 300).iter().map(|event| event.kind).collect();
     assert_eq!(kinds, [Kind::Succeeded]);
     assert!(case.message("NoWayBack").contains("after the next push"));
 }

@@ -210,7 +210,7 @@ fn the_successor_of_a_deleted_digest_waits_only_for_platforms_that_it_is_known_t
     #[case] is_from_earlier_version: bool,
     #[case] expected: Gate,
 ) {
-    let mut case = Case::floating();
+    let mut case = Case::on_bare_main();
     case.registry.insert(pinned('a'), answer('a', lacked));
     case.annotate(AnnotationKey::Approval, "all");
     case.work(HOUR);

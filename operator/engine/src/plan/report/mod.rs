@@ -31,14 +31,20 @@ pub(super) fn report(
     mut findings: Findings,
 ) -> Plan {
     notes::add(target, &mut findings);
-    let found = findings.conclude();
-    // What is known about other targets may be only an estimate. That is enough to hold an update back,
-    // but the status must not state it as a fact.
+    let conclusions = findings.conclude();
+
+    // What is known about other targets may be only an estimate. That is enough to hold an update
+    // back, but the status must not state it as a fact.
     let is_guess = target.neighbours.accuracy != Accuracy::Exact
-        && (found.waits_at(Gate::FailedElsewhere) || found.waits_at(Gate::ConcurrencyLimit));
-    let status = (!is_guess && !matches!(outcome, Outcome::Undecided))
-        .then(|| Box::new(status::build(target, rollout, &outcome, &found)));
-    let (pods, demand) = demand::of(target, rollout, &outcome, &found);
+        && (conclusions.waits_at(Gate::FailedElsewhere)
+            || conclusions.waits_at(Gate::ConcurrencyLimit));
+    let status = if is_guess || matches!(outcome, Outcome::Undecided) {
+        None
+    } else {
+        Some(Box::new(status::build(target, rollout, &outcome, &conclusions)))
+    };
+    let (pods, demand) = demand::of(target, rollout, &outcome, &conclusions);
+
     let step = match outcome {
         Outcome::Write(step) => Some(step),
         Outcome::Undecided | Outcome::Preparing | Outcome::Idle => None,
@@ -47,9 +53,12 @@ pub(super) fn report(
         && target.config.mode == Mode::Apply
         && status.is_some()
         && status.as_deref() == target.stored;
-    let idle_step = found.plan.idle_step.clone().filter(|_| step.is_none());
-    let idle_step = idle_step.or_else(|| is_at_rest.then(|| target.history.save_status())?);
-    Plan { step, idle_step, status, pods, demand, ..found.plan }
+    let mut idle_step = if step.is_none() { conclusions.plan.idle_step.clone() } else { None };
+    if idle_step.is_none() && is_at_rest {
+        idle_step = target.history.save_status();
+    }
+
+    Plan { step, idle_step, status, pods, demand, ..conclusions.plan }
 }
 
 /// Makes the ReleaseTarget name this operator, and changes nothing else in an existing one.
@@ -57,6 +66,7 @@ pub(super) fn claim(target: &Target<'_>, findings: Findings) -> Plan {
     if target.stored.is_none() {
         return report(target, &Rollout::default(), Outcome::Idle, findings);
     }
+
     let status = status::identified(target.stored, target.workload, target.settings);
     Plan { status: Some(Box::new(status)), ..findings.conclude().plan }
 }
@@ -71,13 +81,14 @@ pub(super) fn invalid(
 ) -> Plan {
     let mut findings = Findings::default();
     findings.stall(Stall::InvalidConfig, problems);
-    let found = findings.conclude();
+    let conclusions = findings.conclude();
+
     let status = TargetStatus {
         waiting: None,
-        conditions: conditions::build(&found, None, stored, now),
+        conditions: conditions::build(&conclusions, None, stored, now),
         ..status::identified(stored, workload, settings)
     };
-    Plan { status: Some(Box::new(status)), ..found.plan }
+    Plan { status: Some(Box::new(status)), ..conclusions.plan }
 }
 
 /// The plan after a failed read: `Ready` becomes Unknown, and everything else stays.
@@ -90,16 +101,19 @@ pub(super) fn unknown(
 ) -> Plan {
     let mut findings = Findings::default();
     findings.unknown(why);
+
     let mut status = status::identified(stored, workload, settings);
-    let new = conditions::build(&findings.conclude(), None, stored, now);
-    for kept in std::mem::replace(&mut status.conditions, new) {
-        match status.conditions.iter_mut().find(|one| one.type_ == kept.type_) {
-            Some(one) if one.type_ != "Ready" => *one = kept,
+    let new_conditions = conditions::build(&findings.conclude(), None, stored, now);
+    for old in std::mem::replace(&mut status.conditions, new_conditions) {
+        match status.conditions.iter_mut().find(|new| new.type_ == old.type_) {
+            Some(new) if new.type_ != "Ready" => *new = old,
             Some(_) => {}
-            None => status.conditions.push(kept),
+            None => status.conditions.push(old),
         }
     }
+
     // A rollout that was under way keeps its pod watch.
-    let pods = find(&status.conditions, "Progressing").is_some_and(|one| one.status == "True");
+    let pods = find(&status.conditions, "Progressing")
+        .is_some_and(|progressing| progressing.status == "True");
     Plan { status: Some(Box::new(status)), pods, ..Plan::default() }
 }

@@ -1,4 +1,4 @@
-//! Notes that follow from the target alone, whatever the stages decided.
+//! Adds the notes that follow from the target alone, whatever the earlier stages have decided.
 
 use belay_api::{
     NamedValue as _,
@@ -28,6 +28,7 @@ pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
     fixed_tag::report(target, findings);
     sightings::report(target, findings);
     withdrawn::report(target, findings);
+
     if !target.config.gate_problems.is_empty() {
         let problems: Vec<_> =
             target.config.gate_problems.iter().map(ToString::to_string).collect();
@@ -39,6 +40,7 @@ pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
     if !target.config.left_out.is_empty() {
         findings.note(Note::ContainerLeftOut, left_out(target));
     }
+
     let limitations = &target.observed.limitations;
     if let Some(why) = &limitations.pods_listed {
         findings.note(Note::PodsListed, why);
@@ -47,25 +49,42 @@ pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
         let message = "nodes cannot be listed, so image platforms are not checked";
         findings.note(Note::PlatformsNotChecked, message);
     }
-    if let Some(active) = target.active.filter(|_| target.owns_images()) {
-        let mut stored = images(active)
-            .iter()
-            .filter_map(|image| Some((target.written(active, image), image.stored.as_ref()?)));
-        if let Some((asked, stored)) = stored.find(|(asked, stored)| asked != *stored) {
+
+    note_change_by_admission(target, findings);
+}
+
+/// Notes the first image that the API server has stored otherwise than Belay wrote it.
+fn note_change_by_admission(target: &Target<'_>, findings: &mut Findings) {
+    let Some(active) = target.active else { return };
+    if !target.owns_images() {
+        return;
+    }
+
+    for image in images(active) {
+        let asked = target.written(active, image);
+        if let Some(stored) = &image.stored
+            && asked != *stored
+        {
             findings.note(Note::ChangedByAdmission, format!("asked for {asked}, stored {stored}"));
+            return;
         }
     }
 }
 
+/// Names the containers that are not followed, and those that join the next update.
 fn left_out(target: &Target<'_>) -> String {
     let joining = target.joining();
-    let staying = target.config.left_out.iter().filter(|name| !joining.contains(name)).collect();
-    let clause = |(state, names): (&str, &Vec<_>)| {
-        let names: Vec<_> = names.iter().map(ToString::to_string).collect();
-        (!names.is_empty()).then(|| format!("{state}: {}", names.join(", ")))
-    };
-    let clauses = [("not followed", &staying), ("joins the next update", &joining)];
-    clauses.into_iter().filter_map(clause).collect::<Vec<_>>().join("; ")
+    let staying: Vec<_> =
+        target.config.left_out.iter().filter(|name| !joining.contains(name)).collect();
+
+    let mut clauses = Vec::new();
+    for (state, names) in [("not followed", &staying), ("joins the next update", &joining)] {
+        if !names.is_empty() {
+            let names: Vec<_> = names.iter().map(ToString::to_string).collect();
+            clauses.push(format!("{state}: {}", names.join(", ")));
+        }
+    }
+    clauses.join("; ")
 }
 
 fn unknown_annotations(target: &Target<'_>) -> String {
@@ -78,7 +97,7 @@ fn unknown_annotations(target: &Target<'_>) -> String {
 }
 
 /// The notes about selection. They stay as stored while the source has not answered.
-pub(super) fn about_selection(target: &Target<'_>, found: &Conclusions) -> Vec<Condition> {
+pub(super) fn about_selection(target: &Target<'_>, conclusions: &Conclusions) -> Vec<Condition> {
     let stored = target.stored.map(|stored| stored.conditions.as_slice()).unwrap_or_default();
     let note = |note: Note, message: Option<String>| {
         if target.versions().is_none() {
@@ -86,21 +105,23 @@ pub(super) fn about_selection(target: &Target<'_>, found: &Conclusions) -> Vec<C
         }
         Some(note.condition(ConditionStatus::True, &message?, None, Time(target.now)))
     };
+
     let derived = note(Note::TagFormDerived, derived_form(target));
-    let unclear = note(Note::NextReleaseUnclear, found.selection.unclear.clone());
-    let no_images = note(Note::TagIsNoImage, found.selection.no_images.clone());
+    let unclear = note(Note::NextReleaseUnclear, conclusions.selection.unclear.clone());
+    let no_images = note(Note::TagIsNoImage, conclusions.selection.no_images.clone());
     let mut notes: Vec<_> = derived.into_iter().chain(unclear).chain(no_images).collect();
     carry_transition_times(&mut notes, stored);
     notes
 }
 
-/// Describes the form of image tags that Belay derived from the running image. There is nothing to say
-/// about a `tag-template` that the user wrote, or about the plain `{version}`, which most targets have
-/// and `kubectl release why` assumes.
+/// Describes the form of image tags that Belay derived from the running image. There is nothing to
+/// say about a `tag-template` that the user wrote, or about the plain `{version}`, which most
+/// targets have and `kubectl release why` assumes.
 fn derived_form(target: &Target<'_>) -> Option<String> {
     if target.config.repo.fixed_tag().is_some() {
         return None;
     }
+
     let form = target.tag_form();
     let Some(template) = form.template() else { return Some("unclear".to_owned()) };
     let is_derived = target.config.tag_template.is_none() && *template != TagTemplate::default();
@@ -109,8 +130,9 @@ fn derived_form(target: &Target<'_>) -> Option<String> {
     } else {
         template.to_string()
     };
+
     if target.config.digest.is_none() && target.pins_digest(target.config.containers.first()?) {
         return Some(format!("{text}, pinned by digest"));
     }
-    is_derived.then_some(text)
+    if is_derived { Some(text) } else { None }
 }
