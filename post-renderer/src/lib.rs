@@ -21,8 +21,9 @@
 //! ```
 //! use belay_post_renderer::{scan, splice::{self, Action, Edit}, verify};
 //!
-//! let input = b"apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: web}\nspec:\n  template:\n    \
-//!     spec:\n      containers:\n      - name: app\n        image: web:1.0.0 # chart\n";
+//! let input = b"apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: web}\n\
+//!     spec:\n  template:\n    spec:\n      containers:\n      - name: app\n        \
+//!     image: web:1.0.0 # chart\n";
 //! let manifest = scan::read(input, "belay.dev")?;
 //! let container = &manifest.targets[0].containers[0];
 //! assert_eq!(container.image.as_deref(), Some("web:1.0.0"));

@@ -2,7 +2,8 @@
 //!
 //! Most rules ask whether the chart has changed a field. Helm's record alone cannot answer that,
 //! because it holds `belay`'s output: if the chart said 2 replicas and `belay` preserved 5, the
-//! record says 5. So this module also reads the [comments](crate::chart_value) that `belay` left there.
+//! record says 5. So this module also reads the [comments](crate::chart_value) that `belay` left
+//! there.
 
 use std::collections::BTreeMap;
 
@@ -50,7 +51,8 @@ pub struct History {
 struct Revision {
     record: Record,
     has_chart_values: bool,
-    /// Whether it has the [signature](ChartValue::signature). If so, every edited image has a comment.
+    /// Whether it has the [signature](ChartValue::signature). If so, every edited image has a
+    /// comment.
     is_signed: bool,
     objects: BTreeMap<ObjectKey, StoredObject>,
 }

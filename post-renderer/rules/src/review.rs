@@ -144,7 +144,8 @@ impl<'a> Chart<'a> {
 
     /// Builds the messages for Helm's log, one for each application. A message starts with the
     /// `overrides`, names the parts that run another version than `kept`, and ends with the hints
-    /// that did not yet apply to the `earlier` revision. `earlier` is called only if there are hints.
+    /// that did not yet apply to the `earlier` revision. `earlier` is called only if there are
+    /// hints.
     pub fn advice(
         self,
         kept: &[KeptImage],

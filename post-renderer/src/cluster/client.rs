@@ -42,17 +42,19 @@ impl Cluster {
     /// Fails if the configured credentials, certificates or proxy are unusable.
     pub fn new(destination: &Destination, retry_for: Duration) -> Result<Self, ConfigError> {
         let server = destination.server.value.clone();
-        let failed = |cause| ConfigError::Client { server: server.clone(), cause };
+        let client_error = |cause| ConfigError::Client { server: server.clone(), cause };
         let proxy =
             Proxy::of(&destination.config, &Overrides::default(), &belay_connect::environment())
-                .map_err(|error| failed(format!("{error}; {}", error.hint).into()))?;
+                .map_err(|error| client_error(format!("{error}; {}", error.hint).into()))?;
+
         let options = belay_connect::TransportOptions {
             agent: USER_AGENT,
             proxy,
             retry_for,
             multiplex: true,
         };
-        let service = belay_connect::transport(&destination.config, options).map_err(failed)?;
+        let service =
+            belay_connect::transport(&destination.config, options).map_err(client_error)?;
         let token = destination.config.auth_info.token.clone();
         Ok(Self { service, server, token, first_answer: Arc::default() })
     }
@@ -98,8 +100,12 @@ impl Cluster {
             self.unreachable(error.as_ref())
         })?;
         let body = body.to_bytes();
+        if status == StatusCode::OK {
+            return Ok((status, body));
+        }
+
         // Error responses are shown to the user, and may quote the token.
-        Ok((status, if status == StatusCode::OK { body } else { self.without_token(body) }))
+        Ok((status, self.without_token(body)))
     }
 
     fn without_token(&self, body: Bytes) -> Bytes {

@@ -46,7 +46,7 @@ pub(crate) struct Context {
 }
 
 impl Context {
-    /// Whether Helm is known to install or upgrade with the output, be it as a dry run.
+    /// Whether Helm is known to install or upgrade with the output, even if only as a dry run.
     fn is_deploying(&self) -> bool {
         let command = self.parent.helm().map(|helm| &helm.command);
         self.is_embedded() || matches!(command, Some(Command::Install | Command::Upgrade))
@@ -77,31 +77,39 @@ impl Context {
 }
 
 pub fn main() -> ExitCode {
-    let (parent_id, signals) = (parent::id(), Signals::catch());
+    let parent_id = parent::id();
+    let signals = Signals::catch();
     let environment = environment::read(&|name| env::var(name).ok());
     let parent = parent::detect();
     let under_helm = parent.helm().is_some() || environment.plugin_name.is_some();
     let helm_id = parent.helm().and_then(|helm| helm.process_id);
+
     let cli = match Cli::parse_from(env::args_os()) {
         Ok(cli) => cli,
         Err(error) => return usage(&error, under_helm, helm_id).into(),
     };
+
     let reporter = Reporter::new(cli.reporting(), under_helm, helm_id);
     reporter.catch_panics();
     let guard = Guard::start(cli.timeout, parent_id, signals, reporter.clone());
     let is_planning = parent.helm().is_none() && parent::is_planning();
     let context = Context { cli, environment, parent, is_planning, reporter };
+
     let mut report = Report::new();
     let result = run(&context, &mut report);
     guard.stop();
+
     if let Err(why) = result {
         context.reporter.fail(report, why);
         return Exit::Failed.into();
     }
+
     let text = context.reporter.succeed(&report);
     if context.cli.explain {
-        return if output::write(text.as_bytes()).is_ok() { Exit::Done } else { Exit::Failed }
-            .into();
+        return match output::write(text.as_bytes()) {
+            Ok(()) => Exit::Done.into(),
+            Err(_) => Exit::Failed.into(),
+        };
     }
     let _ = io::stderr().write_all(text.as_bytes());
     Exit::Done.into()
@@ -109,18 +117,17 @@ pub fn main() -> ExitCode {
 
 /// Prints the help, the version, or a usage error.
 fn usage(error: &clap::Error, under_helm: bool, helm_id: Option<u32>) -> Exit {
-    let mut exit = Exit::Done;
-    if error.use_stderr() {
-        let text = error.to_string();
-        let summary = text.lines().take_while(|line| !line.is_empty()).map(str::trim);
-        let why = summary.collect::<Vec<_>>().join(" ").replacen("error: ", "", 1);
-        let reporter = Reporter::new(Reporting::salvage(env::args_os()), under_helm, helm_id);
-        if reporter.fail_without_stderr(&Report::new(), why).1 {
-            return Exit::Usage;
-        }
-        exit = Exit::Usage;
+    if !error.use_stderr() {
+        return if error.print().is_ok() { Exit::Done } else { Exit::Failed };
     }
-    if error.print().is_ok() { exit } else { Exit::Failed }
+
+    let text = error.to_string();
+    let first_paragraph = text.lines().take_while(|line| !line.is_empty()).map(str::trim);
+    let why = first_paragraph.collect::<Vec<_>>().join(" ").replacen("error: ", "", 1);
+
+    let reporter = Reporter::new(Reporting::salvage(env::args_os()), under_helm, helm_id);
+    let (_, has_reached_helm) = reporter.fail_without_stderr(&Report::new(), why);
+    if has_reached_helm || error.print().is_ok() { Exit::Usage } else { Exit::Failed }
 }
 
 fn run(context: &Context, report: &mut Report) -> Result<(), String> {
@@ -131,14 +138,17 @@ fn run(context: &Context, report: &mut Report) -> Result<(), String> {
                     `helm template … | belay --explain --namespace NAME --kube-context NAME`"
             .to_owned());
     }
+
     let input = input::read(io::stdin().lock())?;
     report.input.bytes = input.len();
     context.reporter.save_progress(report);
     let manifests = render::render(context, &input, report)?;
+
     report.succeeded = true;
     if context.cli.explain {
         return Ok(());
     }
+
     context.reporter.save_progress(report);
     output::write(&manifests)
         .map_err(|error| format!("write the manifests to standard output: {error}"))

@@ -25,13 +25,14 @@ use crate::{
     registry::{CheckedResolver, HostPolicy, Lookup},
 };
 
+/// How often a message is sent before it is dropped.
 const ATTEMPTS: u32 = 5;
 
 #[derive(Debug, Clone)]
 pub struct Settings {
     /// One folder for each webhook, with the files `url` and `key`. Logs and metrics use its name.
     pub folders: Vec<PathBuf>,
-    /// By the name of a webhook. One without an entry gets everything.
+    /// What each webhook gets, by its name. A webhook without an entry gets everything.
     pub subscriptions: BTreeMap<String, Subscription>,
     /// Tells apart the clusters that post to one channel.
     pub cluster: Option<String>,
@@ -81,8 +82,8 @@ impl Settings {
         }
     }
 
-    /// Like the registry client, it ignores `HTTPS_PROXY` and connects only to addresses that were
-    /// checked.
+    /// Builds the HTTP client. Like the registry client, it ignores `HTTPS_PROXY` and connects only
+    /// to addresses that were checked.
     fn client(&self, hosts: &Arc<HostPolicy>) -> Result<reqwest::Client, SetupError> {
         let mut builder = egress::builder(&self.ca, self.proxy.as_ref())?;
         if self.proxy.is_none() {
@@ -123,7 +124,7 @@ impl Outcome {
 
 type Count = dyn Fn(&str, Outcome, usize) + Send + Sync;
 
-/// Dropping it stops all deliveries.
+/// Sends events to all webhooks. Dropping it stops all deliveries.
 pub struct Notifier {
     outboxes: Vec<Arc<Outbox>>,
     github: GithubSite,
@@ -200,7 +201,7 @@ impl Outbox {
 
     async fn run(self: Arc<Self>) {
         let webhook = &self.webhook.name;
-        // An alert on the increase of a counter misses its first value.
+        // The counters start at 0, because an alert on a counter's increase misses its first value.
         for outcome in [Outcome::Delivered, Outcome::Dropped] {
             (self.count)(webhook, outcome, 0);
         }
@@ -228,7 +229,7 @@ impl Outbox {
         serde_json::to_string(&message).unwrap_or_default()
     }
 
-    /// Also returns how long the receiver last asked to be left alone.
+    /// Sends one message, with retries. Also returns the wait that the receiver last asked for.
     async fn deliver(&self, events: &[Event]) -> (Outcome, Duration) {
         let webhook = &self.webhook.name;
         let body = self.body(self.subscription.format, events);
